@@ -38,8 +38,6 @@ STAGES_ROWS: Final = 5
 """Height of the panel with the strip of recovery stages, in rows."""
 CHART_ROWS_MIN: Final = 8
 STRIP_WIDTH_MIN: Final = 60
-KEY_LABEL: Final = "answer"
-"""The label of the traced key, whose real name is too long for a node's box."""
 NO_TRACE: Final = "waiting for a write to be traced…"
 
 
@@ -55,8 +53,6 @@ def paint_cluster(scene: Scene, width: int, height: int) -> Frame:
     if architecture_of(scene.view) == "masterless" and summary.move is None:
         location = highlighted_key_location(scene)
         arrows = message_arrows(scene)
-    if location is not None and location.key:
-        location = location._replace(key=KEY_LABEL)
     paint_border(frame, box, summary, diagram_legend(scene, summary, location, box), None)
     paint_cluster_diagram(frame, scene, box.inset(1, 1), summary, location, arrows=arrows)
     return frame

@@ -6,14 +6,11 @@ the top, and colours are roles. Texts may come from users, so each painter must 
 
 from __future__ import annotations
 
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
 from tui.draw.node_box import NodeBox
 from tui.draw.ring_band import Arc, ReplicaMark, RingSegment
 from tui.glyphs import GlyphSet
-
-KEY_MARK: Final = "◆"
-HINT_MARK: Final = "◇"
 
 
 class Arrow(NamedTuple):
@@ -35,7 +32,6 @@ class RingMarker(NamedTuple):
     turn: float
     labels: tuple[str, ...]
     """Variants of the label, longest first."""
-    caption: str = ""
     replicas: tuple[ReplicaMark, ...] = ()
 
 
@@ -66,5 +62,6 @@ class ClusterDiagram(NamedTuple):
     second_pin: RingMarker | None = None
     captions: tuple[str, ...] = ()
     """Variants of a sentence that says where the followed key's values are, longest first."""
+    caption_role: str = ""
     tag_width: int = 0
     """The width that the nodes should have for their tags, if there is room."""

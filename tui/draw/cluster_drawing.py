@@ -9,25 +9,33 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from functools import lru_cache
-from itertools import product
-from math import atan2, dist, hypot, tau
+from math import atan2, hypot, tau
 from typing import Final
 
-from tui.draw.cluster_diagram import KEY_MARK, Arrow, ClusterDiagram, RingMarker
+from tui.draw.cluster_diagram import Arrow, ClusterDiagram, RingMarker
 from tui.draw.frame import DOTS_X, DOTS_Y, CellStyle, CellXY, DotRaster, Frame, Point, intern_style
-from tui.draw.node_box import FILLS, NodeBox, node_bounds, paint_node
+from tui.draw.node_box import FILLS, KEY_MARK, NodeBox, node_bounds, paint_node
 from tui.draw.node_layout import (
+    FULL_CARD,
+    SMALL_CARD,
     SPLIT_LABEL,
+    BoxSize,
     LayoutArea,
     circle_layout,
     find_free_box_near,
-    nearby_boxes,
     netsplit_dividers,
     overlaps_any,
     spread_node_positions,
 )
 from tui.draw.panel import Box
-from tui.draw.ring_band import RingGeometry, draw_ring, segment_label_boxes
+from tui.draw.ring_band import (
+    RingGeometry,
+    draw_ring,
+    names_all_replicas,
+    paint_replica_label,
+    segment_label_boxes,
+)
+from tui.draw.ring_marker import paint_ring_marker, place_beside_label, place_ring_marker
 from tui.glyphs import SETS, GlyphSet
 from tui.view.text_width import text_width
 
@@ -41,7 +49,6 @@ between itself and its line.
 """
 _NAMED_MAX: Final = 14
 """Number of nodes that get a box when there are too many to name all."""
-_CAPTION_ROWS_MIN: Final = 20
 _ARROW_CELLS_MIN: Final = 3
 _ROUTED_LINKS_MAX: Final = 10
 Polyline = tuple[Point, ...]
@@ -51,21 +58,6 @@ Polyline = tuple[Point, ...]
 def draw_cluster(drawing: ClusterDiagram, width: int, height: int) -> Frame:
     """Return a cached frame with the cluster picture, in which each node is clickable."""
     return _ClusterPainter(drawing, width, height).paint()
-
-
-@lru_cache(maxsize=64)
-def _caption_positions(
-    ring: RingGeometry, preferred: Box, owner_label_boxes: tuple[Box, ...]
-) -> list[Box]:
-    """Return the possible positions of a caption outside the ring, nearest to `preferred` first."""
-    # A caption close to a mark would read as a part of it.
-    near = [mark for mark in owner_label_boxes if abs(mark.y - preferred.y) <= 3]
-    centre, radius = ring.centre, ring.radius
-    return [
-        box
-        for box in nearby_boxes(preferred, preferred.width // 2 + 4, 3)
-        if dist(_centre(box), centre) > radius and not overlaps_any(box, near, 3)
-    ]
 
 
 class _ClusterPainter:
@@ -90,7 +82,6 @@ class _ClusterPainter:
     def paint(self) -> Frame:
         self._paint_split_dividers()
         unnamed = self._paint_nodes_and_list_unplaced()
-        self._paint_ownership_labels()
         for pin in (self.drawing.pin, self.drawing.second_pin):
             if pin is not None and self.drawing.arcs:
                 self._paint_ring_marker(pin)
@@ -125,41 +116,19 @@ class _ClusterPainter:
         return box
 
     def _paint_ring_marker(self, marker: RingMarker) -> None:
-        """Draw a marker at its exact position on the ring, and place its label as close to the
-        marker as possible.
-        """
-        x, y = self.band.cell_at(marker.turn)
-        ink = CellStyle("badge", "accent", bold=True)
-        # A label that points inward leaves the marks of the segments visible.
-        preferred = (marker.turn < 0.5) != bool(self.band.margin)
-        # A label directly above or below a tall node would look like a part of that node.
-        margins = [
-            Box(area.x, area.y - 1, area.width, area.height + 2)
-            for area in self.areas.values()
-            if area.height > 2
-        ]
-        for rightward, label in product((preferred, not preferred), marker.labels):
-            text = f" {KEY_MARK} {label} " if rightward else f" {label} {KEY_MARK} "
-            box = Box(x - 1 if rightward else x + 2 - len(text), y, len(text), 1)
-            if not overlaps_any(box, margins, 1) and self._place_label(
-                text, [box], ink, over_ring=True
-            ):
-                break
+        frame, segments = self.frame, self.drawing.segments
+        if names_all_replicas(frame.width, frame.height, segments):
+            index = int(marker.turn * len(segments))
+            label, replicas = self.marks[index], segments[index].replicas
+            paint_replica_label(frame, label, replicas, self.drawing.glyphs, is_followed=True)
+            placed = place_beside_label(self.band, marker, label, tuple(self.reserved))
         else:
-            self.frame.text(x, y, KEY_MARK, ink.fg, bg=ink.bg, bold=True)
-            self.reserved.append(Box(x, y, 1, 1))
-            label = marker.labels[-1]
-            home = Box(x - len(label) // 2, y, len(label), 1)
-            places = (
-                box
-                for box in nearby_boxes(home, len(label), 5)
-                if not overlaps_any(box, margins, 1)
+            nodes = tuple(self.areas.values())
+            labels = tuple(box for box in self.reserved if box not in nodes)
+            placed = place_ring_marker(
+                self.band, marker, nodes=nodes, labels=labels, marks=self.marks
             )
-            self._place_label(label, places, CellStyle("accent", bold=True))
-        if marker.caption and self.frame.height >= _CAPTION_ROWS_MIN:
-            home = Box(x - len(marker.caption) // 2, y, len(marker.caption), 1)
-            positions = _caption_positions(self.band, home, tuple(self.marks))
-            self._place_label(marker.caption, positions, CellStyle("accent"))
+        self.reserved += paint_ring_marker(frame, placed)
 
     def _paint_range_names(self) -> None:
         for part in self.drawing.ranges:
@@ -175,52 +144,17 @@ class _ClusterPainter:
                 text, places, CellStyle("title", "done.bg", bold=True), over_ring=True
             )
 
-    def _paint_ownership_labels(self) -> None:
-        """Write the shares of one-row nodes next to their names, unless any of them has no room."""
-        places: list[tuple[NodeBox, Box]] = []
-        # In a low picture, the shares would crowd the names of the ranges, or the walls.
-        rows_min = 20 if self.drawing.ranges else 18 if self.walls else 0
-        if len(self.nodes) > _NAMED_MAX or self.frame.height < rows_min:
-            return
-        for node in (node for node in self.nodes if node.share):
-            if (area := self.areas.get(node.name)) is None or area.height > 1:
-                return
-            x = area.x + (text_width(node.label) + 3 - len(node.share)) // 2
-            boxes = (
-                Box(x + dx, y, len(node.share), 1)
-                for y in (area.bottom, area.y - 1)
-                for dx in (0, 1, -1)
-            )
-            free = (
-                b
-                for b in boxes
-                if self._is_unoccupied(b) and not overlaps_any(b, (p for _, p in places), 1)
-            )
-            if (box := next(free, None)) is None:
-                return
-            places.append((node, box))
-        for node, box in places:
-            self.frame.text(box.x, box.y, node.share, "muted")
-            # The share becomes a part of the node, so that arrows don't bend around it.
-            area = self.areas[node.name]
-            left = min(area.x, box.x)
-            both = Box(left, min(area.y, box.y), max(area.right, box.right) - left, 2)
-            self.areas[node.name] = self.reserved[self.reserved.index(area)] = both
-
     # --- nodes and walls -------------------------------------------------------------------------
 
     def _paint_split_dividers(self) -> None:
         for label in self.walls[:1]:
             self.frame.text(label.x, label.y, SPLIT_LABEL, "badge", bg="bad", bold=True)
+        symbol = "┃" if len(self.drawing.sides) == 2 else "█"
         for cell in self.walls[1:]:
-            dashed = len(self.drawing.sides) == 2 and (cell.y - self.walls[0].y) % 3 == 2
-            self.frame.text(cell.x, cell.y, "▀" if dashed else "█", "bad")
+            self.frame.text(cell.x, cell.y, symbol, "bad", bold=True)
 
     def _paint_node(self, node: NodeBox, box: Box) -> None:
-        drawing = self.drawing
-        paint_node(
-            self.frame, node, box, use_colour=drawing.colour, block_font=drawing.glyphs != "ascii"
-        )
+        paint_node(self.frame, node, box, use_colour=self.drawing.colour)
         self.areas[node.name] = node_bounds(node, box)
         self.reserved.append(self.areas[node.name])
 
@@ -232,6 +166,7 @@ class _ClusterPainter:
             self.arena,
             max((text_width(node.label) for node in self.nodes), default=0),
             self.drawing.tag_width,
+            tuple(node.has_value_row for node in self.nodes),
         )
         if boxes is not None:
             for node, box in zip(self.nodes, boxes, strict=True):
@@ -240,18 +175,22 @@ class _ClusterPainter:
         ends = {name for arrow in self.drawing.arrows for name in (arrow.sender, arrow.receiver)}
 
         def label_priority(node: NodeBox) -> tuple[bool, ...]:
-            marks = [tag.symbol for tag in node.tags]
+            has_key = node.has_value_row or any(tag.symbol == KEY_MARK for tag in node.tags)
             down = node.condition == "down"
-            return node.selected, KEY_MARK in marks, down, bool(node.symbol), node.name in ends
+            return has_key, node.selected, down, bool(node.symbol), node.name in ends
 
         homes = list(zip(self.nodes, spread_node_positions(self.arena), strict=True))
         few = len(homes) <= _NAMED_MAX
         notable = [home for home in homes if few or any(label_priority(home[0]))]
         notable.sort(key=lambda home: label_priority(home[0]), reverse=True)
         for node, point in notable[:_NAMED_MAX]:
-            box = find_free_box_near(self.arena, point, text_width(node.label) + 3, self.reserved)
-            if box is not None:
-                self._paint_node(node, box)
+            label_width = text_width(node.label)
+            cards = (FULL_CARD, SMALL_CARD) if node.has_value_row else ()
+            sizes = [BoxSize(max(width, label_width + 2), height) for width, height in cards]
+            for size in (*sizes, BoxSize(label_width + 3, 1)):
+                if box := find_free_box_near(self.arena, point, size, self.reserved):
+                    self._paint_node(node, box)
+                    break
         return [home for home in homes if home[0].name not in self.areas]
 
     def _paint_unlabelled_nodes(self, unnamed: list[tuple[NodeBox, Point]]) -> None:

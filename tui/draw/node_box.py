@@ -1,12 +1,24 @@
-"""A node in the cluster picture: a filled box, or a hollow frame if the node is down."""
+"""A node in the cluster picture, drawn as a card.
+
+      ✕ n3 killed     The first row has the node's name and state, in the colour of that state.
+         milk         The second row has the node's value for the followed key.
+       outdated       The third row has the role of that copy.
+
+A card with two rows marks the role beside the value, and a card with one row has only the name.
+A picture without values shows each node's share of the ring and its tag instead.
+"""
 
 from __future__ import annotations
 
+from string import ascii_letters
 from typing import Final, Literal, NamedTuple
 
-from tui.draw.frame import Frame
-from tui.draw.panel import Box, first_fitting
-from tui.view.text_width import center, pad_to_width
+from tui.draw.frame import CONTROL_REPLACEMENTS, CellStyle, ClickRegion, ColourRole, Frame
+from tui.draw.panel import Box, first_fitting, fit
+from tui.view.text_width import pad_to_width, text_width
+
+KEY_MARK: Final = "◆"
+HINT_MARK: Final = "◇"
 
 Condition = Literal["up", "joining", "doubtful", "down"]
 
@@ -16,21 +28,8 @@ FILLS: Final[dict[Condition, str]] = {
     "doubtful": "warn",
     "down": "bad",
 }
-LARGE_ROWS: Final = 5
-"""Height of a box whose name is drawn in large letters."""
-_FONT: Final = {
-    "n": "... ... ##. #.# #.#",
-    "0": "### #.# #.# #.# ###",
-    "1": ".#. ##. .#. .#. ###",
-    "2": "### ..# ### #.. ###",
-    "3": "### ..# .## ..# ###",
-    "4": "#.# #.# ### ..# ..#",
-    "5": "### #.. ### ..# ###",
-    "6": "### #.. ### #.# ###",
-    "7": "### ..# ..# ..# ..#",
-    "8": "### #.# ### #.# ###",
-    "9": "### #.# ### ..# ###",
-}
+_BODY: Final = "bar.bg"
+_CAPTION: Final = CellStyle("muted", _BODY)
 
 
 class NodeBadge(NamedTuple):
@@ -63,6 +62,20 @@ class StoredValue(NamedTuple):
     """Variants of the copy's role, longest first, such as "replica" or "hint for n3"."""
     is_last_known: bool = False
     """Whether the node has stopped responding, so that this is the last value that it reported."""
+    note_role: ColourRole = "muted"
+    placeholder: str = ""
+    """The text in place of a missing value, such as "no copy"."""
+
+
+_VALUE_STYLES: Final[dict[ValueKind, CellStyle]] = {
+    "current": CellStyle("badge", "accent", bold=True),
+    "concurrent": CellStyle("badge", "gossip", bold=True),
+    "siblings": CellStyle("badge", "gossip", bold=True),
+    "hint": CellStyle("badge", "warn", bold=True),
+    "outdated": CellStyle("muted", _BODY, mark="strike"),
+    "missing": CellStyle("bad", _BODY, bold=True),
+    "none": CellStyle("muted", _BODY),
+}
 
 
 class NodeBox(NamedTuple):
@@ -75,132 +88,157 @@ class NodeBox(NamedTuple):
     symbol: str = ""
     """The symbol of the node's state, or the mark of a master. Empty for other healthy nodes."""
     caption: str = ""
-    """The state or the role, in one word."""
+    """The state, its cause or the role, in one word."""
     tags: tuple[NodeBadge, ...] = ()
     selected: bool = False
     share: str = ""
-    """The node's part of the ring, such as "41/64", or a recent change of it, such as "+33"."""
+    """The node's part of the ring, such as "owns 64%", or a recent change, such as "+33"."""
     is_new: bool = False
     """Whether the node has just joined the ring."""
     stored: StoredValue | None = None
     """The node's copy of the followed key, or None if the picture shows no values."""
 
+    @property
+    def has_value_row(self) -> bool:
+        """Whether the node stores the followed key or should store it."""
+        return self.stored is not None and self.stored.kind != "none"
+
 
 def node_bounds(node: NodeBox, box: Box) -> Box:
-    """Return the rectangle that a drawn node covers. A node that is down is drawn as an outline,
-    which is larger than the usual filled box.
-    """
-    if box.height == 1:
-        return box if node.tags else box._replace(width=box.width - 1)
-    if node.condition == "down":
-        return Box(box.x - 1, box.y, box.width + 2, box.height + 1)
+    """Return the rectangle that a drawn node covers. The last column of one row is for a tag."""
+    if box.height == 1 and _one_row_tag(node) is None:
+        return box._replace(width=box.width - 1)
     return box
 
 
 def text_and_fill_colours(node: NodeBox) -> tuple[str, str]:
     """Return the colour roles for the text and the background of a node's filled box."""
-    if node.selected and node.condition == "up":
+    if (node.selected or node.is_new) and node.condition == "up":
         return "badge", "selection"
-    if node.is_new and node.condition == "up":
-        return "badge", "accent"
     return "title" if node.condition == "up" else "badge", FILLS[node.condition]
 
 
-def paint_node(
-    frame: Frame, node: NodeBox, box: Box, *, use_colour: bool, block_font: bool
-) -> None:
-    """Draw a node. `block_font` says whether the glyph set has half blocks for large letters."""
-    area = node_bounds(node, box)
+def value_style(stored: StoredValue) -> CellStyle:
+    """Return the style of a value. Only a value that its node can serve has a bright fill."""
+    if stored.is_last_known and stored.kind not in ("outdated", "missing"):
+        return CellStyle("", _BODY)
+    return _VALUE_STYLES[stored.kind]
+
+
+def paint_node(frame: Frame, node: NodeBox, box: Box, *, use_colour: bool) -> None:
+    """Draw a node, and make it clickable."""
+    text_role, fill = text_and_fill_colours(node)
+    if node.condition == "down" and not use_colour:
+        text_role, fill = "bad", ""
+    style = CellStyle(text_role, fill, bold=True)
     # White alone marks the selection only on a healthy node, and only in colour.
-    pointed = node.selected and not (use_colour and node.condition == "up")
+    is_pointed = node.selected and not (use_colour and node.condition == "up")
     if box.height == 1:
-        _paint_one_row_node(frame, node, box, highlighted=pointed, use_colour=use_colour)
-    elif node.condition == "down":
-        _paint_outlined_node(frame, node, area, highlighted=pointed, block_font=block_font)
+        _paint_one_row_node(frame, node, box, style, is_pointed=is_pointed)
     else:
-        _paint_filled_node(frame, node, box, highlighted=pointed, block_font=block_font)
-    frame.add_hitbox(*area, node.name)
+        _paint_card(frame, node, box, style, is_pointed=is_pointed)
+    frame.add_hitbox(*node_bounds(node, box), node.name)
+
+
+def _one_row_tag(node: NodeBox) -> NodeBadge | None:
+    if node.stored is None:
+        return node.tags[0] if node.tags else None
+    if node.stored.kind == "hint":
+        return NodeBadge(HINT_MARK, (), "warn")
+    if node.stored.kind in ("current", "concurrent", "siblings"):
+        return NodeBadge(KEY_MARK, (), _VALUE_STYLES[node.stored.kind].bg)
+    return None
 
 
 def _paint_one_row_node(
-    frame: Frame, node: NodeBox, box: Box, *, highlighted: bool, use_colour: bool
+    frame: Frame, node: NodeBox, box: Box, style: CellStyle, *, is_pointed: bool
 ) -> None:
-    text_role, fill = text_and_fill_colours(node)
     text = pad_to_width(f"{node.symbol or ' '}{node.label}", box.width - 1)
-    if node.condition == "down" and not use_colour:
-        text_role, fill = "bad", ""
-    frame.text(box.x, box.y, text, text_role, bg=fill, bold=True)
-    if highlighted:
-        frame.text(box.right - 2, box.y, "◂", text_role, bg=fill, bold=True)
-    for tag in node.tags[:1]:
+    frame.text(box.x, box.y, text, style.fg, bg=style.bg, bold=True)
+    if is_pointed:
+        frame.text(box.right - 2, box.y, "◂", style.fg, bg=style.bg, bold=True)
+    if tag := _one_row_tag(node):
         frame.text(box.right - 1, box.y, tag.symbol, "badge", bg=tag.role, bold=True)
 
 
-def _paint_filled_node(
-    frame: Frame, node: NodeBox, box: Box, *, highlighted: bool, block_font: bool
+def _paint_card(
+    frame: Frame, node: NodeBox, box: Box, style: CellStyle, *, is_pointed: bool
 ) -> None:
-    text_role, fill = text_and_fill_colours(node)
-    rows = [""] * box.height
-    letters = _name_in_block_letters(frame, node.label, box) if block_font else []
-    if letters:
-        beside = f" {node.share:5}" if node.share and len(letters[0]) + 6 < box.width else ""
-        rows[1:4] = [
-            line + text.ljust(len(beside))
-            for line, text in zip(letters, ("", beside, ""), strict=True)
-        ]
-        rows[0] = f"{node.symbol} {node.caption}".strip() or ("" if beside else node.share)
+    header, body = box.split_top(1)
+    name = f"{node.symbol} {node.label}".strip()
+    titles = [name, f"{node.symbol}{node.label}", node.label]
+    is_body_full = node.stored is not None or bool(node.share) + len(node.tags) >= body.height
+    if node.caption and is_body_full:
+        # The caption of a node that is down says more than its symbol.
+        short_name = node.label if node.condition == "down" else f"{node.symbol}{node.label}"
+        titles[:0] = [f"{name} {node.caption}", f"{short_name} {node.caption}"]
+    if is_pointed:
+        titles = [f"▸{title}" for title in titles] + titles
+    title = first_fitting(titles, box.width)
+    if node.stored is None and not (node.caption or node.share or node.tags):
+        _paint_centred(frame, box, title, style)  # An empty body would mean "stores nothing".
+        return
+    _paint_centred(frame, header, title, style)
+    if node.stored is not None:
+        _paint_stored_value(frame, node.stored, body)
+    elif title.endswith(f" {node.caption}"):
+        _paint_details(frame, node._replace(caption=""), body)
     else:
-        # The share goes below the name. A tag pushes both up, unless there is a caption above.
-        middle = box.height // 2 - bool(node.share and node.tags and not node.caption)
-        rows[middle] = first_fitting([f"{node.symbol} {node.label}".strip(), node.label], box.width)
-        rows[middle - 1] = first_fitting([node.caption], box.width)
-        rows[middle + 1] = node.share
-    for row, text in enumerate(rows):
-        bold = not text or text != node.share
-        frame.text(box.x, box.y + row, center(text, box.width), text_role, bg=fill, bold=bold)
-    if highlighted:
-        frame.text(box.x, box.y + box.height // 2, "▸", text_role, bg=fill, bold=True)
-        frame.text(box.right - 1, box.y + box.height // 2, "◂", text_role, bg=fill, bold=True)
-    x = box.x
-    for index, tag in enumerate(node.tags):
-        # Only the last tag has a text, so that two tags fit on the row.
-        width = box.right - x if index == len(node.tags) - 1 else 1
+        _paint_details(frame, node, body)
+
+
+def _paint_stored_value(frame: Frame, stored: StoredValue, body: Box) -> None:
+    value_box, note_box = body.split_bottom(1 if body.height > 1 else 0)
+    text = _value_text(stored, body.width, shows_role=not note_box.height)
+    _paint_centred(frame, value_box, text, value_style(stored))
+    if note_box.height:
+        note = first_fitting(stored.notes, body.width)
+        _paint_centred(frame, note_box, note, CellStyle(stored.note_role, _BODY))
+
+
+def _value_text(stored: StoredValue, width: int, *, shows_role: bool) -> str:
+    """Return the value in `width` columns. If `shows_role` is set, a mark gives the copy's role."""
+    values = [value.translate(CONTROL_REPLACEMENTS) for value in stored.values]
+    if not values:
+        return first_fitting([stored.placeholder, "none"], width)
+    text = values[0]
+    if len(values) > 1:
+        count = len(values)
+        variants = [" + ".join(values), "+".join(values), f"{count} values", f"{count} vals"]
+        text = first_fitting(variants, width)
+    if shows_role and stored.kind == "hint":
+        return first_fitting([f"hint {text}", f"{HINT_MARK} {text}"], width) or fit(
+            f"{HINT_MARK}{text}", width
+        )
+    if shows_role and stored.kind == "outdated":
+        return first_fitting([f"old {text}"], width) or f"({fit(text, width - 2)})"
+    return fit(text, width)
+
+
+def _paint_details(frame: Frame, node: NodeBox, body: Box) -> None:
+    """Fill the body of a card without a value. The share is the first detail to be left out."""
+    rows: list[tuple[str, CellStyle]] = []
+    if caption := first_fitting([node.caption], body.width):
+        rows.append((caption, CellStyle("bad" if node.condition == "down" else "", _BODY)))
+    if node.share and len(rows) + len(node.tags) < body.height:
+        figure = node.share.strip(ascii_letters + " ")
+        rows.append((first_fitting([node.share, figure], body.width), _CAPTION))
+    for tag in node.tags:
         variants = [f"{tag.symbol} {text}" for text in tag.texts]
-        text = first_fitting([*variants, tag.symbol], width).center(width)
-        x = frame.text(x, box.bottom - 1, text, "badge", bg=tag.role, bold=True)
+        text = first_fitting([*variants, tag.symbol], body.width)
+        rows.append((text, CellStyle("badge", tag.role, bold=True)))
+    rows = rows[-body.height :]
+    _paint_centred(frame, body, "", _CAPTION)
+    for y, (text, style) in enumerate(rows, start=body.y + (body.height - len(rows)) // 2):
+        _paint_centred(frame, Box(body.x, y, body.width, 1), text, style)
 
 
-def _paint_outlined_node(
-    frame: Frame, node: NodeBox, area: Box, *, highlighted: bool, block_font: bool
-) -> None:
-    inner = area.inset(1, 1)
-    letters = _name_in_block_letters(frame, node.label, area) if block_font else []
-    name = f"{node.symbol} {node.label}"
-    caption = first_fitting([node.caption.upper()], inner.width)
-    rows = [*letters, f"{node.symbol} {caption}"] if letters else [name, caption]
-    rows = [""] * ((inner.height - len(rows)) // 2) + rows + [""] * inner.height
-    frame.text(area.x, area.y, f"█{'▀' * inner.width}█", "bad")
-    frame.text(area.x, area.bottom - 1, f"█{'▄' * inner.width}█", "bad")
-    for y, text in zip(range(inner.y, inner.bottom), rows, strict=False):
-        frame.text(area.x, y, f"█{' ' * inner.width}█", "bad")
-        frame.text(inner.x, y, center(text, inner.width), "title", bold=True)
-    if highlighted:
-        frame.text(inner.x, inner.y, "▸", "selection", bold=True)
-        frame.text(inner.right - 1, inner.y, "◂", "selection", bold=True)
-
-
-def _name_in_block_letters(frame: Frame, name: str, box: Box) -> list[str]:
-    """Return a name in large letters, as three rows of half blocks.
-
-    The result is empty if the box is too low, the name has more than three characters, or the font
-    lacks one of them.
-    """
-    if box.height < LARGE_ROWS or len(name) > 3 or any(letter not in _FONT for letter in name):
-        return []
-    frame.add_alt_text(name)
-    pixels = [".".join(_FONT[letter].split()[row] for letter in name) for row in range(5)]
-    pixels.append("." * len(pixels[0]))
-    return [
-        "".join(" ▀▄█"[(a == "#") + 2 * (b == "#")] for a, b in zip(upper, lower, strict=True))
-        for upper, lower in zip(pixels[::2], pixels[1::2], strict=True)
-    ]
+def _paint_centred(frame: Frame, box: Box, text: str, style: CellStyle) -> None:
+    """Fill a box, and write a text in its middle."""
+    for y in range(box.y, box.bottom):
+        frame.text(box.x, y, " " * box.width, style.fg, bg=style.bg)
+    width = text_width(text)
+    x, y = box.x + (box.width - width) // 2, box.y + (box.height - 1) // 2
+    frame.text(x, y, text, style.fg, bg=style.bg, bold=style.bold)
+    if style.mark:
+        frame.decorate_region(ClickRegion(x, y, width, 1, ""), style.mark)

@@ -1,28 +1,63 @@
 """Positions of the nodes in the cluster picture.
 
-Nodes sit on a circle, in the largest size at which none overlaps another. In a network split each side
-gets one sector, with walls between the sectors. If even boxes of one row don't fit, the nodes are
-scattered over the disc as dots, and only some of them get a box.
+Nodes sit on a circle, as the largest cards that fit. If equal cards don't fit, only the nodes with
+a value keep a card, and the other nodes get one row. In a network split each side gets one sector,
+with walls between the sectors. If even boxes of one row don't fit, the nodes are scattered over the
+disc as dots, and only some of them get a box.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 from functools import lru_cache
-from math import atan2, cos, hypot, sin, sqrt, tau
+from itertools import product
+from math import atan2, cos, hypot, pi, sin, sqrt, tau
 from typing import Final, NamedTuple
 
 from tui.draw.frame import DOTS_X, DOTS_Y, Point
-from tui.draw.node_box import LARGE_ROWS
 from tui.draw.panel import Box
 
 SPLIT_LABEL: Final = " SPLIT "
-_TALL_NODES_MAX: Final = 6
+_EQUAL_CARDS_MAX: Final = 6
+"""With more nodes than this, a few readable cards are better than many small ones."""
+_CARDS_MAX: Final = 14
+"""With more nodes than this, only the nodes with a value get a card."""
+_LARGE_RADIUS: Final = 58
+"""Radius in dots from which the cards are large."""
 CIRCLE_NODES_MAX: Final = 40
 """With more nodes than this, most are drawn as dots at every size."""
+_MOVE_COLUMNS_MAX: Final = 8
 _WALLS_MAX: Final = 6
 """With more sides than this, walls would leave no room for the nodes."""
 _GOLDEN_TURN: Final = (3 - sqrt(5)) / 2
+
+
+class BoxSize(NamedTuple):
+    """The size of a node in cells."""
+
+    width: int
+    height: int
+
+
+_LARGE_CARD: Final = BoxSize(19, 5)
+FULL_CARD: Final = BoxSize(11, 3)
+"""The smallest card that has room for "hint for n3"."""
+SMALL_CARD: Final = BoxSize(8, 2)
+_FULL_CARDS: Final = (BoxSize(13, 3), BoxSize(12, 3), FULL_CARD)
+_SMALL_CARDS: Final = (BoxSize(9, 3), BoxSize(9, 2), SMALL_CARD)
+_SMALLEST_CARD: Final = BoxSize(6, 2)
+
+
+class _Attempt(NamedTuple):
+    """One way to lay out the nodes."""
+
+    sizes: tuple[BoxSize, ...]
+    may_move: bool = True
+    """Whether a node may leave its angle for a free place nearby."""
+    row_gap: int = 1
+    """Rows that stay free above and below a card."""
+    margin: int = 0
+    """Dots by which a node may reach into the band."""
 
 
 class LayoutArea(NamedTuple):
@@ -105,10 +140,12 @@ def netsplit_dividers(area: LayoutArea) -> tuple[Box, ...]:
     return label, *(cell for cell in cells if not overlaps_any(cell, [label]))
 
 
-@lru_cache(maxsize=16)
-def circle_layout(area: LayoutArea, label_width: int, tag_width: int = 0) -> tuple[Box, ...] | None:
+@lru_cache(maxsize=32)
+def circle_layout(
+    area: LayoutArea, label_width: int, tag_width: int = 0, with_value: tuple[bool, ...] = ()
+) -> tuple[Box, ...] | None:
     """Return a box for every node on the circle, or None if the boxes don't fit without
-    overlapping.
+    overlapping. `with_value` says which nodes need a row for a value.
     """
     count = sum(area.sides)
     if count > CIRCLE_NODES_MAX:
@@ -119,86 +156,95 @@ def circle_layout(area: LayoutArea, label_width: int, tag_width: int = 0) -> tup
         for side, size in enumerate(area.sides)
         for index in range(size)
     ]
-    sizes = [(label_width + 3, 1)]
-    if count <= _TALL_NODES_MAX and area.radius >= max(34, 9 * label_width if area.enclosed else 0):
-        sizes.insert(0, (max(8, label_width + 4), 3))
-    if count <= _TALL_NODES_MAX and area.radius >= 58:
-        sizes.insert(0, (max(15, label_width + 4), LARGE_ROWS))
-    if count <= _TALL_NODES_MAX and tag_width:
-        widths = range(max(tag_width, label_width + 2), max(8, label_width + 2) - 1, -1)
-        sizes = [*((width, 3) for width in widths), sizes[-1]]
-    layouts = (_place_boxes_on_circle(area, turns, width, height) for width, height in sizes)
-    return next(
-        (_separate_touching_boxes(area, boxes) for boxes in layouts if boxes is not None), None
-    )
+    for attempt in _layout_attempts(area, label_width, tag_width, with_value):
+        if boxes := _place_boxes(area, turns, attempt):
+            return boxes
+    return None
 
 
-def _separate_touching_boxes(area: LayoutArea, boxes: tuple[Box, ...]) -> tuple[Box, ...]:
-    """Move each one-row box that touches a neighbour by one column, if there is room."""
-    placed, roomy = list(boxes), area._replace(radius=area.radius + DOTS_X)
-    for index, box in enumerate(boxes):
-        others = placed[:index] + placed[index + 1 :]
-        if box.height == 1 and overlaps_any(box, others, 1):
-            moves = (box._replace(x=box.x + dx) for dx in (1, -1))
-            free = (b for b in moves if not overlaps_any(b, (*others, *netsplit_dividers(area)), 1))
-            placed[index] = next(filter(roomy.contains, free), box)
-    return tuple(placed)
+def _layout_attempts(
+    area: LayoutArea, label_width: int, tag_width: int, with_value: tuple[bool, ...]
+) -> Iterator[_Attempt]:
+    """Yield the layouts to try, best first."""
+    count, name = sum(area.sides), BoxSize(label_width + 3, 1)
+
+    def widened(cards: Iterable[BoxSize]) -> list[BoxSize]:
+        return list(dict.fromkeys(BoxSize(max(w, label_width + 2), h) for w, h in cards))
+
+    def only_for_values(card: BoxSize) -> tuple[BoxSize, ...]:
+        return tuple(card if has_value else name for has_value in with_value)
+
+    for_tags = [BoxSize(width, 3) for width in range(tag_width, _FULL_CARDS[0].width, -1)]
+    full, small = widened([*for_tags, *_FULL_CARDS]), widened(_SMALL_CARDS)
+    (smallest,) = widened([_SMALLEST_CARD])
+    large = []
+    if area.radius >= _LARGE_RADIUS:
+        large = widened([_LARGE_CARD._replace(width=max(_LARGE_CARD.width, tag_width))])
+    groups = [large, full]
+    if count <= _EQUAL_CARDS_MAX or not any(with_value):
+        groups += [small, [smallest]]
+    for cards in groups if count <= _CARDS_MAX else ():
+        for may_move, card in product((False, True), cards):
+            yield _Attempt((card,) * count, may_move=may_move)
+    margins = (0, DOTS_X, 2 * DOTS_X) if count <= _CARDS_MAX else (0,)
+    if any(with_value):
+        for card in (*full, *small, smallest):
+            yield _Attempt(only_for_values(card))
+        # A value that touches a neighbour or the band is better than none.
+        for margin in margins:
+            yield _Attempt(only_for_values(smallest), row_gap=0, margin=margin)
+    for margin in margins:
+        yield _Attempt((name,) * count, row_gap=0, margin=margin)
 
 
-def _place_boxes_on_circle(
-    area: LayoutArea, angles: list[float], width: int, height: int
-) -> tuple[Box, ...] | None:
-    def reserved(box: Box) -> Box:
-        """Return the space to reserve for a node. The space fits the larger outline of a dead node,
-        so the layout doesn't shift when a node dies.
-        """
-        return box if height == 1 else Box(box.x - 1, box.y, width + 2, height + 1)
-
-    def max_fitting_distance(angle: float) -> float:
-        distances = (percent / 100 for percent in range(90, 0, -2))
-        boxes = (
-            (d, reserved(_box_at(area.polar_to_point(angle, d), width, height))) for d in distances
-        )
-        return next((distance for distance, box in boxes if area.contains(box)), 0.0)
-
-    limits = [max_fitting_distance(turn) if len(angles) > 1 else 0.0 for turn in angles]
+def _place_boxes(area: LayoutArea, turns: list[float], attempt: _Attempt) -> tuple[Box, ...] | None:
+    """Return a box at or near each angle, or None if some box finds no place."""
+    sizes, row_gap = attempt.sizes, attempt.row_gap
     walls = netsplit_dividers(area)
-    # A true circle looks best. Pushing each node out as far as it goes makes room for more.
-    for distances in ([min([0.8, *limits])] * len(angles), limits):
-        boxes: list[Box] = []
-        taken = list(walls)
-        for turn, distance in zip(angles, distances, strict=True):
-            box = _box_at(area.polar_to_point(turn, distance), width, height)
-            if not area.contains(reserved(box)) or overlaps_any(reserved(box), taken):
-                break
-            boxes.append(box)
-            taken.append(reserved(box))
-        else:
-            return tuple(boxes)
-    if height > 1:
+    area = area._replace(radius=area.radius + attempt.margin)
+    cells = sum((width + 1) * (height + row_gap) for width, height in sizes)
+    if area.enclosed and cells * DOTS_X * DOTS_Y > pi * area.radius**2:
         return None
-    # As a last resort, let each node leave the circle for a free place nearby. In a small split
-    # cluster, a name that touches the band is better than a dot.
-    points = [
-        area.polar_to_point(turn, distance) for turn, distance in zip(angles, limits, strict=True)
-    ]
-    is_small_split = len(area.sides) > 1 and len(points) <= _TALL_NODES_MAX
-    margins = (0, DOTS_X, 2 * DOTS_X) if is_small_split else (0,)
-    areas = (area._replace(radius=area.radius + margin) for margin in margins)
-    layouts = (_place_boxes_near(each, points, width, walls) for each in areas)
-    return next(filter(None, layouts), None)
+    limits = [_max_distance(area, turn, size) for turn, size in zip(turns, sizes, strict=True)]
+    if len(turns) == 1:
+        limits = [0.0]
+    # A true circle looks best. Pushing each node out as far as it goes makes room for more.
+    circle = [min([0.8, *limits])] * len(turns)
+    tallest_first = sorted(range(len(turns)), key=lambda index: -sizes[index].height)
+    for distances, may_move in ((circle, False), (limits, attempt.may_move)):
+        boxes: dict[int, Box] = {}
+        taken = list(walls)
+        for index in tallest_first:
+            home = _box_at(area.polar_to_point(turns[index], distances[index]), *sizes[index])
+            box = _first_free_box(area, home, taken, may_move=may_move)
+            if box is None:
+                break
+            boxes[index] = box
+            gap = row_gap if box.height > 1 else 0
+            taken.append(Box(box.x - 1, box.y - gap, box.width + 2, box.height + 2 * gap))
+        else:
+            return tuple(boxes[index] for index in range(len(turns)))
+    return None
 
 
-def _place_boxes_near(
-    area: LayoutArea, points: list[Point], width: int, obstacles: tuple[Box, ...]
-) -> tuple[Box, ...] | None:
-    boxes: list[Box] = []
-    for point in points:
-        near = find_free_box_near(area, point, width, [*obstacles, *boxes], gap=0)
-        if near is None:
-            return None
-        boxes.append(near)
-    return tuple(boxes)
+def _max_distance(area: LayoutArea, turn: float, size: BoxSize) -> float:
+    """Return how far from the centre a box fits, as a fraction of the radius."""
+    for percent in range(90, 0, -2):
+        if area.contains(_box_at(area.polar_to_point(turn, percent / 100), *size)):
+            return percent / 100
+    return 0.0
+
+
+def _first_free_box(
+    area: LayoutArea, home: Box, occupied: Sequence[Box], *, may_move: bool
+) -> Box | None:
+    """Return `home` or a box near it that is unoccupied, and on the same side of a split."""
+    sector = area.sector_index_of(home)
+    for box in nearby_boxes(home, _MOVE_COLUMNS_MAX, 3) if may_move else (home,):
+        is_free = area.contains(box) and not overlaps_any(box, occupied)
+        if is_free and area.sector_index_of(box) == sector:
+            return box
+    return None
 
 
 @lru_cache(maxsize=4)
@@ -216,17 +262,13 @@ def spread_node_positions(area: LayoutArea) -> tuple[Point, ...]:
 
 
 def find_free_box_near(
-    area: LayoutArea, point: Point, width: int, occupied: Sequence[Box], gap: int = 1
+    area: LayoutArea, point: Point, size: BoxSize, occupied: Sequence[Box]
 ) -> Box | None:
-    """Return an unoccupied one-row box near a point. In a network split, the box is on the same
-    side as the point.
+    """Return an unoccupied box near a point. In a network split, the box is on the same side as the
+    point.
     """
-    home = _box_at(point, width, 1)
-    for box in nearby_boxes(home, width + 2, 3):
-        free = area.contains(box) and not overlaps_any(box, occupied, gap)
-        if free and area.sector_index_of(box) == area.sector_index_of(home):
-            return box
-    return None
+    widened = [Box(box.x - 1, box.y, box.width + 2, box.height) for box in occupied]
+    return _first_free_box(area, _box_at(point, *size), widened, may_move=True)
 
 
 def nearby_boxes(box: Box, max_dx: int, max_dy: int) -> Iterator[Box]:

@@ -24,15 +24,15 @@ from tui.draw.frame import (
     dot_pattern,
     intern_style,
 )
-from tui.draw.panel import Box
-from tui.glyphs import GlyphSet
+from tui.draw.panel import INVERTED, Box
+from tui.glyphs import SETS, GlyphSet
 
 Weight = Literal["full", "half", "line", "broken"]
 """How much of the band's thickness an arc fills. A "broken" arc has every second dot."""
 Texture = Literal["solid", "dotted", "crossed"]
 """The pattern of an arc, which tells its state to a reader who can't distinguish the colours."""
 
-_SEGMENT_DOTS_MIN: Final = 2.6
+_SEGMENT_DOTS_MIN: Final = 3.2
 """Mean length of a segment below which separate segments would look like noise."""
 _MARKED_DOTS_MIN: Final = 3.8
 """Mean length of a segment from which it has room for a mark, and stays distinct if it is thin."""
@@ -175,6 +175,12 @@ def _ring_cells(ring: RingGeometry) -> list[_RingCell]:
     return sorted(cells, key=lambda cell: cell.turn)
 
 
+@lru_cache(maxsize=8)
+def band_cells(ring: RingGeometry) -> frozenset[CellXY]:
+    """Return the positions of the cells that the ring covers."""
+    return frozenset((cell.x, cell.y) for cell in _ring_cells(ring))
+
+
 def _cell_glyph(cell: _RingCell, line_weight: Weight, glyphs: GlyphSet, dot_mask: int) -> str:
     dots = cell.dots[line_weight] & dot_mask
     if glyphs == "braille":
@@ -211,6 +217,11 @@ def _dot_masks_with_gaps(ring: RingGeometry, gap_angles: tuple[float, ...]) -> d
     return {(number % ring.width, number // ring.width): dots for number, dots in pattern}
 
 
+def names_all_replicas(width: int, height: int, segments: tuple[RingSegment, ...]) -> bool:
+    """Return whether a picture of this size lists every replica beside each segment."""
+    return bool(_replica_label_boxes(RingGeometry(width, height, 1), segments))
+
+
 @lru_cache(maxsize=16)
 def segment_label_boxes(
     width: int, height: int, segments: tuple[RingSegment, ...]
@@ -219,6 +230,8 @@ def segment_label_boxes(
     is empty unless every mark fits beside its segment.
     """
     band = RingGeometry(width, height, 1)
+    if labels := _replica_label_boxes(band, segments):
+        return labels
     longest = max((len(segment.mark) for segment in segments), default=0)
     if not longest or tau * band.radius < _MARKED_DOTS_MIN * len(segments):
         return ()
@@ -244,6 +257,80 @@ def segment_label_boxes(
         boxes.append(Box(left, row, size, 1))
         taken.update((left + dx, row) for dx in range(-1, size + 1))
     return tuple(boxes)
+
+
+@lru_cache(maxsize=16)
+def _replica_label_boxes(band: RingGeometry, segments: tuple[RingSegment, ...]) -> tuple[Box, ...]:
+    """Return the place of each segment's list of replicas, as wide as possible. The result is empty
+    unless every segment has such a list, and all of them fit.
+    """
+    initials = [replica.initial for segment in segments for replica in segment.replicas]
+    if not initials or not all(initials):
+        return ()
+    for padding, row_gap in ((2, 1), (1, 1), (1, 0)):
+        columns = max(map(len, initials)) + padding
+        boxes: list[Box] = []
+        for index, segment in enumerate(segments):
+            turn = (index + 0.5) / len(segments)
+            box = _outer_box_at(band, turn, columns * len(segment.replicas), boxes, row_gap)
+            if box is None:
+                break
+            boxes.append(box)
+        else:
+            return tuple(boxes)
+    return ()
+
+
+def _outer_box_at(
+    band: RingGeometry, turn: float, width: int, taken: list[Box], row_gap: int
+) -> Box | None:
+    """Return a free row of cells beside a position on the band. The row may cover the band, but
+    leaves the inside to the nodes.
+    """
+    centre_x, centre_y = band.centre
+    x = (centre_x + (band.radius + width) * sin(turn * tau)) / DOTS_X - width / 2
+    y = (centre_y - (band.radius + 2) * cos(turn * tau)) / DOTS_Y - 0.5
+    x = min(max(0.0, x), band.width - width)
+    free: list[tuple[float, Box]] = []
+    for row in range(max(0, round(y) - 1), min(band.height, round(y) + 2)):
+        for left in range(max(0, round(x) - 4), min(band.width - width, round(x) + 4) + 1):
+            nearest_x = min(max(centre_x, left * DOTS_X), (left + width) * DOTS_X)
+            distance = hypot(nearest_x - centre_x, (row + 0.5) * DOTS_Y - centre_y)
+            is_taken = any(
+                abs(b.y - row) <= row_gap and b.x - width <= left <= b.right for b in taken
+            )
+            if distance >= band.inner_radius and not is_taken:
+                free.append((hypot(left - x, 2 * (row - y)), Box(left, row, width, 1)))
+    return min(free)[1] if free else None
+
+
+def replica_chip(replica: ReplicaMark, glyphs: GlyphSet) -> tuple[str, CellStyle]:
+    """Return the text and the style of a replica in a label. A symbol marks a failed or new one."""
+    match replica.state:
+        case "up":
+            return f" {replica.initial}", CellStyle("title", "node.bg")
+        case "failed":
+            return f"{SETS[glyphs].dead}{replica.initial}", CellStyle("badge", "bad", bold=True)
+        case "new":
+            return f"+{replica.initial}", CellStyle("badge", "selection", bold=True)
+
+
+def paint_replica_label(
+    frame: Frame,
+    box: Box,
+    replicas: tuple[ReplicaMark, ...],
+    glyphs: GlyphSet,
+    *,
+    is_followed: bool = False,
+) -> None:
+    """Draw the replicas of a partition. Those of the followed key have that key's colour."""
+    columns = box.width // len(replicas)
+    for index, replica in enumerate(replicas):
+        text, style = replica_chip(replica, glyphs)
+        if is_followed and replica.state == "up":
+            style = INVERTED
+        x = box.x + index * columns
+        frame.text(x, box.y, text.ljust(columns), style.fg, bg=style.bg, bold=style.bold)
 
 
 @lru_cache(maxsize=8)
@@ -274,8 +361,9 @@ def draw_ring(
         else {}
     )
     for cell, arc in zip(cells, shown, strict=True):
-        # Gaps in a pattern would look like noise.
-        mask = kept.get((cell.x, cell.y), 0) if is_cut and arc.texture == "solid" else 0xFF
+        # Between short segments, gaps in a pattern would look like noise.
+        has_gaps = is_cut and (arc.texture == "solid" or bool(segments[0].replicas))
+        mask = kept.get((cell.x, cell.y), 0) if has_gaps else 0xFF
         if (character := _cell_glyph(cell, arc.weight, glyphs, mask)) != " ":
             character = _apply_texture(character, arc.texture, glyphs)
             frame.set_cell(
@@ -287,6 +375,10 @@ def draw_ring(
     boxes = (
         segment_label_boxes(geometry.width, geometry.height, segments) if geometry.margin else ()
     )
-    for box, (_, mark, ink, _) in zip(boxes, segments, strict=False):
-        frame.text(box.x, box.y, mark, ink.fg, bg=ink.bg, bold=ink.bold)
+    for box, segment in zip(boxes, segments, strict=False):
+        if segment.replicas and box.width > len(segment.mark):
+            paint_replica_label(frame, box, segment.replicas, glyphs)
+        else:
+            ink = segment.ink
+            frame.text(box.x, box.y, segment.mark, ink.fg, bg=ink.bg, bold=ink.bold)
     return frame

@@ -48,9 +48,7 @@ def test_key_is_on_the_band_and_covers_no_node(size: tuple[int, int], count: int
     members = (nodes(count),)
     for partition in range(count % 3, 64, 3):
         turn = (partition + 0.5) / 64
-        drawing = ClusterDiagram(
-            members, ARCS, pin=RingMarker(turn, ("a-long-key", "…key"), "partition")
-        )
+        drawing = ClusterDiagram(members, ARCS, pin=RingMarker(turn, ("a-long-key", "…key")))
         frame, (x, y) = draw_cluster(drawing, *size), RingGeometry(*size).cell_at(turn)
         boxes = named_boxes(drawing, size)
         assert len(boxes) == count or count == 100

@@ -13,10 +13,10 @@ from typing import Final
 from cluster.analysis.percentages import format_percent
 from cluster.values.members import NodeId
 from cluster.values.observed import ObservedRing, RingLayout
-from tui.draw.cluster_diagram import KEY_MARK, Arrow, ClusterDiagram, RingMarker
+from tui.draw.cluster_diagram import Arrow, ClusterDiagram, RingMarker
 from tui.draw.cluster_drawing import draw_cluster
 from tui.draw.frame import Frame, StyledText, StyledVariants
-from tui.draw.node_box import NodeBadge, NodeBox
+from tui.draw.node_box import KEY_MARK, NodeBadge, NodeBox
 from tui.draw.panel import Box, first_fitting, fit, paint_panel, paste_with_click_targets
 from tui.draw.ring_band import Arc, RingSegment, legend_swatch, segment_label_boxes
 from tui.glyphs import SETS

@@ -6,9 +6,9 @@ from collections import Counter
 from typing import Final
 
 from cluster.values.members import NodeId
-from tui.draw.cluster_diagram import KEY_MARK, Arrow
+from tui.draw.cluster_diagram import Arrow
 from tui.draw.frame import StyledText
-from tui.draw.node_box import NodeBadge
+from tui.draw.node_box import KEY_MARK, NodeBadge
 from tui.scene import Scene
 from tui.screens.observed.following import displayed_story, followed_in
 from tui.screens.panels.ring_state import ring_state, shorten

@@ -7,8 +7,8 @@ from typing import Final
 
 from cluster.values.members import natural_sort_key
 from cluster.values.observed import NamedProcess
-from tui.draw.cluster_diagram import KEY_MARK
 from tui.draw.frame import Frame, StyledSpan
+from tui.draw.node_box import KEY_MARK
 from tui.draw.panel import Box, dim_legend_entries, paint_panel
 from tui.glyphs import SETS
 from tui.scene import Scene

@@ -13,9 +13,8 @@ from typing import Final, NamedTuple
 
 from cluster.values.members import NodeId
 from cluster.values.snapshot import RingTable
-from tui.draw.cluster_diagram import KEY_MARK
 from tui.draw.frame import Frame, StyledSpan, StyledText
-from tui.draw.node_box import Condition
+from tui.draw.node_box import KEY_MARK, Condition
 from tui.draw.panel import Box, TextVariants, first_fitting, paint_panel
 from tui.glyphs import SETS, GlyphSet
 from tui.scene import Scene

@@ -233,11 +233,13 @@ def short_node_labels(scene: Scene, width: int = LABEL_WIDTH) -> dict[str, str]:
 
 
 @lru_cache(maxsize=8)
-def node_initials(names: tuple[NodeId, ...]) -> dict[NodeId, str]:
+def node_initials(
+    names: tuple[NodeId, ...], nodes_max: int = _MARKED_NODES_MAX
+) -> dict[NodeId, str]:
     """Return the number or letter that stands for each node beside the ring, such as "4" for n4.
     The result is empty if there are too many nodes, or if their names have no such short part.
     """
-    if not 1 < len(names) <= _MARKED_NODES_MAX:
+    if not 1 < len(names) <= nodes_max:
         return {}
     labels = list(node_labels(names, LABEL_WIDTH).values())
     prefix = labels[0][: common_prefix_length(labels)]

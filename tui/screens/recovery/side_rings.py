@@ -19,6 +19,7 @@ from tui.screens.panels.cluster_picture.summary import (
     needs_monochrome,
     ring_arcs_and_has_highlight,
     ring_segments_and_legend,
+    share_text,
 )
 from tui.screens.panels.ring_state import ring_state
 from tui.screens.recovery.sides import assessed_sides, describe_netsplit_side, paint_lines
@@ -63,7 +64,7 @@ def _paint_netsplit_side(frame: Frame, scene: Scene, box: Box, side: Side, ring:
     )
     owned, dead = partitions_by_node(ring), SETS[scene.glyphs].dead
     nodes = (
-        node._replace(share=f"{len(owned.get(name, ()))}/{ring.partitions}")
+        node._replace(share=share_text(ring, len(owned.get(name, ()))))
         if name in side.nodes
         else node._replace(condition="down", symbol=dead, caption="split", tags=())
         for name, node in boxes.items()

@@ -6,9 +6,8 @@ from typing import Final, NamedTuple
 
 from cluster.values.members import NodeId
 from cluster.values.snapshot import RingTable
-from tui.draw.cluster_diagram import KEY_MARK
 from tui.draw.frame import Frame, StyledVariants
-from tui.draw.node_box import NodeBox, text_and_fill_colours
+from tui.draw.node_box import KEY_MARK, NodeBox, text_and_fill_colours
 from tui.draw.panel import Box, RemainingBox, TextVariants, first_fitting, paint_panel
 from tui.scene import Scene
 from tui.screens.panels.outdated import drawn_condition

@@ -18,6 +18,7 @@ from tui.screens.events.screen import paint_events_panel
 from tui.screens.observed.ring_screen import paint_rings
 from tui.screens.panels.cluster_picture.panel import (
     diagram_legend,
+    drawing_box,
     owner_labels_legend,
     paint_border,
     paint_cluster_diagram,
@@ -41,7 +42,7 @@ _SIDE_COLUMN: Final = 112
 _WIDE: Final = 160
 """Width from which the Ownership table spans the screen again, with two cells per partition."""
 _ALL_PANELS_ROWS: Final = 18
-_SEGMENTED_ROWS: Final = 17
+_SEGMENTED_ROWS: Final = 19
 """Rows that the picture needs to draw 64 partitions as separate segments."""
 _TALL: Final = 26
 _LOOKUP_ROWS: Final = 11
@@ -118,7 +119,8 @@ def _paint_ring(frame: Frame, scene: Scene, box: Box, location: PartitionLocatio
     summary = summarise_cluster(scene)
     counted = bool(summary.entries) and box.height >= _TALL
     picture, counts = box.inset(1, 1).split_bottom(_COUNT_ROWS if counted else 0)
-    entries = ring_disagreement_legend(scene) + owner_labels_legend(summary, picture)
+    marks = owner_labels_legend(scene, summary, drawing_box(scene, location, picture))
+    entries = ring_disagreement_legend(scene) + marks
     paint_border(
         frame,
         box,

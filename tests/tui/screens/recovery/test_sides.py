@@ -17,7 +17,7 @@ from cluster.store.ring import partition_of
 from cluster.values.fault_actions import parse_fault
 from cluster.values.members import NodeId
 from tests.tui.truth.run import Run
-from tui.draw.cluster_diagram import KEY_MARK
+from tui.draw.node_box import KEY_MARK
 from tui.scene import Scene
 from tui.screens.panels.cluster_picture.nodes import node_boxes
 from tui.screens.panels.ring_state import highlighted_key_location, ring_state

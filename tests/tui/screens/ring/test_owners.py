@@ -91,15 +91,13 @@ def test_each_partition_has_the_number_of_its_first_replica(size: tuple[int, int
     assert set(band_roles(frame)) == {"selection", "band"}
 
 
-@pytest.mark.parametrize(("nodes", "size"), [(5, (38, 17)), (13, (58, 27))])
-def test_numbers_are_dropped_before_shares(nodes: int, size: tuple[int, int]) -> None:
-    text, ring = (
-        "\n".join(panel(cluster_of(nodes), *size).lines()[1:-1]),
-        table(tuple(names(nodes))),
-    )
-    shares = [sum(index in owners for owners in ring.owners) for index in range(nodes)]
-    assert sorted(map(int, re.findall(r"(\d+)/64", text))) == sorted(shares)
-    assert not re.search(r" \d ", text)
+@pytest.mark.parametrize(("nodes", "size"), [(5, (38, 17)), (9, (58, 27))])
+def test_without_a_key_each_node_shows_its_share(nodes: int, size: tuple[int, int]) -> None:
+    frame = panel(replace(cluster_of(nodes), followed_key=""), *size)
+    text, ring = "\n".join(frame.lines()[1:-1]), table(tuple(names(nodes)))
+    owned = [sum(index in owners for owners in ring.owners) for index in range(nodes)]
+    shares = sorted(map(int, re.findall(r"(\d+)%", text)))
+    assert shares == [100 * count // 64 for count in sorted(owned)]
 
 
 def test_join_highlights_the_moved_partitions_for_a_while() -> None:

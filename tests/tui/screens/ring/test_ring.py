@@ -32,7 +32,7 @@ from tui.draw.frame import Frame, style_by_id
 from tui.draw.node_box import NodeBox
 from tui.draw.node_layout import overlaps_any
 from tui.draw.panel import Box
-from tui.draw.ring_band import Arc, RingSegment
+from tui.draw.ring_band import Arc
 from tui.glyphs import GlyphSet, ascii_only
 from tui.scene import Scene
 from tui.screens.panels.cluster_picture.panel import paint_ring_panel
@@ -124,26 +124,20 @@ def test_selection_does_not_hide_degraded_partitions(selected: str) -> None:
     assert lit["warn"] > band_dots(panel(scene))["warn"] / 2
 
 
-def test_dead_node_is_hollow_and_suspect_node_is_amber() -> None:
+def test_the_name_of_a_node_has_the_colour_of_its_state() -> None:
     def fills(frame: Frame, name: str) -> set[str]:
         hit = next(hit for hit in frame.hits if hit.target == name)
-        return {style_by_id(ink).bg for ink in frame.inks[hit.y + 1][hit.x : hit.x + hit.width]}
+        return {style_by_id(ink).bg for ink in frame.inks[hit.y][hit.x : hit.x + hit.width]}
 
     assert fills(panel(moment("quiet")), "n4") == {"node.bg"}
     assert fills(panel(moment("suspected")), "n4") == {"warn"}
-    assert fills(panel(moment("dead")), "n4") == {""}
+    assert fills(panel(moment("dead")), "n4") == {"bad"}
+    assert fills(panel(replace(moment("dead"), colour=False)), "n4") == {""}
 
 
-def test_key_is_tagged_on_its_replicas_and_a_hint_only_where_one_is_reported() -> None:
-    scene = cluster_of(5, "n3")
-    frame = panel(scene)
-    assert [name for name in names(5) if "◆" in node_text(frame, name)] == ["n4", "n5"]
-    assert "◇" not in text(frame)
-    hints = next(node.hints for node in moment("dead").view.nodes.values() if node.hints)
-    n1 = scene.view.nodes[NodeId("n1")]
-    holder = replace(n1, hints=(replace(hints[0], target=NodeId("n3")),))
-    view = replace(scene.view, nodes=scene.view.nodes | {n1.name: holder})
-    assert "◇" in node_text(panel(replace(scene, view=view)), "n1")
+def test_without_values_the_running_owners_of_a_key_are_tagged() -> None:
+    frame = panel(cluster_of(5, "n3"))
+    assert [name for name in names(5) if "◆ owner" in node_text(frame, name)] == ["n4", "n5"]
 
 
 def test_nodes_regroup_by_side_in_a_split() -> None:
@@ -159,7 +153,7 @@ def test_large_cluster_names_the_dead_node_and_the_replicas() -> None:
 
 
 def test_redis_arcs_carry_the_names_of_their_masters() -> None:
-    frame = panel(redis())
+    frame = panel(replace(redis(), followed_key=""))
     counts = Counter(re.findall(r"r700\d", text(frame)))
     assert [counts[f"r700{n}"] for n in range(1, 7)] == [2, 2, 2, 1, 1, 1]
 
@@ -275,14 +269,6 @@ def test_any_size_gives_a_frame_of_that_size(
         assert_known_roles(frame)
 
 
-@pytest.mark.parametrize(("size", "tag"), [((56, 26), "◆ key"), ((96, 46), "◆ …/q2/player5")])
-def test_a_long_key_is_shortened_on_its_replicas(size: tuple[int, int], tag: str) -> None:
-    frame = Frame(*size)
-    scene = scene_at(QUIET, followed_key="quiz/room1/q2/player5")
-    paint_ring_panel(frame, scene, Box(0, 0, *size))
-    assert "\n".join(frame.lines()).count(tag) >= 3
-
-
 def test_the_label_of_a_key_never_touches_a_tall_node() -> None:
     nodes = tuple(NodeBox(name, name) for name in names(5))
     for partition in range(64):
@@ -291,13 +277,3 @@ def test_the_label_of_a_key_never_touches_a_tall_node() -> None:
         ((y, line),) = ((y, line) for y, line in enumerate(frame.lines()) if "cat meow" in line)
         surroundings = Box(line.index("cat meow"), y - 1, len("cat meow"), 3)
         assert not overlaps_any(surroundings, (Box(*hit[:4]) for hit in frame.hits)), partition
-
-
-def test_the_marks_keep_their_distance_from_the_caption_of_a_key() -> None:
-    nodes = tuple(NodeBox(name, name) for name in names(5))
-    segments = tuple(RingSegment(partition / 64, "1") for partition in range(64))
-    for partition in range(0, 64, 3):
-        pin = RingMarker((partition + 0.5) / 64, ("cat",), f"partition {partition}")
-        drawing = ClusterDiagram((nodes,), (Arc("band"),) * 64, pin=pin, segments=segments)
-        text = "\n".join(draw_cluster(drawing, 48, 26).lines())
-        assert not re.search(r"partition \d+ {1,2}\d|\d {1,2}partition", text), partition

@@ -27,6 +27,11 @@ from tui.screens.panels.cluster_picture.summary import (
     replica_marks,
     summarise_cluster,
 )
+from tui.screens.panels.cluster_picture.values import (
+    caption_variants,
+    pictured_copies,
+    stored_value,
+)
 from tui.screens.panels.followed import playing_trace_and_rows_played, visible_message_arrows
 from tui.screens.panels.ring_state import (
     LABEL_WIDTH,
@@ -35,6 +40,7 @@ from tui.screens.panels.ring_state import (
     short_node_labels,
     shorten,
 )
+from tui.status.details.key_copies import NodeCopy
 from tui.status.details.key_detail import truncate_key
 from tui.status.health.incidents import one_way_cuts_text
 from tui.status.state.assessment import assess
@@ -78,10 +84,15 @@ def build_diagram(
     nodes = node_boxes(scene, state, labels, location, number_replicas=number_replicas)
     for name, share in summary.shares:
         is_new = summary.move is not None and name in summary.move.joined
-        nodes[name] = nodes[name]._replace(share=share, is_new=is_new)
+        caption = nodes[name].caption or ("joined" if is_new else "")
+        nodes[name] = nodes[name]._replace(share=share, is_new=is_new, caption=caption)
     for name, badge in (badges or {}).items():
         if name in nodes:
             nodes[name] = nodes[name]._replace(tags=(badge,))
+    copies = pictured_copies(scene, location)
+    for name, node in nodes.items() if copies.nodes else ():
+        copy = copies.nodes.get(name, NodeCopy(name, "unknown"))
+        nodes[name] = node._replace(stored=stored_value(copy), tags=(), share="")
     diagram = ClusterDiagram(
         sides=tuple(tuple(nodes[name] for name in side) for side in nodes_by_netsplit_side(state)),
         arcs=summary.arcs,
@@ -90,6 +101,8 @@ def build_diagram(
         segments=summary.segments,
         glyphs=scene.glyphs,
         colour=scene.colour,
+        captions=caption_variants(copies),
+        caption_role=copies.caption.tone,
     )
     ring = state.table
     if ring is None or not state.has_ring:
@@ -118,9 +131,11 @@ def arrows_and_legend(
     arrows, legend = message_arrows(scene), list[StyledText]()
     story = scene.story_selection.pictured or playing_trace_and_rows_played(scene)[0]
     if arrows and location and story and story.key not in ("", truncate_key(location.key)):
+        if scene.story_selection.pictured is None and pictured_copies(scene, location).nodes:
+            arrows = ()  # They would point at nodes whose values they don't change.
         # In colour, these arrows would seem to belong to the key that is marked.
         arrows = tuple(arrow._replace(role="faint") for arrow in arrows)
-        legend.append([("▶", "faint"), (" another key", "muted")])
+        legend += [[("▶", "faint"), (" another key", "muted")]] if arrows else []
     if cuts := links_cut_one_way(scene.view):
         # The direction of the cut matters more than the messages that are replayed.
         arrows = tuple(_cut_arrow(*link, label="cut") for link in cuts[:_CUT_LINKS_MAX])
@@ -169,7 +184,7 @@ def _key_marker(
     if len(location.key) > _SHORT_KEY_MAX:
         # A short word beside the marker is clearer than the key itself several rows away.
         labels += ("key",)
-    return RingMarker(turn, labels, caption=place, replicas=replicas)
+    return RingMarker(turn, labels, replicas=replicas)
 
 
 def _ranges_by_master(ring: RingTable, node_labels: dict[str, str]) -> tuple[OwnedRange, ...]:

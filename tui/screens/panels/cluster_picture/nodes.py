@@ -2,16 +2,11 @@
 
 from __future__ import annotations
 
-from functools import lru_cache
 from itertools import combinations
 from typing import Final
 
 from cluster.values.members import MemberState, NodeId
-from tui.draw.cluster_diagram import (
-    HINT_MARK,
-    KEY_MARK,
-)
-from tui.draw.node_box import NodeBadge, NodeBox
+from tui.draw.node_box import KEY_MARK, NodeBadge, NodeBox
 from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.panels.outdated import (
@@ -20,11 +15,9 @@ from tui.screens.panels.outdated import (
 )
 from tui.screens.panels.ring_state import (
     RingState,
-    down_owner_by_fallback_node,
     has_masters,
     master_role_name,
     owners_on_other_netsplit_sides,
-    shorten,
 )
 from tui.status.state.agreement import is_live
 from tui.status.state.masters import master_status_of
@@ -33,13 +26,9 @@ from tui.status.state.placement import (
     partitions_by_node,
 )
 from tui.status.state.requirements import outdated_replicas
-from tui.view.format import (
-    counted,
-    short_number,
-)
 
 _ORDINALS: Final = ("1st", "2nd", "3rd")
-_TAG_WIDTHS: Final = range(24, 8, -1)
+_OWNER_TEXTS: Final = ("owner",)
 _MESH_NODES_MAX: Final = 8
 """With more peers than this, only the links of the selected node are drawn."""
 
@@ -53,43 +42,38 @@ def nodes_by_netsplit_side(state: RingState) -> list[list[NodeId]]:
     return [sorted(side, key=names.index) for side in state.sides] or [names]
 
 
-def _badges_by_node(
-    scene: Scene, state: RingState, location: PartitionLocation | None, *, number_replicas: bool
-) -> dict[NodeId, tuple[NodeBadge, ...]]:
-    """Return the labels to draw on the nodes in the cluster picture.
-
-    A node gets a label if it stores a replica of the key that the user follows, or hints for such a
-    replica. During a network split, every node that stores hints gets a label.
-    """
-    tags: dict[NodeId, tuple[NodeBadge, ...]] = {}
-    nodes = scene.view.nodes
-    if location is not None:
-        for index, name in enumerate(location.replicas):
-            ordinal = _ORDINALS[index] if index < len(_ORDINALS) else f"{index + 1}th"
-            ranked = number_replicas and state.has_ring and location.slot is None and location.key
-            texts = (ordinal,) if ranked else _key_abbreviations(location.key)
-            if state.conditions[name] != "down":
-                tags[name] = (NodeBadge(KEY_MARK, texts if location.key else (ordinal,), "accent"),)
-        for name in owners_on_other_netsplit_sides(state, location) if location.key else ():
-            tags[name] = (NodeBadge(KEY_MARK, _key_abbreviations(location.key), "accent"),)
-    if state.membership.network_groups:
-        for name in state.membership.observers:
-            if count := sum(hints.count for hints in nodes[name].hints):
-                texts = (counted(count, "hint"), short_number(count))
-                tags[name] = (*tags.get(name, ()), NodeBadge(HINT_MARK, texts, "warn"))
-    elif location is not None:
-        for name, replica in down_owner_by_fallback_node(state, location).items():
-            if any(hints.target == replica and hints.count for hints in nodes[name].hints):
-                tags[name] = (NodeBadge(HINT_MARK, (f"hint for {replica}", "hint"), "warn"),)
-    return tags
+def _replica_badges(
+    state: RingState, location: PartitionLocation, *, number_replicas: bool
+) -> dict[NodeId, NodeBadge]:
+    """Return a tag for each running owner of a partition, for a picture that has no values."""
+    badges: dict[NodeId, NodeBadge] = {}
+    is_ranked = not location.key or (number_replicas and state.has_ring and location.slot is None)
+    for index, name in enumerate(location.replicas):
+        if state.conditions[name] != "down":
+            texts = (_ordinal(index),) if is_ranked else _OWNER_TEXTS
+            badges[name] = NodeBadge(KEY_MARK, texts, "accent")
+    for name in owners_on_other_netsplit_sides(state, location) if location.key else ():
+        badges[name] = NodeBadge(KEY_MARK, _OWNER_TEXTS, "accent")
+    return badges
 
 
-@lru_cache(maxsize=8)
-def _key_abbreviations(key: str) -> tuple[str, ...]:
-    """Return a key and its shortened forms for a node's tag, longest first. The last form is the
-    word "key", because a few letters of a key would be unreadable.
-    """
-    return tuple(dict.fromkeys((key, *(shorten(key, width) for width in _TAG_WIDTHS), "key")))
+def _ordinal(index: int) -> str:
+    return _ORDINALS[index] if index < len(_ORDINALS) else f"{index + 1}th"
+
+
+def failure_cause(scene: Scene, name: NodeId) -> str:
+    """Return "paused", "killed" or "wiped" if that is why a node isn't running, or else ""."""
+    node = scene.view.nodes.get(name)
+    if node is None or node.process not in ("paused", "gone"):
+        return ""
+    if node.process == "paused":
+        return "paused"
+    for incident in reversed(scene.view.incidents):
+        if incident.is_failure_of(name) and incident.epoch == node.epoch:
+            if incident.wiped:
+                return "wiped"
+            return "killed" if incident.fault == "kill" else ""
+    return ""
 
 
 def node_boxes(
@@ -101,17 +85,18 @@ def node_boxes(
     number_replicas: bool,
 ) -> dict[NodeId, NodeBox]:
     """Return the box of each node, with its state, its role and its tags."""
-    glyphs, tags = (
-        SETS[scene.glyphs],
-        _badges_by_node(scene, state, key_location, number_replicas=number_replicas),
-    )
+    glyphs = SETS[scene.glyphs]
+    badges: dict[NodeId, NodeBadge] = {}
+    if key_location is not None:
+        badges = _replica_badges(state, key_location, number_replicas=number_replicas)
     outdated = outdated_replicas(scene.view)
     boxes: dict[NodeId, NodeBox] = {}
     for name, node_state in state.states.items():
         node, condition = scene.view.nodes.get(name), state.conditions[name]
         symbol, caption = "", ""
         if condition != "up":
-            symbol, caption = node_state.glyph(scene.glyphs), node_state.label
+            symbol = node_state.glyph(scene.glyphs)
+            caption = failure_cause(scene, name) or node_state.label
         elif replica := outdated.get(name):
             symbol, caption = glyphs.suspect, replica_state_label(replica)
             condition = drawn_condition(scene, name)
@@ -119,9 +104,14 @@ def node_boxes(
         if role and condition != "down":
             symbol = glyphs.crown if role == "acting" else glyphs.shadow
             caption = caption or master_role_name(scene)
-        selected = name == scene.selected
         boxes[name] = NodeBox(
-            name, labels[name], condition, symbol, caption, tags.get(name, ()), selected
+            name=name,
+            label=labels[name],
+            condition=condition,
+            symbol=symbol,
+            caption=caption,
+            tags=(badges[name],) if name in badges else (),
+            selected=name == scene.selected,
         )
     return boxes
 

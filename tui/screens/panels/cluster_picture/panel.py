@@ -5,19 +5,18 @@ from __future__ import annotations
 from typing import Final
 
 from cluster.values.members import NodeId
-from tui.draw.cluster_diagram import (
-    HINT_MARK,
-    KEY_MARK,
-    Arrow,
-)
+from tui.draw.cluster_diagram import Arrow
 from tui.draw.cluster_drawing import draw_cluster
 from tui.draw.frame import Frame, StyledText
-from tui.draw.node_box import NodeBadge
+from tui.draw.node_box import KEY_MARK, NodeBadge
 from tui.draw.node_layout import CIRCLE_NODES_MAX
-from tui.draw.panel import Box, first_fitting, paint_panel, paste_with_click_targets
+from tui.draw.panel import Box, first_fitting, fit, paint_panel, paste_with_click_targets
 from tui.draw.ring_band import (
     Arc,
+    RingSegment,
     legend_swatch,
+    names_all_replicas,
+    replica_chip,
     segment_label_boxes,
 )
 from tui.glyphs import SETS
@@ -26,6 +25,7 @@ from tui.scene import Scene
 from tui.screens.panels.cluster_picture.description import arrows_and_legend, build_diagram
 from tui.screens.panels.cluster_picture.nodes import connected_node_pairs
 from tui.screens.panels.cluster_picture.summary import ELSEWHERE, ClusterSummary, summarise_cluster
+from tui.screens.panels.cluster_picture.values import caption_variants, pictured_copies
 from tui.screens.panels.ring_state import (
     LABEL_WIDTH,
     has_masters,
@@ -45,6 +45,9 @@ from tui.view.format import (
 from tui.view.text_width import text_width
 
 _TAG_WIDTH_MAX: Final = 24
+_CAPTION_ROWS_MIN: Final = 18
+"""Rows from which a picture has a row for its caption. In a lower one, the border has the caption."""
+_BORDER_COLUMNS: Final = 5
 DRAWING_MIN: Final = (16, 5)
 """Columns and rows below which the panel shows only its title and status."""
 
@@ -55,7 +58,8 @@ def paint_ring_panel(frame: Frame, scene: Scene, box: Box, tab: ScreenName | Non
     """
     summary, location = summarise_cluster(scene), highlighted_key_location(scene)
     arrows, entries = arrows_and_legend(scene, location)
-    paint_border(frame, box, summary, entries + diagram_legend(scene, summary, location, box), tab)
+    entries += diagram_legend(scene, summary, location, box)
+    paint_border(frame, box, summary, entries, tab)
     paint_cluster_diagram(frame, scene, box.inset(1, 1), summary, location, arrows=arrows)
 
 
@@ -109,7 +113,20 @@ def paint_cluster_diagram(
     )
     if badges is not None:
         diagram = diagram._replace(tag_width=min(_TAG_WIDTH_MAX, box.width // 3))
-    paste_with_click_targets(frame, draw_cluster(diagram, box.width, box.height), box.x, box.y)
+    picture = drawing_box(scene, key_location, box)
+    if picture != box:
+        caption = first_fitting(diagram.captions, box.width) or fit(diagram.captions[-1], box.width)
+        x = box.x + (box.width - text_width(caption)) // 2
+        frame.text(x, picture.bottom, caption, diagram.caption_role)
+    drawn = draw_cluster(diagram._replace(captions=()), picture.width, picture.height)
+    paste_with_click_targets(frame, drawn, box.x, box.y)
+
+
+def drawing_box(scene: Scene, key_location: PartitionLocation | None, box: Box) -> Box:
+    """Return the part of a picture's box that remains above the caption."""
+    if box.height >= _CAPTION_ROWS_MIN and pictured_copies(scene, key_location).nodes:
+        return box._replace(height=box.height - 1)
+    return box
 
 
 def _label_width(scene: Scene, box: Box) -> int:
@@ -149,7 +166,8 @@ def diagram_legend(
 ) -> list[StyledText]:
     """Return the entries for the bottom border of the panel in `box`, most important first."""
     state, glyphs = ring_state(scene), SETS[scene.glyphs]
-    marks = owner_labels_legend(summary, box.inset(1, 1))
+    inner, copies = box.inset(1, 1), pictured_copies(scene, key_location)
+    marks = owner_labels_legend(scene, summary, drawing_box(scene, key_location, inner))
     colours = [
         [legend_swatch(entry.arc, scene.glyphs), (f" {entry.short}", "muted")]
         for entry in summary.entries
@@ -158,6 +176,10 @@ def diagram_legend(
     if sum(text_width(text) + 1 for entry in colours for text, _ in entry) > box.width - 3:
         colours.sort(key=lambda entry: entry[0][1] != "bad")  # Red must never be left out.
     entries = ring_disagreement_legend(scene) + colours + marks
+    if copies.nodes and inner.height < _CAPTION_ROWS_MIN:
+        variants, room = caption_variants(copies), box.width - _BORDER_COLUMNS
+        caption = first_fitting(variants, room) or fit(variants[-1], room)
+        entries.insert(0, [(caption, copies.caption.tone)])
     line = legend_swatch(Arc("band", "line"), scene.glyphs)
     if has_masters(scene):
         entries.append([(glyphs.crown, "title"), (f" {master_role_name(scene)}", "muted")])
@@ -166,14 +188,26 @@ def diagram_legend(
         entries.append([line, (" see each other as alive", "muted")])
     if len(state.states) > CIRCLE_NODES_MAX:
         entries.append([(glyphs.alive, "band"), (" node", "muted")])
-    if state.has_ring and state.membership.network_groups and not has_masters(scene):
-        entries.append([(HINT_MARK, "warn"), (" hints", "muted")])
     if key_location is not None and key_location.key:
         entries.append([(KEY_MARK, "accent"), (f" key “{shorten(key_location.key, 16)}”", "muted")])
     return entries
 
 
-def owner_labels_legend(summary: ClusterSummary, picture: Box) -> list[StyledText]:
+def owner_labels_legend(scene: Scene, summary: ClusterSummary, picture: Box) -> list[StyledText]:
     """Return the legend entry for the marks of the segments, if a picture of that size has them."""
+    if names_all_replicas(picture.width, picture.height, summary.segments):
+        return [_replica_labels_legend(scene, summary.segments)]
     shown = segment_label_boxes(picture.width, picture.height, summary.segments)
     return [summary.marks_legend] if shown and summary.marks_legend else []
+
+
+def _replica_labels_legend(scene: Scene, segments: tuple[RingSegment, ...]) -> StyledText:
+    """Explain the mark of a new or a failed replica, or else the first segment's label."""
+    replicas = [replica for segment in segments for replica in segment.replicas]
+    for state, meaning in (("new", "moved to {}"), ("failed", "{} is down")):
+        if replica := next((each for each in replicas if each.state == state), None):
+            text, style = replica_chip(replica, scene.glyphs)
+            return [(text, style.bg), (f" {meaning.format(replica.label)}", "muted")]
+    initials = " ".join(replica.initial for replica in segments[0].replicas)
+    names = " ".join(replica.label for replica in segments[0].replicas)
+    return [(initials, "title"), (f" stored on {names}", "muted")]

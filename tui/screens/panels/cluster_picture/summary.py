@@ -75,6 +75,8 @@ SELECTED_MARK: Final = CellStyle("selection", bold=True)
 ELSEWHERE: Final = "elsewhere"
 RANGES_MAX: Final = 24
 """With more ranges than this, ownership is too fragmented to label each range with its owner."""
+_INITIALS_MAX: Final = 99
+"""Number of nodes up to which a list of replicas may use their numbers in place of their names."""
 NAMED_PARTITIONS_MAX: Final = 16
 """Number of partitions up to which every segment names all its replicas."""
 
@@ -165,12 +167,7 @@ def _summarise_ring(
         degraded = entries[1]._replace(short=label, long="lack a current replica")
         entries = (entries[0], degraded, *entries[2:])
     status, role = _ring_status_label(scene, ring, health)
-    shares = {
-        name: f"{percent_of_ring(ring, len(own))}%"
-        if ring.slots
-        else f"{len(own)}/{ring.partitions}"
-        for name, own in by_node.items()
-    }
+    shares = {name: share_text(ring, len(own)) for name, own in by_node.items()}
     if move is not None:
         arcs, _ = ring_arcs_and_has_highlight(health.partitions, move.partitions, shaped, "accent")
         shares = {name: f"{change:+}" if change else "±0" for name, change in move.changes.items()}
@@ -206,6 +203,11 @@ def _summarise_ring(
     )
 
 
+def share_text(ring: RingTable, partitions: int) -> str:
+    """Return the part of the ring of which a node has a replica, such as "owns 64%"."""
+    return f"owns {percent_of_ring(ring, partitions)}%"
+
+
 def _with_outdated_partitions(scene: Scene, health: RingHealth) -> RingHealth:
     """Rate the partitions of each outdated node as degraded, unless they are already worse."""
     levels = list(health.partitions)
@@ -229,7 +231,8 @@ def replica_marks(
     ring: RingTable, partition: int, move: RingDiff | None, failed: frozenset[NodeId]
 ) -> tuple[ReplicaMark, ...]:
     """Return the replicas of a partition in order of preference, each with its state."""
-    initials, labels = node_initials(ring.members), node_labels(ring.members, LABEL_WIDTH)
+    initials = node_initials(ring.members, _INITIALS_MAX)
+    labels = node_labels(ring.members, LABEL_WIDTH)
     marks: list[ReplicaMark] = []
     for owner in ring.owners[partition]:
         name = ring.members[owner]
@@ -341,7 +344,7 @@ def health_legend_entries(
         few = "none" if quorum == 1 else "1 or none" if quorum == 2 else f"under {quorum}"
         texts = [
             (up, f"have {up}"),
-            (f"only {some}", f"have {some} up: still a quorum"),
+            (f"only {some} up", f"have {some} up: still a quorum"),
             (f"{few} up", f"have {few} up"),
         ]
         if health.divided:

@@ -1,0 +1,69 @@
+"""Converts each node's copy of the followed key to the value and the note that its card shows."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from tui.draw.node_box import StoredValue, ValueKind
+from tui.scene import Scene
+from tui.screens.panels.followed import followed_copies
+from tui.status.details.key_copies import NO_COPIES, CopyState, KeyCopies, NodeCopy
+from tui.status.state.placement import PartitionLocation
+
+_KINDS: Final[dict[CopyState, ValueKind]] = {
+    "current": "current",
+    "outdated": "outdated",
+    "conflicting": "current",
+    "siblings": "siblings",
+    "missing": "missing",
+    "wiped": "missing",
+    "none": "none",
+    "unknown": "none",
+}
+
+
+def pictured_copies(scene: Scene, location: PartitionLocation | None) -> KeyCopies:
+    """Return the copies that a picture shows. There are none if the key's values aren't observed,
+    or if the picture marks a partition instead of that key.
+    """
+    copies = followed_copies(scene)
+    if not copies.caption.text or (location is not None and location.key != copies.key):
+        return NO_COPIES
+    return copies
+
+
+def caption_variants(copies: KeyCopies) -> tuple[str, ...]:
+    """Return the caption of the copies, its first sentence and its short form, longest first."""
+    text, short = copies.caption.text, copies.caption.short
+    first, separator, _ = text.partition(". ")
+    variants = {text, short, f"{first}." if separator else ""} - {""}
+    return tuple(sorted(variants, key=lambda variant: (-len(variant), variant)))
+
+
+def stored_value(copy: NodeCopy) -> StoredValue:
+    """Return the content of a node's card."""
+    kind, notes, placeholder = _KINDS[copy.state], (copy.label,), ""
+    if copy.state == "conflicting" and copy.branch:
+        kind = "concurrent"
+    if copy.state == "missing":
+        placeholder, notes = "no copy", ("replica",)
+    elif copy.state == "wiped":
+        placeholder = "empty"
+    elif copy.values and kind != "outdated":
+        if copy.last_known:
+            notes += ("on disk",)
+        elif copy.hints_for and not copy.is_replica:
+            kind = "hint"
+            notes += (f"hint {' '.join(copy.hints_for)}", "hint")
+        elif copy.caught_up:
+            notes += ("arrived",)
+        elif not copy.is_replica:
+            notes += ("extra",)
+    return StoredValue(
+        kind=kind,
+        values=copy.values,
+        notes=notes,
+        is_last_known=copy.last_known,
+        note_role=copy.tone,
+        placeholder=placeholder,
+    )
