@@ -1,13 +1,15 @@
 """Settings for all tests: SIGINT handling, scheduling, and the size of a run.
 
 `./demo.sh test` runs only the first seeds of each test and a few examples of each property. With
-`--slow`, it runs all of them. Both modes are deterministic.
+`--slow`, it runs all of them. Both modes are deterministic. CI's rules for skips and reruns are in
+`tests/policy/outcomes.py`.
 """
 
 from __future__ import annotations
 
 import gc
 import signal
+from collections import defaultdict
 from collections.abc import Iterator
 from itertools import count
 
@@ -17,21 +19,33 @@ from hypothesis.internal.conjecture import providers
 from xdist.remote import Producer
 from xdist.scheduler import LoadGroupScheduling
 
+pytest_plugins = ["tests.policy.outcomes"]
+
 TEST_NUMBERS = count()
 SEEDS_QUICK = 2
-"""Number of values of a `seed` parameter that run by default. Later values are marked as slow."""
+"""Number of values of a `seed` parameter that run by default. Later values are marked `sweep`."""
 SHARED_SCENARIOS = (
     ("tests/tui/status/", "tests/tui/screens/chrome/test_chrome.py"),
     ("tests/tui/engines/redis/",),
     ("tests/tui/engines/etcd/",),
 )
 """Groups of test files that reuse the same cached test data. Each group runs in one process."""
-SHARED_BUILDS = (
-    "tests/cli/test_installed.py",
-    "tests/talk/site/test_browser.py",
-    "tests/talk/stage/test_measures.py",
+LARGE_SERVERS = (
+    "tests/real/test_drills.py",
+    "tests/real/test_routes.py",
+    "tests/tui/engines/cassandra/test_real.py",
+    "tests/tui/engines/couchdb/test_real.py",
+    "tests/tui/engines/erlang/rabbitmq/test_real.py",
 )
-"""Files of slow tests that share a wheel, a site or long simulations. Each file runs in one process."""
+"""Files whose servers need much CPU time. They run in one process, so only one runs at a time."""
+SLOW_GROUPS = (
+    LARGE_SERVERS,
+    ("tests/cli/test_installed.py",),
+    ("tests/talk/site/test_browser.py",),
+    ("tests/talk/stage/test_measures.py",),
+)
+"""Groups of files of slow tests that run in one process each, because they share the CPU, a wheel, a
+site or long simulations."""
 
 settings.register_profile("quick", max_examples=25, deadline=None, derandomize=True)
 settings.register_profile("thorough", max_examples=200, deadline=None, derandomize=True)
@@ -73,7 +87,8 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    settings.load_profile("quick" if config.option.markexpr == "not slow" else "thorough")
+    if not config.getoption("--hypothesis-profile"):
+        settings.load_profile("quick" if config.option.markexpr == "not slow" else "thorough")
     # Hypothesis parses every imported module for constants to use as examples, and has no setting
     # to disable that. The scan is slow, and it makes the examples depend on a worker's earlier tests.
     pytest.MonkeyPatch().setattr(providers, "is_local_module_file", lambda _path: False)
@@ -106,19 +121,22 @@ class OneProcessPerFile(LoadGroupScheduling):
         return nodeid.partition("::")[0]
 
 
-class OneProcessPerBuild(LoadGroupScheduling):
-    """A pytest-xdist scheduler that assigns tests to workers individually, but runs each file in
-    `SHARED_BUILDS` in one process.
+class OneProcessPerGroup(LoadGroupScheduling):
+    """A pytest-xdist scheduler that assigns tests to workers individually, but runs each of the
+    `SLOW_GROUPS` in one process. The groups start first, because xdist sorts them by size.
     """
 
     def _split_scope(self, nodeid: str) -> str:
-        return next(filter(nodeid.startswith, SHARED_BUILDS), nodeid)
+        if paths := next(filter(nodeid.startswith, SLOW_GROUPS), None):
+            return paths[0]
+        return nodeid
 
 
 def pytest_xdist_make_scheduler(config: pytest.Config, log: Producer) -> LoadGroupScheduling:
-    # A slow run isn't grouped by file, because one file with many seeds would leave the other workers idle.
-    quick = config.option.markexpr == "not slow"
-    return (OneProcessPerFile if quick else OneProcessPerBuild)(config, log)
+    # A file with many seeds or with real processes would leave the other workers idle.
+    if config.option.markexpr in ("not slow", "slow and not real and not sweep"):
+        return OneProcessPerFile(config, log)
+    return OneProcessPerGroup(config, log)
 
 
 @pytest.hookimpl(tryfirst=True)
@@ -126,10 +144,23 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     if config.option.without_wording:
         config.hook.pytest_deselected(items=[i for i in items if i.get_closest_marker("wording")])
         items[:] = [item for item in items if not item.get_closest_marker("wording")]
+    mark_later_seeds(items)
+    for item in items:
+        if item.get_closest_marker("sweep"):
+            item.add_marker(pytest.mark.slow)
+
+
+def mark_later_seeds(items: list[pytest.Item]) -> None:
+    """Mark the cases of a test as `sweep` unless they have one of the test's first seeds."""
+    first_seeds: defaultdict[str, list[object]] = defaultdict(list)
     for item in items:
         call = getattr(item, "callspec", None)
-        if call is not None and call.indices.get("seed", 0) >= SEEDS_QUICK:
-            item.add_marker(pytest.mark.slow)
-        if item.get_closest_marker("real") is None:
-            # This mark overrides --reruns: a deterministic test that fails once fails the run.
-            item.add_marker(pytest.mark.flaky(reruns=0), append=False)
+        if call is None or "seed" not in call.params:
+            continue
+        seeds = first_seeds[item.nodeid.partition("[")[0]]
+        if call.params["seed"] in seeds:
+            continue
+        if len(seeds) < SEEDS_QUICK:
+            seeds.append(call.params["seed"])
+        else:
+            item.add_marker(pytest.mark.sweep)
