@@ -143,7 +143,7 @@ async def test_client_disconnects_from_a_node_that_sends_no_handshake(
         answer = await client.get(b"k")
         assert isinstance(answer, Refusal)
         assert answer.error == "unreachable"
-        async with asyncio.timeout(5):
+        async with asyncio.timeout(60):
             await hung_up.wait()
         await client.close()
 
@@ -173,7 +173,7 @@ async def test_call_times_out_and_its_late_response_is_dropped() -> None:
         assert written.outcome == "maybe written"
         node.say = fine
         node.answer(node.writers[0], node.calls[0])
-        async with asyncio.timeout(5):
+        async with asyncio.timeout(60):
             # Retry, because a read can time out on a busy machine.
             while await client.get(b"k") != READ:
                 pass

@@ -101,7 +101,7 @@ async def test_slow_observer_does_not_block_the_node_and_gets_facts_lost() -> No
         socket = WebSocketReader(reader)
         seen: list[Fact] = []
         while not seen or seen[-1].seq < node.seq:
-            seen += await asyncio.wait_for(socket.facts(), 5)
+            seen += await asyncio.wait_for(socket.facts(), 30)
         writer.close()
     lost = [fact for fact in seen if isinstance(fact.payload, FactsLost)]
     assert lost

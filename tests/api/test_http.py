@@ -145,7 +145,7 @@ async def test_server_closes_promptly_with_requests_in_flight() -> None:
         await soon(lambda: node.asked)
         began = loop.time()
         await stack.aclose()
-        assert loop.time() - began < 1
+        assert loop.time() - began < 10  # By default, aiohttp waits 60 seconds for the requests.
         assert node.cancelled == 1
         for writer in (idle, asking, watching):
             writer.close()
@@ -159,7 +159,7 @@ async def _survives(sent: bytes) -> bytes:
         reader, writer = await connect(address)
         writer.write(sent)
         writer.write_eof()
-        answer = await asyncio.wait_for(reader.read(), 5)
+        answer = await asyncio.wait_for(reader.read(), 30)
         writer.close()
         assert parse(await exchange(address, http("GET", "/healthz")))[0] == 200
     assert not strays

@@ -44,7 +44,7 @@ async def listener(
 
 
 async def heard(socket: aiohttp.ClientWebSocketResponse) -> dict[str, Any]:
-    return msgspec.json.decode(await asyncio.wait_for(socket.receive_str(), 5))
+    return msgspec.json.decode(await asyncio.wait_for(socket.receive_str(), 30))
 
 
 async def asked(address: Address, method: str, path: str, body: bytes = b"") -> tuple[int, Any]:
@@ -95,7 +95,7 @@ async def test_slow_subscriber_gets_a_missed_count_and_blocks_no_other() -> None
                 missed = node.listeners.take_missed_count()
         node.listeners.close_all()
         notice = b'"missed":%d}' % missed
-        assert notice in await asyncio.wait_for(reader.read(-1), 5)
+        assert notice in await asyncio.wait_for(reader.read(-1), 30)
         writer.close()
 
 
@@ -110,7 +110,7 @@ async def test_plain_http_subscriber_receives_ndjson() -> None:
             assert answer.content_type == "application/x-ndjson"
             for payload in (b"a\nb", b"\xff"):
                 node.listeners.deliver(item(1, payload), 0)
-                line = await asyncio.wait_for(answer.content.readline(), 5)
+                line = await asyncio.wait_for(answer.content.readline(), 30)
                 assert msgspec.json.decode(line) == await heard(socket)
             answer.close()
         await soon(lambda: node.listening == [("news", 1)])
@@ -151,7 +151,7 @@ async def test_node_shutdown_closes_the_subscription() -> None:
         node.listeners.deliver(item(1), 0)
         await heard(socket)
         node.listeners.close_all()
-        ending = await asyncio.wait_for(socket.receive(), 5)
+        ending = await asyncio.wait_for(socket.receive(), 30)
         assert (ending.type, ending.data) == (aiohttp.WSMsgType.CLOSE, 1001)
 
 

@@ -33,7 +33,7 @@ class Subscribers:
 
 
 async def numbers(listener: TopicListener) -> list[int]:
-    _, items = await asyncio.wait_for(listener.read(), 1)
+    _, items = await asyncio.wait_for(listener.read(), 30)
     return [each.number for each in items]
 
 

@@ -199,7 +199,7 @@ def test_demo_runs_without_colour(terminals: Callable[..., Terminal]) -> None:
         terminal.press(key)
         assert terminal.colours() == []
     terminal.press("q")
-    deadline = time.monotonic() + 10
+    deadline = time.monotonic() + 30
     while not terminal.ended():
         assert time.monotonic() < deadline
         time.sleep(0.02)

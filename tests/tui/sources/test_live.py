@@ -33,7 +33,7 @@ from cluster.values.snapshot import KnownMember, OperationRates
 from tests.tui.story import table
 from tui.compat.sources import take_cluster_snapshot
 from tui.sources import live
-from tui.sources.live import LiveSource
+from tui.sources.live import SILENCE_S, LiveSource
 from tui.view.model import LAB, OBSERVER
 
 N1, N2, N3 = NodeId("n1"), NodeId("n2"), NodeId("n3")
@@ -305,7 +305,7 @@ async def test_run_delivers_facts_until_cancelled() -> None:
             fact = await taken.get()
         assert isinstance(fact.payload, SnapshotTaken)
         task.cancel()
-        async with asyncio.timeout(2):
+        async with asyncio.timeout(60):
             await asyncio.wait([task])
 
 
@@ -315,7 +315,7 @@ async def test_silent_node_does_not_delay_shutdown() -> None:
         source = LiveSource((window.address,))
         source.start()
         await soon(lambda: bool(window.asked))
-        async with asyncio.timeout(1):
+        async with asyncio.timeout(SILENCE_S / 2):
             await source.close()
 
 

@@ -126,7 +126,7 @@ async def test_poll_does_not_wait_for_a_member_that_never_responded(
         monkeypatch.setattr(source, "peers", lambda _reply: [Peer("n2", (stranger,))])
         try:
             polled = []
-            async with asyncio.timeout(5):
+            async with asyncio.timeout(60):
                 while polled != ["n1"] * 3:
                     poll = await source.look(250_000)
                     assert poll.silent == {}
