@@ -38,7 +38,7 @@ async def test_killed_node_loses_no_acknowledged_answer_and_the_cluster_converge
         await on.lab.kill(N4)
         await on.until(lambda: on.state(N4) is MemberState.DEAD and on.agree(), "n4 is dead to all")
         await on.answers(60)
-        assert on.hints() > 0
+        await on.until(lambda: on.hints() > 0, "the nodes report hints for n4")
         await on.lab.restart(N4)
         await recovered(on)
         await on.answers(40)

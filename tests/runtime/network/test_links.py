@@ -19,6 +19,7 @@ from cluster.messages import (
     ReplicaValue,
     ReplicaWritten,
 )
+from cluster.runtime import clock
 from cluster.runtime.network import addresses
 from cluster.runtime.network.faults import TransportFault
 from cluster.runtime.network.stream import FramedStream
@@ -344,9 +345,12 @@ async def test_peer_without_keepalive_support_keeps_its_link() -> None:
 
 
 @pytest.mark.usefixtures("short_deadlines")
-async def test_receive_only_peer_keeps_the_link_alive() -> None:
+async def test_receive_only_peer_keeps_the_link_alive(monkeypatch: pytest.MonkeyPatch) -> None:
     async with exchanges("n1", "n2") as (a, b):
+        # The clock advances once per message, so a busy machine can't delay an acknowledgement.
+        began = clock.now()
         for number in range(20):
+            monkeypatch.setattr(clock, "now", lambda at=began + number * 20_000: at)
             a.send(b, number)
             await asyncio.sleep(0.02)
         await soon(lambda: len(b.numbers) == 20)

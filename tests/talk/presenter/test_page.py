@@ -11,6 +11,8 @@ from tests.talk.presenter.served_talk import served
 
 pytestmark = [NEEDS_CHROMIUM, pytest.mark.real]
 PHONE = (390, 844)
+HOLD_TIMERS = "window.timers = []; window.setTimeout = (callback) => window.timers.push(callback);"
+"""JavaScript that keeps the page's timers from expiring until the test runs them."""
 
 
 def text(name: str) -> str:
@@ -67,11 +69,24 @@ async def test_irreversible_action_needs_a_second_click(tmp_path: Path) -> None:
         await page.until(f"{text('number')} === '1 / 4'")
         await click(page, "#forward")
         await page.until(f"{text('space')}.match(/^space: .*So nobody/) !== null")
-        await click(page, "#ways button:nth-child(2)")
-        await page.until(f"{text('ways')}.includes('press again to confirm')")
+        await page.evaluate(HOLD_TIMERS)
+
+        async def press(number: int) -> None:
+            """Click a button without coordinates, because a changing label moves the buttons."""
+            button = f"document.querySelector('#ways button:nth-child({number})')"
+            await page.until(f"!{button}.disabled")
+            await page.evaluate(f"{button}.click()")
+
+        is_confirming = f"{text('ways')}.includes('press again to confirm')"
+        await press(2)
+        assert await page.evaluate(is_confirming)
+        await page.evaluate("window.timers.splice(0).forEach((callback) => callback())")
+        assert not await page.evaluate(is_confirming)
+        await press(2)
+        assert await page.evaluate(is_confirming)
         assert hand.pressed == [("next", 0)]
-        await click(page, "#ways button:nth-child(2)")
-        await click(page, "#ways button:nth-child(4)")
+        await press(2)
+        await press(4)
         await page.until(f"{text('states')} === 'black'")
         assert hand.pressed == [("next", 0), ("again", 0), ("black", 0)]
 

@@ -171,7 +171,7 @@ class Recorded:
         address = f"127.0.0.1:{self.port(member)}"
         return row | {"heartbeat": row["heartbeat"] + beats, "native_address_and_port": address}
 
-    async def _update_servers(self) -> None:
+    async def update_servers(self) -> None:
         for node in self.nodes.keys() - self._servers.keys():
             self._servers[node] = await TcpServer(
                 partial(self._serve, node), port=self.port(node), ssl=self.tls
@@ -181,7 +181,7 @@ class Recorded:
 
     async def look(self, seconds: int = 1) -> Observation:
         """Poll once per second of virtual time, and return the last state."""
-        await self._update_servers()
+        await self.update_servers()
         if self._adapter is None:
             listed = ",".join(f"127.0.0.1:{self.port(n)}" for n in (min(self.nodes), *self.listed))
             rest = f"monitor@{listed}{self.options}"
@@ -198,4 +198,4 @@ class Recorded:
         if self._adapter is not None:
             await self._adapter.close()
         self.nodes = {}
-        await self._update_servers()
+        await self.update_servers()

@@ -466,8 +466,7 @@ async def test_tls_verifies_the_certificate(cluster: Recorded, tmp_path: Path) -
     cluster.tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     cluster.tls.load_cert_chain(*files)
     cluster.options = f"?cacert={files[0]}"
-    assert (await cluster.look()).status.fine
-    cluster.requests.clear()
+    await cluster.update_servers()
     untrusted = await read_cluster(f"cassandras://monitor@127.0.0.1:{cluster.port(N1)}", 0)
     assert untrusted.failure is not None
     assert untrusted.failure.kind == "tls"
@@ -475,6 +474,7 @@ async def test_tls_verifies_the_certificate(cluster: Recorded, tmp_path: Path) -
     assert plain.failure is not None
     assert "cassandras://" in plain.failure.detail
     assert not cluster.requests
+    assert (await cluster.look()).status.fine
 
 
 async def test_missing_client_certificate_is_a_tls_error(cluster: Recorded, tmp_path: Path) -> None:
