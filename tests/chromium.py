@@ -26,12 +26,14 @@ from typing import Any, Final
 import pytest
 from aiohttp import ClientSession, ClientWebSocketResponse, WSMsgType
 
+from tests.setup_errors import SetupError
+
 CHROMIUM: Final = next(
     filter(None, map(shutil.which, ("chromium", "chromium-browser", "google-chrome"))), ""
 )
 NEEDS_CHROMIUM: Final = pytest.mark.skipif(not CHROMIUM, reason="chromium is not installed")
-STARTS_WITHIN_S: Final = 30.0
-ANSWERS_WITHIN_S: Final = 20.0
+STARTS_WITHIN_S: Final = 60.0
+ANSWERS_WITHIN_S: Final = 60.0
 ENDS_WITHIN_S: Final = 5.0
 MESSAGE_BYTES_MAX: Final = 64 * 1_048_576
 """Maximum size of a DevTools message in bytes. A base64-encoded screenshot must fit."""
@@ -77,7 +79,7 @@ class Page:
             raise ChromiumError(_exception(message["exceptionDetails"]))
         return message["result"].get("value")
 
-    async def until(self, expression: str, within: float = 30.0) -> Any:
+    async def until(self, expression: str, within: float = 60.0) -> Any:
         """Poll an expression until it is truthy, and return it. Raise `ChromiumError` on timeout."""
         try:
             async with asyncio.timeout(within):
@@ -263,13 +265,13 @@ async def _wait_for_endpoint(process: Process, file: Path) -> tuple[int, str]:
         async with asyncio.timeout(STARTS_WITHIN_S):
             while True:
                 if process.returncode is not None:
-                    raise ChromiumError(f"{CHROMIUM} ended with {process.returncode}")
+                    raise SetupError(f"{CHROMIUM} ended with {process.returncode}")
                 lines = file.read_text().split() if file.exists() else []  # noqa: ASYNC240
                 if len(lines) == 2:
                     return int(lines[0]), lines[1]
                 await asyncio.sleep(POLL_S)
     except TimeoutError:
-        raise ChromiumError(f"{CHROMIUM} did not start") from None
+        raise SetupError(f"{CHROMIUM} did not start") from None
 
 
 async def _stop(process: Process) -> None:

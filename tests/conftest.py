@@ -31,8 +31,6 @@ SHARED_SCENARIOS = (
 )
 """Groups of test files that reuse the same cached test data. Each group runs in one process."""
 LARGE_SERVERS = (
-    "tests/real/test_drills.py",
-    "tests/real/test_routes.py",
     "tests/tui/engines/cassandra/test_real.py",
     "tests/tui/engines/couchdb/test_real.py",
     "tests/tui/engines/erlang/rabbitmq/test_real.py",

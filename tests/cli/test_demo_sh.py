@@ -372,6 +372,8 @@ def test_error_for_missing_venv_names_the_package_to_install(tmp_path: Path) -> 
 
 
 @pytest.mark.slow
+@pytest.mark.real
+@pytest.mark.sweep
 def test_a_real_installation_runs(tmp_path: Path) -> None:
     checkout = Checkout(tmp_path)
     checkout.copy_source()

@@ -21,13 +21,19 @@ import pytest
 from masterless import __all__ as public_names
 from masterless import parser
 from tests.client.support import examples, refusing_address
+from tests.setup_errors import setting_up
 from tui.cli.errors import EXIT_OK, EXIT_UNREACHABLE, EXIT_USAGE
 from tui.engines.registry import ENGINES
 
 pytestmark = [pytest.mark.slow, pytest.mark.real]
 
 ROOT = Path(__file__).parents[2]
-PYTHONS = ("python3.11", "python3.12", "python3.13", "python3.14")
+THIS_PYTHON = f"python{sysconfig.get_python_version()}"
+OTHER_PYTHONS = [
+    pytest.param(python, marks=pytest.mark.sweep)
+    for python in ("python3.11", "python3.12", "python3.13", "python3.14")
+    if python != THIS_PYTHON
+]
 SOURCES = ("cluster", "tui", "talk", "docs", "masterless.py", "pyproject.toml", "README.md")
 
 
@@ -74,7 +80,8 @@ def build(folder: Path, *options: str) -> Path:
             shutil.copy(source, copy)
     builder = folder / "builder"
     done(sys.executable, "-m", "venv", builder)  # The project's environment has no pip.
-    done(builder / "bin" / "pip", "wheel", "--no-deps", *options, "-w", copy / "dist", copy)
+    with setting_up("the wheel, whose build downloads its tools"):
+        done(builder / "bin" / "pip", "wheel", "--no-deps", *options, "-w", copy / "dist", copy)
     (made,) = (copy / "dist").glob("*.whl")
     return made
 
@@ -82,7 +89,8 @@ def build(folder: Path, *options: str) -> Path:
 def install(python: str, wheel: Path, folder: Path) -> Path:
     """Install the wheel, and return the directory of its scripts."""
     done(python, "-m", "venv", folder)
-    done(folder / "bin" / "pip", "install", "--disable-pip-version-check", wheel)
+    with setting_up("the wheel's dependencies"):
+        done(folder / "bin" / "pip", "install", "--disable-pip-version-check", wheel)
     return folder / "bin"
 
 
@@ -210,11 +218,11 @@ def imported_modules(source: bytes) -> set[str]:
     return {name for name in modules if name.partition(".")[0] not in standard}
 
 
-@pytest.mark.parametrize("python", PYTHONS)
+@pytest.mark.parametrize("python", [THIS_PYTHON, *OTHER_PYTHONS])
 def test_installed_command_behaves_as_the_readme_describes(
     python: str, wheel: Path, installed: Path, tmp_path: Path
 ) -> None:
-    if python != f"python{sysconfig.get_python_version()}":
+    if python != THIS_PYTHON:
         if not (found := interpreter(python)):
             pytest.skip(f"no {python} here")
         installed = install(found, wheel, tmp_path / "environment")
@@ -328,6 +336,7 @@ def show(status: Status, cluster: LocalCluster) -> None:
 
 
 @pytest.mark.timeout(1_500)
+@pytest.mark.sweep
 def test_compiled_core_behaves_like_the_pure_python_core(tmp_path: Path) -> None:
     headers = Path(sysconfig.get_path("include"), "Python.h")
     if shutil.which("cc") is None or not headers.exists():

@@ -52,11 +52,9 @@ def test_majority_is_linearizable_under_random_faults(seed: int) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", DAMAGED)
-def test_corruption_detected_during_a_read_is_not_reported_as_absence(
-    seed: int,
-) -> None:
-    check(seed)
+@pytest.mark.parametrize("chosen_seed", DAMAGED)
+def test_corruption_detected_during_a_read_is_not_reported_as_absence(chosen_seed: int) -> None:
+    check(chosen_seed)
 
 
 @pytest.mark.slow

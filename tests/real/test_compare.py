@@ -35,6 +35,7 @@ async def row(order: ComparisonJob) -> ArchitectureResult:
     return found
 
 
+@pytest.mark.timed
 async def test_killing_the_single_master_causes_a_total_outage() -> None:
     found = await row(ComparisonJob("kill-master", 1, "single", SHORT_US))
     assert found.during.ok == 0
@@ -46,6 +47,7 @@ async def test_killing_the_single_master_causes_a_total_outage() -> None:
     assert found.messages > 100
 
 
+@pytest.mark.timed
 async def test_partition_gives_failover_two_masters_and_loses_writes() -> None:
     found = await row(ComparisonJob("split-2-3", 1, "failover"))
     assert found.measures.lost_count > 0

@@ -126,6 +126,7 @@ def page_hosts(count: int, path: Path) -> Generator[PageHosts]:
 
 @pytest.mark.slow
 @pytest.mark.real
+@pytest.mark.timed
 @needs_hosts
 @pytest.mark.skipif(
     not all(map(which, PROGRAMS)), reason=f"NOT TESTED: the page needs {', '.join(PROGRAMS)}"

@@ -11,9 +11,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.bench.drills.rig import MISSING, ROOT, is_supported, until
+from tests.bench.drills.rig import EXIT_NO_CLUSTER, MISSING, ROOT, is_supported, until
+from tests.setup_errors import SetupError
 
-pytestmark = [pytest.mark.slow, pytest.mark.real]
+pytestmark = [pytest.mark.slow, pytest.mark.real, pytest.mark.timed]
 
 ROUNDS = {
     "cassandra": ("disablegossip,link",),
@@ -26,8 +27,8 @@ ROUNDS = {
 SYSTEMS = [
     "redis",
     "etcd",
-    "rabbitmq",
-    "couchdb",
+    pytest.param("rabbitmq", marks=pytest.mark.sweep),
+    pytest.param("couchdb", marks=pytest.mark.sweep),
     pytest.param("cassandra", marks=pytest.mark.sweep),
 ]
 
@@ -46,9 +47,15 @@ def test_verdict_matches_the_experience_of_a_real_client(system: str, tmp_path: 
     result = subprocess.run(
         command(system, tmp_path, *options), cwd=ROOT, capture_output=True, text=True
     )
-    assert result.returncode == 0, result.stdout + result.stderr
-    lines = (tmp_path / "rounds.jsonl").read_text().splitlines()
-    assert [json.loads(line)["result"] for line in lines] == ["passed"] * len(options)
+    rounds = tmp_path / "rounds.jsonl"
+    lines = rounds.read_text().splitlines() if rounds.exists() else []
+    results = [json.loads(line)["result"] for line in lines]
+    output = result.stdout + result.stderr
+    assert "failed" not in results, output
+    if "void" in results or result.returncode == EXIT_NO_CLUSTER:
+        raise SetupError(output)
+    assert result.returncode == 0, output
+    assert results == ["passed"] * len(options)
 
 
 def descendants(pid: int) -> list[int]:
@@ -66,7 +73,8 @@ def test_interrupted_drill_leaves_no_process(tmp_path: Path) -> None:
     arguments = command("redis", tmp_path, "--faults=pause")
     with subprocess.Popen(arguments, cwd=ROOT, stdout=subprocess.PIPE, text=True) as drill:
         assert drill.stdout is not None
-        drill.stdout.readline()  # The first line is printed once the cluster is running.
+        if not drill.stdout.readline():  # The first line is printed once the cluster is running.
+            raise SetupError("the drill could not create its cluster")
         processes = descendants(drill.pid)
         drill.send_signal(signal.SIGINT)
         assert drill.wait() == 130

@@ -17,6 +17,7 @@ from tests.real.hosts import STARTED_WITHIN_S, HostedCluster, Hosts, needs_hosts
 pytestmark = [
     pytest.mark.slow,
     pytest.mark.real,
+    pytest.mark.timed,
     needs_hosts,
 ]
 
@@ -24,7 +25,7 @@ WHOLE_WITHIN_S = 8.0
 MINORITY, MAJORITY = (0, 1), (2, 3, 4)
 
 
-@pytest.mark.parametrize("profile", ["demo", "lan"])
+@pytest.mark.parametrize("profile", ["demo", pytest.param("lan", marks=pytest.mark.sweep)])
 def test_cluster_recovers_soon_after_the_network_heals(profile: str, tmp_path: Path) -> None:
     async def play() -> None:
         async with cluster:

@@ -47,7 +47,7 @@ async def wait_for_problems(
         await asyncio.sleep(0.3)
 
 
-@pytest.mark.parametrize("profile", ["demo", "lan"])
+@pytest.mark.parametrize("profile", ["demo", pytest.param("lan", marks=pytest.mark.sweep)])
 @pytest.mark.parametrize("firewall", RULES)
 def test_problem_is_reported_until_the_firewall_rule_is_removed(
     firewall: str, profile: str, tmp_path: Path

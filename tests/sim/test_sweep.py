@@ -17,6 +17,7 @@ SEEDS = "1..16"
 
 
 @pytest.mark.slow
+@pytest.mark.sweep
 @pytest.mark.timeout(4 * 3_600)
 def test_hell_schedule_violates_no_invariant_on_many_seeds() -> None:
     first, last = os.environ.get("MASTERLESS_SEEDS", SEEDS).split("..")

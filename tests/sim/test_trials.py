@@ -16,12 +16,11 @@ from cluster.sim.trial import Trial
 
 LASTING_US = 12 * SECOND
 ROOMS = 12
-FURTHER_SEEDS = [pytest.param(seed, marks=pytest.mark.sweep) for seed in range(5, 9)]
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("faults", [name for name in NAMES if name != "voters"])
-@pytest.mark.parametrize("seed", [1, 2, 3, 4, *FURTHER_SEEDS])
+@pytest.mark.parametrize("seed", range(1, 9))
 def test_no_invariant_breaks(faults: FaultProfile, seed: int) -> None:
     rooms = ROOMS * (seed % 2)
     trial = Trial(options_from_seed(seed, faults, LASTING_US, rooms=rooms))

@@ -25,7 +25,7 @@ def run_seed(seed: int) -> TrialResult:
     return run_trial(options_from_seed(seed, "voters", LASTING_US))
 
 
-@pytest.mark.parametrize("seed", [*range(1, 11), 34])
+@pytest.mark.parametrize("seed", [1, 34, *range(2, 11)])
 def test_no_invariant_is_violated(seed: int) -> None:
     result = run_seed(seed)
     assert result.broken is None

@@ -173,7 +173,7 @@ def test_records_merge_to_the_same_result_in_any_order() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", [0, 1, 62, 3, 4])
+@pytest.mark.parametrize("seed", [0, 62, 1, 3, 4])
 def test_reported_losses_match_the_disks_under_random_faults(seed: int) -> None:
     """In seed 62, the only holder that returns is no longer an owner."""
     run_trial(seed)

@@ -158,6 +158,7 @@ def test_export_has_no_external_references(html: str) -> None:
 
 @pytest.mark.slow
 @NEEDS_CHROMIUM
+@pytest.mark.real
 async def test_export_is_one_page_that_fits_a_phone(html: str, tmp_path: Path) -> None:
     file = tmp_path / "talk.html"
     file.write_text(html, encoding="utf-8")
@@ -176,6 +177,7 @@ async def test_export_is_one_page_that_fits_a_phone(html: str, tmp_path: Path) -
 
 @pytest.mark.slow
 @NEEDS_CHROMIUM
+@pytest.mark.real
 async def test_browser_plays_an_animation_and_prints_its_last_frame(tmp_path: Path) -> None:
     collector = ScreenshotCollector(120, 36)
     report = await check_deck(

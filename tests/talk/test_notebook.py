@@ -76,6 +76,7 @@ def test_pipe_character_in_a_table_cell_is_escaped() -> None:
 @pytest.mark.skipif(
     not is_elixir_installed(), reason="NO ELIXIR HERE: the notebook's cells are not run"
 )
+@pytest.mark.real
 def test_every_cell_runs(tmp_path: Path) -> None:
     path = tmp_path / "talk.livemd"
     path.write_text(road(), encoding="utf-8")

@@ -20,7 +20,15 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from tests.bench.drills.faults import KINDS, LAYOUTS, SHORT_FORM, kinds_of, layout_of
-from tests.bench.drills.rig import MISSING, ROOT, Rig, RigError, is_supported, run_isolated
+from tests.bench.drills.rig import (
+    EXIT_NO_CLUSTER,
+    MISSING,
+    ROOT,
+    Rig,
+    RigError,
+    is_supported,
+    run_isolated,
+)
 from tests.bench.drills.rounds import Round, create_cluster, save_logs
 from tests.bench.drills.system import DataStore
 
@@ -93,7 +101,7 @@ def _run(system: DataStore, plan: Sequence[PlannedRound], output: Path, product:
             except (RigError, OSError) as error:
                 save_logs(output / "setup")
                 print(f"Cannot create the cluster: {error}. See {output}/setup.", file=sys.stderr)
-                return 2
+                return EXIT_NO_CLUSTER
         if not version:
             version = system.version()
             print(f"{version}, {system.node_count} nodes. {system.settings}", flush=True)

@@ -33,6 +33,8 @@ ROOT: Final = Path(__file__).parents[3]
 WORK: Final = Path("/run/drill")
 """The directory for all files of a test run. It exists only in the run's mount namespace."""
 MISSING: Final = "the drills need Linux with user namespaces, util-linux, iproute2 and nftables"
+EXIT_NO_CLUSTER: Final = 2
+"""The exit status of a run that could not start its servers."""
 _UNSHARE: Final = (
     "setpriv", "--pdeathsig", "KILL", "unshare", "--map-root-user", "--net", "--mount", "--pid",
     "--fork", "--kill-child", "--mount-proc",

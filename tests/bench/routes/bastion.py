@@ -22,7 +22,7 @@ BASTION: Final = "192.168.9.1"
 SSH_PORT: Final = 2222
 HOME: Final = WORK / "home"
 PROGRAMS: Final = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "masterless-ci"
-"""The directory into which .ci/run unpacks the programs that it doesn't install."""
+"""The directory into which .ci/install unpacks the programs that it doesn't install."""
 SSHD: Final = shutil.which("sshd", path=f"{PROGRAMS}/sshd/usr/sbin:/usr/sbin")
 _SERVER: Final = """\
 ListenAddress {address}

@@ -17,7 +17,15 @@ from time import sleep
 from typing import Final
 
 from tests.bench.drills.faults import Fault
-from tests.bench.drills.rig import MISSING, Rig, is_supported, run_isolated, until
+from tests.bench.drills.rig import (
+    EXIT_NO_CLUSTER,
+    MISSING,
+    Rig,
+    RigError,
+    is_supported,
+    run_isolated,
+    until,
+)
 from tests.bench.drills.rounds import create_cluster
 from tests.bench.drills.system import System
 from tests.bench.routes import bastion
@@ -79,9 +87,13 @@ def run(name: str, states: Sequence[str]) -> bool:
     rig = Rig(kind.node_count, kind.disk_mb)
     system, laptop = kind(rig, None), Laptop(rig)
     laptop.environment |= system.status_environment
-    Sshd(rig)
-    start_slow_link()
-    create_cluster(system)
+    try:
+        Sshd(rig)
+        start_slow_link()
+        create_cluster(system)
+    except (RigError, OSError) as error:
+        print(f"Cannot start the servers: {error}", file=sys.stderr)
+        sys.exit(EXIT_NO_CLUSTER)
     print(system.version(), flush=True)
     assert laptop.status(system.address(rig.nodes), *system.status_options)["exit"] == 3
     results, victim = [], rig.nodes[2]

@@ -202,6 +202,7 @@ def test_svg_export_has_the_full_verdict_of_each_selected_architecture(
 
 @pytest.mark.slow
 @NEEDS_CHROMIUM
+@pytest.mark.real
 async def test_html_export_fits_a_phone_screen(tmp_path: Path) -> None:
     file = tmp_path / "compared.html"
     found = [

@@ -140,6 +140,7 @@ def test_search_ranks_headings_first_and_ignores_markup(tmp_path: Path) -> None:
     assert headings("hidden") == headings("olling") == headings("(.*") == headings(" ") == []
 
 
+@pytest.mark.real
 @pytest.mark.parametrize("shell", ["bash", "zsh", "fish"])
 def test_each_shell_parses_its_completion_script(
     shell: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]

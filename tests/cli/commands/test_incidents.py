@@ -139,6 +139,7 @@ def wait_for(true: Callable[[], bool]) -> None:
 
 @pytest.mark.slow
 @pytest.mark.real
+@pytest.mark.timed
 def test_killed_node_is_an_open_incident_until_the_ring_is_rebuilt(
     nodes: list[dict[str, Any]],
 ) -> None:

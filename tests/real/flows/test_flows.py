@@ -15,7 +15,7 @@ from cluster.values.pipelines import Way
 from tests.real.stage import Stage
 from tui.view.model import FlowStage
 
-pytestmark = [pytest.mark.real, pytest.mark.slow]
+pytestmark = [pytest.mark.real, pytest.mark.timed, pytest.mark.slow]
 
 COST_US = 5_000
 RATE = 5 * SECOND // COST_US

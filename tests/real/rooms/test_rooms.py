@@ -57,6 +57,7 @@ async def test_rooms_of_a_killed_node_recover_with_every_answer() -> None:
         assert await players.lost() == []
 
 
+@pytest.mark.timed
 async def test_rolling_restart_loses_no_answer_and_fails_few_calls() -> None:
     async with show(40) as (on, players):
         await more(players, 40)

@@ -16,6 +16,7 @@ from typing import Any, Final
 
 from aiohttp import ClientSession, ClientWebSocketResponse
 
+from tests.setup_errors import setting_up
 from tests.talk.site.hosting import PATIENCE_S
 
 FIREFOX: Final = shutil.which("firefox-esr") or ""
@@ -73,10 +74,11 @@ async def firefox(profile: Path, url: str) -> AsyncGenerator[FirefoxPage]:
             start_new_session=True,
         )
     try:
-        async with asyncio.timeout(PATIENCE_S):
-            while not (address := re.search(r"(ws://\S+)\n", log.read_text())):
-                assert process.returncode is None, log.read_text()
-                await asyncio.sleep(_POLL_S)
+        with setting_up("Firefox"):
+            async with asyncio.timeout(PATIENCE_S):
+                while not (address := re.search(r"(ws://\S+)\n", log.read_text())):
+                    assert process.returncode is None, log.read_text()
+                    await asyncio.sleep(_POLL_S)
         async with ClientSession() as client, client.ws_connect(f"{address[1]}/session") as socket:
             page = FirefoxPage(socket)
             await page.open(url)

@@ -32,6 +32,7 @@ from talk.learn.cli import record_lessons_as_html
 from talk.learn.lesson import BUNDLED, Lesson
 from talk.site import build
 from tests.chromium import NEEDS_CHROMIUM, Browser, Page, chromium
+from tests.setup_errors import setting_up
 from tests.talk.site.firefox import FIREFOX, firefox
 from tests.talk.site.hosting import (
     LIVE,
@@ -101,7 +102,7 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
     course, directory = tmp_path_factory.mktemp("course"), tmp_path_factory.mktemp("site")
     (course / "ours.md").write_text(OWN_LESSON)
-    with pytest.MonkeyPatch.context() as patch:
+    with pytest.MonkeyPatch.context() as patch, setting_up("the site, which downloads Pyodide"):
         patch.setattr(build, "record_lessons_as_html", record_two)
         assert masterless.main(["site", str(directory), "--lessons", str(course)]) == 0
     return directory
@@ -233,6 +234,7 @@ async def test_an_open_tab_needs_no_file_from_the_server(site: Path, tmp_path: P
         assert (await wait_for(page, "reply"))["type"] == "reply"
 
 
+@pytest.mark.sweep
 @pytest.mark.skipif(not FIREFOX, reason="firefox-esr is not installed")
 async def test_the_page_starts_in_firefox(site: Path, tmp_path: Path) -> None:
     async with serve(site, []) as url, firefox(tmp_path, url) as page:
@@ -362,6 +364,7 @@ SOLUTIONS = {
 }
 
 
+@pytest.mark.sweep
 async def test_all_challenges_are_solved_by_touch(host: Host) -> None:
     page = await host.browser.open(f"{host.url}#lessons", size=PHONE, phone=True)
     await wait_for(page, LIVE)

@@ -181,6 +181,7 @@ def test_an_export_that_reaches_the_frame_limit_is_reported_as_partial(
 @pytest.mark.slow
 @NEEDS_CHROMIUM
 @pytest.mark.wording
+@pytest.mark.real
 async def test_html_export_plays_every_screen_and_explains_its_terms(tmp_path: Path) -> None:
     file = tmp_path / "My lecture.html"
     words = ["--for", "2", "--screen", "matrix", "--theme", "light"]

@@ -24,6 +24,7 @@ ROOT = Path(__file__).parents[4]
 GONE_WITHIN_S = 20.0
 pytestmark = [
     pytest.mark.slow,
+    pytest.mark.real,
     pytest.mark.skipif(
         not is_elixir_installed(),
         reason="NO ELIXIR HERE: real BEAM nodes are not tested (elixir, mix, erl)",

@@ -8,10 +8,8 @@ from __future__ import annotations
 
 import os
 import shutil
-import socket
 import subprocess
 import sys
-import time
 from importlib.util import find_spec
 from pathlib import Path
 from random import Random
@@ -19,6 +17,7 @@ from random import Random
 import yaml
 
 from tests.loopback import free_port
+from tests.setup_errors import wait_until_listening
 from tests.tui.engines.cassandra.relay import Relay
 
 
@@ -159,15 +158,14 @@ class Servers:
 
     def wait_for_clients(self, *numbers: int, within_s: float = 400.0) -> None:
         """Wait until the nodes accept clients."""
-        deadline = time.monotonic() + within_s
         for number in numbers:
-            while True:
-                with socket.socket() as probe:
-                    if probe.connect_ex((host(number), self.port)) == 0:
-                        break
-                is_starting = self.processes[number].poll() is None and time.monotonic() < deadline
-                assert is_starting, (self.directory / str(number) / "log").read_text()[-3_000:]
-                time.sleep(0.3)
+            wait_until_listening(
+                self.processes[number],
+                self.port,
+                log=self.directory / str(number) / "log",
+                host=host(number),
+                within_s=within_s,
+            )
 
     def kill(self, number: int) -> None:
         process = self.processes.pop(number)

@@ -9,6 +9,7 @@ import pytest
 
 pytest.importorskip("cassandra")
 
+from tests.setup_errors import setting_up
 from tests.tui.engines.cassandra.cql import start_cluster
 from tests.tui.engines.cassandra.drill import Drill
 from tests.tui.engines.cassandra.servers import MISSING, MISSING_REASON, Servers
@@ -24,7 +25,8 @@ pytestmark = [
 def drill(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Drill]:
     servers = Servers(tmp_path_factory.mktemp("cassandra"))
     try:
-        asyncio.run(start_cluster(servers))
+        with setting_up("a Cassandra cluster"):
+            asyncio.run(start_cluster(servers))
         yield Drill(servers)
     finally:
         servers.close()

@@ -24,6 +24,7 @@ from yarl import URL
 from cluster.values.members import NodeId
 from tests.api.certificates import certificate
 from tests.loopback import TcpServer, free_port
+from tests.setup_errors import setting_up
 from tests.tui.engines.couchdb.fake import C1, C2, C3, C4, C5, PASSWORD
 
 SERVER: Final = shutil.which("couchdb")
@@ -236,7 +237,8 @@ async def real_cluster(folder: Path) -> AsyncGenerator[RealCluster]:
     async with aiohttp.ClientSession(headers=login, connector=connector) as session:
         cluster = RealCluster(folder, session)
         try:
-            await cluster.form()
+            with setting_up("a CouchDB cluster"):
+                await cluster.form()
             yield cluster
         finally:
             await cluster.close()

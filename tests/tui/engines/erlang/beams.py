@@ -14,6 +14,7 @@ from time import monotonic
 from typing import Final
 
 from tests.loopback import free_port
+from tests.setup_errors import setting_up
 
 HOST: Final = "127.0.0.1"
 ERLANG: Final = shutil.which("erl") is not None and shutil.which("epmd") is not None
@@ -125,7 +126,8 @@ class Beams:
             *("-eval", script),
         )
         beam = Beam(name, process)
-        assert await beam.answer() == "up"
+        with setting_up(f"the Erlang node {name}"):
+            assert await beam.answer() == "up"
         return beam
 
     async def _run(self, *words: str) -> Process:
@@ -156,7 +158,8 @@ async def beams(home: Path) -> AsyncGenerator[Beams]:
     """Start a port mapper, and stop it and all its nodes at the end of the context."""
     some = Beams(home)
     try:
-        await some.start_epmd()
+        with setting_up("the port mapper"):
+            await some.start_epmd()
         yield some
     finally:
         await some.end()

@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Final
 
 from tests.loopback import free_port
+from tests.setup_errors import SetupError, wait_until_listening
 
 SERVER: Final = shutil.which("etcd")
 MISSING: Final = "Debian's etcd-server is not installed"
@@ -26,6 +27,12 @@ class Members:
         self._processes: dict[int, subprocess.Popen[bytes]] = {}
         for place in range(count):
             self.start(place)
+        try:
+            for place, port in enumerate(self.clients):
+                wait_until_listening(self._processes[place], port, log=folder / f"{place}.log")
+        except SetupError:
+            self.end()
+            raise
 
     def address(self, place: int = 0) -> str:
         return f"127.0.0.1:{self.clients[place]}"

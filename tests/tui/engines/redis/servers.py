@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 import shutil
-import socket
 import subprocess
 from contextlib import suppress
 from pathlib import Path
@@ -12,6 +11,7 @@ from time import monotonic, sleep
 from typing import Final
 
 from tests.loopback import free_port
+from tests.setup_errors import setting_up, wait_until_listening
 
 SERVER: Final = shutil.which("redis-server") or shutil.which("valkey-server")
 CLI: Final = shutil.which("redis-cli") or shutil.which("valkey-cli")
@@ -59,12 +59,7 @@ class Servers:
             self._processes[port] = subprocess.Popen(
                 [SERVER, str(home / "redis.conf")], stdout=log, stderr=log, cwd=home
             )
-        deadline = monotonic() + PATIENCE_S
-        while True:
-            with suppress(OSError), socket.create_connection(("127.0.0.1", port), timeout=1):
-                return
-            assert monotonic() < deadline, (home / "log").read_text()
-            sleep(0.02)
+        wait_until_listening(self._processes[port], port, log=home / "log")
 
     def process(self, port: int) -> subprocess.Popen[bytes]:
         """Return the process of a server."""
@@ -96,6 +91,7 @@ class Servers:
             assert monotonic() < deadline, f"{port} never said {what}: {self.say(port, *words)}"
             sleep(0.05)
 
+    @setting_up("a Redis cluster")
     def found(self) -> None:
         """Create a cluster from the first six servers, with three masters and one replica each."""
         assert CLI is not None

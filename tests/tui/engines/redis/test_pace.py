@@ -69,6 +69,7 @@ def promotion_time(servers: Servers, port: int) -> int:
 
 @pytest.mark.slow
 @pytest.mark.real
+@pytest.mark.timed
 @pytest.mark.skipif(SERVER is None, reason=MISSING)
 @pytest.mark.parametrize("cause", ["kill", "pause", "manual"])
 async def test_failover_during_slow_polling_is_timed_to_half_a_second(

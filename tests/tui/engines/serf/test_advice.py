@@ -7,28 +7,33 @@ import shlex
 import shutil
 import subprocess
 from contextlib import ExitStack
+from pathlib import Path
 
 import pytest
 
 from tests.loopback import free_ports
+from tests.setup_errors import wait_until_listening
 from tests.tui.engines.watcher import watching
 
 
 @pytest.mark.slow
 @pytest.mark.real
 @pytest.mark.skipif(shutil.which("serf") is None, reason="Debian's serf is not installed")
-async def test_suggested_join_command_joins_the_agent() -> None:
+async def test_suggested_join_command_joins_the_agent(tmp_path: Path) -> None:
     ports = free_ports(6)
     gossip, rpc = ([f"127.0.0.1:{port}" for port in half] for half in (ports[:3], ports[3:]))
     with ExitStack() as stack:
 
         def start(index: int, *options: str) -> None:
             command = ["serf", "agent", f"-node=shop1{index}", f"-bind={gossip[index]}", *options]
-            agent = subprocess.Popen(
-                [*command, f"-rpc-addr={rpc[index]}"], stdout=subprocess.DEVNULL
-            )
+            log = tmp_path / f"{index}.log"
+            with log.open("wb") as output:
+                agent = subprocess.Popen(
+                    [*command, f"-rpc-addr={rpc[index]}"], stdout=output, stderr=output
+                )
             stack.enter_context(agent)
             stack.callback(agent.kill)
+            wait_until_listening(agent, ports[3 + index], log=log)
 
         start(0)
         start(1, f"-retry-join={gossip[0]}", "-retry-interval=300ms")

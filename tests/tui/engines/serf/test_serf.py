@@ -4,10 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import shutil
+import subprocess
 from argparse import ArgumentTypeError
-from asyncio.subprocess import DEVNULL, Process
 from collections.abc import Callable
-from contextlib import suppress
 from pathlib import Path
 from time import monotonic, time_ns
 
@@ -16,6 +15,7 @@ import pytest
 from cluster.facts import SuspicionConfirmed, SuspicionRaised
 from cluster.values.members import MemberState, NodeId
 from tests.loopback import free_ports
+from tests.setup_errors import wait_until_listening
 from tests.tui.sources.diagnosis import all_agree
 from tui.cli.argument_types import address
 from tui.engines.serf.client import ALLOWED
@@ -73,7 +73,7 @@ def test_invalid_address_reports_the_expected_format(address: str) -> None:
 async def test_killed_agent_is_suspected_and_then_marked_dead_by_all(tmp_path: Path) -> None:
     assert SERF is not None
     gossip, rpc = free_ports(3), free_ports(3)
-    agents: list[Process] = []
+    agents: list[subprocess.Popen[bytes]] = []
     facts: list[object] = []
     source = ExternalClusterSource("serf://" + ",".join(f"127.0.0.1:{port}" for port in rpc))
     try:
@@ -81,15 +81,13 @@ async def test_killed_agent_is_suspected_and_then_marked_dead_by_all(tmp_path: P
             # The first agent might not be listening yet, so the other agents retry their join.
             first = f"127.0.0.1:{gossip[0]}"
             joins = [f"-retry-join={first}", "-retry-interval=300ms"] if place else []
-            agent = await asyncio.create_subprocess_exec(
-                *(SERF, "agent", f"-node=n{place + 1}", "-profile=local"),
-                *(f"-bind=127.0.0.1:{gossip[place]}", f"-rpc-addr=127.0.0.1:{rpc[place]}"),
-                *joins,
-                stdout=DEVNULL,
-                stderr=DEVNULL,
-                cwd=tmp_path,
-            )
+            command = [SERF, "agent", f"-node=n{place + 1}", "-profile=local", *joins]
+            command += [f"-bind=127.0.0.1:{gossip[place]}", f"-rpc-addr=127.0.0.1:{rpc[place]}"]
+            log = tmp_path / f"{place}.log"
+            with log.open("wb") as output:
+                agent = subprocess.Popen(command, stdout=output, stderr=output, cwd=tmp_path)  # noqa: ASYNC220
             agents.append(agent)
+            wait_until_listening(agent, rpc[place], log=log)
         view = ClusterView()
         source.start()
 
@@ -121,9 +119,8 @@ async def test_killed_agent_is_suspected_and_then_marked_dead_by_all(tmp_path: P
     finally:
         await source.close()
         for agent in agents:
-            with suppress(ProcessLookupError):
-                agent.kill()
-            await agent.wait()
+            agent.kill()
+            agent.wait()
 
 
 def now() -> int:

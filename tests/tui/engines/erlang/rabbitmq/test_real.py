@@ -9,6 +9,7 @@ from time import monotonic
 
 import pytest
 
+from tests.setup_errors import setting_up
 from tests.tui.engines.erlang.connecting import opened
 from tests.tui.engines.erlang.polling import until
 from tests.tui.engines.erlang.rabbitmq.brokers import (
@@ -55,9 +56,10 @@ STOP_VHOST = (
 async def brokers(tmp_path, uses_khepri):
     cluster = Brokers(tmp_path, uses_khepri)
     try:
-        await cluster.start()
-        assert uses_khepri or await cluster.evaluate(MQ1, MIRROR) == "ok"
-        assert await cluster.evaluate(MQ1, DECLARE) == "ok"
+        with setting_up("a RabbitMQ cluster"):
+            await cluster.start()
+            assert uses_khepri or await cluster.evaluate(MQ1, MIRROR) == "ok"
+            assert await cluster.evaluate(MQ1, DECLARE) == "ok"
         yield cluster
     finally:
         await cluster.end()
@@ -130,6 +132,7 @@ async def run_advice(brokers, finding):
     assert await brokers.run_command(command[0]) == 0
 
 
+@pytest.mark.sweep
 @pytest.mark.skipif(not HAS_RABBITMQ_4, reason="RABBITMQ_4 names no conda environment")
 @pytest.mark.parametrize("uses_khepri", [True])
 async def test_members_and_failures_are_found_with_khepri(brokers):
