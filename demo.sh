@@ -5,6 +5,7 @@
 #   ./demo.sh learn           take the tutorial
 #   ./demo.sh ARGS...         run a masterless command, such as ./demo.sh status 127.0.0.1:7500
 #   ./demo.sh test [--slow] [PYTEST ARGS...]
+#   ./demo.sh test --install  install the test dependencies without running anything
 #
 # The script works from any directory and through symbolic links. It requires Python 3.11 or newer,
 # or uv. It installs everything in .venv, next to this file. Delete .venv to start from scratch.
@@ -345,6 +346,11 @@ if [ "${1:-}" = test ]; then
             echo "usage: ./demo.sh test [--slow] [PYTEST ARGS...]"
             echo "Check formatting, lint rules, types and import layers, then run the quick tests."
             echo "With --slow, also run the slow tests. Other arguments are passed to pytest."
+            echo "With --install, only install the test dependencies."
+            exit 0
+            ;;
+        --install)
+            set_up test
             exit 0
             ;;
     esac
