@@ -7,7 +7,7 @@ also involve no failed node. The health checks therefore run on the whole record
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
-from typing import Final
+from typing import Final, NamedTuple
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -20,6 +20,7 @@ from tui.recording.timeline import FactTimeline
 from tui.status.health.findings import assess_health
 from tui.status.health.incidents import detected_before_first_poll
 from tui.status.health.table import RANKS, rule_for
+from tui.status.state.client_writes import AUDIT_SUBCODES
 from tui.status.state.observed import time_to_display
 from tui.status.state.system import engine_info, has_suspect_state
 from tui.view.model import ClusterView, EventLine
@@ -52,6 +53,10 @@ class Impact(Struct, kw_only=True):
     """0 if the alarm was still active at the end of the recording."""
     began_earlier: bool = False
     """Whether the alarm was already active at the start of the recording."""
+    audit_since: int | None = None
+    """The time of the previous audit, if the alarm comes from an audit that followed a fault. Such
+    an audit can end long after its fault.
+    """
 
     @property
     def rank(self) -> int:
@@ -75,16 +80,29 @@ class RecordedHistory(Struct):
     """Whether the source shows alarms. If it doesn't, the impact is unknown."""
 
 
+class _AlarmKey(NamedTuple):
+    code: str
+    subcode: str
+    nodes: tuple[NodeId, ...]
+    audited_fault: str
+
+
 def read_history(
     timeline: FactTimeline, on_progress: Callable[[int], None] = lambda _time_us: None
 ) -> RecordedHistory:
     history = RecordedHistory(ClusterView(), timeline.end_us)
-    active: dict[object, Impact] = {}
+    active: dict[_AlarmKey, Impact] = {}
+    previous_audit_at = 0
     for step, now in enumerate(_assessment_times(timeline)):
         view = timeline.view_at(now)
+        if view.clients.audited_at != history.view.clients.audited_at:
+            previous_audit_at = history.view.clients.audited_at
         alarms = _alarms_by_identity(view, now)
+        subcodes = {alarm.subcode for alarm in alarms.values()}
         for key in active.keys() - alarms.keys():
-            active.pop(key).ended = now
+            # A loss doesn't end when a later fault adds to it.
+            if not (key.audited_fault and key.subcode in subcodes):
+                active.pop(key).ended = now
         for key, alarm in alarms.items():
             if key not in active:
                 active[key] = Impact(
@@ -94,11 +112,14 @@ def read_history(
                     nodes=alarm.nodes,
                     began=now,
                     began_earlier=step == 0,
+                    audit_since=previous_audit_at if key.audited_fault else None,
                 )
                 history.impacts.append(active[key])
             # The messages of a login program can contain one-time codes.
             if alarm.cause and alarm.subcode != ROUTE_FAILED:
                 active[key].cause = alarm.cause
+                if key.audited_fault:
+                    active[key].cause += f" (found after: {key.audited_fault})"
         _add_view(history, view)
         on_progress(now)
     return history
@@ -120,9 +141,13 @@ def _assessment_times(timeline: FactTimeline) -> Iterator[int]:
     yield timeline.end_us
 
 
-def _alarms_by_identity(view: ClusterView, now: int) -> dict[object, Finding]:
-    alarms = assess_health(view, time_to_display(view, now)).alarms
-    return {(alarm.code, alarm.subcode, alarm.nodes): alarm for alarm in alarms}
+def _alarms_by_identity(view: ClusterView, now: int) -> dict[_AlarmKey, Finding]:
+    alarms: dict[_AlarmKey, Finding] = {}
+    audit = view.clients.audit
+    for alarm in assess_health(view, time_to_display(view, now)).alarms:
+        fault = audit.after if audit and alarm.subcode in AUDIT_SUBCODES else ""
+        alarms[_AlarmKey(alarm.code, alarm.subcode, alarm.nodes, fault)] = alarm
+    return alarms
 
 
 def timeline_events(view: ClusterView) -> dict[EventLine, None]:

@@ -151,3 +151,12 @@ def test_worst_impact_spans_its_repeats_and_lost_data_comes_first() -> None:
     assert "- **Worst impact:** 22:13:22.0 until 22:13:25.0 (2.0 s in 2 periods)" in lines
     lost = Finding("data-lost", "7 keys are lost")
     assert "## 7 keys are lost" in incident_report(read_history(PolledTimeline(*polls, lost)), [])
+
+
+def test_writes_that_an_audit_misses_belong_to_the_audited_fault(
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    main(["incidents", str(TESTS / "compat/10ed8c7e/mix.rec"), "--markdown"])
+    (section,) = capsys.readouterr().out.split("\n## ")[1:]
+    assert section.startswith("21 of 43 ")
+    assert "kill n2@127.0.0.1" in section

@@ -1,6 +1,7 @@
 """The output of `incidents --markdown`, which is meant to be pasted into a ticket.
 
-Alarms and node failures that overlap form one section. The report omits the cluster's URL and all
+Alarms and node failures that overlap form one section, together with the writes that the following
+audit could not read back. The report omits the cluster's URL and all
 next steps, because they can name users and credential files.
 """
 
@@ -77,10 +78,14 @@ def _episodes(history: RecordedHistory) -> list[_Episode]:
     episodes: list[_Episode] = []
     impacts = notable_impacts(history.impacts)
     for item in sorted([*impacts, *history.incidents], key=lambda each: each.began):
-        if not episodes or item.began > episodes[-1].ended + GAP_US:
+        related_since, ended = item.began - GAP_US, item.ended or history.end_us
+        if isinstance(item, Impact) and item.audit_since is not None:
+            # A loss belongs to the fault that was audited, and not to the faults that it outlasts.
+            related_since, ended = item.audit_since + 1, item.began
+        if not episodes or episodes[-1].ended < related_since:
             episodes.append(_Episode(item.began, item.began))
         episode = episodes[-1]
-        episode.ended = max(episode.ended, item.ended or history.end_us)
+        episode.ended = max(episode.ended, ended)
         if isinstance(item, Impact):
             episode.impacts.append(item)
         else:
