@@ -92,6 +92,7 @@ def build_node_state(member: ErlangNode, reported_nodes: Set[NodeId]) -> BeamNod
         lock_waiters=state.lock_waiters,
         distribution=state.distribution,
         broker=state.broker,
+        has_global_names=state.names_total > 0,
     )
 
 

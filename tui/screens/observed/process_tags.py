@@ -49,7 +49,9 @@ def process_badges(scene: Scene) -> dict[NodeId, NodeBadge]:
     for end in ends_since(scene.view, latest_fault_time(scene.view)) if has_faults else ():
         process = end.life.process
         if end.life.name == name and not end.is_normal:
-            badges[process.node] = NodeBadge("✕", (f"{name[1]} {end.verb}", end.verb), "bad")
+            # The verb alone seems to describe the node, so it is the last resort.
+            ended = tuple(f"{text} {end.verb}" for text in (*texts, "name"))
+            badges[process.node] = NodeBadge("✕", (*ended, end.verb), "bad")
         if not end.life.unlisted_at and process in running:
             running.remove(process)  # The next poll will no longer list it.
     hosts = [process.node for process in running if process.node not in listing.stale]

@@ -140,6 +140,8 @@ def healing_conditions_and_actions(states: NodeStates) -> tuple[tuple[str, str],
     if any(state.broker for state in states.values()):
         return (("to find the cause", "test the links with rabbitmq-diagnostics -n NODE ping"),)
     largest, *others = partition_sides(states) or [[]]
+    has_names = any(state.has_global_names for state in states.values())
+    notes = RECOVERY_NOTES if has_names else RECOVERY_NOTES[:1]
     if steps := [step for side in others if (step := connect_advice(states, largest, side))]:
-        return (condition, f"run {' and '.join(steps)}"), *RECOVERY_NOTES[1:]
-    return () if others else RECOVERY_NOTES
+        return (condition, f"run {' and '.join(steps)}"), *notes[1:]
+    return () if others else notes
