@@ -6,7 +6,7 @@ values inside a message only if the user has asked for that.
 
 from __future__ import annotations
 
-from typing import Literal
+from typing import Final, Literal
 
 from msgspec import Struct
 
@@ -16,19 +16,22 @@ MessageKind = Literal["call", "reply", "cast", "send", "rpc", "exit", "down", "s
 """The kind of a message. A `reply` answers a `call` or an `rpc`, which is a remote call or spawn.
 A `signal` creates or removes a link or a monitor, and is only counted.
 """
-MessageOutcome = Literal["late", "lost", "unanswered", "unknown"]
+MessageOutcome = Literal["late", "lost", "unanswered", "unseen", "unknown"]
 """What became of a message after it was sent.
 
 - `late`: The message was held, and has now been delivered.
 - `lost`: The connection ended before the message was delivered.
-- `unanswered`: The caller stopped waiting, or the callee or the connection ended, without a reply.
-  A reply can still follow.
+- `unanswered`: The caller is known to have waited without a reply. A reply can still follow.
+- `unseen`: The caller stopped waiting early, and no reply crossed between the nodes. Either it gave
+  up, or a process on its own node replied.
 - `unknown`: The call's reply might be among the messages that weren't decoded.
 """
 LinkMode = Literal["decoded", "sampled", "overloaded", "encrypted", "unreadable"]
 """How much of a link's traffic was decoded: all messages, a sample of them, or none. In the last
 three modes, only the bytes are counted.
 """
+AUDIT: Final = "audit"
+"""The value of `library` for the messages that the audits of a workload cause."""
 
 
 class ProcessRef(Struct, frozen=True, array_like=True, gc=False):
@@ -76,6 +79,13 @@ class ProcessMessage(Struct, frozen=True, array_like=True, gc=False):
     """Time from that call until this message, with injected delays, but not while this one is held."""
     linked: bool = False
     """Whether an `exit` came through a link, instead of from `Process.exit/2`."""
+    heartbeat: bool = False
+    """Whether the message only repeats that its sender is alive."""
+
+    @property
+    def is_background(self) -> bool:
+        """Whether diagrams omit the message unless the viewer asks for it."""
+        return self.heartbeat or self.library == AUDIT
 
 
 class MessageUpdate(Struct, frozen=True, array_like=True, gc=False):

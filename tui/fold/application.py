@@ -44,8 +44,8 @@ def apply_update(tracked: TrackedMessage, update: MessageUpdate) -> TrackedMessa
             return replace(tracked, delivery=update.outcome, released_at=update.at)
         case "unanswered":
             return replace(tracked, answer="unanswered", abandoned_at=update.at)
-        case "unknown":
-            return replace(tracked, answer="unknown")
+        case "unseen" | "unknown":
+            return replace(tracked, answer=update.outcome)
 
 
 def apply_messages(

@@ -13,7 +13,7 @@ from cluster.values.process_messages import ProcessMessage
 ProcessName = tuple[str, str]
 """A registry and a name in it."""
 Delivery = Literal["delivered", "held", "late", "lost"]
-Answer = Literal["none", "waiting", "answered", "unanswered", "unknown"]
+Answer = Literal["none", "waiting", "answered", "unanswered", "unseen", "unknown"]
 """The state of a call's reply. It is `none` for a message that isn't a call."""
 
 

@@ -35,6 +35,8 @@ defmodule Masterless.Calls do
   end
 
   def read(id) do
+    mark_as_audit()
+
     case Workload.read(String.to_integer(id)) do
       true -> {:ok, ""}
       false -> {:absent, ""}
@@ -44,11 +46,18 @@ defmodule Masterless.Calls do
   end
 
   def invariant do
+    mark_as_audit()
+
     case Workload.masterless_invariant() do
       :ok -> {:ok, ""}
       other -> {:error, returned(other)}
     end
   end
+
+  # The runtime copies this token to the process's messages, and to the messages that those cause.
+  # The decoder recognizes the audit's traffic by it. No trace flag is set, so nothing is traced.
+  defp mark_as_audit,
+    do: :seq_trace.set_token(:label, {:masterless_audit, System.os_time(:microsecond)})
 
   def peers, do: {:ok, Enum.join(Node.list(), " ")}
 

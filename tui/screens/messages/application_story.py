@@ -75,6 +75,8 @@ def paint_story(frame: Frame, scene: Scene, box: Box, steps: Sequence[StoryStep]
     rows = fit_story(steps, box.height - 1)
     if not rows:
         text = "No such message between nodes has been decoded recently."
+        if any(each.message.is_background for each in scene.view.application.messages.values()):
+            text += " Heartbeats and the audit's reads are only counted."
         paint_paragraphs(frame, box, [(text, "muted")])
         return
     diagram = SequenceDiagram(rows, roles={}, senders=frozenset())

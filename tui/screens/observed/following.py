@@ -104,6 +104,8 @@ def _rank_receivers(view: ClusterView, fault_at: int) -> dict[ProcessName, int]:
     entries: set[tuple[bool, bool, ProcessName]] = set()
     for tracked in view.application.messages.values():
         message, receiver = tracked.message, tracked.message.receiver
+        if message.is_background:
+            continue
         is_affected = bool(tracked.problem) and message.at >= fault_at
         entries.add((not is_affected, message.kind != "call", (receiver.registry, receiver.name)))
     ranks: dict[ProcessName, int] = {}
@@ -190,6 +192,8 @@ def _build_story(scene: Scene, traffic: TrafficKey | None) -> Story:
 
     def is_wanted(tracked: TrackedMessage) -> bool:
         message = tracked.message
+        if message.is_background and not scene.filter:
+            return False
         words = (*traffic_key(message), tracked.problem, message.sender.node, message.receiver.node)
         return matches_filter(scene.filter, " ".join((*words, scene.message_text(message))))
 

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from cluster.facts import Fact, MessagesObserved
 from cluster.values.members import NodeId
-from cluster.values.process_messages import MessageKind, ProcessMessage
+from cluster.values.process_messages import AUDIT, MessageKind, ProcessMessage
 from tui.status.state.process_ends import ProcessEnd, short_node_name
 from tui.status.stories.sequence import RowShape, SequenceRow
 from tui.view.application import TrackedMessage
@@ -93,7 +93,9 @@ def _content_labels(message: ProcessMessage, text: str) -> list[str]:
     if message.kind == "exit" and not has_ended:
         name = ""  # After the word "exit", a name would read as the reason.
     lead = kind
-    if message.library and message.kind in ("send", "cast"):
+    if message.library == AUDIT:
+        lead = f"{AUDIT} {kind}"
+    elif message.library and message.kind in ("send", "cast"):
         lead, name = message.library, ""
     forms = [(lead, name, content) for content in contents]
     forms += [(lead, content) for content in contents]
@@ -116,6 +118,8 @@ def _outcome_labels(tracked: TrackedMessage) -> tuple[str, ...]:
         return states
     if tracked.answer == "unknown":
         return ("reply not decoded", "sampled")
+    if tracked.answer == "unseen":
+        return ("reply not visible", "reply?")
     if tracked.answer == "waiting":
         return ("waiting",)
     if message.kind == "reply" and message.call_id:
@@ -148,6 +152,8 @@ def _explain(tracked: TrackedMessage, text: str) -> tuple[str, ...]:
         sentences.append(f"Lost with its connection after {delay}.")
     if tracked.abandoned_at:
         sentences.append(f"No reply in {duration(tracked.abandoned_at - message.at)}.")
+    elif tracked.answer == "unseen":
+        sentences.append("A process on the caller's own node replied, or the caller gave up.")
     sentences.append(f"From {sender} to {receiver}, {format_bytes(message.size)}: {text}")
     return tuple(sentences)
 

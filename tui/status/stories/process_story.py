@@ -68,6 +68,8 @@ def process_story(view: ClusterView, name: ProcessName, text_of: MessageText) ->
 
     def rank(tracked: TrackedMessage) -> int | None:
         message, receiver = tracked.message, tracked.message.receiver
+        if message.is_background:
+            return None
         if message.kind == "exit" and not message.linked and is_subject(receiver):
             return None  # The process's life has this signal.
         if is_subject(receiver):

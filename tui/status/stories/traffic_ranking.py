@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
 from cluster.values.members import NodeId
-from cluster.values.process_messages import LinkMode, MessageKind, ProcessMessage
+from cluster.values.process_messages import AUDIT, LinkMode, MessageKind, ProcessMessage
 from tui.view.application import ApplicationView
 from tui.view.format import duration
 from tui.view.memo import IdentityCache
@@ -51,7 +51,8 @@ _RANKINGS: Final = IdentityCache[list[TrafficRow]](2)
 
 
 def rank_traffic(application: ApplicationView, fault_at: int) -> list[TrafficRow]:
-    """Return the rows by their share of the messages or of the bytes, whichever is larger.
+    """Return the rows by their share of the messages or of the bytes, whichever is larger. The
+    audit's rows come last.
 
     Traffic that has stopped stays at the end of the list for as long as it has an example.
     """
@@ -80,21 +81,23 @@ def _rank(application: ApplicationView, fault_at: int) -> list[TrafficRow]:
     messages = sum(row.messages_per_s for row in rows.values()) or 1.0
     size = sum(row.bytes_per_s for row in rows.values()) or 1.0
 
-    def rank(row: TrafficRow) -> tuple[float, bool, str, TrafficKey]:
+    def rank(row: TrafficRow) -> tuple[bool, float, bool, str, TrafficKey]:
         share = max(row.messages_per_s / messages, row.bytes_per_s / size)
-        return -share, not row.problem, row.key.library, row.key
+        return row.key.library == AUDIT, -share, not row.problem, row.key.library, row.key
 
     return sorted(rows.values(), key=rank)
 
 
 def rates_by_subject(application: ApplicationView) -> list[tuple[str, bool, float]]:
-    """Return the rate of each library, of the other calls and of each other tag, highest first.
-    The flag says whether the subject is a library.
+    """Return the rate of heartbeats, of each library, of the other calls and of each other tag,
+    highest first. The flag is false for the application's own calls and tags.
     """
     totals: Counter[tuple[str, bool]] = Counter()
     for interval in application.counts:
         for count in interval.counts:
-            if count.library:
+            if count.example is not None and count.example.heartbeat:
+                totals["heartbeats", True] += count.messages
+            elif count.library:
                 totals[count.library, True] += count.messages
             elif count.kind == "call":
                 totals["calls", False] += count.messages

@@ -18,6 +18,8 @@ from tui.engines.erlang.tap.signals import Signal
 
 REPLY_WAIT_US: Final = 5 * SECOND
 """Time after which a call counts as unanswered, although its caller might still wait."""
+TIMEOUT_MIN_US: Final = REPLY_WAIT_US - SECOND // 4
+"""The time after which a caller that stops waiting has probably reached the default timeout."""
 CALLS_MAX: Final = 4_000
 AWAITED_MAX: Final = 32
 """Number of calls of each node whose replies are searched for among the skipped packets."""
@@ -88,6 +90,8 @@ class _PendingCall(Struct):
     message: Sighting
     abandoned_at: int = 0
     """Time at which the caller removed its monitor, or the callee ended."""
+    might_be_answered: bool = False
+    """Whether a reply from the caller's own node could explain why it removed its monitor."""
     outcome: MessageOutcome | None = None
     is_outcome_final: bool = False
 
@@ -115,13 +119,19 @@ class CallTracker:
         callee = message.stream.receiver if signal.action == "demonitor" else message.stream.sender
         call = next((each for each in calls if each.message.stream.receiver == callee), calls[0])
         if signal.kind == "down" or signal.action == "demonitor":
-            call.abandoned_at = call.abandoned_at or message.at
+            if not call.abandoned_at:
+                call.abandoned_at = message.at
+                call.might_be_answered = _might_follow_local_reply(message, call.message)
             message.call = call.message
         elif signal.action == call.message.signal.awaits:
             if signal.kind != "reply":
                 signal.unwrap_reply()
             message.call = call.message
             self._remove(reference, call)
+            if call.might_be_answered:  # The reply shows that the caller had given up.
+                self._updates.append(
+                    MessageUpdate(call.message.id, call.abandoned_at, "unanswered")
+                )
             # The reply to a forwarded call also answers the calls that led to it.
             if call.message.stream.sender != message.stream.receiver and calls:
                 self._updates.append(MessageUpdate(call.message.id, message.at, "unknown"))
@@ -141,8 +151,11 @@ class CallTracker:
                 at = max(ended_at, message.at) if ended_at else message.at + REPLY_WAIT_US
                 if at > now or call.is_outcome_final:
                     continue
-                outcome: MessageOutcome = "unanswered"
-                if message.is_delivered and last_skip_to(NodeId(reference.node)) >= message.at:
+                outcome: MessageOutcome = "unseen" if call.might_be_answered else "unanswered"
+                skipped_at = last_skip_to(NodeId(reference.node))
+                if not call.abandoned_at:  # The removal of the monitor might have been skipped.
+                    skipped_at = max(skipped_at, last_skip_to(message.stream.receiver))
+                if message.is_delivered and skipped_at >= message.at:
                     outcome = "unknown"
                 call.is_outcome_final = bool(ended_at) or outcome == "unknown"
                 if outcome != call.outcome:
@@ -171,6 +184,13 @@ class CallTracker:
         if not self._calls[reference]:
             del self._calls[reference]
             self.awaited[reference.node].pop(_encode_words(reference), None)
+
+
+def _might_follow_local_reply(ending: Sighting, call: Sighting) -> bool:
+    """Return whether a caller might have removed its monitor because its own node replied, as in Ra."""
+    is_received = call.is_delivered and not (call.is_held and ending.is_held)
+    is_early = ending.at - call.at < TIMEOUT_MIN_US
+    return ending.signal.action == "demonitor" and is_received and is_early
 
 
 def _encode_words(reference: ErlangRef) -> bytes:

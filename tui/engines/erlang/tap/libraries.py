@@ -8,6 +8,7 @@ from typing import Final
 
 from cluster.config import SECOND
 from cluster.values.members import NodeId
+from cluster.values.process_messages import AUDIT
 from tui.engines.erlang.elixir.names import GLOBAL
 from tui.engines.erlang.elixir.syntax import format_literal
 from tui.engines.erlang.tap.fates import Sighting
@@ -18,7 +19,7 @@ PUBSUB: Final = "Phoenix.PubSub"
 LIBRARIES: Final = {
     GLOBAL: r":global(_name_server|_group)?",
     PUBSUB: r"Phoenix\.(PubSub|Tracker|Presence)(\..+)?",
-    ":pg": r":pg",
+    ":pg": r":(pg|data_publisher)",  # Since OTP 29, a scope starts in `data_publisher`.
     "Horde": r"Horde(\..+)?",
     "DeltaCrdt": r"DeltaCrdt\..+",
     "Mnesia": r":mnesia(_\w+)?",
@@ -35,6 +36,8 @@ LIBRARY_TAGS: Final = {
 """The tags that identify a library even if both processes are unnamed."""
 RESOLVE_FUNCTION: Final = ("global", "resolve_it")
 EXCHANGE_MAX_US: Final = 10 * SECOND
+AUDIT_READ_MAX_US: Final = 5 * SECOND
+"""The time limit of a read. Processes can keep passing on its trace token after that."""
 REORDERING_US: Final = SECOND // 10
 """Time by which the proxies of two links can disagree about the order of a node's messages."""
 
@@ -51,6 +54,8 @@ class LibraryLabeller:
         self._track_resolution(message)
         if self._is_conflict_kill(message, sender, receiver):
             return GLOBAL
+        if _is_audits(message):
+            return AUDIT
         if signal.topic is not None:
             return PUBSUB
         if tag and isinstance(tag[0], str) and tag[0] in LIBRARY_TAGS:
@@ -87,6 +92,13 @@ class LibraryLabeller:
             return False
         deadlines = self._resolving_until.get(message.stream.sender, {}).values()
         return message.at <= max(deadlines, default=0)
+
+
+def _is_audits(message: Sighting) -> bool:
+    """Return whether an audit's read caused a message. The end of a process always matters."""
+    if message.signal.kind in ("exit", "down"):
+        return False
+    return message.at < message.signal.audit_began_at + AUDIT_READ_MAX_US
 
 
 @lru_cache(maxsize=1_024)

@@ -13,8 +13,8 @@ from tui.engines.erlang.tap.operations import action_of
 from tui.engines.erlang.tap.runs import RUN_BYTES_MIN, RunCounter
 from tui.engines.erlang.tap.sampling import Sampler, Shape
 
-BODY_BYTES_MAX: Final = 4_096
-"""The part of a message that is kept for decoding."""
+KEPT_BYTES_MAX: Final = 65_536
+"""The part of a message that is kept, so that a struct's name can be found behind its values."""
 BUFFER_BYTES_MAX: Final = 300_000
 """The part of a packet that is buffered. It has room for 255 new atoms of the greatest length."""
 UNFINISHED_MAX: Final = 1_024
@@ -149,7 +149,7 @@ class PacketReader:
             if packet is None:
                 return None
             packet.size += size
-            packet.body += data[reader.at : reader.at + BODY_BYTES_MAX - len(packet.body)]
+            packet.body += data[reader.at : reader.at + KEPT_BYTES_MAX - len(packet.body)]
         else:
             packet = self._read_first_packet(reader, kind, size, header)
         if fragments > 1 and len(self._unfinished) < UNFINISHED_MAX:
@@ -172,7 +172,7 @@ class PacketReader:
         if kind not in (HEADER, FIRST_FRAGMENT, PASS_THROUGH):
             raise TermError("the packet has an unknown format")
         atoms = [] if kind == PASS_THROUGH else self._read_atoms(reader)
-        body = reader.data[reader.at : reader.at + BODY_BYTES_MAX]
+        body = reader.data[reader.at : reader.at + KEPT_BYTES_MAX]
         tuple_tag, _, integer_tag, code = reader.take(4)
         if (tuple_tag, integer_tag) != (104, 97):
             raise TermError("the packet has no control tuple")

@@ -38,6 +38,8 @@ class Signal(Struct, gc=False):
     function: tuple[Atom, Atom] | None = None
     topic: Term | None = None
     """The topic of a Phoenix.PubSub broadcast."""
+    audit_began_at: int = 0
+    """The time of the audit's read whose trace token the packet carries, or 0."""
 
     def describe(self) -> tuple[str, str, str]:
         """Return the tag, the content without its values, and the content with them."""
@@ -83,6 +85,7 @@ def read_signal(packet: Packet) -> Signal:
     sender, receiver = _as_process(field(operation.sender)), _as_process(field(operation.receiver))
     reference = _find_reference(field(operation.reference))
     signal = Signal(action, sender, receiver, content, reference=reference)
+    signal.audit_began_at = _find_audit_time(control)
     if action == "send":
         _classify_message(signal)
     elif action == "spawn":
@@ -105,10 +108,20 @@ def tuple_items(term: Term) -> tuple[Term, ...]:
     return term if isinstance(term, tuple) else ()
 
 
+def _find_audit_time(control: Term) -> int:
+    """Return the time in the label that `calls.exs` puts into a sequential trace token."""
+    for token in map(tuple_items, tuple_items(control)):
+        label = tuple_items(token[1]) if len(token) == 5 else ()
+        if len(label) == 2 and label[0] == "masterless_audit" and isinstance(label[1], int):
+            return label[1]
+    return 0
+
+
 def _classify_message(signal: Signal) -> None:
     signal.kind = "send"
     match tuple_items(signal.content):
-        case ("$gen_call" | "system", tuple() as origin, request) if len(origin) == 2:
+        # `:gen_event` labels a call with the caller's pid.
+        case ("$gen_call" | "system" | Pid(), tuple() as origin, request) if len(origin) == 2:
             signal.reference = _find_reference(origin[1])
             if signal.reference is not None:
                 signal.kind, signal.content, signal.awaits = "call", request, "send"

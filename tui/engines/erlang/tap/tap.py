@@ -20,6 +20,7 @@ from tui.engines.erlang.elixir.monitor import MonitoredNode
 from tui.engines.erlang.tap.counts import count_traffic
 from tui.engines.erlang.tap.decoder import TrafficDecoder
 from tui.engines.erlang.tap.fates import Sighting
+from tui.engines.erlang.tap.heartbeats import HeartbeatDetector
 from tui.engines.erlang.tap.libraries import LibraryLabeller
 from tui.engines.erlang.tap.names import ProcessDirectory
 from tui.engines.erlang.tap.prefix import ELIDED
@@ -54,6 +55,7 @@ class MessageTap:
         self._decoder = TrafficDecoder()
         self._directory = ProcessDirectory()
         self._libraries = LibraryLabeller()
+        self._heartbeats = HeartbeatDetector()
         self._counted_at = clock.now()
 
     async def run(self) -> None:
@@ -149,5 +151,6 @@ class MessageTap:
             call_id=call.id if call else 0,
             latency_us=message.latency_us,
             linked=signal.action == "linked exit",
+            heartbeat=self._heartbeats.is_heartbeat(message, tag, content),
         )
         return message.published

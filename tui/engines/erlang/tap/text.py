@@ -31,6 +31,15 @@ TEXT_MAX: Final = 240
 STRING_BYTES_MAX: Final = 120
 ITEMS_MAX: Final = 12
 MORE: Final = "..."
+_DATE: Final = "{year:04}-{month:02}-{day:02}"
+_TIME: Final = "{hour:02}:{minute:02}:{second:02}{fraction}"
+_NOTATIONS: Final = {
+    "Elixir.Range": "{first}..{last}//{step}",
+    "Elixir.Date": f"~D[{_DATE}]",
+    "Elixir.Time": f"~T[{_TIME}]",
+    "Elixir.NaiveDateTime": f"~N[{_DATE} {_TIME}]",
+    "Elixir.DateTime": f"~U[{_DATE} {_TIME}Z]",
+}
 
 
 def printable(text: str, max_length: int = TEXT_MAX) -> str:
@@ -146,8 +155,33 @@ def _format_map(term: Map) -> str:
     struct = get_map_value(term, "__struct__")
     if not isinstance(struct, Atom):
         return f"%{{{_format_pairs(term.pairs)}}}"
+    if text := _format_standard_struct(struct, term):
+        return text
     fields = [pair for pair in term.pairs if pair[0] not in ("__struct__", "__exception__")]
     return f"%{format_literal(struct)}{{{_format_pairs(fields)}}}"
+
+
+def _format_standard_struct(struct: Atom, term: Map) -> str:
+    """Return the notation of a set, a range, a date or a time. It is empty for other structs."""
+    fields = {key: value for key, value in term.pairs if isinstance(key, Atom)}
+    members = get_map_value(term, "map")
+    if struct == "Elixir.MapSet" and isinstance(members, Map):
+        return f"MapSet.new([{format_values(key for key, _ in members.pairs)}])"
+    notation = _NOTATIONS.get(struct, "")
+    if struct == "Elixir.DateTime" and get_map_value(term, "time_zone") != b"Etc/UTC":
+        return ""
+    if get_map_value(term, "calendar") not in (None, "Elixir.Calendar.ISO"):
+        return ""
+    numbers = {str(key): value for key, value in fields.items() if isinstance(value, int)}
+    match get_map_value(term, "microsecond"):
+        case (int() as microseconds, int() as digits) if digits > 0:
+            fraction = f".{microseconds:06}"[: digits + 1]
+        case _:
+            fraction = ""
+    try:
+        return notation.format_map({**numbers, "fraction": fraction}).removesuffix("//1")
+    except (KeyError, ValueError):
+        return ""  # A field wasn't decoded.
 
 
 def _has_keyword_keys(pairs: Sequence[tuple[Term, Term]]) -> bool:

@@ -72,7 +72,7 @@ async def test_remote_calls_signals_and_names(nodes: TrafficNodes) -> None:
     assert find("rpc", "String.downcase/1").text == "String.downcase(_)"
     assert find("cast", ":to_local_name").receiver.name == ":till"
     assert find("cast", ":to_module").receiver.name == "Echo"
-    assert reports.outcomes[find("call", ":ignore").id] == ["unanswered"]
+    assert reports.outcomes[find("call", ":ignore").id] == ["unseen"]
     assert find("down", ":shutdown").call_id == find("call", ":stop").id
     kill = [message for message in reports.messages if message.tag == ":kill"][-1]
     assert (kill.receiver.registry, kill.receiver.name) == (":global", "{:cart, 1}")

@@ -37,7 +37,7 @@ from tests.tui.engines.erlang.tap.wire import (
     reply,
     send,
 )
-from tui.engines.erlang.dist.terms import Atom, Bits, Map, Pid, Term, TermError
+from tui.engines.erlang.dist.terms import Atom, Bits, Improper, Map, Pid, Term, TermError
 from tui.engines.erlang.tap import decoder, sampling
 from tui.engines.erlang.tap.packets import PacketReader
 from tui.engines.erlang.tap.signals import read_signal
@@ -118,14 +118,75 @@ async def test_call_has_its_reply_and_latency_but_no_monitors(link: Link) -> Non
     assert not link.outcomes
 
 
-async def test_call_is_unanswered_when_its_caller_gives_up_or_after_five_seconds(
-    link: Link,
-) -> None:
-    link.write(link.out, call(1) + call(2) + demonitor(2))
+async def test_call_is_unanswered_only_when_its_caller_is_known_to_have_waited(link: Link) -> None:
+    link.write(link.out, call(1) + call(2) + demonitor(2) + call(3))
+    await link.wait(4.9)
+    assert link.outcomes == {2: ["unseen"]}
+    link.write(link.out, demonitor(3))
     await link.wait()
-    assert link.outcomes == {2: ["unanswered"]}
-    await link.wait(5)
-    assert link.outcomes == {1: ["unanswered"], 2: ["unanswered"]}
+    assert link.outcomes == {1: ["unanswered"], 2: ["unseen"], 4: ["unanswered"]}
+    link.write(link.back, reply(2))
+    await link.wait()
+    assert link.outcomes[2] == ["unseen", "unanswered"]
+
+
+async def test_caller_that_stops_waiting_for_a_held_call_had_no_reply(link: Link) -> None:
+    link.write(link.out, call(1) + demonitor(1), is_held=True)
+    await link.wait()
+    assert link.outcomes == {1: ["unanswered"]}
+
+
+async def test_call_of_an_event_handler_has_its_reply(link: Link) -> None:
+    origin = (CLIENT, Improper((Atom("alias"),), reference(1)))
+    link.write(link.out, send((CLIENT, origin, (Atom("call"), ADD, 1))))
+    link.write(link.back, reply(1))
+    await link.wait()
+    assert link.messages[1].call_id == link.find("call", ":call").id
+
+
+async def test_messages_with_a_recent_audit_token_are_the_audits(link: Link) -> None:
+    token = (0, (Atom("masterless_audit"), link.now), 1, CLIENT, 0)
+    marked = packet((23, CLIENT, SERVER, token), ADD)
+    link.write(link.out, marked + send(ADD) + packet((27, CLIENT, SERVER, token), Atom("kill")))
+    await link.wait(6)
+    link.write(link.out, marked)
+    await link.wait()
+    assert [message.library for message in link.messages] == ["audit", "", "", ""]
+
+
+async def test_heartbeats_are_slow_repetitions_or_have_their_tag(link: Link) -> None:
+    for number in range(4):
+        link.write(link.out, send(Atom("alive")) + send((ADD, number)) + send((Atom("hb"), number)))
+        link.write(link.out, send(Atom("flood")) * 30)
+        await link.wait()
+    assert Counter(each.tag for each in link.messages if each.heartbeat) == {":alive": 2, ":hb": 4}
+
+
+def struct(name: str, **fields: Term) -> Map:
+    pairs = [(Atom(key), value) for key, value in fields.items()]
+    return Map((*pairs, (Atom("__struct__"), Atom(f"Elixir.{name}"))))
+
+
+@pytest.mark.parametrize("data", [bytes(50_000), list(range(1_000, 1_500))], ids=["binary", "list"])
+async def test_struct_keeps_its_tag_behind_a_large_value(link: Link, data: Term) -> None:
+    link.write(link.out, call(1, struct("Event", data=data)))
+    link.write(link.out, send(Map(((ADD, data), (Atom("inner"), struct("Event"))))))
+    await link.wait()
+    assert [message.tag for message in link.messages] == ["%Event{}", ""]
+
+
+async def test_standard_structs_have_their_own_notation(link: Link) -> None:
+    date = {"year": 2026, "month": 1, "day": 2, "hour": 3, "minute": 4, "second": 5}
+    link.write(
+        link.out, send(struct("DateTime", **date, microsecond=(60, 5), time_zone=b"Etc/UTC"))
+    )
+    link.write(link.out, send(struct("Range", first=1, last=9, step=1)))
+    link.write(link.out, send(struct("MapSet", map=Map(((ADD, []),)))))
+    link.write(link.out, send(struct("Date", year=2026)))
+    await link.wait()
+    assert list(link.tap.payloads.values()) == [
+        "~U[2026-01-02 03:04:05.00006Z]", "1..9", "MapSet.new([:add])", "%Date{year: 2026}",
+    ]  # fmt: skip
 
 
 async def test_lost_reply_leaves_its_call_unanswered(link: Link) -> None:
