@@ -300,12 +300,13 @@ has_pip() {
     [ -n "$pip_python" ]
 }
 
-# step NAME COMMAND...: prints the name of the step, runs the command, and exits if it fails.
+# step NAME COMMAND...: prints the name of the step, runs the command, and records a failure.
+failed_steps=
 step() {
     step_name=$1
     shift
     printf '==> %s\n' "$step_name"
-    "$@" || fail "$step_name failed; see above."
+    "$@" || failed_steps="${failed_steps:+$failed_steps and }$step_name"
 }
 
 run_tests() {
@@ -319,24 +320,25 @@ run_tests() {
         shift
     fi
     bin=$venv/bin
+    trap 'exit 130' INT # A tool that handles Ctrl-C would otherwise count as a failed step.
     step "format (ruff)" "$bin/ruff" format --check --quiet .
     step "lint (ruff)" "$bin/ruff" check --quiet .
     step "types (pyrefly, strict)" "$bin/pyrefly" check --output-format min-text
     # The shebang line of lint-imports is an absolute path, which breaks if the checkout is moved.
     step "layers (import-linter)" "$python" "$bin/lint-imports" --no-cache
-    printf '==> tests (pytest)\n'
     # Many container images disable bytecode files. Every worker, and every program that a test
     # starts, would then compile the project again.
     unset PYTHONDONTWRITEBYTECODE
     if [ ! -d tests/__pycache__ ]; then
         # Without bytecode files, all workers would compile the same tests at the same time. Compile
         # each half once instead. The real run below reports any errors.
+        printf '==> compiling the tests (first time only)\n'
         "$python" -m pytest --collect-only tests/tui >/dev/null 2>&1 &
         "$python" -m pytest --collect-only --ignore tests/tui >/dev/null 2>&1 || true
         wait
     fi
-    "$python" -m pytest -n "$workers" --dist loadgroup -m "$slow" "$@" ||
-        fail "tests failed; see above."
+    step "tests (pytest)" "$python" -m pytest -n "$workers" --dist loadgroup -m "$slow" "$@"
+    [ -z "$failed_steps" ] || fail "$failed_steps failed; see above."
 }
 
 if [ "${1:-}" = test ]; then

@@ -192,6 +192,19 @@ def test_tests_run_after_the_checkout_is_moved(checkout: Checkout) -> None:
     assert "lint-imports --no-cache" in ran.stdout
 
 
+def test_failed_check_fails_the_command_but_does_not_hide_the_tests(checkout: Checkout) -> None:
+    assert checkout.run("test", "--install").returncode == 0
+    python = STUB_PYTHON.replace("-c|-m", "-c")
+    for name, text in (("ruff", "#!/bin/sh"), ("pyrefly", "#!/bin/sh\nexit 1"), ("python", python)):
+        script = checkout.venv / "bin" / name
+        script.write_text(text)
+        script.chmod(0o755)
+    ran = checkout.run("test")
+    assert "ran -m pytest -n" in ran.stdout
+    assert ran.returncode == 1
+    assert "pyrefly" in ran.stderr
+
+
 def test_environment_is_not_deleted_while_a_process_uses_it(checkout: Checkout) -> None:
     checkout.run()
     checkout.uv_calls()

@@ -1,6 +1,6 @@
 """A three-minute chaos test on real processes, with one fault at a time under load.
 
-    MASTERLESS_CHAOS_SEED=7 MASTERLESS_CHAOS_S=180 pytest -m slow -s tests/real/test_chaos.py
+    MASTERLESS_CHAOS_SEED=7 MASTERLESS_CHAOS_S=180 pytest -m sweep -s tests/real/test_chaos.py
 
 The seed determines the faults and the load, but not the timing of the nodes.
 """
@@ -27,22 +27,26 @@ pytestmark = [
 
 SEED = int(os.environ.get("MASTERLESS_CHAOS_SEED", "1"))
 LASTING_S = float(os.environ.get("MASTERLESS_CHAOS_S", "180"))
+SHORT_S = 60.0
 ACTS_MAX = 60
 MENDED_WITHIN_S = 90.0
 NODES = [NodeId(f"n{i}") for i in range(1, 6)]
 
 
-async def test_chaos_loses_no_acknowledged_answer() -> None:
+@pytest.mark.parametrize(
+    "lasting_s", [SHORT_S, pytest.param(LASTING_S, marks=pytest.mark.sweep)], ids=["short", "long"]
+)
+async def test_chaos_loses_no_acknowledged_answer(lasting_s: float) -> None:
     random = Random(SEED)
     acts = schedule(random, NODES, ACTS_MAX)
-    print(f"\nchaos: seed {SEED}, {LASTING_S:.0f} s, 5 nodes; the schedule:")
+    print(f"\nchaos: seed {SEED}, {lasting_s:.0f} s, 5 nodes; the schedule:")
     for act in acts:
         print(f"  {act}")
     async with stage(seed=random.getrandbits(32)) as on:
         counting = Counting(on.lab.cluster, 10.0, random)
         pressing = asyncio.create_task(counting.run(on.lab.addresses()))
         try:
-            await _inject_faults(on, acts)
+            await _inject_faults(on, acts, lasting_s)
             pressing.cancel()
             await _judge(on, counting)
         finally:
@@ -51,11 +55,11 @@ async def test_chaos_loses_no_acknowledged_answer() -> None:
             await counting.close()
 
 
-async def _inject_faults(on: Stage, acts: list[Act]) -> None:
+async def _inject_faults(on: Stage, acts: list[Act], lasting_s: float) -> None:
     """Inject each fault in turn, heal it, and wait for recovery."""
     began = monotonic()
     for act in acts:
-        if monotonic() - began >= LASTING_S:
+        if monotonic() - began >= lasting_s:
             break
         hurt = monotonic()
         await _begin(on, act)

@@ -253,8 +253,10 @@ async def test_effect_on_clients_is_reported_first_for_real_servers(six: Servers
         six.say(replica, "CONFIG", "SET", "masterauth", "wrong")
         six.say(third, "CLIENT", "KILL", "TYPE", "replica")
         await reported("copies-missing/replica-link-down", third, replica)
-        # Wait for the adapter to count the node's keys, which it does once per second.
-        await asyncio.sleep(1.1)
+        names = [NodeId(f"r{port}") for port in (third, replica)]
+        await watcher.until(
+            "the key counts", lambda: all(watcher.view.nodes[name].keys for name in names)
+        )
         six.kill(third)
         six.start(third)
         await reported("data-lost/replica-has-keys", third)
