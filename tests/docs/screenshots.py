@@ -20,6 +20,7 @@ from cluster.experiments.compare import simulated as compare
 from cluster.experiments.compare.results import ARCHITECTURES
 from cluster.sim.interactive.commands import (
     AdvanceTime,
+    ObserveKey,
     Replay,
     Setup,
     SimCommand,
@@ -57,8 +58,8 @@ SEED: Final = 1
 WIDTH, HEIGHT = 120, 36
 STEP_US: Final = 50 * MS
 KEY: Final = "greeting"
-VICTIM: Final = NodeId("n3")
-DEMO: Final = Setup(SEED, nodes=5, rooms=40)
+VICTIM: Final = NodeId("n4")
+DEMO: Final = Setup(SEED, nodes=5, rooms=40, background_writes=True)
 
 
 class Tutorial:
@@ -93,6 +94,9 @@ class Tutorial:
     def inject(self, fault: FaultCommand, node: NodeId) -> None:
         self._send(parse_fault(f"{fault} {node}"))
 
+    def follow(self, key: str) -> None:
+        self._send(ObserveKey(key))
+
     def put(self, key: str, value: str) -> str:
         """Store a key-value pair as the dashboard's `w` shortcut does, and return the message that
         the dashboard displays.
@@ -100,6 +104,7 @@ class Tutorial:
         node = choose_coordinator(self.view, self.now, key, None)
         assert node is not None
         self._operation = KeyOperation("put", key, value, node, self.now)
+        self.follow(key)
         self._send(ManualRequest(1, "put", node, key.encode(), value.encode()))
         self.run(SECOND)
         assert self._operation.outcome == "ok"
@@ -110,6 +115,7 @@ class Tutorial:
         node = NodeId("n4")
         self._send(parse_step("step"))
         self._operation = KeyOperation("put", "cat", "new", node, self.now)
+        self.follow("cat")
         self._send(ManualRequest(2, "put", node, b"cat", b"new"))
         for _ in range(deliveries):
             self._send(parse_step("deliver * * *"))
@@ -144,6 +150,7 @@ def concept_scenario(page: str, until_s: int) -> Tutorial:
     (text,) = SCENARIO.findall((IMAGES.parent / "concepts" / f"{page}.md").read_text("utf-8"))
     link = parse_link(text, TABS_BY_NAME)
     cluster = Tutorial(Replay(link.setup, link.actions, link.shown_from))
+    cluster.follow(link.followed_key)
     cluster.run(until_s * SECOND)
     return cluster
 
@@ -164,25 +171,25 @@ def scenes() -> Iterator[tuple[str, ScreenName, Scene]]:
     cluster.run(16 * SECOND)
     yield "start", "home", cluster.scene()
 
-    notice = cluster.put(KEY, "hello")
-    cluster.run(2 * SECOND)
-    yield "write", "home", replace(cluster.scene(), notice=notice)
-    yield "ring", "ring", cluster.scene()
-    yield "messages", "flow", cluster.scene()
-
     cluster.inject("kill", VICTIM)
-    cluster.run(3 * SECOND)
+    cluster.run(6 * SECOND)
     yield "kill", "home", cluster.scene(VICTIM)
     yield "members", "matrix", cluster.scene()
     yield "rooms", "rooms", cluster.scene()
 
-    cluster.run(9 * SECOND)
+    cluster.run(6 * SECOND)
     yield "recovery", "recovery", cluster.scene(VICTIM)
 
     cluster.inject("start", VICTIM)
     cluster.run(8 * SECOND)
     yield "restart", "recovery", cluster.scene(VICTIM)
     yield "events", "events", cluster.scene()
+
+    notice = cluster.put(KEY, "hello")
+    cluster.run(2 * SECOND)
+    yield "write", "home", replace(cluster.scene(), notice=notice)
+    yield "ring", "ring", cluster.scene()
+    yield "messages", "flow", cluster.scene()
     yield "keys", "key", replace(cluster.scene(), inspection=cluster.inspect(KEY))
     yield "metrics", "plots", cluster.scene()
     yield "node", "node", cluster.scene(VICTIM)

@@ -111,10 +111,10 @@ class DemoSource:
             write = writer.try_switch(clock.now(), key, fault, await self._read_copies(key))
             if write is None:
                 continue
-            await self._send(write)
-            await asyncio.sleep(FIRST_WRITE_S)
             if not self._has_chosen_key:
                 self._live.copies.follow(key, replaces=old_key)
+            await self._send(write)
+            await asyncio.sleep(FIRST_WRITE_S)
             return
 
     def _are_linked(self, a: NodeId, b: NodeId) -> bool:

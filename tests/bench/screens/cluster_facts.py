@@ -28,7 +28,8 @@ def simulate(
 
     With `failures`, n4 is killed two seconds into each round and restarted four seconds later.
     """
-    session = WatchSession(Setup(7, 5, rooms=24, answers_per_s=operations_per_s))
+    setup = Setup(7, 5, rooms=24, answers_per_s=operations_per_s, background_writes=True)
+    session = WatchSession(setup)
     before: list[Fact] = []
     after: list[Fact] = []
 
