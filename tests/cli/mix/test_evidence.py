@@ -10,8 +10,9 @@ import pytest
 
 from cluster.lab.beam.logs import ERROR_LINES_MAX, outline_error, read_errors, read_tail
 from cluster.lab.beam.options import BeamOptions
+from cluster.values.members import NodeId
 from masterless import main
-from tui.cli.mix.evidence import InjectedFault, repeat_command
+from tui.cli.mix.evidence import InjectedFault, errors_during, repeat_command
 from tui.cli.mix.plan import default_fault_steps, parse_fault_steps
 
 CRASH = "[error] GenServer :cart terminating\n** (KeyError) key :id not found\n    lib/cart.ex:7"
@@ -39,6 +40,14 @@ def test_errors_before_the_fault_are_omitted_and_long_errors_are_cut(tmp_path: P
     (error,) = read_errors(log, len(earlier))
     assert error.startswith(CRASH)
     assert len(error.splitlines()) == ERROR_LINES_MAX
+
+
+def test_only_the_errors_of_the_failing_fault_are_evidence(tmp_path: Path) -> None:
+    node, log, earlier = NodeId("n1"), tmp_path / "log", "[error] earlier\n"
+    during = f'[error] ** Node :"n2@web" not responding **\n{CRASH}\n'
+    log.write_text(f"{earlier}{during}[error] later\n")
+    fault = InjectedFault(5, "heal", {node: len(earlier)}, {node: len(earlier + during)})
+    assert errors_during([fault], node, log) == [CRASH]
 
 
 def test_outline_of_an_error_has_its_exception_and_frames_but_no_values() -> None:

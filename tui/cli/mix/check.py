@@ -279,7 +279,9 @@ class FaultTest:
 
     def _end_fault(self, fault: str, failures: Sequence[Failure]) -> None:
         if failures and not self.failed_faults:
-            self.failed_faults = self._current_fault
+            *steps, last = self._current_fault
+            log_sizes = self._session.lab.log_sizes()
+            self.failed_faults = [*steps, last._replace(checked_log_sizes=log_sizes)]
         self._failures += failures
         self._injected.append(fault)
         self._current_fault = []

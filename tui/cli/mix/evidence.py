@@ -26,6 +26,8 @@ from tui.view.format import counted
 EXCEPTIONS_MAX: Final = 5
 LEAD_S: Final = 5.0
 """Seconds before the first repeated fault, in which a workload writes the data that is at risk."""
+_MISSED_TICKS: Final = re.compile(r"\*\* Node \S+ not responding \*\*")
+"""OTP logs this error in every split and pause, so it says nothing about the application."""
 _REPEATED_OPTIONS: Final = (
     "nodes", "names", "no_connect", "default_ticktime", "env",
     "workload", "rate", "max_outage", "strict", "timeout", "payloads", "from",
@@ -38,6 +40,8 @@ class InjectedFault(NamedTuple):
     """The fault as `--inject` accepts it."""
     log_sizes: dict[NodeId, int]
     """The size of each node's log before the fault, in bytes."""
+    checked_log_sizes: dict[NodeId, int] | None = None
+    """The size of each node's log after the checks that followed this step, if there were any."""
 
 
 class LoggedException(Struct):
@@ -68,7 +72,7 @@ def collect_evidence(
     lab: BeamLab, args: argparse.Namespace, faults: Sequence[InjectedFault], recording: Path | None
 ) -> FailureEvidence:
     """Save the evidence from a lab that hasn't been stopped. `faults` led to the failure."""
-    exceptions = _distinct_exceptions(lab, faults[0].log_sizes if faults else {})
+    exceptions = _distinct_exceptions(lab, faults)
     if hides_values(args):
         for exception in exceptions:
             exception.text = outline_error(exception.text)
@@ -109,11 +113,11 @@ def save_report(evidence: FailureEvidence, lines: Sequence[str]) -> FailureEvide
     return replace(evidence, report=str(path))
 
 
-def _distinct_exceptions(lab: BeamLab, offsets: dict[NodeId, int]) -> list[LoggedException]:
-    """Return the errors after the offsets. Each node's first error, the likely cause, comes first."""
+def _distinct_exceptions(lab: BeamLab, faults: Sequence[InjectedFault]) -> list[LoggedException]:
+    """Return the errors during the faults. Each node's first error, the likely cause, comes first."""
     entries: list[tuple[int, NodeId, str]] = []
     for name in lab.log_sizes():
-        errors = read_errors(lab.log_path(name), offsets.get(name, 0))
+        errors = errors_during(faults, name, lab.log_path(name))
         entries += [(position, name, text) for position, text in enumerate(errors)]
     distinct: dict[str, LoggedException] = {}
     for _, name, text in sorted(entries):
@@ -123,6 +127,17 @@ def _distinct_exceptions(lab: BeamLab, offsets: dict[NodeId, int]) -> list[Logge
         if name not in exception.nodes:
             exception.nodes.append(name)
     return list(distinct.values())
+
+
+def errors_during(faults: Sequence[InjectedFault], node: NodeId, log: Path) -> list[str]:
+    """Return a node's errors from the first step to the checks of the last one, or all its errors."""
+    if not faults:
+        return read_errors(log)
+    errors = read_errors(log, faults[0].log_sizes.get(node, 0))
+    if (sizes := faults[-1].checked_log_sizes) is not None:
+        later_errors = read_errors(log, sizes.get(node, 0))
+        errors = errors[: len(errors) - len(later_errors)]
+    return [error for error in errors if not _MISSED_TICKS.search(error)]
 
 
 def repeat_command(args: argparse.Namespace, faults: Sequence[InjectedFault]) -> str:

@@ -23,18 +23,18 @@ EXCEPTION_LINES: Final = 3
 FAULT_WIDTH: Final = 32
 ERROR_WIDTH: Final = 200
 CHECK_TEXTS: Final[dict[CheckCode, str]] = {
-    "settling": "the nodes reconnect without an alarm",
-    "names": "names come back",
-    "serving": "no more writes fail than before",
-    "read-back": "every node reads all acknowledged writes",
-    "invariant": "the invariant holds",
+    "settling": "alarms",
+    "names": "process names",
+    "serving": "failed writes",
+    "read-back": "lost writes",
+    "invariant": "the invariant",
 }
 
 
 def summary_lines(result: CheckResult) -> list[str]:
     lines = [""]
     if result.injected:
-        checks = "; ".join(CHECK_TEXTS[code] for code in result.checks)
+        checks = ", ".join(CHECK_TEXTS[code] for code in result.checks)
         lines += [*_table_lines(result), f"Checked after each fault: {checks}.", ""]
     if result.passed:
         lines.append(f"Passed: no alarm remains. {_checked_names(result)}")
@@ -60,7 +60,9 @@ def _checked_names(result: CheckResult) -> str:
 def _table_lines(result: CheckResult) -> list[str]:
     """List the injected faults, each with its result."""
     audits = [fault for fault in result.workload.faults if fault.fault] if result.workload else []
-    heading = ["Fault", "Outage", "Failed after", "Result"] if audits else ["Fault", "Result"]
+    heading = (
+        ["Fault", "Outage", "Writes still failing", "Result"] if audits else ["Fault", "Result"]
+    )
     rows: list[list[str]] = []
     failed_rows: list[list[str]] = []
     for number, name in enumerate(result.injected):
@@ -76,7 +78,7 @@ def _table_lines(result: CheckResult) -> list[str]:
         if failures:
             failed_rows.append(row)
     shown = rows if len(rows) <= FAULTS_SHOWN else failed_rows[:LINES_SHOWN]
-    lines = format_table([heading, *shown]) if shown else []
+    lines = format_table([heading, *_baseline_rows(result), *shown]) if shown else []
     if len(shown) < len(rows):
         lines.append(f"Injected {counted(len(rows), 'fault')}, of which {len(failed_rows)} failed.")
     if result.skipped_steps:
@@ -84,6 +86,13 @@ def _table_lines(result: CheckResult) -> list[str]:
             f"The failure ended the series, with {counted(result.skipped_steps, 'step')} left."
         )
     return lines
+
+
+def _baseline_rows(result: CheckResult) -> list[list[str]]:
+    if result.workload is None or len(result.workload.faults) < 2:
+        return []
+    baseline = result.workload.faults[0]
+    return [["(before the faults)", *_write_cells(baseline), baseline.describe_failures() or "ok"]]
 
 
 def _write_cells(audit: FaultResult) -> list[str]:
@@ -138,7 +147,7 @@ def _exception_lines(evidence: FailureEvidence) -> list[str]:
     errors = counted(len(evidence.exceptions) + evidence.omitted_exceptions, "distinct error")
     lines = first.text.splitlines()[:EXCEPTION_LINES]
     return [
-        f"The logs have {errors}. The first is on {first.nodes[0]}:",
+        f"The nodes logged {errors}, beginning with this one on {first.nodes[0]}:",
         *(f"  {_shortened(line, ERROR_WIDTH)}" for line in lines),
     ]
 
