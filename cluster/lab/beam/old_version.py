@@ -7,6 +7,7 @@ dependency is missing, `mix deps.get` then runs on those copies.
 from __future__ import annotations
 
 import os
+import re
 import shutil
 from collections.abc import Callable
 from contextlib import suppress
@@ -97,7 +98,8 @@ class _Dependencies:
         finished = await self._lab.run_in_project(_LIST, self._build)
         if finished.status:
             message = f"Mix cannot load the old version, {self._build.label}."
-            raise StartError(message, finished.output, kind="not-compiled")
+            errors = re.sub(r"\n@\t.*\n", "", finished.output)
+            raise StartError(message, errors, kind="not-compiled")
         lines = [line.split("\t") for line in finished.output.splitlines() if line[:2] == "@\t"]
         return [Entry(kind, Path(path).resolve(), commit) for _, kind, path, commit in lines]
 

@@ -7,6 +7,8 @@ from bisect import bisect_right
 from functools import partial
 from typing import Final
 
+from msgspec.structs import replace
+
 from cluster.config import SECOND, TimeUs
 from cluster.lab.beam.driver import Reply
 from cluster.lab.beam.logs import outline_error, read_errors
@@ -14,6 +16,7 @@ from cluster.lab.beam.options import Build
 from cluster.runtime import clock
 from cluster.values.fault_actions import FaultAction
 from cluster.values.members import NodeId
+from tui.cli.mix.check import FaultTest
 from tui.cli.mix.deploy_comparison import (
     DeployResult,
     Period,
@@ -21,9 +24,11 @@ from tui.cli.mix.deploy_comparison import (
     logged_symptom,
     write_symptom,
 )
+from tui.cli.mix.deploy_report import deploy_failure
+from tui.cli.mix.failures import first_of_each_code
 from tui.cli.mix.plan import FaultStep
-from tui.cli.mix.session import MixSession
-from tui.cli.output import warn
+from tui.cli.mix.result import CheckResult
+from tui.cli.mix.session import MixSession, run_alongside
 
 STEADY_AFTER_US: Final = 3 * SECOND
 """Time for which all nodes must have been running before a steady period begins."""
@@ -33,7 +38,7 @@ POLL_S: Final = 0.1
 
 
 class Deploy:
-    """Supplies the steps, and divides the failed writes and the logged errors among periods."""
+    """Runs the series, and divides the failed writes and the logged errors among periods."""
 
     def __init__(self, session: MixSession, old: Build, *, hides_values: bool) -> None:
         self._lab = session.lab
@@ -48,60 +53,63 @@ class Deploy:
         if self._workload is not None:
             self._workload.on_write = self._record_write
 
-    def steps(self) -> list[FaultStep]:
+    def _steps(self) -> list[FaultStep]:
         """Return two rolling restarts. The cluster must settle after each node, so the writes are
         also read back while the versions are mixed.
         """
         steps: list[FaultStep] = []
         for build in (self._old, self._lab.current):
             for name in self._lab.nodes.names():
-                title = f"upgrade of {name}"
+                title = f"upgrade {name}"
                 if build is self._old:
-                    title = f"restart of {name} on {build.label}"
-                before_leave = partial(self._begin_restart, name, build)
+                    title = f"restart {name} (control)"
+                before_leave = partial(self._begin_restart, name, build, title)
                 steps.append(FaultStep(FaultAction("leave", (name,)), before=before_leave))
                 start = FaultAction("start", (name,))
                 steps.append(FaultStep(start, hold_s=HOLD_S, settles=True, title=title))
         return steps
 
-    async def keep_watching(self) -> None:
-        """Begin a steady period whenever all nodes have been running for long enough."""
-        while True:
-            await asyncio.sleep(POLL_S)
-            period, nodes = self._periods[-1], self._lab.nodes
-            if period.is_steady:
-                continue
-            complete_since = clock.now()
-            while self._periods[-1] is period and len(nodes.running()) == len(nodes.all()):
-                if clock.now() - complete_since >= STEADY_AFTER_US:
-                    self._begin_period(Period(period.is_control, True, self._versions()))
-                await asyncio.sleep(POLL_S)
-
-    def finish(self) -> DeployResult:
+    async def check(self, test: FaultTest) -> CheckResult:
+        """Run both rolling restarts, and add the comparison to their result."""
+        result = await run_alongside(test.check(self._steps()), self._keep_watching())
         self._end_period()
         problems, tolerated = compare(self._periods)
-        current = self._lab.current
-        return DeployResult(
-            old_version=self._old.label,
-            new_version=current.label,
-            upgraded=[
-                n.name for n in self._lab.nodes.running() if self._lab.builds[n.name] is current
-            ],
-            problems=problems,
-            tolerated=tolerated,
+        lab = self._lab
+        upgraded = [name for name in lab.nodes.names() if lab.builds[name] is lab.current]
+        deploy = DeployResult(self._old.label, lab.current.label, upgraded, problems, tolerated)
+        failures = [*map(deploy_failure, problems), *result.failures]
+        return replace(
+            result,
+            passed=not failures,
+            error=" ".join(failure.text for failure in first_of_each_code(failures)),
+            failures=failures,
+            deploy=deploy,
         )
+
+    async def _keep_watching(self) -> None:
+        """Begin a steady period whenever all nodes have been running for long enough."""
+        nodes = self._lab.nodes
+        changed_at = clock.now()
+        while True:
+            await asyncio.sleep(POLL_S)
+            period = self._periods[-1]
+            if period.is_steady or len(nodes.running()) < len(nodes.all()):
+                changed_at = clock.now()
+            elif clock.now() - changed_at >= STEADY_AFTER_US:
+                steady = Period(
+                    period.is_control, is_steady=True, versions=period.versions, fault=period.fault
+                )
+                self._begin_period(steady)
 
     def _versions(self) -> dict[NodeId, str]:
         return {node.name: self._lab.builds[node.name].label for node in self._lab.nodes.all()}
 
-    def _begin_restart(self, name: NodeId, build: Build) -> None:
-        is_control = build is self._old
-        if is_control:
-            warn(f"Control: restarting {name} on {build.label}…")
-        else:
-            warn(f"Deploy: upgrading {name} to the {build.label}…")
+    def _begin_restart(self, name: NodeId, build: Build, title: str) -> None:
         self._lab.next_build = build
-        self._begin_period(Period(is_control, False, self._versions() | {name: build.label}))
+        versions = self._versions() | {name: build.label}
+        self._begin_period(
+            Period(is_control=build is self._old, is_steady=False, versions=versions, fault=title)
+        )
 
     def _begin_period(self, period: Period) -> None:
         self._end_period()

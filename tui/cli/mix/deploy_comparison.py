@@ -67,6 +67,8 @@ class Period:
     is_steady: bool
     versions: dict[NodeId, str]
     """The version of each node that is running or starting."""
+    fault: str = ""
+    """The title of the latest restart."""
     seconds: float = 0.0
     writes: int = 0
     symptoms: dict[Symptom, Occurrences] = field(default_factory=dict)
@@ -89,6 +91,7 @@ class DeployProblem(Struct, frozen=True):
     """The node with the most symptoms in the first period that had any."""
     versions: dict[NodeId, str]
     """The version of each running node in that period."""
+    fault: str
 
 
 class DeployResult(Struct, frozen=True):
@@ -140,6 +143,7 @@ def compare(periods: Sequence[Period]) -> tuple[list[DeployProblem], list[Deploy
             control_count=_count(symptom, control),
             node=first.symptoms[symptom].by_node.most_common(1)[0][0],
             versions=first.versions,
+            fault=first.fault,
         )
         if _is_caused_by_deploy(symptom, deploy, control):
             problems.append(problem)

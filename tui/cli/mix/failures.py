@@ -17,6 +17,8 @@ FailureCode = Literal[
     "invariant-violated",
     "children-multiplied",
     "data-unverified",
+    "deploy-error",
+    "deploy-failed-writes",
 ]
 ENDS_SERIES: Final[frozenset[FailureCode]] = frozenset(
     {"unresponsive", "fault-failed", "not-settled", "lasting-outage", "invariant-violated"}

@@ -7,6 +7,7 @@ from typing import Final
 
 from tui.cli.mix.children import MultipliedChildren
 from tui.cli.mix.data import STATE_TEXTS, FaultResult, WorkloadResult
+from tui.cli.mix.deploy_report import deploy_lines, failure_excerpt_lines
 from tui.cli.mix.evidence import exception_lines, location_lines
 from tui.cli.mix.result import EXAMPLE_WORKLOAD, NO_READ, NO_WORKLOAD, CheckResult, data_gaps
 from tui.cli.mix.timeline import NAMES_SHOWN
@@ -45,7 +46,9 @@ def report_lines(result: CheckResult) -> list[str]:
     if result.workload is not None:
         for fault in result.workload.faults:
             lines += [*_fault_lines(fault), ""]
-    lines += [f"Failed: {failure.text}" for failure in result.failures]
+    lines += deploy_lines(result.deploy)
+    for failure in result.failures:
+        lines += [f"Failed: {failure.text}", *failure_excerpt_lines(failure, result.deploy)]
     lines += [f"  {line}" for line in [*detail_lines(result), *unverified_lines(result)]]
     if result.evidence is not None:
         lines += location_lines(result.evidence)

@@ -8,6 +8,7 @@ from msgspec import Struct
 
 from tui.cli.mix.children import MultipliedChildren
 from tui.cli.mix.data import WorkloadResult
+from tui.cli.mix.deploy_comparison import DeployResult
 from tui.cli.mix.evidence import FailureEvidence
 from tui.cli.mix.failures import Failure
 from tui.cli.mix.shared_files import SharedFiles
@@ -63,6 +64,7 @@ class CheckResult(Struct, frozen=True):
     vanished_names: list[MissingProcess] = []
     """The names that disappeared in a fault, but were too new to be expected back."""
     shared_files: SharedFiles | None = None
+    deploy: DeployResult | None = None
 
 
 def data_gaps(workload: WorkloadResult | None) -> list[str]:

@@ -22,6 +22,8 @@ from cluster.runtime import clock
 from tui.cli.commands.record import file_creation_error, file_write_error
 from tui.cli.errors import EXIT_FAILURE, EXIT_USAGE, INTERRUPTED, CommandError
 from tui.cli.mix.check import FaultTest, print_check_result
+from tui.cli.mix.deploy import Deploy
+from tui.cli.mix.deploy_report import NO_CONTROL
 from tui.cli.mix.evidence import collect_evidence, hides_values, location_lines, save_report
 from tui.cli.mix.plan import FaultStep, default_fault_steps, parse_fault_steps
 from tui.cli.mix.report import report_lines
@@ -122,7 +124,7 @@ async def _run_check(
     recording = args.record or session.lab.root / "check.rec"
     directory = WorkingDirectory(session.lab.beam.project, own_paths=[recording, session.lab.root])
     with _record_session(session, recording, announce=args.record is not None):
-        result = await test.check(steps)
+        result = await _run_series(session, args, test, steps)
     if files := directory.changed_files(list(session.lab.ports)):
         result = replace(
             result, shared_files=files, unverified=[*result.unverified, files.describe()]
@@ -134,9 +136,26 @@ async def _run_check(
     return print_check_result(result, as_json=args.json)
 
 
+async def _run_series(
+    session: MixSession, args: argparse.Namespace, test: FaultTest, steps: list[FaultStep]
+) -> CheckResult:
+    """Run the steps. With `--from`, a deploy replaces the standard series."""
+    old = session.lab.old
+    if old is None:
+        return await test.check(steps)
+    if args.inject:
+        result = await test.check(steps)
+        return replace(result, unverified=[*result.unverified, NO_CONTROL])
+    return await Deploy(session, old, hides_values=hides_values(args)).check(test)
+
+
 async def _run_session(session: MixSession, appearance: AppearanceOptions) -> ExitStatus:
     options = session.lab.beam
     note = _tick_note(options)
+    if old := session.lab.old:
+        note = (
+            f"The nodes run {old.label}. Restart a node to upgrade it to the working tree. {note}"
+        )
     if not is_ansi_terminal():
         warn(note)
         warn("There is no terminal, so events are printed until Ctrl-C. In CI, use --check.")

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Iterator
 from typing import Final
 
 from tui.cli.mix.data import FaultResult
+from tui.cli.mix.deploy_report import deploy_lines, failure_excerpt_lines
 from tui.cli.mix.evidence import FailureEvidence, location_lines
 from tui.cli.mix.failures import Failure, first_of_each_code
 from tui.cli.mix.report import closing_lines, detail_lines, span_lines, unverified_lines
@@ -35,7 +36,8 @@ def summary_lines(result: CheckResult) -> list[str]:
     lines = [""]
     if result.injected:
         checks = ", ".join(CHECK_TEXTS[code] for code in result.checks)
-        lines += [*_table_lines(result), f"Checked after each fault: {checks}.", ""]
+        lines += [*_table_lines(result), f"Checked after each fault: {checks}."]
+        lines += [*deploy_lines(result.deploy), ""]
     if result.passed:
         lines.append(f"Passed: no alarm remains. {_checked_names(result)}")
         lines += [f"  {line}" for line in detail_lines(result)]
@@ -44,7 +46,10 @@ def summary_lines(result: CheckResult) -> list[str]:
         lines += _first_lines(detail_lines(result))
     lines += [f"  {line}" for line in unverified_lines(result)]
     if result.evidence is not None:
-        lines += [*_exception_lines(result.evidence), *location_lines(result.evidence)]
+        # After a deploy, the first error in the logs can be a harmless one from the control.
+        if result.deploy is None or not result.deploy.problems:
+            lines += _exception_lines(result.evidence)
+        lines += location_lines(result.evidence)
     return [*lines, "", *closing_lines(result.workload)]
 
 
@@ -115,6 +120,7 @@ def _failure_lines(result: CheckResult) -> Iterator[str]:
     audits = result.workload.faults if result.workload else []
     for failure in first_of_each_code(result.failures):
         yield f"Failed: {failure.text}"
+        yield from failure_excerpt_lines(failure, result.deploy)
         if audit := next((each for each in audits if each.fault == failure.fault), None):
             yield from _cause_lines(failure, audit)
 

@@ -1,0 +1,4 @@
+defmodule Workload do
+  def write(id), do: Orders.place(id)
+  def read(id), do: Orders.placed?(id)
+end

@@ -1,0 +1,70 @@
+"""Tests of how a deploy is compared with its control."""
+
+from __future__ import annotations
+
+import pytest
+
+from cluster.values.members import NodeId
+from tui.cli.mix.deploy_comparison import Period, Symptom, compare, logged_symptom, write_symptom
+
+N1 = NodeId("n1@127.0.0.1")
+CRASH = """12:00:01.123 [error] GenServer {:room, 17} terminating
+** (FunctionClauseError) no function clause matching in Room.handle_info/2
+    (shop 0.1.0) lib/room.ex:12: Room.handle_info({:add, 17}, %{})
+Last message: {:nodedown, :"n2@127.0.0.1"}"""
+STOPPED_PEER = """12:00:01.123 [error] Task #PID<0.1.0> started from #PID<0.2.0> terminating
+** (stop) exited in: GenServer.call({Room, :"n2@127.0.0.1"}, :get, 5000)
+    ** (EXIT) no connection to n2@127.0.0.1"""
+ERLANG_CRASH = """=ERROR REPORT==== 29-Dec-2026::00:10:45.1 ===
+** Generic server <0.1.0> terminating
+** Last message in was {add,1}
+** Reason for termination ==
+** {{case_clause,1},[]}"""
+REFUSED = write_symptom("returned {:error, :full}\n\nreturned {:error, _}")
+
+
+def outcome(symptom: Symptom, control: tuple[int, int], deploy: tuple[int, int]) -> str:
+    """Each pair has the numbers of symptoms during the restarts and in steady periods."""
+    periods: list[Period] = []
+    for is_control, counts in ((True, control), (False, deploy)):
+        for is_steady, count in zip((False, True), counts, strict=True):
+            periods.append(Period(is_control, is_steady, versions={}, seconds=20, writes=600))
+            for _ in range(count):
+                periods[-1].add(symptom, N1, "text")
+    problems, tolerated = compare(periods)
+    if problems:
+        return "fails"
+    return "tolerated" if tolerated else "usual"
+
+
+@pytest.mark.parametrize(
+    ("symptom", "control", "deploy", "expected"),
+    [
+        (logged_symptom(CRASH), (0, 0), (1, 0), "fails"),
+        (logged_symptom(ERLANG_CRASH), (0, 0), (1, 0), "fails"),
+        (logged_symptom(CRASH), (1, 0), (4, 0), "usual"),
+        (logged_symptom(CRASH), (1, 0), (1, 30), "fails"),
+        (logged_symptom(STOPPED_PEER), (0, 0), (3, 0), "tolerated"),
+        (logged_symptom(STOPPED_PEER), (0, 0), (0, 1), "fails"),
+        (REFUSED, (0, 0), (40, 0), "tolerated"),
+        (REFUSED, (0, 0), (200, 0), "fails"),
+        (REFUSED, (0, 0), (0, 2), "tolerated"),
+        (REFUSED, (0, 0), (0, 5), "fails"),
+        (REFUSED, (60, 60), (90, 85), "usual"),
+        (REFUSED, (60, 60), (60, 200), "fails"),
+    ],
+)
+def test_only_symptoms_beyond_the_controls_fail(
+    symptom: Symptom, control: tuple[int, int], deploy: tuple[int, int], expected: str
+) -> None:
+    assert outcome(symptom, control, deploy) == expected
+
+
+def test_kinds_ignore_values_and_line_numbers() -> None:
+    moved = CRASH.replace("17", "9").replace(":12:", ":40:").replace("0.1.0", "0.2.0")
+    assert logged_symptom(moved) == logged_symptom(CRASH)
+    assert logged_symptom(CRASH.replace("Room.", "Cart.")) != logged_symptom(CRASH)
+    plain = logged_symptom('1:2:3 [error] cannot reach a@host for "ada" after 3ms')
+    assert plain == logged_symptom('4:5:6 [error] cannot reach b@host for "bob" after 40ms')
+    assert plain != logged_symptom("4:5:6 [error] unexpected message")
+    assert write_symptom("returned {:error, :version}\n\nreturned {:error, _}") != REFUSED
