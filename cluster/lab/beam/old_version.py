@@ -60,6 +60,11 @@ def _project_directory(source: str) -> Path | None:
     return None
 
 
+def _parse_entries(output: str) -> list[Entry]:
+    lines = [line.split("\t") for line in output.splitlines() if line.startswith("@\t")]
+    return [Entry(kind, Path(path).resolve(), commit) for _, kind, path, commit in lines]
+
+
 def _children(directory: Path) -> list[Path]:
     return sorted(directory.iterdir()) if directory.is_dir() else []
 
@@ -100,8 +105,7 @@ class _Dependencies:
             message = f"Mix cannot load the old version, {self._build.label}."
             errors = re.sub(r"\n@\t.*\n", "", finished.output)
             raise StartError(message, errors, kind="not-compiled")
-        lines = [line.split("\t") for line in finished.output.splitlines() if line[:2] == "@\t"]
-        return [Entry(kind, Path(path).resolve(), commit) for _, kind, path, commit in lines]
+        return _parse_entries(finished.output)
 
     def _provide_lock(self, lock: Path) -> bool:
         """Use the user's lock file if the revision has none. Return whether the files are equal."""

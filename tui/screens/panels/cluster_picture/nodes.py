@@ -6,6 +6,7 @@ from itertools import combinations
 from typing import Final
 
 from cluster.values.members import MemberState, NodeId
+from cluster.values.snapshot import VERSION_LABEL
 from tui.draw.node_box import KEY_MARK, NodeBadge, NodeBox
 from tui.glyphs import SETS
 from tui.scene import Scene
@@ -104,6 +105,8 @@ def node_boxes(
         if role and condition != "down":
             symbol = glyphs.crown if role == "acting" else glyphs.shadow
             caption = caption or master_role_name(scene)
+        if node is not None:
+            caption = caption or dict(node.extras).get(VERSION_LABEL, "")
         boxes[name] = NodeBox(
             name=name,
             label=labels[name],
