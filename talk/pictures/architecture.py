@@ -28,7 +28,7 @@ from tui.draw.cluster_drawing import draw_cluster
 from tui.draw.frame import DOTS_X, DOTS_Y, CellStyle, DotRaster, Frame, intern_style
 from tui.draw.node_box import NodeBox
 from tui.draw.panel import Box
-from tui.draw.ring_band import Arc, RingSegment
+from tui.draw.ring_band import Arc, ReplicaMark, RingSegment
 from tui.glyphs import SETS
 from tui.scene import Scene
 
@@ -255,8 +255,15 @@ def _paint_ring(grid: _GridPainter) -> DiagramCaption:
     )
     box, scene = _paint_glossary_and_get_free_area(grid, notes), grid.scene
     names = tuple(NodeId(f"n{number}") for number in range(1, 6))
-    # Fewer partitions than in the live cluster leave room for their owners on a projector.
-    owners = build_ring(names, 16, 3, RingConfig().load_slack).owners
+    # The same few partitions as in the live ring of this slide leave room for their replicas.
+    owners = build_ring(names, 8, 3, RingConfig().load_slack).owners
+    segments: list[RingSegment] = []
+    for partition, replicas in enumerate(owners):
+        marks = tuple(
+            ReplicaMark(name, name, name[1:], "failed" if name == grid.down else "up")
+            for name in replicas
+        )
+        segments.append(RingSegment(partition / len(owners), replicas[0], replicas=marks))
     nodes = tuple(
         NodeBox(name, name, "down", SETS[scene.glyphs].dead, "dead")
         if name == grid.down
@@ -266,7 +273,7 @@ def _paint_ring(grid: _GridPainter) -> DiagramCaption:
     drawing = ClusterDiagram(
         sides=(nodes,),
         arcs=(Arc("band"),) * len(owners),
-        segments=tuple(RingSegment(p / len(owners), each[0]) for p, each in enumerate(owners)),
+        segments=tuple(segments),
         arrows=tuple(Arrow("n1", name, "", "accent", name == grid.down) for name in ("n3", "n4")),
         glyphs=scene.glyphs,
         colour=scene.colour,

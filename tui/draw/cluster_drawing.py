@@ -20,6 +20,7 @@ from tui.draw.node_layout import (
     SMALL_CARD,
     SPLIT_LABEL,
     BoxSize,
+    CardContent,
     LayoutArea,
     circle_layout,
     find_free_box_near,
@@ -162,12 +163,13 @@ class _ClusterPainter:
         """Draw as many nodes as possible as labelled boxes. Return the remaining nodes with their
         positions.
         """
-        boxes = circle_layout(
-            self.arena,
-            max((text_width(node.label) for node in self.nodes), default=0),
-            self.drawing.tag_width,
-            tuple(node.has_value_row for node in self.nodes),
+        content = CardContent(
+            label_width=max((text_width(node.label) for node in self.nodes), default=0),
+            tag_width=self.drawing.tag_width,
+            with_value=tuple(node.has_value_row for node in self.nodes),
+            has_details=any(node.stored or node.share or node.tags for node in self.nodes),
         )
+        boxes = circle_layout(self.arena, content)
         if boxes is not None:
             for node, box in zip(self.nodes, boxes, strict=True):
                 self._paint_node(node, box)

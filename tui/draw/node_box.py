@@ -10,7 +10,6 @@ A picture without values shows each node's share of the ring and its tag instead
 
 from __future__ import annotations
 
-from string import ascii_letters
 from typing import Final, Literal, NamedTuple
 
 from tui.draw.frame import CONTROL_REPLACEMENTS, CellStyle, ClickRegion, ColourRole, Frame
@@ -92,7 +91,7 @@ class NodeBox(NamedTuple):
     tags: tuple[NodeBadge, ...] = ()
     selected: bool = False
     share: str = ""
-    """The node's part of the ring, such as "owns 64%", or a recent change, such as "+33"."""
+    """The node's part of the ring, such as "41 replicas", or a recent change, such as "gets 4"."""
     is_new: bool = False
     """Whether the node has just joined the ring."""
     stored: StoredValue | None = None
@@ -221,8 +220,7 @@ def _paint_details(frame: Frame, node: NodeBox, body: Box) -> None:
     if caption := first_fitting([node.caption], body.width):
         rows.append((caption, CellStyle("bad" if node.condition == "down" else "", _BODY)))
     if node.share and len(rows) + len(node.tags) < body.height:
-        figure = node.share.strip(ascii_letters + " ")
-        rows.append((first_fitting([node.share, figure], body.width), _CAPTION))
+        rows.append((first_fitting(_share_variants(node.share), body.width), _CAPTION))
     for tag in node.tags:
         variants = [f"{tag.symbol} {text}" for text in tag.texts]
         text = first_fitting([*variants, tag.symbol], body.width)
@@ -231,6 +229,12 @@ def _paint_details(frame: Frame, node: NodeBox, body: Box) -> None:
     _paint_centred(frame, body, "", _CAPTION)
     for y, (text, style) in enumerate(rows, start=body.y + (body.height - len(rows)) // 2):
         _paint_centred(frame, Box(body.x, y, body.width, 1), text, style)
+
+
+def _share_variants(share: str) -> list[str]:
+    """Return a share and its shorter forms. Only a share that starts with a figure has any."""
+    figure = share.split()[0]
+    return [share, f"owns {figure}", figure] if figure[0].isdigit() else [share]
 
 
 def _paint_centred(frame: Frame, box: Box, text: str, style: CellStyle) -> None:

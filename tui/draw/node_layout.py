@@ -26,6 +26,8 @@ _LARGE_RADIUS: Final = 58
 """Radius in dots from which the cards are large."""
 CIRCLE_NODES_MAX: Final = 40
 """With more nodes than this, most are drawn as dots at every size."""
+_OVAL_STRETCH: Final = 0.12
+"""Part of the radius by which a node may be further from the centre than the other nodes."""
 _MOVE_COLUMNS_MAX: Final = 8
 _WALLS_MAX: Final = 6
 """With more sides than this, walls would leave no room for the nodes."""
@@ -45,7 +47,19 @@ FULL_CARD: Final = BoxSize(11, 3)
 SMALL_CARD: Final = BoxSize(8, 2)
 _FULL_CARDS: Final = (BoxSize(13, 3), BoxSize(12, 3), FULL_CARD)
 _SMALL_CARDS: Final = (BoxSize(9, 3), BoxSize(9, 2), SMALL_CARD)
+_NAME_CARD: Final = BoxSize(8, 3)
 _SMALLEST_CARD: Final = BoxSize(6, 2)
+
+
+class CardContent(NamedTuple):
+    """The space that the contents of the nodes need."""
+
+    label_width: int
+    tag_width: int
+    with_value: tuple[bool, ...]
+    """Whether each node needs a row for a value."""
+    has_details: bool
+    """Whether any node shows more than its name and state."""
 
 
 class _Attempt(NamedTuple):
@@ -141,11 +155,9 @@ def netsplit_dividers(area: LayoutArea) -> tuple[Box, ...]:
 
 
 @lru_cache(maxsize=32)
-def circle_layout(
-    area: LayoutArea, label_width: int, tag_width: int = 0, with_value: tuple[bool, ...] = ()
-) -> tuple[Box, ...] | None:
+def circle_layout(area: LayoutArea, content: CardContent) -> tuple[Box, ...] | None:
     """Return a box for every node on the circle, or None if the boxes don't fit without
-    overlapping. `with_value` says which nodes need a row for a value.
+    overlapping.
     """
     count = sum(area.sides)
     if count > CIRCLE_NODES_MAX:
@@ -156,16 +168,15 @@ def circle_layout(
         for side, size in enumerate(area.sides)
         for index in range(size)
     ]
-    for attempt in _layout_attempts(area, label_width, tag_width, with_value):
+    for attempt in _layout_attempts(area, content):
         if boxes := _place_boxes(area, turns, attempt):
             return boxes
     return None
 
 
-def _layout_attempts(
-    area: LayoutArea, label_width: int, tag_width: int, with_value: tuple[bool, ...]
-) -> Iterator[_Attempt]:
+def _layout_attempts(area: LayoutArea, content: CardContent) -> Iterator[_Attempt]:
     """Yield the layouts to try, best first."""
+    label_width, tag_width, with_value, has_details = content
     count, name = sum(area.sides), BoxSize(label_width + 3, 1)
 
     def widened(cards: Iterable[BoxSize]) -> list[BoxSize]:
@@ -181,7 +192,9 @@ def _layout_attempts(
     if area.radius >= _LARGE_RADIUS:
         large = widened([_LARGE_CARD._replace(width=max(_LARGE_CARD.width, tag_width))])
     groups = [large, full]
-    if count <= _EQUAL_CARDS_MAX or not any(with_value):
+    if not has_details:
+        groups = [large, widened([_NAME_CARD])]
+    elif count <= _EQUAL_CARDS_MAX or not any(with_value):
         groups += [small, [smallest]]
     for cards in groups if count <= _CARDS_MAX else ():
         for may_move, card in product((False, True), cards):
@@ -208,8 +221,10 @@ def _place_boxes(area: LayoutArea, turns: list[float], attempt: _Attempt) -> tup
     limits = [_max_distance(area, turn, size) for turn, size in zip(turns, sizes, strict=True)]
     if len(turns) == 1:
         limits = [0.0]
-    # A true circle looks best. Pushing each node out as far as it goes makes room for more.
-    circle = [min([0.8, *limits])] * len(turns)
+    # A circle looks best, but wide cards need an oval to leave room for the arrows between them.
+    # Pushing each node out as far as it goes makes room for more nodes.
+    radius = min(0.8, min(limits, default=0.0) + _OVAL_STRETCH)
+    circle = [min(radius, limit) for limit in limits]
     tallest_first = sorted(range(len(turns)), key=lambda index: -sizes[index].height)
     for distances, may_move in ((circle, False), (limits, attempt.may_move)):
         boxes: dict[int, Box] = {}

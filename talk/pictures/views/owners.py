@@ -1,6 +1,8 @@
-"""The Ownership table with large rows: the ring unrolled, with one block for each replica.
+"""The replicas of each partition, large enough for a projector.
 
-The replicas that have moved since the slide began stay highlighted.
+A small ring is drawn round, and each segment names its replicas. A larger ring is unrolled into a
+table, with one block for each replica. The replicas that have moved since the slide began stay
+highlighted.
 """
 
 from __future__ import annotations
@@ -12,8 +14,11 @@ from talk.pictures.nodes import paint_node_tile
 from talk.pictures.tiles import paint_centred, paint_legend, paint_tile, supports_half_blocks
 from tui.draw.frame import Frame, StyledText
 from tui.draw.panel import Box, first_fitting
+from tui.draw.ring_band import names_all_replicas
 from tui.glyphs import SETS
 from tui.scene import Scene
+from tui.screens.panels.cluster_picture.panel import owner_labels_legend, paint_cluster_diagram
+from tui.screens.panels.cluster_picture.summary import ClusterSummary, summarise_cluster
 from tui.screens.panels.ownership import paint_ownership
 from tui.screens.panels.ring_state import ring_state
 from tui.status.state.coverage import node_state
@@ -31,6 +36,10 @@ def paint_owners(
 ) -> Frame:
     """Draw which node has which partitions, and what has changed since `earlier_ring`."""
     frame, ring = Frame(width, height), ring_state(scene).table
+    summary = summarise_cluster(scene, earlier_ring)
+    if names_all_replicas(width, height - 1, summary.segments):
+        _paint_small_ring(frame, scene, summary)
+        return frame
     owned = partitions_by_node(ring) if ring is not None else {}
     if (
         ring is None
@@ -60,6 +69,17 @@ def paint_owners(
         row = row._replace(y=row.y + pitch)
     paint_legend(frame, row.y, _legend(scene, moved, sum(map(len, owned.values()))))
     return frame
+
+
+def _paint_small_ring(frame: Frame, scene: Scene, summary: ClusterSummary) -> None:
+    picture = Box(0, 0, frame.width, frame.height - 1)
+    paint_cluster_diagram(frame, scene, picture, summary, None)
+    total = sum(len(segment.replicas) for segment in summary.segments)
+    headline = summary.subtitles[0]
+    if summary.move is not None:
+        headline = f"{summary.move.replicas} of {total} replicas moved"
+    legend = [[(headline, "title")], *owner_labels_legend(scene, summary, picture)]
+    paint_legend(frame, picture.bottom, legend)
 
 
 def _paint_replicas(

@@ -117,7 +117,12 @@ def recent_ring_change(view: ClusterView, ring: RingTable, now: int) -> RingDiff
         return None
     votes = Counter(each.digest for each in earlier)
     before = max(earlier, key=lambda each: (votes[each.digest], len(each.members)))
-    return _MOVES.get_for_all((before, ring), None, lambda: _compare_rings(before, ring))
+    return ring_difference(before, ring)
+
+
+def ring_difference(before: RingTable, after: RingTable) -> RingDiff | None:
+    """Return how two rings differ, or None if they have the same members."""
+    return _MOVES.get_for_all((before, after), None, lambda: _compare_rings(before, after))
 
 
 def _compare_rings(before: RingTable, after: RingTable) -> RingDiff | None:

@@ -96,8 +96,8 @@ def test_without_a_key_each_node_shows_its_share(nodes: int, size: tuple[int, in
     frame = panel(replace(cluster_of(nodes), followed_key=""), *size)
     text, ring = "\n".join(frame.lines()[1:-1]), table(tuple(names(nodes)))
     owned = [sum(index in owners for owners in ring.owners) for index in range(nodes)]
-    shares = sorted(map(int, re.findall(r"(\d+)%", text)))
-    assert shares == [100 * count // 64 for count in sorted(owned)]
+    shares = re.findall(r"(?:owns (\d+)|(\d+) replicas)", text)
+    assert sorted(int(short or long) for short, long in shares) == sorted(owned)
 
 
 def test_join_highlights_the_moved_partitions_for_a_while() -> None:
@@ -108,7 +108,8 @@ def test_join_highlights_the_moved_partitions_for_a_while() -> None:
     assert "n6 joined" in text
     assert f"{sum(moved)} of 192 replicas moved" in text
     changes = [sum((i in new) - (i in old) for old, new in pairs) for i in range(6)]
-    assert sorted(map(int, re.findall(r"[+-]\d+", text))) == sorted(changes)
+    drawn = re.findall(r"(gets|gives) (\d+)", text)
+    assert sorted(int(n) if verb == "gets" else -int(n) for verb, n in drawn) == sorted(changes)
     assert [role == "badge" for _, role in marks(frame)] == [old[0] != new[0] for old, new in pairs]
     roles = band_roles(frame)
     assert roles["accent"] / roles.total() == pytest.approx(sum(map(bool, moved)) / 64, abs=0.05)

@@ -41,6 +41,7 @@ from tui.status.state.placement import (
     RingHealth,
     master_ranges,
     recent_ring_change,
+    ring_difference,
 )
 from tui.status.state.requirements import outdated_replicas
 from tui.status.state.system import engine_info
@@ -113,7 +114,10 @@ class ClusterSummary(NamedTuple):
 _SUMMARIES: Final = IdentityCache[ClusterSummary](16)
 
 
-def summarise_cluster(scene: Scene) -> ClusterSummary:
+def summarise_cluster(scene: Scene, earlier_ring: RingTable | None = None) -> ClusterSummary:
+    """Describe the ring, or the members of a cluster without one. The summary highlights the
+    replicas that have moved since `earlier_ring`, or by default in the last few seconds.
+    """
     state = ring_state(scene)
     if state.table is None or not state.has_ring:
         return _summarise_members(scene, state)
@@ -123,7 +127,9 @@ def summarise_cluster(scene: Scene) -> ClusterSummary:
     # In a split, each side removes the other, which is not a rebalancing of the cluster. Partitions
     # that started empty haven't moved either.
     move = None
-    if not assessment.is_split and not assessment.started_empty:
+    if earlier_ring is not None:
+        move = ring_difference(earlier_ring, ring)
+    elif not assessment.is_split and not assessment.started_empty:
         move = recent_ring_change(scene.view, ring, scene.now)
     status, _ = _ring_status_label(scene, ring, health)
     choices = scene.selected, scene.colour, scene.glyphs, tuple(state.owned.items()), status[0]
@@ -170,7 +176,7 @@ def _summarise_ring(
     shares = {name: share_text(ring, len(own)) for name, own in by_node.items()}
     if move is not None:
         arcs, _ = ring_arcs_and_has_highlight(health.partitions, move.partitions, shaped, "accent")
-        shares = {name: f"{change:+}" if change else "±0" for name, change in move.changes.items()}
+        shares = {name: _change_text(change) for name, change in move.changes.items()}
         total = f"{move.replicas} of {sum(map(len, by_node.values()))}"
         moved = f"{total} replicas moved", f"moved ({total} replicas)"
         rest = (entry for entry in entries[1:] if entry.partitions)
@@ -204,8 +210,16 @@ def _summarise_ring(
 
 
 def share_text(ring: RingTable, partitions: int) -> str:
-    """Return the part of the ring of which a node has a replica, such as "owns 64%"."""
-    return f"owns {percent_of_ring(ring, partitions)}%"
+    """Return the part of the ring that a node owns, such as "41 replicas" or "33% of slots"."""
+    if ring.slots:
+        return f"{percent_of_ring(ring, partitions)}% of slots"
+    return counted(partitions, "replica")
+
+
+def _change_text(change: int) -> str:
+    if change == 0:
+        return "same"
+    return f"gets {change}" if change > 0 else f"gives {-change}"
 
 
 def _with_outdated_partitions(scene: Scene, health: RingHealth) -> RingHealth:
