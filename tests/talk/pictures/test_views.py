@@ -16,10 +16,13 @@ from talk.cli import BUNDLED_DECK
 from talk.deck.model import Deck, Diagram, Slide
 from talk.deck.parser import open_deck
 from talk.export import capture_slide_scene
+from talk.pictures.views.owners import paint_owners
 from talk.stage.examples import SequenceExamples
 from talk.stage.measures import MEASURES
 from talk.stage.painting import SlideScene, paint_slide
 from talk.stage.simulated import SimulatedBackend
+from tests.tui.narrator import names, table
+from tests.tui.screens.ring_scenes import cluster_of
 from tui.status.stories.trace_index import TraceIndex
 from tui.view.trace import Trace
 
@@ -93,9 +96,24 @@ def test_recovery_reveals_one_stage_at_a_time() -> None:
 
 
 def test_ring_shows_three_owners_of_each_partition_and_the_replicas_that_moved() -> None:
-    last = steps_of(RING)[-1]
-    text = body_text(replace(last, scene=replace(last.scene, colour=False)))
-    rows = [line[:78] for line in text.splitlines() if re.match(r" +n\d ", line)]
+    first, last = steps_of(RING)[-2:]
+    before, after = (
+        re.findall(r"([ +]\d) ([ +]\d) ([ +]\d)", body_text(step)) for step in (first, last)
+    )
+    assert len(before) == len(after) == 8
+    moved = 0
+    for old, new in zip(before, after, strict=True):
+        arrived = {mark[1] for mark in new} - {mark[1] for mark in old}
+        assert {mark[1] for mark in new if mark[0] == "+"} == arrived
+        moved += len(arrived)
+    assert 0 < moved <= 6
+    assert f"{moved} of 24 replicas moved" in body_text(last)
+
+
+def test_ring_with_many_partitions_is_unrolled() -> None:
+    scene = replace(cluster_of(6), colour=False)
+    text = "\n".join(paint_owners(scene, 96, 22, earlier_ring=table(tuple(names(5)))).lines())
+    rows = [line[:76] for line in text.splitlines() if re.match(r" +n\d ", line)]
     owners = [column.count("#") + column.count("+") for column in zip(*rows, strict=True)]
     assert [count for count in owners if count] == [3] * 64
     assert "#" not in rows[-1]
