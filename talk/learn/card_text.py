@@ -74,11 +74,25 @@ def card_sections(state: LessonState) -> list[Section]:
 
 def _challenge_sections(state: LessonState) -> list[Section]:
     """Return the goal, or the hint that replaces it, and the current state of each claim."""
+    parts = challenge_text(state)
+    return [*(parts.hint or parts.text), parts.claims]
+
+
+class ChallengeText(NamedTuple):
+    text: list[Section]
+    """The goal, followed by any instructions."""
+    claims: Section
+    hint: list[Section]
+    """The hint that the reader has asked for, if any."""
+
+
+def challenge_text(state: LessonState) -> ChallengeText:
     step = state.step
     blocks = [block for block in step.text if block not in step.hints]
     marks = {"held": ("✓ ", "good"), "broken": ("✕ ", "bad")}
     goals = [Paragraph([(g.text, "")], marks.get(g.state, ("○ ", "muted"))) for g in state.goals]
-    return [*_blocks_to_sections([step.hints[state.hint - 1]] if state.hint else blocks), goals]
+    hint = [step.hints[state.hint - 1]] if state.hint else []
+    return ChallengeText(_blocks_to_sections(blocks), goals, _blocks_to_sections(hint))
 
 
 def _challenge_prompt(state: LessonState) -> KeyAndInstruction:

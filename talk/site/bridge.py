@@ -60,8 +60,6 @@ class Page:
         """The unread messages of each running `WebWorker`."""
         self.fragment: str | None = None
         """The fragment that was last put in the address bar, or None if the browser has changed it."""
-        self.narrated: set[str] = set()
-        """The kinds of faults that need no more explanation during this visit."""
 
     def show_fragment(self, fragment: str) -> None:
         """Add an entry to the browser's history. If the browser has just navigated, correct its

@@ -18,7 +18,7 @@ from cluster.sim.interactive.links import (
 )
 from cluster.sim.workers import WORKER_FACTORY, WorkerHandle
 from talk.site.bridge import PROGRESS_FILE, Page, PageDriver, PageMessage, WebWorker
-from talk.site.cluster_app import PageClusterApp
+from talk.site.cluster_app import FRONT_PAGE, PageClusterApp
 from talk.site.page_app import LESSON_LIST, PageApp
 from tui.draw.themes import AppearanceOptions
 from tui.names import TABS_BY_NAME
@@ -91,11 +91,13 @@ class Site:
             self._destination, app.is_replaced = fragment, True
 
     def _parse_fragment(self, fragment: str) -> ReplayLink:
+        if not fragment:
+            return FRONT_PAGE
         try:
             link = parse_link(f"#{fragment}", TABS_BY_NAME)
         except ReplayLinkError as error:
             self._page.send("warning", text=f"The link is invalid: {error}. This is a new run.")
-            return ReplayLink()
+            return FRONT_PAGE
         if replay_notice_text(link, self._visit.fingerprint) is MAY_DIFFER:
             self._page.send("warning", text=MAY_DIFFER)
         return link

@@ -17,17 +17,18 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.config import SECOND
-from cluster.sim.interactive.commands import AdvanceTime
-from cluster.sim.interactive.links import ReplayLink, simulator_fingerprint
+from cluster.sim.interactive.commands import AdvanceTime, ObserveKey, Replay
+from cluster.sim.interactive.links import simulator_fingerprint
 from cluster.sim.interactive.session import WatchSession
-from cluster.sim.simulator import START
 from talk.deck.model import DeckError
 from talk.learn.cli import SEED, check_lessons, record_lessons_as_html
 from talk.learn.lesson import Lesson, open_lessons
 from talk.pictures.animations import AnimationPlayer, BroadcastTraces
+from talk.site.cluster_app import FRONT_PAGE
+from talk.site.diagram import diagram_to_svg
 from talk.site.manual import THEME_FIXES, build_manual, with_site_links
 from talk.site.output import NO_JEKYLL
-from talk.site.page_app import UNSUPPORTED
+from talk.site.page_app import page_diagram
 from talk.site.runtime import pack_runtime
 from talk.site.vendor import (
     FilesByPath,
@@ -38,11 +39,8 @@ from talk.site.vendor import (
     scratch_directory,
 )
 from tui.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_USAGE, CommandError
-from tui.draw.svg import frame_to_svg
 from tui.fold.fold import fold
-from tui.recording.rec_format import TimelineStatus
 from tui.scene import Scene
-from tui.screens.registry import paint_screen
 from tui.view.model import ClusterView
 
 PAGE: Final = Path(__file__).with_name("page")
@@ -55,8 +53,6 @@ VENDORED: Final = {
     "dejavu-fonts-ttf": ("ttf/DejaVuSansMono.ttf", "ttf/DejaVuSansMono-Bold.ttf"),
 }
 """The files of each npm package that the site serves unchanged."""
-PICTURES: Final = {"wide.svg": (132, 37), "narrow.svg": (58, 33)}
-"""The pictures that the page shows while it loads, with their columns and rows."""
 
 
 def load_site_lessons(directory: Path | None) -> tuple[Lesson, ...]:
@@ -116,7 +112,7 @@ def live_page_files(
         "sizes": {name: len(data) for name, data in runtime.items()},
         "lock": json.loads(by_name["pyodide"]["pyodide-lock.json"]) | {"packages": {}},
     }
-    assets = {f"{name}.bin": data for name, data in runtime.items()} | _render_loading_screenshots()
+    assets = {f"{name}.bin": data for name, data in runtime.items()}
     assets |= {
         path.name: path.read_bytes() for path in sorted(PAGE.iterdir()) if path not in THEME_FIXES
     }
@@ -127,7 +123,7 @@ def live_page_files(
     page = Template(assets.pop("index.html").decode())
     return {f"{folder}/{name}": data for name, data in assets.items()} | {
         "index.html": page.substitute(
-            assets=folder, settings=escape(json.dumps(settings))
+            assets=folder, settings=escape(json.dumps(settings)), diagram=_render_loading_picture()
         ).encode(),
         "licenses.txt": licence_notices(packages).encode(),
     }
@@ -156,18 +152,18 @@ def _without_local_path(lesson: Lesson) -> Lesson:
     return replace(lesson, deck=replace(deck, path=f"/{path.parent.name}/{path.name}"))
 
 
-def _render_loading_screenshots() -> FilesByPath:
-    """Draw the Overview at the moment at which the live page starts."""
-    link, view = ReplayLink(), ClusterView()
-    session = WatchSession(link.setup)
+def _render_loading_picture() -> str:
+    """Draw the cluster at the moment at which the live page starts."""
+    link, view = FRONT_PAGE, ClusterView()
+    session = WatchSession()
+    for command in (
+        Replay(link.setup, link.actions, link.shown_from),
+        ObserveKey(link.followed_key),
+    ):
+        view = fold(view, session.handle_command(command).facts)
     while session.simulation.world.now < link.shown_from:
         view = fold(
             view, session.handle_command(AdvanceTime(link.shown_from, 3_600 * SECOND)).facts
         )
-    line = TimelineStatus(START, link.shown_from, live=True, following=True)
-    scene = Scene(view, line.end, source="sim", line=line, exported=True, simulated_nodes=True)
-    scene = replace(scene, unsupported=UNSUPPORTED)
-    return {
-        name: frame_to_svg(paint_screen("home", scene, *size)).encode()
-        for name, size in PICTURES.items()
-    }
+    scene = Scene(view, link.shown_from, followed_key=link.followed_key)
+    return diagram_to_svg(page_diagram(scene)._replace(arrows=()))

@@ -2,72 +2,65 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from functools import cached_property
-from time import monotonic
 from typing import TYPE_CHECKING, Final
 
 from msgspec.structs import replace
 
 from cluster.config import SECOND
 from cluster.sim.interactive.links import (
-    DEFAULT_SETUP,
     ReplayLink,
     ReplayLinkError,
     format_link,
+    parse_link,
     replay_notice_text,
 )
-from cluster.values.fault_actions import FaultAction, FaultRequest, requested_fault
 from talk.site.bridge import LocalSimulation
 from talk.site.content import (
+    PLACES,
     Card,
     PageButton,
     PageStatus,
+    Place,
     button_groups,
+    highlight_data,
     lesson_list_status,
     main_buttons,
     plain_card,
 )
-from talk.site.narration import SCRIPTS, Narration
+from talk.site.controls import control_groups
 from talk.site.page_app import LESSON_LIST, PageApp
+from talk.site.stories import STORIES, Story, is_ready_for_story
+from talk.site.story_player import StoryPlayer
 from tui.app import attach_simulation, sim_dashboard_options
 from tui.dashboard.actions import FaultInjector
 from tui.dashboard.feed import FactSink, FactSource
 from tui.dashboard.heap import configure_gc
+from tui.draw.cluster_diagram import ClusterDiagram
 from tui.draw.themes import AppearanceOptions
 from tui.names import TABS_BY_NAME
 from tui.offers.model import Offer
 from tui.scene import Scene
+from tui.screens.panels.followed import followed_copies
 from tui.sources.simulated import SimSource
 
 if TYPE_CHECKING:
     from talk.learn.menu import LessonMenu
 
+FRONT_PAGE: Final = parse_link("#partitions=8&do=4.2+put+n1+cart+milk")
+"""The run that the site opens on. Its ring is small enough to name every replica."""
 LEAD_IN_US: Final = 2 * SECOND
 """Simulated time for which a shared run plays before its first action."""
-WELCOME: Final = plain_card(
-    "Break this database",
-    "Each box is a simulated server, called a node. Stop one, and watch what the others do.",
-    "The ring is the data, in 64 parts. A node marked 41/64 has copies of 41 parts.",
-)
+CAPTION: Final = "masterless · a live, simulated database"
+TITLE: Final = "Can you make it lose data?"
 _KILL: Final = PageButton("kill", "Kill a node", "bad")
 _SPLIT: Final = PageButton("split", "Split the network", "warn")
+_ADD: Final = PageButton("add", "Add a node")
 _TUTORIAL: Final = PageButton("tutorial", "Start the tutorial", "primary")
 
 
-class _ReportingSource(SimSource):
-    """A simulation that reports each fault of the visitor. A link's faults don't pass through here."""
-
-    on_fault: Callable[[FaultAction], None]
-
-    async def apply_fault(self, request: FaultRequest) -> str:
-        notice = await super().apply_fault(request)
-        self.on_fault(requested_fault(request))
-        return notice
-
-
 class PageClusterApp(PageApp):
-    """The dashboard of `masterless sim`, with the page's buttons."""
+    """The dashboard of `masterless sim`, with the page's buttons and its picture as SVG."""
 
     def __init__(
         self,
@@ -77,10 +70,11 @@ class PageClusterApp(PageApp):
         fragment: str = "",
     ) -> None:
         self.simulation = LocalSimulation()
-        self.narration: Narration | None = None
+        self.story: StoryPlayer | None = None
+        self.shows_diagram = link.setup.partitions > 0 and not link.tab
+        """Whether the visitor has chosen the picture. Links without a small ring open the dashboard."""
         self._fingerprint, self._fragment = simulator_hash, fragment
-        self.source = source = _ReportingSource(link.setup, link=link)
-        source.on_fault = self._narrate_fault
+        self.source = source = SimSource(link.setup, link=link)
 
         async def begin(_sink: FactSink) -> tuple[FactSource, FaultInjector]:
             configure_gc()
@@ -89,7 +83,7 @@ class PageClusterApp(PageApp):
         options = sim_dashboard_options(source, appearance, link)
         options = replace(
             options,
-            greeting=replay_notice_text(link, simulator_hash),
+            greeting="" if link is FRONT_PAGE else replay_notice_text(link, simulator_hash),
             tutorial=True,
             lesson_list=lambda: self.menu,
         )
@@ -105,45 +99,6 @@ class PageClusterApp(PageApp):
 
         return create_lesson_list(self.page)
 
-    # --- narration -------------------------------------------------------------------------------
-
-    def _narrate_fault(self, fault: FaultAction) -> None:
-        source, narration = self.source, self.narration
-        if narration is not None and fault.order in (*narration.script.remedies, "undo"):
-            narration.is_remedied = True
-            return
-        self._end_narration()
-        is_first = fault.order in SCRIPTS and fault.order not in self.page.narrated
-        # The sentences don't hold for other architectures, or for a single replica.
-        is_usual = replace(source.setup, seed=DEFAULT_SETUP.seed) == DEFAULT_SETUP
-        # Nor do they hold if another fault has already made running nodes unreachable.
-        other_kinds = {each.kind for each in self.feed.view.casebook.lives.faults} - {fault.order}
-        is_alone = other_kinds.isdisjoint(("pause", "isolate", "partition"))
-        if is_first and is_usual and is_alone and source.speed == 1:
-            self.page.narrated.add(fault.order)
-            self.narration = Narration(
-                fault.order, fault.compact_arguments, source.now, monotonic()
-            )
-            source.speed = self.narration.speed
-
-    def _end_narration(self) -> None:
-        if self.narration is not None and self.source.speed == self.narration.speed:
-            self.source.turn(1)
-        self.narration = None
-
-    def tick(self) -> None:
-        source, narration = self.source, self.narration
-        if narration is not None:
-            if source.speed != narration.speed or source.stepping or source.rewinding_to:
-                self._end_narration()  # The visitor has taken control of time.
-            else:
-                stage = narration.stage
-                narration.advance(self.feed.view.incidents, monotonic())
-                source.speed = source.reached = narration.speed
-                if narration.stage != stage:
-                    self.paint(self.feed.live_time())  # The time for reading has started.
-        super().tick()
-
     # --- the page --------------------------------------------------------------------------------
 
     def fragment(self) -> str:
@@ -153,52 +108,70 @@ class PageClusterApp(PageApp):
         self._lesson_list = self.menu if fragment == LESSON_LIST else None
         return fragment in (LESSON_LIST, self._fragment)
 
+    def _playing_story(self) -> StoryPlayer | None:
+        return self.story if self.story is not None and self.story.is_playing else None
+
+    def diagram(self, scene: Scene) -> ClusterDiagram:
+        diagram = super().diagram(scene)
+        if (story := self._playing_story()) is not None:
+            return diagram._replace(arrows=story.arrows)
+        return diagram
+
     def status(self, scene: Scene, offers: list[Offer]) -> PageStatus:
         if self._lesson_list is not None:
             return lesson_list_status(self.menu)
         status = super().status(scene, offers)
         status = replace(status, live=bool(status.verdict) and not self.source.rewinding_to)
+        if (story := self._playing_story()) is not None:
+            return _story_status(story, notice=status.notice)
         if scene.stepping is not None:
+            self.shows_diagram = False  # Only the dashboard draws the waiting messages.
             card = plain_card("Step mode", scene.stepping.state.sentence, story="steps")
             docked = ("run",) if scene.stepping.state.messages else ("write", "run")
             main = [PageButton(offer.id, offer.label) for offer in offers if offer.id in docked]
         else:
-            card = self._card()
-            main = self._main_buttons(offers)
+            card, main = self._card(scene), _main_buttons(offers)
         main_ids = {button.id for button in main}
-        groups = button_groups(offer for offer in offers if offer.id not in main_ids)
-        return replace(status, card=card, groups=(*groups, main_buttons(*main)))
+        others = [offer for offer in offers if offer.id not in main_ids]
+        place: Place = "more" if self.shows_diagram else "actions"
+        groups = (
+            *button_groups(others, PLACES | {"nodes": place}),
+            *control_groups(others, place, without=("split", "add")),
+            main_buttons(*main),
+        )
+        picture = "diagram" if self.shows_diagram else "terminal"
+        return replace(status, card=card, groups=groups, picture=picture)
 
-    def _card(self) -> Card:
-        if self.narration is not None:
-            return self.narration.card()
-        has_ring = self.source.setup.architecture == DEFAULT_SETUP.architecture
-        if has_ring and self.state.selection.screen == "home":
-            return WELCOME
-        return plain_card(WELCOME.title, "Select a node to see what you can do to it.")
-
-    def _main_buttons(self, offers: list[Offer]) -> list[PageButton]:
-        narration = self.narration
-        if narration is not None and not narration.is_finished:
-            label = narration.script.remedy_label.format(node=narration.node)
-            remedy = PageButton("remedy", label, "primary", disabled=not narration.awaits_remedy)
-            return [PageButton("skip", "Skip the explanation"), remedy]
-        labels = {offer.id: offer.label for offer in offers}
-        if "split" not in labels and "undo" in labels:
-            return [_KILL, PageButton("undo", labels["undo"]), _TUTORIAL]
-        return [_KILL, replace(_SPLIT, disabled="split" not in labels), _TUTORIAL]
+    def _card(self, scene: Scene) -> Card:
+        if not self.shows_diagram:
+            return plain_card(TITLE, "Select a node to see what you can do to it.")
+        copies = followed_copies(scene)
+        where = copies.caption.text
+        if self.story is None and not scene.view.incidents:
+            texts = (
+                f"Each box is a server, called a node. {where}",
+                "The ring divides all keys into partitions, and shows which nodes store each.",
+            )
+        else:
+            texts = (where, "Select a node for more ways to break it.")
+        return highlight_data(plain_card(TITLE, *texts, caption=CAPTION), copies)
 
     def press_button(self, name: str) -> None:
         if name == "share":
             self._send_share_link()
+        elif (story := self._playing_story()) is not None and name == "continue":
+            story.advance()
+        elif story is not None and name in ("skip", "dashboard", "list"):
+            story.stop()
+            self.press_button(name)
+        elif story is not None:
+            pass  # Any other action would contradict the story's next caption.
+        elif name in STORIES and self._can_play_story():
+            self._play(STORIES[name])
         elif name == "kill":
             self._kill_a_node()
-        elif name == "skip":
-            self.page.narrated.update(SCRIPTS)
-            self._end_narration()
-        elif name == "remedy" and self.narration is not None:
-            verb = self.narration.script.remedies[0]
-            self._run_live(f"start {self.narration.node}" if verb == "start" else verb)
+        elif name in ("dashboard", "picture"):
+            self._show_diagram(is_shown=name == "picture")
         elif name == "tutorial":
             self.leave()
         elif name == "cluster":
@@ -206,17 +179,40 @@ class PageClusterApp(PageApp):
         else:
             super().press_button(name)
 
+    def _show_diagram(self, *, is_shown: bool) -> None:
+        self.perform_offer("cancel")
+        if is_shown and self.source.stepping is not None:
+            self.state.show_notice("Step mode needs the dashboard. Press Run to leave it.")
+        self.shows_diagram = is_shown
+
+    def _can_play_story(self) -> bool:
+        scene = self.displayed_scene()
+        is_idle = not (self.faults.is_injecting or self.keys.operations.busy or scene.frozen)
+        is_masterless = self.source.setup.architecture == "masterless"
+        return self.shows_diagram and is_masterless and is_idle and is_ready_for_story(scene)
+
+    def _play(self, story: Story) -> None:
+        self.state.selection = replace(self.state.selection, selected=None)
+        self.state.show_notice("")
+        self.story = StoryPlayer(self, self.source, story.name)
+        self.story.announce(story.name)
+        self.story.start(story.play)
+
     def _kill_a_node(self) -> None:
-        if self.narration is not None and not self.narration.is_finished:
-            return  # A second tap arrived before the page had replaced the button.
-        running = [name for name, node in self.feed.view.nodes.items() if node.process == "running"]
-        selected = self.state.selection.selected
+        """Kill the selected node, or else a replica of the followed key, or else any node."""
+        scene = self.displayed_scene()
+        running = [name for name, node in scene.view.nodes.items() if node.process == "running"]
+        replicas = [name for name, copy in followed_copies(scene).nodes.items() if copy.is_replica]
         if len(running) < 2:
             self.state.show_notice("Too few nodes are running. Restart a node first.")
-        else:
-            self._run_live(
-                f"kill {selected if selected in running else running[len(running) // 2]}"
-            )
+            return
+        candidates = (scene.selected, *reversed(replicas), running[len(running) // 2])
+        self._run_live(f"kill {next(name for name in candidates if name in running)}")
+
+    def leave(self) -> None:
+        if self.story is not None:
+            self.story.stop()
+        super().leave()
 
     def _run_live(self, command: str) -> None:
         self.feed.playback.apply_command("live", self.feed.live_time())
@@ -225,10 +221,14 @@ class PageClusterApp(PageApp):
     def _send_share_link(self) -> None:
         """Send the page a link. It opens where time stands still, or else before the first action."""
         source, actions = self.source, self.simulation.session.timed_actions
-        start = max(ReplayLink().shown_from, actions[0][0] - LEAD_IN_US if actions else 0)
-        shown_from = source.now if source.state().paused else start
+        ready = ReplayLink().shown_from
+        first_action = next((at for at, _ in actions if at >= ready), ready)
+        is_frozen = source.state().paused and self._playing_story() is None
+        shown_from = source.now if is_frozen else max(ready, first_action - LEAD_IN_US)
         screen = self.state.selection.screen
-        tab = next((name for name in TABS_BY_NAME if TABS_BY_NAME[name] == screen != "home"), "")
+        tab = next((name for name in TABS_BY_NAME if TABS_BY_NAME[name] == screen), "")
+        if self.shows_diagram:
+            tab = ""
         try:
             fragment = format_link(
                 ReplayLink(source.setup, actions, shown_from, self._fingerprint, tab)
@@ -238,3 +238,18 @@ class PageClusterApp(PageApp):
         else:
             self._fragment = self.page.fragment = fragment
             self.page.send("share", text=fragment)
+
+
+def _main_buttons(offers: list[Offer]) -> list[PageButton]:
+    labels = {offer.id: offer.label for offer in offers}
+    split = replace(_SPLIT, disabled="split" not in labels)
+    if "split" not in labels and "undo" in labels:
+        split = PageButton("undo", labels["undo"])
+    return [_KILL, split, replace(_ADD, disabled="add" not in labels), _TUTORIAL]
+
+
+def _story_status(story: StoryPlayer, notice: str) -> PageStatus:
+    label = story.next_label or "Running…"
+    advance = PageButton("continue", label, "primary", disabled=not story.next_label)
+    main = main_buttons(advance, PageButton("skip", "Explore on your own"))
+    return PageStatus(live=True, notice=notice, card=story.card, groups=(main,), picture="diagram")

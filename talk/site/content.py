@@ -2,19 +2,25 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Mapping
+from itertools import groupby
 from typing import TYPE_CHECKING, Final, Literal
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from tui.draw.frame import StyledText
 from tui.offers.model import GROUP_TITLES, Offer, OfferGroup
+from tui.status.details.key_copies import KeyCopies
 
 if TYPE_CHECKING:
     from talk.learn.menu import LessonMenu
 
 Place = Literal["views", "choices", "actions", "more", "dock"]
 """The element that holds a group of buttons. The dock is always visible, and `more` is collapsed."""
+Picture = Literal["diagram", "terminal", "none"]
+"""What the page shows beside the card: the cluster as SVG, the dashboard's frames, or nothing."""
 PLACES: Final[dict[OfferGroup, Place]] = {
     "views": "views",
     "answers": "choices",
@@ -23,12 +29,8 @@ PLACES: Final[dict[OfferGroup, Place]] = {
     "messages": "actions",
     "steps": "actions",
     "nodes": "actions",
-    "node": "actions",
-    "data": "actions",
-    "cluster": "actions",
-    "lesson": "actions",
 }
-"""The place of each group of offers. The page omits the other groups."""
+"""The place of each group of offers whose members vary. `controls` has the fixed buttons."""
 _SELECTIONS: Final = ("views", "answers", "nodes", "messages")
 """The groups in which a button selects something."""
 _FIRST_VIEWS: Final = ("view home", "view matrix", "view flow", "view recovery")
@@ -79,7 +81,11 @@ class PageStatus(Struct, frozen=True):
     notice: str = ""
     card: Card = Card()
     groups: tuple[ButtonGroup, ...] = ()
-    has_picture: bool = True
+    picture: Picture = "terminal"
+    is_challenge: bool = False
+    """Whether the card is a goal, which must stay visible while the actions scroll."""
+    instructions: str = ""
+    """A paragraph below the actions."""
     is_typing: bool = False
 
 
@@ -89,6 +95,18 @@ BACK_TO_CLUSTER: Final = PageButton("cluster", "Back to the cluster")
 def plain_card(title: str, *texts: str, caption: str = "", story: str = "") -> Card:
     paragraphs = tuple(CardParagraph([(text, "")]) for text in texts if text)
     return Card(title, paragraphs, caption, story)
+
+
+def highlight_data(card: Card, copies: KeyCopies) -> Card:
+    """Colour the followed key and its values in a plain card, so that they don't read as words."""
+    data = {copies.key, *(value for copy in copies.nodes.values() for value in copy.values)}
+    paragraphs = []
+    for paragraph in card.paragraphs:
+        words = re.split(r"([\w+]+)", "".join(text for text, _ in paragraph.text))
+        runs = groupby(filter(None, words), key=data.__contains__)
+        text = [("".join(run), "accent" if is_data else "") for is_data, run in runs]
+        paragraphs.append(CardParagraph(text))
+    return replace(card, paragraphs=tuple(paragraphs))
 
 
 def main_buttons(*buttons: PageButton) -> ButtonGroup:
@@ -136,5 +154,5 @@ def lesson_list_status(menu: LessonMenu) -> PageStatus:
         live=True,
         card=plain_card("Lessons", f"Each lesson takes about five minutes. {progress}"),
         groups=(*groups, main_buttons(BACK_TO_CLUSTER, start)),
-        has_picture=False,
+        picture="none",
     )

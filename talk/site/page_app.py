@@ -9,13 +9,16 @@ from msgspec.structs import replace
 
 from talk.site.bridge import Page, PageDriver
 from talk.site.content import PageStatus, button_groups
+from talk.site.diagram import diagram_to_svg
 from tui.dashboard.app import MasterlessApp
+from tui.draw.cluster_diagram import ClusterDiagram
 from tui.draw.frame import Frame
 from tui.keys import PROGRAM
 from tui.names import Action
 from tui.offers.model import Offer
 from tui.recording.timeline import has_state_to_draw
 from tui.scene import Scene
+from tui.screens.panels.cluster_picture.description import describe_cluster
 from tui.status.health.verdict import brief_verdict
 
 NEEDS_A_TERMINAL: Final[dict[Action, str]] = {
@@ -32,6 +35,15 @@ VERDICT_CHARACTERS: Final = 120
 """Length of a verdict that fits in three lines on a phone."""
 
 
+def page_diagram(scene: Scene) -> ClusterDiagram:
+    """Return the cluster picture without the messages of other keys, which the page has no legend
+    for. The browser animates the messages, so their progress is left out too.
+    """
+    diagram = describe_cluster(scene)
+    arrows = (arrow._replace(progress=1) for arrow in diagram.arrows if arrow.role != "faint")
+    return diagram._replace(arrows=tuple(arrows))
+
+
 class PageApp(MasterlessApp):
     """A dashboard that draws into the page, and reports its state to the page after each frame."""
 
@@ -42,6 +54,7 @@ class PageApp(MasterlessApp):
         """Connect the app to the page, before it runs."""
         self.page, self._status = page, PageStatus()
         self._regions: tuple[list[tuple[int, int, int, int]], bool] = ([], False)
+        self._diagram: ClusterDiagram | None = None
         self.draws_controls = False
         driver: Any = partial(PageDriver, page)
         self.driver_class = driver
@@ -69,12 +82,24 @@ class PageApp(MasterlessApp):
         super().tick()
 
     def frame(self, scene: Scene, width: int, height: int) -> Frame:
-        frame = super().frame(replace(scene, notice=""), width, height)
         if not (self.state.closing or self.is_replaced):
             self.page.show_fragment(self.fragment())
             self._send_status(scene)
-            self._send_regions(frame)
+        if self._status.picture == "diagram":
+            self._send_diagram(scene)
+            return Frame(width, height)  # The page hides the terminal.
+        frame = super().frame(replace(scene, notice=""), width, height)
+        self._send_regions(frame)
         return frame
+
+    def diagram(self, scene: Scene) -> ClusterDiagram:
+        """Return the picture that the page shows in place of the terminal."""
+        return page_diagram(scene)
+
+    def _send_diagram(self, scene: Scene) -> None:
+        if has_state_to_draw(scene.view) and (diagram := self.diagram(scene)) != self._diagram:
+            self._diagram = diagram
+            self.page.send("diagram", text=diagram_to_svg(diagram))
 
     def _send_status(self, scene: Scene) -> None:
         offers = self.offers(scene)

@@ -6,6 +6,7 @@ import pickle
 import sys
 from collections.abc import Iterator, Sequence
 from functools import cache
+from itertools import chain
 from pathlib import Path
 from typing import Final
 
@@ -13,7 +14,7 @@ from msgspec.structs import replace
 
 from talk.learn.app import TutorialApp
 from talk.learn.backends import RealTimeSimLessonBackend
-from talk.learn.card_text import card_sections
+from talk.learn.card_text import card_sections, challenge_text
 from talk.learn.cli import SEED
 from talk.learn.lesson import Lesson, manual_page_name
 from talk.learn.menu import LessonMenu
@@ -28,12 +29,14 @@ from talk.site.content import (
     CardParagraph,
     PageButton,
     PageStatus,
+    Picture,
     Place,
     button_groups,
     lesson_list_status,
     main_buttons,
     plain_card,
 )
+from talk.site.controls import control_groups
 from talk.site.page_app import LESSON_LIST, PageApp
 from tui.draw.themes import AppearanceOptions
 from tui.offers.model import Offer, OfferGroup
@@ -83,19 +86,49 @@ class PageTutorial(PageApp, TutorialApp):
         state = session.state
         main = _main_buttons(state, offers, session.wait_description)
         main_ids = {button.id for button in main}
-        places = PLACES if state.has_unsolved_challenge or state.detour else _GUIDED_PLACES
-        groups = button_groups((offer for offer in offers if offer.id not in main_ids), places)
+        others = [offer for offer in offers if offer.id not in main_ids]
+        is_free = state.has_unsolved_challenge or bool(state.detour)
+        groups = (
+            *button_groups(others, PLACES if is_free else _GUIDED_PLACES),
+            *control_groups(others, "actions" if is_free else "more"),
+            *button_groups(others, {"lesson": "more"}),
+        )
         status = super().status(scene, offers)
         if state.has_open_question and self._is_lesson_visible():
             status = replace(status, verdict=PREDICT_FIRST, tone="")
-        return replace(
+        status = replace(
             status,
             mode="tutorial",
             live=True,
             card=_lesson_card(state),
             groups=(*groups, main_buttons(*main)),
-            has_picture=displayed_diagram(state) is not None or not self._is_lesson_visible(),
+            picture=self._picture(state),
         )
+        if state.has_unsolved_challenge and state.phase != "failed":
+            return _with_challenge_goal(status, state)
+        return status
+
+    def _picture(self, state: LessonState) -> Picture:
+        """Choose the picture. The text of a guided step refers to the dashboard's panels."""
+        diagram = displayed_diagram(state)
+        if not self._is_lesson_visible():
+            return "terminal"
+        if diagram is None:
+            return "none"
+        is_plain_cluster = diagram.kind == "cluster" and "panel" not in diagram.options
+        return "diagram" if state.step.is_challenge and is_plain_cluster else "terminal"
+
+
+def _with_challenge_goal(status: PageStatus, state: LessonState) -> PageStatus:
+    """Reduce the card to the goal, its claims and the hint. The other text goes below the actions."""
+    text, claims, hint = challenge_text(state)
+    paragraphs = chain.from_iterable((*text[:1], claims, *hint))
+    card = Card(
+        paragraphs=tuple(CardParagraph(each.text, each.marker) for each in paragraphs),
+        caption=f"{state.lesson.label} · {state.step.title}",
+    )
+    rest = ("".join(words for words, _ in each.text) for each in chain.from_iterable(text[1:]))
+    return replace(status, card=card, is_challenge=True, instructions=" ".join(rest))
 
 
 def _main_buttons(state: LessonState, offers: list[Offer], waiting_text: str) -> list[PageButton]:
@@ -104,6 +137,8 @@ def _main_buttons(state: LessonState, offers: list[Offer], waiting_text: str) ->
     if "to lesson" in labels:
         return [PageButton("to lesson", labels["to lesson"])]
     if state.has_unsolved_challenge and not state.has_failed_challenge:
+        if "hint" in labels and state.hint == len(state.step.hints):
+            labels["hint"] = "Hide the hint"
         return [PageButton(name, labels[name]) for name in ("hint", "restart") if name in labels]
     back = PageButton("previous", "Back", disabled="previous" not in labels)
     if "next" in labels:
@@ -124,8 +159,6 @@ def _lesson_card(state: LessonState) -> Card:
         caption += f" · step {state.shown + 1} of {len(state.lesson.steps)}"
     if state.showing_result:
         caption += " · result"
-    elif state.hint:
-        caption += f" · hint {state.hint}"
     return Card(state.step.title, (*paragraphs, *_manual_links(state)), caption)
 
 

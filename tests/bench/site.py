@@ -58,10 +58,12 @@ pacing.FOLD_US = simulated.WITHIN_US = 3_000_000`)"""
 
 
 @asynccontextmanager
-async def visit(site: Path, served: list[Path]) -> AsyncGenerator[tuple[Browser, Page]]:
+async def visit(
+    site: Path, served: list[Path], fragment: str = ""
+) -> AsyncGenerator[tuple[Browser, Page]]:
     with TemporaryDirectory(ignore_cleanup_errors=True) as profile:
         async with serve(site, served) as url, chromium(Path(profile)) as browser:
-            page = await browser.open(url)
+            page = await browser.open(url + fragment)
             await wait_for(page, LIVE)
             # A worker answers DevTools only after its page has attached to it.
             await page.send(
@@ -109,7 +111,7 @@ async def measure_start(site: Path, rounds: int) -> bool:
 
 async def measure_speed(site: Path, rounds: int) -> bool:
     speeds: list[float] = []
-    async with visit(site, []) as (browser, page):
+    async with visit(site, [], "#tab=overview") as (browser, page):
         await run_command(page, "speed 100")
         for _ in range(rounds):
             await click(page, "[data-button=kill]")
@@ -124,7 +126,7 @@ async def measure_speed(site: Path, rounds: int) -> bool:
 
 async def measure_memory(site: Path, minutes: int) -> bool:
     heap: list[float] = []
-    async with visit(site, []) as (browser, page):
+    async with visit(site, [], "#tab=overview") as (browser, page):
         began = await simulated_seconds(browser)
         await run_command(page, "speed 100")
         await evaluate_in_worker(browser, LONG_TURNS)

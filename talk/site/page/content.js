@@ -9,7 +9,7 @@ const create = (tag, className = "", textContent = "") => Object.assign(document
 let shown = { mode: "cluster", card: { story: "" }, groups: [] };
 let isSelecting = false;
 
-// Records whether the visitor's latest click may select a node, whose actions should then be visible.
+// Records whether the visitor's latest click may select a node in the picture, whose actions should then be visible.
 function expectSelection(isExpected) {
   isSelecting = isExpected;
 }
@@ -96,21 +96,23 @@ function revealChanges(before, after) {
   if (after.mode !== before.mode || isNewPage || isNewStory) {
     scrollTo(0, 0);
     element("panel").scrollTo(0, 0);
+    element("controls").scrollTo(0, 0);
     if (after.card.caption) reveal(element("card"));
   } else if (isSelecting && hasChanged((group) => group.id === "nodes")) {
     const actions = document.querySelector("[data-group=node]");
     actions?.closest("details")?.setAttribute("open", "");
-    reveal(actions);
+    reveal(after.is_challenge ? actions?.querySelector("button") : actions); // A challenge has little room.
   }
   if (hasChanged((group) => group.place === "choices")) reveal(document.querySelector("#choices [aria-pressed=true]"));
 }
 
 function showContent(status) {
   const focused = document.activeElement;
-  Object.assign(document.body.dataset, { mode: status.mode, picture: status.has_picture, typing: status.is_typing });
+  Object.assign(document.body.dataset, { mode: status.mode, picture: status.picture, challenge: status.is_challenge, typing: status.is_typing });
   showVerdict(status);
   setText(element("notice"), status.notice);
   showCard(status.card);
+  setText(element("instructions"), status.instructions);
   for (const place of PLACES) {
     const groups = status.groups.filter((group) => group.place === place);
     showItems(element(place), "group", groups, createGroup, updateGroup);

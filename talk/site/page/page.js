@@ -1,6 +1,6 @@
 // The page around the dashboard. Python runs in worker.js, and talk/site/bridge.py describes the
 // messages. Text from Python or from the URL is only ever assigned as text.
-/* global element, terminal, openTerminal, showRegions, showContent, expectSelection */
+/* global element, terminal, openTerminal, showRegions, showContent, showDiagram, expectSelection */
 "use strict";
 
 const WORKER = new URL("worker.js", document.currentScript.src);
@@ -33,7 +33,9 @@ function fail(reason) {
 
 function showStatus({ status }) {
   const { dataset } = document.body;
+  const opensDashboard = status.mode === "cluster" && status.picture === "terminal" && dataset.picture === "diagram";
   showContent(status);
+  if (opensDashboard && !isTouch) terminal.focus();
   if (status.verdict && dataset.state === "loading") dataset.state = "replaying";
   if (status.live && dataset.state !== "live") {
     dataset.state = "live";
@@ -81,6 +83,7 @@ const HANDLERS = {
   loading: ({ fraction }) => (fraction < 1 ? (element("progress").value = fraction) : element("progress").removeAttribute("value")),
   output: ({ text }) => terminal.write(text),
   status: showStatus,
+  diagram: showDiagram,
   regions: showRegions,
   location: showLocation,
   copies: keepCopies,
@@ -105,7 +108,7 @@ function press({ target, detail }) {
   if (!button || button.getAttribute("aria-disabled") === "true") return;
   if (button.dataset.button !== firstPressed) return; // It appeared in the middle of a double tap.
   element("warning").textContent = ""; // A warning can fill a third of a phone's screen.
-  expectSelection(Boolean(button.closest("[data-group=nodes]")));
+  expectSelection(Boolean(button.closest("#diagram")));
   send({ type: "button", text: button.dataset.button });
   if (detail && !isTouch) terminal.focus(); // After a mouse click, the dashboard's keys keep working.
 }

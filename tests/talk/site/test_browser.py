@@ -67,9 +67,19 @@ pytestmark = [
 VERDICT = "document.getElementById('verdict').textContent"
 WARNING = "document.getElementById('warning').textContent"
 NOTICE = "document.getElementById('notice').textContent"
+DIAGRAM = "document.getElementById('diagram').textContent"
 MODE = "document.body.dataset.mode"
 SHADOW_ROOTS = "[...document.querySelectorAll('*')].flatMap((each) => each.shadowRoot ?? [])"
 DAMAGE_PROGRESS = f"try {{ localStorage['masterless-lessons:{PREFIX}'] = '\\ud800' }} catch {{}}"
+GOAL_STAYS_VISIBLE = """['write', 'step_mode'].every((name) => {
+    const button = document.querySelector(`[data-button=${name}]`);
+    button.scrollIntoView({block: 'nearest'});
+    return [button, ...document.querySelectorAll('#verdict, #text p')].every((each) => {
+        const box = each.getBoundingClientRect();
+        return each.contains(document.elementFromPoint(box.x + box.width / 2, box.y + box.height / 2));
+    });
+})"""
+"""Whether the verdict, the goal and its claims are uncovered at both ends of the actions."""
 OWN_LESSON = """\
 ---
 title: A lesson of our course
@@ -141,13 +151,14 @@ async def test_a_visitor_kills_a_node_and_shares_the_run(host: Host) -> None:
     page = await host.browser.open(host.url)
     await wait_for(page, LIVE)
     await click(page, "[data-button=kill]")
-    await wait_for(page, f"{VERDICT}.includes('n3')")
+    await wait_for(page, f"{TEXT}.includes('n5 is down') && {DIAGRAM}.includes('n5 killed')")
     await assert_accessible(page)
-    await click(page, "[data-button=skip]")
+    await click(page, "[data-button=dashboard]")
+    await wait_for(page, f"{VERDICT}.includes('n5') && {SCREEN}.includes('Ring')")
     for mode in ("list", "cluster"):
         await click(page, f"[data-button={mode}]")
         await wait_for(page, f"document.body.dataset.mode === '{mode}'")
-    assert "n3" in await page.evaluate(VERDICT), "the list of lessons replaced the cluster"
+    assert "n5" in await page.evaluate(VERDICT), "the list of lessons replaced the cluster"
     for screen, digit in TAB_DIGITS.items():
         await page.press(digit)
         # Give the app time to draw the tab, so that a rendering error would crash it now.
@@ -171,7 +182,7 @@ async def test_a_visitor_kills_a_node_and_shares_the_run(host: Host) -> None:
     url = await page.evaluate("document.getElementById('link').value")
     link = parse_link(url)
     assert link.fingerprint == simulator_fingerprint()
-    assert link.actions[0][1] == parse_fault("kill n3")
+    assert link.actions[1][1] == parse_fault("kill n5")
     assert_clean(page, host)
     await page.close()
 
@@ -241,7 +252,7 @@ async def test_the_page_starts_in_firefox(site: Path, tmp_path: Path) -> None:
         await page.until(f"{LIVE} || document.body.dataset.state === 'failed'")
         assert await page.evaluate(LIVE), await page.evaluate("document.body.innerText")
         await page.evaluate(f"{enabled_button('kill')}.click()")
-        await page.until(f"{TEXT}.includes('You killed n3') && {SCREEN}.includes('n3')")
+        await page.until(f"{TEXT}.includes('n5 is down') && {DIAGRAM}.includes('n5 killed')")
 
 
 async def open_lesson(page: Page, number: int) -> None:
@@ -263,6 +274,13 @@ async def finish_lesson(page: Page) -> None:
 async def test_two_lessons_are_finished_by_touch_and_remembered(host: Host) -> None:
     page = await host.browser.open(host.url, size=PHONE, phone=True)
     await wait_for(page, LIVE)
+    await assert_fits_a_phone(page)
+    await tap(page, "kill")
+    while "has arrived" not in await page.evaluate(TEXT):
+        await tap_and_read(page, "continue")
+        await wait_for(page, enabled_button("continue"))
+    await tap(page, "dashboard")
+    await wait_for(page, enabled_button("view matrix"))
     await assert_fits_a_phone(page)
     for view in ("matrix", "flow", "recovery"):
         right = f"{enabled_button(f'view {view}')}.getBoundingClientRect().right"
@@ -371,6 +389,7 @@ async def test_all_challenges_are_solved_by_touch(host: Host) -> None:
     for number, solve in SOLUTIONS.items():
         await open_lesson(page, number)
         await assert_fits_a_phone(page)
+        assert await page.evaluate(GOAL_STAYS_VISIBLE)
         await solve(page)
         await wait_for(page, f"{TEXT}.includes('Solved')")
     assert_clean(page, host)

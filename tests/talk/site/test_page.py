@@ -14,18 +14,23 @@ import msgspec
 import pytest
 
 from cluster.config import SECOND
+from cluster.sim.interactive.manual_requests import ReplicaQuery, stored_versions
 from cluster.sim.simulator import START
+from cluster.values.members import NodeId
 from talk.learn.lesson import open_lessons
-from talk.site import browser, cluster_app, narration, tutorial
-from talk.site.cluster_app import WELCOME, PageClusterApp
+from talk.site import browser, cluster_app, tutorial
+from talk.site.cluster_app import PageClusterApp
 from talk.site.content import PageStatus
 from talk.site.manual import SCENARIO
+from tests.talk.site.drawing import drawn_values
 from tests.talk.site.hosting import PATIENCE_S
 from tui.cli.manual_pages import manual_directory
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 SIZES = ((120, 36), (56, 33))
 """The terminal's size on a desktop and on a phone."""
+REPLICAS = ("n1", "n2", "n5")
+"""The replicas of the front page's key."""
 SCENARIOS = [
     (page.stem, fragment)
     for page in sorted(manual_directory().rglob("*.md"))
@@ -49,7 +54,7 @@ class Visit:
 
     def __init__(self, fragment: str) -> None:
         self.status, self.history = PageStatus(), [fragment]
-        self.titles: list[str] = []
+        self.diagram = ""
         settings = browser.PageSettings(fragment, "", SIZES[1], progress="", motion=False)
         self.site = browser.Site(msgspec.json.encode(settings).decode(), self._receive)
         self.task = asyncio.create_task(self.site.run())
@@ -63,8 +68,8 @@ class Visit:
         message = json.loads(text)
         if message["type"] == "status":
             self.status = msgspec.convert(message["status"], PageStatus)
-            if self.titles[-1:] != [self.status.card.title]:
-                self.titles.append(self.status.card.title)
+        elif message["type"] == "diagram":
+            self.diagram = message["text"]
         elif message["type"] == "location":
             if not message["is_new"]:
                 self.history.pop()
@@ -86,6 +91,15 @@ class Visit:
     async def press(self, name: str) -> None:
         await self.until(lambda: self.offers(name))
         self.send("button", name)
+
+    def stored_values(self, key: str) -> dict[str, str]:
+        """Return the values that each running node of the simulator really stores."""
+        world = self.cluster.simulation.session.simulation.world
+        query = ReplicaQuery(key.encode(), tuple(map(NodeId, world.hosts)))
+        return {
+            name: " ".join(sorted((sibling.value or b"").decode() for sibling in versions.siblings))
+            for name, versions in stored_versions(world, query).items()
+        }
 
     def go_back(self) -> None:
         self.history.pop()
@@ -134,33 +148,88 @@ async def test_a_scenario_shows_what_the_manual_promises(page: str, fragment: st
                 await visit.until(partial(visit.shows, promise, size))
 
 
-@pytest.mark.parametrize("button", ["kill", "split"])
-async def test_the_first_fault_is_explained_stage_by_stage(
-    button: str, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(narration, "READING_S", 0.3)
-    monkeypatch.setattr(narration, "DETECTION_SPEED", 0.9)
+async def read_story(visit: Visit, button: str) -> list[dict[str, str]]:
+    """Play a story to its end, and return the values that each of its pictures shows."""
+    pictures: list[dict[str, str]] = []
+    await visit.until(lambda: visit.status.tone == "good")
+    await visit.press(button)
+    await visit.until(lambda: visit.offers("skip"))
+    while visit.offers("skip"):
+        await visit.until(lambda: visit.offers("continue") or not visit.offers("skip"))
+        assert not visit.status.notice
+        card, now = visit.status.card, visit.cluster.source.now
+        await asyncio.sleep(0.1)
+        assert (visit.status.card, visit.cluster.source.now) == (card, now), "time ran on"
+        drawn = drawn_values(visit.diagram)
+        for name, stored in visit.stored_values("cart").items():
+            assert drawn.get(name, "") == stored, (card.title, name)
+        pictures.append(drawn)
+        visit.send("button", "continue")
+        await visit.until(lambda shown=card: visit.status.card != shown)
+    return pictures
+
+
+async def test_the_kill_story_shows_a_stale_value_a_hint_and_its_arrival() -> None:
     async with visiting() as visit:
-        await visit.press(button)
-        await visit.until(lambda: "Hinted handoff" in visit.titles)
-        await visit.press("remedy")
-        await visit.until(lambda: "Converged" in visit.titles)
-        assert visit.titles[1:5] == ["Silent", "Suspect", "Dead", "Hinted handoff"]
-        assert visit.titles[-4:] == ["Rejoin", "Catch up", "Anti-entropy", "Converged"]
-        assert all(incident.ended for incident in visit.cluster.feed.view.incidents)
-        assert visit.offers("tutorial")
-        assert "Next, " in str(visit.status.card)
-        await visit.press(button)
-        await visit.until(lambda: visit.status.card == WELCOME)
-        assert visit.cluster.source.speed == 1
+        *_, hinted, restarted, arrived = await read_story(visit, "kill")
+        assert hinted == restarted == {"n1": "tea", "n2": "tea", "n4": "tea", "n5": "milk"}
+        assert arrived == {"n1": "tea", "n2": "tea", "n5": "tea"}
+        assert (visit.cluster.source.paused, visit.cluster.source.speed) == (False, 1)
 
 
-async def test_a_fault_on_top_of_another_is_not_explained() -> None:
-    async with visiting("#do=3+isolate+n3") as visit:
+async def test_the_split_story_shows_two_values_and_then_siblings() -> None:
+    async with visiting() as visit:
+        *_, divided, healed, merged = await read_story(visit, "split")
+        assert [divided[name] for name in REPLICAS] == ["tea", "tea", "eggs"]
+        assert healed == dict.fromkeys(REPLICAS, "eggs tea")
+        assert merged == dict.fromkeys(REPLICAS, "tea+eggs")
+
+
+async def test_the_join_story_marks_the_few_replicas_that_moved() -> None:
+    async with visiting() as visit:
+        await visit.press("add")
+        await visit.until(lambda: visit.offers("continue"))
+        await visit.until(lambda: visit.diagram.count('"replica new"') == 5)
+        assert "5 of the ring's 24" in str(visit.status.card)
+        assert drawn_values(visit.diagram) == dict.fromkeys(("n1", "n5", "n6"), "milk")
+
+
+async def test_a_fault_on_top_of_another_tells_no_story() -> None:
+    async with visiting("#partitions=8&do=4.2+put+n1+cart+milk&do=4.5+isolate+n3") as visit:
         await visit.until(lambda: visit.offers("undo"))
         await visit.press("kill")
-        await visit.until(lambda: visit.offers("start n3"))
-        assert visit.titles == [WELCOME.title]
+        await visit.until(lambda: visit.offers("start n5"))
+        assert visit.cluster.story is None
+
+
+async def test_a_link_without_a_small_ring_opens_the_dashboard_with_64_partitions() -> None:
+    async with visiting("#seed=2") as visit:
+        assert visit.status.picture == "terminal"
+        visit.send("button", "picture")
+        await visit.until(lambda: "64 partitions" in visit.diagram)
+
+
+async def test_no_action_changes_its_place_after_a_fault() -> None:
+    def places() -> dict[str, tuple[str, int]]:
+        groups = visit.status.groups
+        return {b.id: (g.id, index) for g in groups for index, b in enumerate(g.buttons)}
+
+    async with visiting("#seed=2") as visit:
+        await visit.press("select n3")
+        await visit.until(lambda: visit.offers("wipe n3"))
+        before = places()
+        await visit.press("pause n3")
+        await visit.until(lambda: not visit.offers("wipe n3"))
+        assert all(before.get(name, place) == place for name, place in places().items())
+
+
+async def test_a_hint_does_not_replace_the_goal_of_a_challenge() -> None:
+    async with visiting("#lesson=13") as visit:
+        await visit.until(lambda: visit.status.is_challenge)
+        goal = visit.status.card.paragraphs
+        await visit.press("hint")
+        await visit.until(lambda: len(visit.status.card.paragraphs) > len(goal))
+        assert visit.status.card.paragraphs[: len(goal)] == goal
 
 
 async def test_a_node_that_has_left_cannot_be_moved() -> None:
@@ -179,14 +248,14 @@ async def test_the_ring_shows_a_cut_link_until_it_is_healed() -> None:
         assert not any(visit.shows("is cut", size) for size in SIZES)
 
 
-async def test_skipping_the_explanation_restores_the_speed() -> None:
+@pytest.mark.parametrize("button", ["skip", "dashboard"])
+async def test_leaving_a_story_restarts_the_time(button: str) -> None:
     async with visiting() as visit:
         await visit.press("kill")
-        await visit.until(lambda: visit.cluster.source.speed < 1)
-        await visit.press("skip")
-        await visit.press("split")
-        await visit.until(lambda: not visit.offers("split"))
-        assert (visit.status.card, visit.cluster.source.speed) == (WELCOME, 1)
+        await visit.until(lambda: visit.offers("continue"))
+        visit.send("button", button)
+        await visit.until(lambda: visit.offers("start n5"))
+        assert (visit.cluster.source.paused, visit.cluster.source.speed) == (False, 1)
 
 
 async def test_the_tutorial_opens_the_first_unfinished_lesson_and_back_returns() -> None:

@@ -17,9 +17,9 @@ SOURCES = Path(browser.__file__).with_name("page")
 PAGE = """<!doctype html><meta name="viewport" content="width=device-width">
 <link rel="stylesheet" href="{sources}/page.css">
 <body data-settings="{{}}"><p id="warning">The link is invalid.</p><p id="reason"></p>
-<main><div id="stage"></div><div id="panel"><button></button></div></main>
+<main><div id="stage"><div id="diagram"></div></div><div id="panel"><button></button></div></main>
 <script src="{sources}/content.js"></script><script src="{sources}/picture.js"></script>
-<script src="{sources}/page.js"></script>
+<script src="{sources}/diagram.js"></script><script src="{sources}/page.js"></script>
 """
 """The page's scripts and styles without Python, which doesn't start from a file."""
 TAPS = """
@@ -53,13 +53,14 @@ async def test_double_taps_on_a_phone_that_is_held_sideways(tmp_path: Path) -> N
         assert await page.evaluate("pressed") == ["a", "b", "c"]
 
 
-async def test_a_second_tap_on_kill_keeps_the_explanation() -> None:
+async def test_a_second_tap_on_kill_keeps_the_story() -> None:
     async with visiting() as visit:
         await visit.press("kill")
-        await visit.until(lambda: visit.offers("start n3"))
+        await visit.until(lambda: visit.offers("continue"))
         visit.cluster.press_button("kill")
         await visit.until(lambda: not visit.cluster.faults.is_injecting)
-        assert visit.cluster.narration is not None
+        assert len(visit.stored_values("cart")) == 4
+        assert visit.offers("continue")
 
 
 async def test_the_link_to_the_lessons_can_end_a_sentence() -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import shutil
 from collections.abc import AsyncIterator
 from pathlib import Path
@@ -11,11 +12,13 @@ import msgspec
 import pytest
 
 from talk.site import content
-from talk.site.content import ButtonGroup, PageButton, PageStatus
-from talk.site.narration import Narration
+from talk.site.content import ButtonGroup, Card, PageButton, PageStatus, plain_card
+from talk.site.diagram import diagram_to_svg
 from tests.chromium import NEEDS_CHROMIUM, Page, chromium
 from tests.talk.site.hosting import PATIENCE_S, serve
 from tests.talk.site.phone import PHONE
+from tui.draw.cluster_diagram import Arrow, ClusterDiagram
+from tui.draw.node_box import NodeBox
 
 pytestmark = [NEEDS_CHROMIUM, pytest.mark.slow, pytest.mark.real]
 FAKE_TERMINAL = """
@@ -64,14 +67,33 @@ async def test_a_new_explanation_is_not_hidden_under_the_picture(page: Page) -> 
     buttons = tuple(PageButton(str(number), "A button with a long label") for number in range(20))
     groups = (ButtonGroup("cluster", "Cluster", "actions", buttons),)
 
-    async def is_revealed(narration: Narration) -> bool:
-        status = msgspec.json.encode(PageStatus(card=narration.card(), groups=groups)).decode()
+    async def is_revealed(card: Card) -> bool:
+        status = msgspec.json.encode(PageStatus(card=card, groups=groups)).decode()
         return await page.evaluate(f"scrollTo(0, 400); showContent({status}); scrollY === 0")
 
-    assert await is_revealed(Narration("kill", "n3", 0, 0))
-    split = Narration("partition", "n1", 0, 0)
-    assert await is_revealed(split)
-    split.stage, split.speed = "hints", 1.0
-    assert not await is_revealed(split), "the page moved although the visitor did nothing"
-    split.is_remedied = True
-    assert await is_revealed(split)
+    assert await is_revealed(plain_card("n5 is down", caption="Step 1", story="1"))
+    is_moved = await is_revealed(plain_card("Writing…", caption="Step 1", story="1"))
+    assert not is_moved, "the page moved although the visitor did nothing"
+    assert await is_revealed(plain_card("Written", caption="Step 2", story="2"))
+
+
+async def test_a_node_keeps_the_focus_and_works_by_keyboard(page: Page) -> None:
+    async def show(*sides: str) -> None:
+        nodes = tuple(tuple(NodeBox(name, name) for name in side.split()) for side in sides)
+        svg = diagram_to_svg(ClusterDiagram(nodes, arrows=(Arrow("n1", "n2", "write", "accent"),)))
+        await page.evaluate(f"showDiagram({json.dumps({'text': svg})})")
+
+    await show("n1 n2 n3")
+    await page.evaluate("""
+        onclick = ({target}) => (window.pressed = target.dataset.button);
+        document.querySelector('[data-id=n3]').focus();
+    """)
+    await show("n3", "n1 n2")
+    await page.press("Enter")
+    assert await page.until("window.pressed", PATIENCE_S) == "select n3"
+
+    animation = "getComputedStyle(document.querySelector('.arrow circle')).animationName"
+    assert await page.evaluate(animation) == "travel"
+    reduced = [{"name": "prefers-reduced-motion", "value": "reduce"}]
+    await page.send("Emulation.setEmulatedMedia", features=reduced)
+    assert await page.evaluate(animation) == "none"

@@ -1,0 +1,79 @@
+"""Gives each action on the cluster a fixed place among the page's buttons.
+
+An action that isn't available keeps its place as a disabled button, so no button moves under the
+pointer when the cluster changes.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable
+from typing import Final, NamedTuple
+
+from talk.site.content import ButtonGroup, PageButton, Place
+from tui.offers.model import Offer
+
+
+class ControlGroup(NamedTuple):
+    id: str
+    title: str
+    slots: dict[str, str]
+    """The label of each disabled button, by the ID of its offer without the node's name."""
+
+
+CONTROL_GROUPS: Final = (
+    ControlGroup(
+        "data",
+        "Requests and the network",
+        {"write": "Write", "read": "Read", "split": "Split the network", "undo": "Undo a fault"},
+    ),
+    ControlGroup(
+        "node",
+        "Selected node",
+        {
+            "kill": "Kill",
+            "start": "Restart",
+            "isolate": "Isolate",
+            "move": "Move behind a split",
+            "menu cut": "Cut a link…",
+            "pause": "Pause",
+            "slow": "Slow down",
+            "wipe": "Wipe the disk",
+            "leave": "Make it leave",
+        },
+    ),
+    ControlGroup(
+        "cluster",
+        "Settings and time",
+        {
+            "menu key": "Choose another key…",
+            "menu quorums": "Change quorums…",
+            "add": "Add a node",
+            "step_mode": "Step mode",
+            "freeze": "Freeze",
+            "replay": "Replay slowly",
+            "live": "Back to live",
+        },
+    ),
+)
+
+
+def control_groups(
+    offers: Iterable[Offer], place: Place, *, without: Collection[str] = ()
+) -> tuple[ButtonGroup, ...]:
+    """Return the buttons of all slots, except for the slots in `without`."""
+    by_slot = {_slot_of(offer): PageButton(offer.id, offer.label) for offer in offers}
+    groups = []
+    for group in CONTROL_GROUPS:
+        buttons = tuple(
+            by_slot.get(slot, PageButton(slot, label, disabled=True))
+            for slot, label in group.slots.items()
+            if slot not in without
+        )
+        groups.append(ButtonGroup(group.id, group.title, place, buttons))
+    return tuple(groups)
+
+
+def _slot_of(offer: Offer) -> str:
+    if offer.group == "node" and not offer.id.startswith("menu "):
+        return offer.id.partition(" ")[0]
+    return offer.id

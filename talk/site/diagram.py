@@ -1,0 +1,322 @@
+"""Draws a `ClusterDiagram` as SVG. `page/diagram.css` has the colours and the animations.
+
+The origin is the centre of the ring, and one unit is about one pixel on a phone. Each part that can
+move or take the focus has a `data-id`, by which `page/diagram.js` updates it in place.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from html import escape
+from math import atan2, cos, hypot, sin, tau
+from typing import Final, NamedTuple
+
+from cluster.values.members import NodeId
+from tui.draw.cluster_diagram import Arrow, ClusterDiagram, RingMarker
+from tui.draw.node_box import NodeBox, StoredValue
+from tui.draw.panel import first_fitting, fit
+from tui.draw.ring_band import ReplicaMark, RingSegment
+from tui.view.format import counted, joined
+from tui.view.text_width import text_width
+
+EDGE: Final = 200
+"""Distance from the centre to each side of the image."""
+BAND_RADIUS: Final = 183
+BAND_WIDTH: Final = 24
+CARD_WIDTH: Final = 80
+CARD_HEIGHT: Final = 60
+_INNER_RADIUS: Final = BAND_RADIUS - BAND_WIDTH / 2
+_FULL_SIZE_NODES_MAX: Final = 6
+_NAMED_SEGMENTS_MAX: Final = 8
+"""Number of segments up to which a replica's whole name fits. Smaller segments show its initial."""
+_CHARACTER_WIDTH: Final = 0.66
+"""Width that a character is assumed to have, in units of the font size."""
+_FONT_SIZE_MIN: Final = 8
+_NOTE_COLUMNS: Final = 13
+_SIBLINGS_MAX: Final = 3
+
+
+class Markup(NamedTuple):
+    """SVG source text. Any other string is escaped when it becomes part of an element."""
+
+    source: str
+
+
+class Point(NamedTuple):
+    x: float
+    y: float
+
+    def __str__(self) -> str:
+        return f"{self.x:.1f} {self.y:.1f}"
+
+    def towards(self, other: Point, fraction: float) -> Point:
+        return Point(self.x + (other.x - self.x) * fraction, self.y + (other.y - self.y) * fraction)
+
+
+CENTRE: Final = Point(0, 0)
+
+
+class NodeLayout(NamedTuple):
+    centres: dict[str, Point]
+    scale: float
+    """The size of a node's card, as a fraction of its full size."""
+    walls: list[float]
+    """The positions on the circle at which one side of a split ends and the next begins."""
+
+
+def diagram_to_svg(diagram: ClusterDiagram) -> str:
+    layout = _place_nodes(diagram.sides)
+    links = (
+        _element("path", class_="link", d=f"M{layout.centres[one]}L{layout.centres[other]}")
+        for one, other in diagram.links
+    )
+    edge = EDGE if diagram.arcs else _INNER_RADIUS - 12
+    nodes = (_node(node, layout) for side in diagram.sides for node in side)
+    return _element(
+        "svg",
+        _element("g", *_band(diagram), role="img", aria_label=_ring_description(diagram)),
+        _element("g", *_walls(layout), *links, aria_hidden="true"),
+        _element("g", *nodes),
+        _element("g", *_arrows(diagram.arrows, layout), aria_hidden="true"),
+        xmlns="http://www.w3.org/2000/svg",
+        viewBox=f"{-edge} {-edge} {2 * edge} {2 * edge}",
+        role="group",
+        aria_label="The cluster",
+    ).source
+
+
+def _element(tag: str, *children: Markup | str, **attributes: str | float) -> Markup:
+    """Return an element. Underscores in attribute names stand for hyphens, or follow a keyword."""
+    parts = [tag]
+    for name, value in attributes.items():
+        text = escape(value) if isinstance(value, str) else f"{round(value, 1):g}"
+        parts.append(f'{name.rstrip("_").replace("_", "-")}="{text}"')
+    content = "".join(
+        child.source if isinstance(child, Markup) else escape(child) for child in children
+    )
+    return Markup(f"<{' '.join(parts)}>{content}</{tag}>")
+
+
+def _text(text: str, at: Point, *, size: float, width: float, style: str = "") -> Markup:
+    """Return a centred text. If it is wider than `width`, it shrinks first, and is then shortened."""
+    text = fit(text, int(width / _CHARACTER_WIDTH / _FONT_SIZE_MIN))
+    size = min(size, width / _CHARACTER_WIDTH / max(1, text_width(text)))
+    return _element("text", text, class_=style, x=at.x, y=at.y, font_size=size)
+
+
+def _rectangle(at: Point, width: float, height: float, *, corner: float, style: str = "") -> Markup:
+    x, y = at.x - width / 2, at.y - height / 2
+    return _element("rect", class_=style, x=x, y=y, width=width, height=height, rx=corner)
+
+
+def _on_circle(turn: float, radius: float) -> Point:
+    return Point(radius * sin(turn * tau), -radius * cos(turn * tau))
+
+
+# --- the ring ----------------------------------------------------------------------------------------
+
+
+def _ring_description(diagram: ClusterDiagram) -> str:
+    if not diagram.arcs:
+        return "This cluster has no ring."
+    text = f"A ring of {counted(len(diagram.arcs), 'partition')}."
+    if (pin := diagram.pin) is not None:
+        text += (
+            f" {pin.labels[0]} belongs on {joined([NodeId(mark.label) for mark in pin.replicas])}."
+        )
+    return text
+
+
+def _band(diagram: ClusterDiagram) -> Iterator[Markup]:
+    count = len(diagram.arcs)
+    for index, arc in enumerate(diagram.arcs):
+        gap = min(0.006, 0.06 / count)
+        path = _arc_path(index / count + gap, (index + 1) / count - gap, BAND_RADIUS)
+        parts = [_element("path", class_="arc", d=path, stroke_width=BAND_WIDTH)]
+        if len(diagram.segments) == count:
+            parts += _segment_label(diagram.segments[index], count)
+        yield _element("g", *parts, class_=f"partition {arc.role}")
+    if diagram.pin is not None:
+        yield _pin(diagram.pin, count)
+
+
+def _arc_path(start: float, end: float, radius: float) -> str:
+    is_large = int(end - start > 0.5)
+    return (
+        f"M{_on_circle(start, radius)}A{radius} {radius} 0 {is_large} 1 {_on_circle(end, radius)}"
+    )
+
+
+def _segment_label(segment: RingSegment, count: int) -> Iterator[Markup]:
+    """Yield the names of a partition's replicas along its arc, or else the first replica's digit."""
+    middle = segment.start + 0.5 / count
+    if not segment.replicas:
+        yield _text(segment.mark, _on_circle(middle, BAND_RADIUS), size=11, width=14, style="mark")
+        return
+    step = min(0.024, 0.88 / count / len(segment.replicas))
+    first = middle - step * (len(segment.replicas) - 1) / 2
+    for index, replica in enumerate(segment.replicas):
+        at = _on_circle(first + index * step, BAND_RADIUS)
+        yield _replica_mark(replica, at, is_named=count <= _NAMED_SEGMENTS_MAX)
+
+
+def _replica_mark(replica: ReplicaMark, at: Point, *, is_named: bool) -> Markup:
+    name = replica.label if is_named else replica.initial
+    return _element(
+        "g",
+        _element("circle", cx=at.x, cy=at.y, r=11 if is_named else 9.5),
+        _text(name, at, size=12.5, width=20),
+        class_=f"replica {replica.state}",
+    )
+
+
+def _pin(pin: RingMarker, count: int) -> Markup:
+    """Return the key's label, in the nearest corner, with a line to the arc of its partition."""
+    radius = BAND_RADIUS + BAND_WIDTH / 2 + 2
+    target = _on_circle(pin.turn, radius)
+    label = first_fitting(pin.labels, 9) or pin.labels[-1]
+    width = min(76, 22 + 9 * text_width(label))
+    x, y = EDGE - 2 - width / 2, EDGE - 16
+    at = Point(x if target.x > 0 else -x, y if target.y > 0 else -y)
+    # The bend keeps the line outside the band.
+    bend = Point(target.x, at.y) if abs(target.x) > abs(target.y) else Point(at.x, target.y)
+    return _element(
+        "g",
+        _element("path", d=_arc_path(pin.turn - 0.46 / count, pin.turn + 0.46 / count, radius)),
+        _element("path", class_="leader", d=f"M{target}Q{bend} {at}"),
+        _rectangle(at, width, 26, corner=13),
+        _text(label, at, size=15, width=width - 12),
+        class_="pin",
+    )
+
+
+# --- the nodes ---------------------------------------------------------------------------------------
+
+
+def _place_nodes(sides: Sequence[Sequence[NodeBox]]) -> NodeLayout:
+    """Place the nodes on a circle, side after side, starting at the top."""
+    count = max(1, sum(map(len, sides)))
+    scale = min(1.0, (_FULL_SIZE_NODES_MAX + 1) / (count + 1))
+    radius = _INNER_RADIUS - 52 * scale
+    centres: dict[str, Point] = {}
+    walls: list[float] = []
+    for side in sides:
+        if len(sides) > 1:
+            walls.append((len(centres) - 0.5) / count)
+        for node in side:
+            centres[node.name] = _on_circle(len(centres) / count, radius)
+    return NodeLayout(centres, scale, walls)
+
+
+def _walls(layout: NodeLayout) -> Iterator[Markup]:
+    for turn in layout.walls:
+        yield _element("path", class_="wall", d=f"M0 0L{_on_circle(turn, _INNER_RADIUS - 5)}")
+
+
+def _node(node: NodeBox, layout: NodeLayout) -> Markup:
+    left, top = -CARD_WIDTH / 2, -CARD_HEIGHT / 2
+    heading = f"{node.label} {node.caption}".strip()
+    header = f"M{left} {top + 19}v-11q0 -8 8 -8h{CARD_WIDTH - 16}q8 0 8 8v11z"
+    if node.stored is None:
+        content = [_text(node.share, Point(0, 9), size=13, width=CARD_WIDTH - 8, style="note")]
+    else:
+        content = list(_stored_value(node.stored))
+    at = layout.centres[node.name]
+    return _element(
+        "g",
+        _rectangle(CENTRE, CARD_WIDTH + 7, CARD_HEIGHT + 7, corner=11, style="halo"),
+        _rectangle(CENTRE, CARD_WIDTH, CARD_HEIGHT, corner=8, style="card"),
+        _element("path", class_="header", d=header),
+        _text(heading, Point(0, top + 10), size=13, width=CARD_WIDTH + 2, style="name"),
+        *content,
+        class_=f"node {node.condition}{' new' if node.is_new else ''}",
+        style=f"transform: translate({at.x:.1f}px, {at.y:.1f}px) scale({layout.scale:.2f})",
+        data_id=node.name,
+        data_button=f"select {node.name}",
+        role="button",
+        tabindex=0,
+        aria_pressed=str(node.selected).lower(),
+        aria_label=_node_description(node, heading),
+    )
+
+
+def _node_description(node: NodeBox, heading: str) -> str:
+    if node.stored is None:
+        return heading
+    values = " and ".join(node.stored.values) or node.stored.placeholder or "no copy"
+    return ", ".join(dict.fromkeys((heading, values, *node.stored.notes[:1])))
+
+
+def _stored_value(stored: StoredValue) -> Iterator[Markup]:
+    """Yield one pill for each value, and the note below them."""
+    values = stored.values
+    if len(values) > _SIBLINGS_MAX:
+        values = (counted(len(values), "value"),)
+    style = f"{stored.kind} last-known" if stored.is_last_known else stored.kind
+    room = CARD_WIDTH - 6
+    if stored.placeholder:
+        yield _rectangle(Point(0, 2), room - 2, 20, corner=6, style="gap")
+        yield _text(stored.placeholder, Point(0, 2), size=13, width=room, style="note bad")
+    for index, value in enumerate(values):
+        width = room / len(values)
+        at = Point(width * (index + 0.5) - room / 2, 2)
+        yield _element(
+            "g",
+            _rectangle(at, width - 2, 20, corner=6),
+            _text(value, at, size=16, width=width - 4),
+            class_=f"value {style}",
+            data_id=f"{index} {value}",
+        )
+    note = first_fitting(stored.notes, _NOTE_COLUMNS) or "".join(stored.notes[-1:])
+    yield _text(
+        note, Point(0, 21), size=11.5, width=CARD_WIDTH + 8, style=f"note {stored.note_role}"
+    )
+
+
+# --- the messages ------------------------------------------------------------------------------------
+
+
+def _arrows(arrows: Sequence[Arrow], layout: NodeLayout) -> Iterator[Markup]:
+    """Yield the arrows. The middle of the picture is small, so each label appears only once."""
+    labels: set[str] = set()
+    for order, arrow in enumerate(arrows):
+        if arrow.sender in layout.centres and arrow.receiver in layout.centres:
+            label = "" if arrow.label in labels else arrow.label
+            labels.add(label)
+            yield _arrow(arrow._replace(label=label), layout, order)
+
+
+def _arrow(arrow: Arrow, layout: NodeLayout, order: int) -> Markup:
+    """Return a curve through the free middle of the picture, with a dot that travels along it."""
+    sender, receiver = layout.centres[arrow.sender], layout.centres[arrow.receiver]
+    middle = sender.towards(receiver, 0.5)
+    bend = middle.towards(CENTRE, 0.95)
+    start = _card_edge(sender, bend.towards(receiver, 0.25), layout.scale)
+    end = _card_edge(receiver, bend.towards(sender, 0.25), layout.scale)
+    path = f"M{start}Q{bend} {end}"
+    degrees = atan2(end.y - bend.y, end.x - bend.x) / tau * 360
+    tip = "M-9 -5L1 5M-9 5L1 -5" if arrow.lost else "M-9 -5L0 0L-9 5"
+    parts = [
+        _element("path", class_="line", d=path),
+        _element("path", d=tip, transform=f"translate({end}) rotate({degrees:.0f})"),
+    ]
+    if not arrow.is_cut_link:
+        parts.append(
+            _element("circle", r=5, style=f"offset-path: path('{path}'); --order: {order}")
+        )
+    label_at = start.towards(bend, 0.62).towards(bend.towards(end, 0.62), 0.62)
+    parts.append(_text(arrow.label, label_at, size=12, width=70))
+    return _element(
+        "g",
+        *parts,
+        class_=f"arrow {arrow.role}{' lost' if arrow.lost else ''}",
+        data_id=f"{order} {arrow.sender} {arrow.receiver} {arrow.label}",
+    )
+
+
+def _card_edge(centre: Point, target: Point, scale: float) -> Point:
+    """Return the point just outside a node's card, in the direction of `target`."""
+    x, y = target.x - centre.x, target.y - centre.y
+    half_width, half_height = CARD_WIDTH * scale / 2, CARD_HEIGHT * scale / 2
+    to_edge = 1 / max(abs(x) / half_width, abs(y) / half_height)
+    return centre.towards(target, to_edge + 4 / hypot(x, y))
