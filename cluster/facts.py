@@ -49,6 +49,7 @@ from cluster.values.snapshot import (
     KnownMember,
     LostPartitions,
     OperationRates,
+    OtherClusterNode,
     PathProblem,
     ProcessRow,
     RecentOperations,
@@ -167,6 +168,12 @@ class SnapshotTaken(Struct, frozen=True, array_like=True, tag="snapshot"):
     """The cluster's partitions that started empty and still lack their earlier data. None if the
     node's release or architecture doesn't track them.
     """
+    other_clusters: tuple[OtherClusterNode, ...] = ()
+    """Nodes of other clusters that list this node, or that this node lists, as a member or a seed."""
+    discarded_writes: int = 0
+    """Number of acknowledged writes that this `failover` node has discarded since an operator last
+    accepted a loss.
+    """
 
 
 class PulseReported(Struct, frozen=True, array_like=True, gc=False, tag="pulse"):
@@ -245,6 +252,12 @@ class PulseReported(Struct, frozen=True, array_like=True, gc=False, tag="pulse")
     lost_partitions: tuple[LostPartitions, ...] | None = None
     """The cluster's partitions that started empty and still lack their earlier data. None if the
     node's release or architecture doesn't track them.
+    """
+    other_clusters: tuple[OtherClusterNode, ...] = ()
+    """Nodes of other clusters that list this node, or that this node lists, as a member or a seed."""
+    discarded_writes: int = 0
+    """Number of acknowledged writes that this `failover` node has discarded since an operator last
+    accepted a loss.
     """
 
 

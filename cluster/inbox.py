@@ -140,7 +140,8 @@ class Inbox:
         if packet.identity != out.identity and not self.identity.accepts_other_cluster_id(packet):
             refusal = self.identity.describe_rejection(packet)
             self._report_drop("foreign", sender, refusal, "other-cluster")
-            self.view_exchange.reject_other_cluster(packet, event.source)
+            relation = self.identity.on_rejected(event)
+            self.view_exchange.reject_other_cluster(packet, event.source, relation)
             return
         out.record_received(packet)
         sender_claim = members.claims.get(sender)
@@ -190,6 +191,9 @@ class Inbox:
             case PushPull() as view:
                 self.view_exchange.on_push_pull(view, sender, event.source)
                 self.transfers.losses.on_push_pull(view.losses, sender)
+                postponed = self.identity.on_push_pull(event.packet, view)
+                if postponed is not None:
+                    self.dispatch_packet(postponed)
             case Gossip() | Hello():
                 pass  # The packet's membership updates have already been applied.
 

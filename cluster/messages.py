@@ -28,7 +28,7 @@ from cluster.values.members import (
 from cluster.values.pipelines import FlowEntry, FlowName
 from cluster.values.receipts import Receipts, WriteId
 from cluster.values.rooms import NO_TOKEN, BehaviourName, Durability, RoomName, Token
-from cluster.values.snapshot import RoomRow
+from cluster.values.snapshot import OtherClusterRelation, RoomRow
 from cluster.values.versions import ClientContext, Context, Versions
 
 # These field types are shared by many messages. A packet that exceeds their limits is malformed.
@@ -137,6 +137,14 @@ class PushPull(Struct, frozen=True, array_like=True, tag=5):
     """Whether the sender belongs to a cluster that has served with these `founders`."""
     losses: LossRecords | None = None
     """The sender's records of partitions that started empty. None from earlier releases."""
+    has_data: bool = True
+    """Whether the sender has ever stored a key. Earlier releases don't report it."""
+    origin: Count = 0
+    """The `Heartbeat.origin` of a `majority` cluster that has served, and otherwise 0."""
+    stays_separate: OtherClusterRelation | None = None
+    """In the rejection of another cluster's request, the reason why both nodes report each other.
+    `claims` then has only the sender's own record.
+    """
 
 
 class Hello(Struct, frozen=True, array_like=True, tag=28):
@@ -668,6 +676,13 @@ class Relayed(Struct, frozen=True, array_like=True, tag=51):
     response: WriteResponse | ReadResponse | Refusal
 
 
+ORIGINS_MAX: Final = 256
+"""Maximum number of origins of a node's data. A master with that many merges no further copies."""
+DataOrigin = tuple[Count, NameOrNobody]
+"""The time in milliseconds at which a `failover` node started a history of writes, and its name."""
+Origins = Annotated[tuple[DataOrigin, ...], Meta(max_length=ORIGINS_MAX)]
+
+
 class Heartbeat(Struct, frozen=True, array_like=True, tag=52):
     """A master's periodic message to all members, with its term and its number of writes (`seq`).
 
@@ -694,6 +709,10 @@ class Heartbeat(Struct, frozen=True, array_like=True, tag=52):
     """Whether this master won the first election of a new cluster."""
     commits: Count = 0
     """Number of commits to the sender's disk, as in `PushPull.commits`."""
+    origins: Origins = ()
+    """The origins of a `failover` master's data (`cluster.masters.origins`). Earlier releases send
+    none.
+    """
 
 
 class HeartbeatAck(Struct, frozen=True, array_like=True, tag=53):
@@ -709,6 +728,10 @@ class HeartbeatAck(Struct, frozen=True, array_like=True, tag=53):
     """Whether the master may count this response toward a majority."""
     commits: Count = 0
     """Number of commits to the sender's disk, as in `PushPull.commits`."""
+    unmerged_origins: Origins = ()
+    """The origins of a `failover` follower's data, if the master has to merge that data first.
+    `term` is then the highest term that the follower knows.
+    """
 
 
 class Accept(Struct, frozen=True, array_like=True, tag=54):

@@ -164,7 +164,6 @@ class Node:
         self.drain.on_leave = self.departure.on_drain_ended
         self.view_exchange = MemberListSync(out, config.membership, members, rng)
         self.identity = ClusterIdentity(out, members)
-        self.identity.joining = self.view_exchange.is_joining
         self.topics = Topics(out, config.spread, config.observe, members, rng)
         self.rooms = RoomService(
             out, config, members, placement, self.coordinator, cache, self.topics
@@ -221,6 +220,8 @@ class Node:
         if self._records.held:
             self._records.clear()
         self._input_handlers[type(event)](event)
+        if not self.identity.has_data and any(self._records.held.values()):
+            self.identity.record_stored_key()
         if (
             self._roster.version != self._checked_version
             or self.placement.ring is not self._checked_ring
@@ -237,6 +238,10 @@ class Node:
         self.members.on_forgotten = self._save_state
         self.view_exchange.on_all_whole = self._save_state
         self.view_exchange.whole = self.transfers.is_complete
+        self.view_exchange.has_data = lambda: self.identity.has_data
+        self.identity.joining = self.view_exchange.is_joining
+        self.identity.request_member_list = self.view_exchange.push_pull_with_member
+        self.identity.on_returned = self.view_exchange.stop_joining
 
     def _connect_loss_callbacks(self) -> None:
         losses = self.transfers.losses
@@ -247,9 +252,10 @@ class Node:
         if self.policy.merges:
             losses.owner_has_data = self.antientropy.owner_has_data
             self.prober.filled_ring = self.transfers.filled_ring
-            self.identity.on_joined_older_cluster = self.transfers.on_joined_older_cluster
+            self.identity.on_joined_older_cluster = self._on_joined_older_cluster
         if isinstance(self.policy, Failover):
             self.policy.on_empty_takeover = losses.record_empty_master
+            self.policy.on_merged = losses.record_master_refilled
 
     def _build_input_handlers(self) -> Mapping[type, Callable[..., None]]:
         """Return a table that maps every `Input` type to its handler."""
@@ -465,6 +471,10 @@ class Node:
             self.transfers.run_pending()
             self.antientropy.schedule_early_round(name)
 
+    def _on_joined_older_cluster(self) -> None:
+        self.transfers.on_joined_older_cluster()
+        self._save_state()  # After a restart, the partitions would otherwise count as complete.
+
     def _on_membership_stable(self) -> None:
         self.placement.rebuild_ring()
         self.transfers.on_membership_stable()
@@ -526,7 +536,7 @@ class Node:
         if len(self.placement.ring.members) == 1:
             self._mark_partitions_incomplete()
         self.identity.allow_adopting_cluster_id()
-        self.view_exchange.join((address,), adopt_identity=True)
+        self.view_exchange.join_on_command(address)
         self._out.reply(request_id, None)
 
     def _handle_drain_request(self, request_id: RequestId, *, draining: bool) -> None:
@@ -558,6 +568,7 @@ class Node:
             partitions = tuple(range(self.config.ring.partitions))
         self.transfers.losses.accept(partitions)
         self.transfers.unproven.clear()
+        self.members.other_clusters.clear()
         self.policy.accept_loss()
         self._save_state()
         self._reply_when_stored(request_id)

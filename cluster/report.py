@@ -184,6 +184,8 @@ class NodeStatusReporter(Struct):
             path_problems=self.measured.path_problems,
             voting=sources.coordinator.policy.voting_state(),
             lost_partitions=self._lost_partitions(),
+            other_clusters=sources.members.other_clusters.status_rows(),
+            discarded_writes=sources.coordinator.policy.discarded_writes(),
         )
 
     def _recent_operations(self) -> RecentOperations:
@@ -245,6 +247,8 @@ class NodeStatusReporter(Struct):
                 path_problems=measured.path_problems,
                 voting=sources.coordinator.policy.voting_state(),
                 lost_partitions=self._lost_partitions(),
+                other_clusters=sources.members.other_clusters.status_rows(),
+                discarded_writes=sources.coordinator.policy.discarded_writes(),
             )
         )
         out.sent, out.received, self.dropped = {}, {}, {}

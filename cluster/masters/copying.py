@@ -66,6 +66,13 @@ def scan_partition(config: Config, records: Records, partition: int) -> Partitio
     return copy
 
 
+def _is_later_write(local: Versions, master: Versions | None) -> bool:
+    """Return whether a follower's record is newer than the master's record of the same key."""
+    if master is None or not local.siblings:
+        return master is None
+    return local.siblings[0].written_at > master.siblings[0].written_at
+
+
 class FullSyncReader:
     """A reader that fetches all of another node's records, one page at a time."""
 
@@ -161,10 +168,16 @@ class FollowerReplica:
         self.blocked = NO_KEYS
         """The keys that the master couldn't recover. The copy leaves their local records alone."""
         self._discarded = 0
+        self._removed_writes = 0
+        """Number of writes that the copy of the current partition removes."""
         self._report_discards = report_discards
         """Whether a master acknowledges writes without followers. If so, discarded writes are
         reported.
         """
+        self.on_discarding: Callable[[int], None] = lambda _count: None
+        """Callback that receives the number of writes of any master that a copy is about to remove."""
+        self.on_copied: Callable[[], None] = lambda: None
+        """Callback for when a full copy is on disk."""
 
     def follow_master(self, master: NodeId, term: int) -> None:
         self.master, self.term = master, term
@@ -244,6 +257,9 @@ class FollowerReplica:
             return
         self.blocked = self._reader.unreadable
         writes = tuple(self._diff_partition(partition, master_copy))
+        removed_writes, self._removed_writes = self._removed_writes, 0
+        if removed_writes:
+            self.on_discarding(removed_writes)
         last = self._reader.is_done
         if last:
             self._reader = None
@@ -259,6 +275,7 @@ class FollowerReplica:
                 self._start_full_sync()
             elif last:
                 self.durable = max(self.durable, received_seq)
+                self.on_copied()
 
         self._out.persist(writes, on_stored)
 
@@ -281,6 +298,7 @@ class FollowerReplica:
             else:
                 lost = master_stamp is None or master_stamp.term < local_stamp.term
                 self._discarded += lost and local_stamp.master == self._out.name
+                self._removed_writes += _is_later_write(local_versions, master_copy.get(key))
                 if master_stamp is None:
                     yield DropRecord(partition, key)
         for key, versions in master_copy.items():

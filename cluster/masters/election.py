@@ -272,6 +272,7 @@ class Election:
     ) -> None:
         self._promise, self._write_refused = vote_state, False
         self._founders.established = vote_state.served
+        self._founders.origin = vote_state.origin if vote_state.served else 0
 
         def on_stored(error: str) -> None:
             self._write_refused = bool(error)

@@ -6,8 +6,10 @@ a lower name. There is no election, so a pause or a network partition produces t
 they reconnect, the master with the lower name stays, and the other discards the writes that it
 acknowledged in the meantime.
 
-A node that has lost its disk is last in the line of succession until it has copied a master's data,
-because its followers would discard all keys. If it has to take over anyway, it records the loss.
+A node that has lost its disk is last in the line of succession until it has copied a master's data.
+If it has to take over anyway, it records the loss. Its followers keep their data until it has merged
+that data (`cluster.masters.origins`). Each node stores how many writes it has discarded, so that a
+later `status` can report them.
 
 Many real systems started with this design (see Kingsbury 2013 on Redis with Sentinel). It is
 included to demonstrate how it loses data.
@@ -16,6 +18,7 @@ included to demonstrate how it loses data.
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 
 from cluster.config import ArchitectureConfig
 from cluster.effects import PutMeta, Records
@@ -23,6 +26,7 @@ from cluster.facts import MasterChosen, TermBegan, TermEnded
 from cluster.inputs import TimerKey
 from cluster.masters.copying import FollowerReplica, read_sync_page
 from cluster.masters.forwarding import ForwardedRequests, ForwardingPolicy
+from cluster.masters.origins import DataOrigins, OriginMerge
 from cluster.masters.replication import MasterWrites
 from cluster.membership.membership import Membership
 from cluster.messages import (
@@ -32,6 +36,7 @@ from cluster.messages import (
     GetRequest,
     Heartbeat,
     HeartbeatAck,
+    Origins,
     Relayed,
 )
 from cluster.outbox import Outbox
@@ -43,6 +48,8 @@ from cluster.values.snapshot import FollowedMaster
 
 _TERM_KEY = "reign"
 """Metadata key of the highest known term."""
+_DISCARDED_KEY = "discarded"
+"""Metadata key of the number of discarded writes."""
 _STALL_PERIODS = 5
 """Timer delay, in heartbeat intervals, above which the node assumes that it was paused itself."""
 
@@ -68,31 +75,43 @@ class Failover(ForwardingPolicy):
         self._writes = MasterWrites(
             out, out.config.data, members, records, operations, lambda holders: out.name in holders
         )
+        self._writes.make_heartbeat = self._make_heartbeat
+        self._origins = DataOrigins(out, records)
         self._copy = FollowerReplica(out, members, records, report_discards=True)
+        self._copy.on_discarding = self._count_discarded_writes
+        self._copy.on_copied = self._origins.finish_copy
+        self._discarded_writes = 0
+        self._merge: OriginMerge | None = None
+        self._merge_request_id = out.numbers
         self._term = 0
         """The highest term that this node knows of."""
         self._master: NodeId = NOBODY
+        self._master_term = 0
+        """The term of the master that this node follows."""
+        self._master_origins: Origins = ()
+        """The origins with which that master's data is being copied."""
         self._is_master = False
         self._last_contact_at = 0
         """Time of the last message from a master, or the time when this node started waiting for
         one.
         """
         self._ticked_at = 0
-        self._lacks_data = False
-        """Whether this node started without keys, and hasn't copied a master's data since."""
-        self._lost_disk: DiskId | None = None
-        """This node's earlier disk, while the node lacks the data that the disk had."""
         self.on_empty_takeover: Callable[[DiskId], None] = lambda _disk: None
         """Callback that receives the lost disk if this node becomes master without the data."""
+        self.on_merged: Callable[[int], None] = lambda _created_at_ms: None
+        """Callback that receives the time of the oldest origin of a copy that this node has merged."""
         members.on_earlier_disk = self._on_earlier_disk
 
     def boot(self) -> None:
-        blob = self._records.meta(_TERM_KEY)
-        self._term = int(blob) if blob and blob.isdigit() else 0
-        partitions = range(self._out.config.ring.partitions)
-        self._lacks_data = not any(self._records.keys(partition) for partition in partitions)
+        self._term = self._load_number(_TERM_KEY)
+        self._discarded_writes = self._load_number(_DISCARDED_KEY)
+        self._origins.boot()
         self._last_contact_at = self._ticked_at = self._out.now
         self._schedule_tick()
+
+    def _load_number(self, key: str) -> int:
+        blob = self._records.meta(key)
+        return int(blob) if blob and blob.isdigit() else 0
 
     def _schedule_tick(self) -> None:
         self._out.set_timer(("policy", "tick"), self._out.now + self._config.herald_period_us)
@@ -113,7 +132,9 @@ class Failover(ForwardingPolicy):
         if now - self._ticked_at > _STALL_PERIODS * self._config.herald_period_us:
             self._last_contact_at = now
         self._ticked_at = now
+        self._origins.retry_failed_save()
         if self._is_master:
+            self._continue_merge()
             self._writes.send_heartbeat()
         elif now - self._last_contact_at >= self._config.failover_after_us * (
             1 + self._failover_rank()
@@ -132,29 +153,29 @@ class Failover(ForwardingPolicy):
         live = set(self._members.peers(MemberState.SUSPECT))
         unseen = {NodeId(n) for n in self._config.founders} - self._members.claims.keys()
         rank = sum(1 for name in live | unseen if name < self._out.name and name != self._master)
-        if self._lost_disk is not None:
+        if self._origins.lost_disk is not None:
             rank += len(self._members.ring_members())
         return rank
 
     def _on_earlier_disk(self, disk: int) -> None:
         """Let the peers take over, because they have the data that this node has lost."""
-        if not self._lacks_data or self._lost_disk is not None:
+        if not self._origins.try_record_lost_disk((self._out.name, disk)):
             return
-        self._lost_disk = self._out.name, disk
         self._last_contact_at = self._out.now
         if self._is_master:
             self._step_down(f"{self._out.name} has lost its data directory")
 
     def _step_down(self, reason: str) -> None:
-        self._master, self._is_master = NOBODY, False
+        self._master, self._is_master, self._merge = NOBODY, False, None
         self._writes.end_term()
         self._out.emit(TermEnded(self._writes.term, reason))
 
     def _become_master(self, reason: str) -> None:
         """Promote this node to master, in a term above every term that it knows of."""
-        if self._lost_disk is not None:
-            self.on_empty_takeover(self._lost_disk)
-            self._lacks_data, self._lost_disk = False, None
+        if self._origins.lost_disk is not None:
+            self.on_empty_takeover(self._origins.lost_disk)
+        self._origins.record_takeover()
+        self._merge = None
         self._term += 1
         term = self._term
         self._master, self._is_master = self._out.name, True
@@ -165,12 +186,18 @@ class Failover(ForwardingPolicy):
         self._out.emit(TermBegan(term))
         self._writes.send_heartbeat()
 
+    def _make_heartbeat(self, term: int, write_seq: int, round_id: int, serving: bool) -> Heartbeat:
+        return Heartbeat(term, write_seq, round_id, serving, origins=self._origins.complete)
+
     def _follow_master(self, master: NodeId, term: int, reason: str) -> None:
         if self._is_master:
             self._step_down(reason)
-        self._master, self._term = master, max(self._term, term)
+        self._master, self._master_term = master, term
+        if term > self._term:
+            self._term = term
+            self._out.persist((PutMeta(_TERM_KEY, str(term).encode()),))
         self._out.emit(MasterChosen(master, term, reason))
-        self._copy.follow_master(master, term)
+        self._copy.stop_following()
 
     def _on_heartbeat(self, body: Heartbeat, sender: NodeId) -> None:
         now = self._out.now
@@ -193,11 +220,85 @@ class Failover(ForwardingPolicy):
             if self._master and master_is_recent and self._master < sender:
                 return
             self._follow_master(sender, body.term, f"{sender} announced itself as master")
-        elif body.term != self._copy.term:
+        elif body.term != self._master_term:
             self._follow_master(sender, body.term, f"{sender} started a new term")
         self._last_contact_at = now
+        self._members.send(sender, self._copy_from_master(body))
+
+    def _copy_from_master(self, body: Heartbeat) -> HeartbeatAck:
+        """Start or continue to copy the master's data, unless the master has to merge this node's
+        data first. Return the response to the heartbeat.
+        """
+        if not self._copy.master or body.origins != self._master_origins:
+            # A master of an earlier release sends no origins, and can't merge.
+            if body.origins and not self._origins.try_begin_copy(body.origins):
+                self._copy.stop_following()
+                origins = self._origins.complete
+                return HeartbeatAck(self._term, 0, body.round, unmerged_origins=origins)
+            self._master_origins = body.origins
+            self._copy.follow_master(self._master, body.term)
         self._copy.on_heartbeat(body.seq)
-        self._members.send(sender, HeartbeatAck(body.term, self._copy.durable, body.round))
+        return HeartbeatAck(body.term, self._copy.durable, body.round)
+
+    # --- merging the data of a follower with other origins ------------------------------------
+
+    def _on_heartbeat_ack(self, body: HeartbeatAck, sender: NodeId) -> None:
+        origins = body.unmerged_origins
+        if not self._is_master or self._merge is not None:
+            return
+        if set(origins).issubset(self._origins.complete):
+            return
+        if body.term >= self._writes.term:
+            # The follower orders records by their terms, so later writes need a higher one.
+            self._term = max(self._term, body.term)
+            self._out.emit(TermEnded(self._writes.term, f"{sender} has data that the master lacks"))
+            self._become_master(f"it merges the data of {sender}")
+        self._merge_request_id += 1
+        self._merge = OriginMerge(
+            self._out,
+            self._members,
+            self._records,
+            self._writes,
+            follower=sender,
+            request_id=self._merge_request_id,
+            on_finished=partial(self._finish_merge, origins),
+        )
+
+    def _continue_merge(self) -> None:
+        if self._merge is None:
+            return
+        if self._members.is_alive_or_suspect(self._merge.follower):
+            self._merge.retry_timed_out_page()
+        else:
+            self._merge = None
+
+    def _finish_merge(self, origins: Origins, merge: OriginMerge) -> None:
+        if merge is not self._merge:
+            return
+        self._merge = None
+        if merge.has_failed:
+            return
+        if merge.overwritten_updates:
+            self._count_discarded_writes(merge.overwritten_updates)
+        self._origins.add_merged(origins)
+        oldest_at_ms, _ = min(origins)
+        self.on_merged(oldest_at_ms)
+
+    # --- lost data ----------------------------------------------------------------------------
+
+    def _count_discarded_writes(self, count: int) -> None:
+        self._set_discarded_writes(self._discarded_writes + count)
+
+    def _set_discarded_writes(self, count: int) -> None:
+        self._discarded_writes = count
+        self._out.persist((PutMeta(_DISCARDED_KEY, b"%d" % count),))
+
+    def discarded_writes(self) -> int:
+        return self._discarded_writes
+
+    def accept_loss(self) -> None:
+        """Stop reporting the writes that this node has discarded."""
+        self._set_discarded_writes(0)
 
     def damaged(self, keys: KeyPositions = NO_KEYS) -> None:
         """Copy the master's data again after disk corruption. A master can't recover its own data."""
@@ -232,14 +333,23 @@ class Failover(ForwardingPolicy):
                 if sender == self._copy.master and body.term == self._copy.term:
                     self._last_contact_at = self._out.now
                     self._copy.store_replicated_write(body, (), lambda _error: None)
+            case HeartbeatAck():
+                self._on_heartbeat_ack(body, sender)
             case CopyRequest():
-                if self._is_master and body.term == self._writes.term:
-                    page = read_sync_page(self._out.config, self._records, body, self._writes.seq)
-                    if page is not None:
-                        self._members.send(sender, page)
+                self._on_copy_request(body, sender)
             case CopyPage():
-                self._copy.on_page(body, sender)
-                if sender == self._copy.master and not self._copy.is_full_sync_running:
-                    self._lacks_data, self._lost_disk = False, None
+                if self._merge is not None:
+                    self._merge.on_page(body, sender)
+                else:
+                    self._copy.on_page(body, sender)
             case _:
                 pass  # The master doesn't wait for its followers, and there are no elections.
+
+    def _on_copy_request(self, body: CopyRequest, sender: NodeId) -> None:
+        """Send a page to a follower, or to the master that merges this node's data."""
+        is_from_follower = self._is_master and body.term == self._writes.term
+        is_from_master = sender == self._master and not self._copy.master
+        if is_from_follower or is_from_master:
+            page = read_sync_page(self._out.config, self._records, body, self._writes.seq)
+            if page is not None:
+                self._members.send(sender, page)

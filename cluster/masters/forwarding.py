@@ -117,6 +117,9 @@ class ForwardingPolicy:
     def accept_loss(self) -> None:
         """Do nothing, because a corrupt record never makes its key unavailable."""
 
+    def discarded_writes(self) -> int:
+        return 0
+
     def voting_state(self) -> VotingState | None:
         return None
 

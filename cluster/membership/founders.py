@@ -55,6 +55,8 @@ class FoundingVoters:
         """
         self.established = False
         """Whether this node's disk has belonged to a `majority` cluster that served."""
+        self.origin = 0
+        """The founding that this node's data comes from, or 0 until the cluster has served."""
         self.peer_established = False
         """Whether a peer with the same founders has reported that the cluster has served requests.
         """

@@ -10,8 +10,12 @@ knows no peers, or with the `join` command), or if the node is known from an ear
 identity wins, which is that of the older cluster, and it spreads with every packet. The provisional
 identity of a joining node sorts after that of any cluster.
 
-Members that lost their disks can found a new cluster before the surviving members reach them. They
-return to the old cluster if a survivor knows all of them by name and address.
+Members that lost their disks can found a new cluster before the surviving members reach them. Names,
+addresses and start times can't distinguish such a cluster from an unrelated one on reused ports, so
+its nodes return to the old cluster only while none of them has ever stored a key. A node with peers
+first asks each peer. If all were still empty after the survivor's message arrived, every write is
+later than that message, and counts as a write to the merged cluster. Otherwise, the clusters stay
+separate, and both sides report each other (`cluster.membership.other_clusters`).
 
 Releases up to 04459d9 have no identity. Their packets carry an empty string, and their data
 directories get an identity on the first start. Nodes from the same cluster then recognize each
@@ -21,20 +25,29 @@ other by the boot epochs that both remember.
 from __future__ import annotations
 
 from collections.abc import Callable
+from typing import Final
 
 import msgspec
 
+from cluster.config import SECOND
 from cluster.effects import PutMeta, Records
-from cluster.inputs import Booted
+from cluster.inputs import Booted, PacketReceived
 from cluster.membership.membership import Membership
 from cluster.messages import Packet, PushPull
 from cluster.outbox import Outbox
 from cluster.undecodable import decode_or_none
-from cluster.values.members import Claim, MemberState
+from cluster.values.members import Claim, MemberState, NodeId
+from cluster.values.snapshot import OtherClusterRelation
 
 FOUNDER, NEWCOMER = "0", "1"
 SAVED_IDENTITY = "cluster"
 """Metadata key of the stored cluster identity."""
+CONFIRMATION_TIMEOUT_US: Final = 3 * SECOND
+"""Time in which all peers must confirm that they are empty, in microseconds."""
+SEED_PRIORITY_US: Final = SECOND
+"""Time after its start in which a joining node waits only for its seeds, in microseconds. The seeds
+and a survivor might belong to different clusters, which this node must not connect.
+"""
 
 
 class SavedIdentity(msgspec.Struct, frozen=True, array_like=True):
@@ -42,6 +55,15 @@ class SavedIdentity(msgspec.Struct, frozen=True, array_like=True):
 
     identity: str
     before: int
+    has_data: bool = False
+
+
+class _PendingReturn(msgspec.Struct):
+    """A survivor's request that is postponed until all peers have confirmed that they are empty."""
+
+    request: PacketReceived
+    expires_at: int
+    unconfirmed: set[NodeId]
 
 
 def format_cluster_name(cluster: str, cluster_id: str) -> str:
@@ -49,6 +71,14 @@ def format_cluster_name(cluster: str, cluster_id: str) -> str:
     if not cluster_id:
         return f"{cluster} (an earlier release without a cluster ID)"
     return f"{cluster}/{cluster_id.rpartition('-')[2]}"
+
+
+def _format_cluster_of(packet: Packet) -> str:
+    return format_cluster_name(packet.cluster, packet.identity)
+
+
+def _find_claim(view: PushPull, name: NodeId) -> Claim | None:
+    return next((claim for claim in view.claims if claim.name == name), None)
 
 
 class ClusterIdentity:
@@ -63,7 +93,15 @@ class ClusterIdentity:
         """This node's last boot epoch before it had an identity. Peers may still know the node by
         it.
         """
+        self.has_data = False
+        """Whether this node's disk has ever stored a key."""
         self._started_to_join = False
+        self._booted_at = 0
+        self._pending_return: _PendingReturn | None = None
+        self.request_member_list: Callable[[NodeId], None] = lambda _name: None
+        """Callback that sends a push/pull to a peer."""
+        self.on_returned: Callable[[], None] = lambda: None
+        """Callback for when this node returns to a cluster that knew its earlier disk."""
         self.joining: Callable[[], bool] = lambda: False
         """Callback that returns whether this node is still trying to join a cluster."""
         self.on_joined_older_cluster: Callable[[], None] = lambda: None
@@ -74,16 +112,27 @@ class ClusterIdentity:
         saved = decode_or_none(records.meta(SAVED_IDENTITY), SavedIdentity)
         if saved is not None:
             self._out.identity, self.before = saved.identity, saved.before
+            self.has_data = saved.has_data
         else:
             self._out.identity = f"{FOUNDER}{self._out.epoch:011x}-{event.random_hex}"
             self.before = event.last_epoch  # Peers recognize this node by its boot epoch instead.
             self._save()
+        if any(map(records.keys, range(self._out.config.ring.partitions))):
+            self.record_stored_key()
+        self._members.other_clusters.load(records)
+        self._booted_at = self._out.now
         self._started_to_join = bool(event.seeds or event.joins)
         if self._started_to_join:
             self.allow_adopting_cluster_id()
 
+    def record_stored_key(self) -> None:
+        """Record that this node has data, even if it deletes all of its keys later."""
+        if not self.has_data:
+            self.has_data = True
+            self._save()
+
     def _save(self) -> None:
-        saved = SavedIdentity(self._out.identity, self.before)
+        saved = SavedIdentity(self._out.identity, self.before, self.has_data)
         self._out.persist((PutMeta(SAVED_IDENTITY, msgspec.msgpack.encode(saved)),))
 
     @property
@@ -115,12 +164,17 @@ class ClusterIdentity:
         same_identity = bool(packet.identity) and packet.identity[1:] == self._out.identity[1:]
         if not same_identity and (known is None or known.epoch != packet.epoch):
             body = packet.body
-            if not isinstance(body, PushPull) or not self._is_same_cluster(packet, body, known):
+            if not isinstance(body, PushPull):
                 return False
+            if not self._is_same_cluster(packet, body, known):
+                if not self._may_return(packet, body):
+                    return False
+                self.on_returned()
         if packet.identity and packet.identity < self._out.identity:
             is_older = packet.identity[1:] < self._out.identity[1:]
             self._out.identity = packet.identity
             self._save()
+            self._members.other_clusters.on_joined(_format_cluster_of(packet))
             # Upgraded data directories of one cluster also start with different identities.
             if is_older and self._members.own_claim.disk > self.before:
                 self.on_joined_older_cluster()
@@ -153,16 +207,79 @@ class ClusterIdentity:
             newcomer = all(claim.name == packet.sender for claim in view.claims)
             if newcomer or (view.answer and self.joining()):
                 return True
-        own = self._members.own_claim
-        claim_about_self = next((claim for claim in view.claims if claim.name == own.name), None)
-        if claim_about_self is None:
+        claim_about_self = _find_claim(view, self._out.name)
+        if claim_about_self is None or sender_record is None:
             return False
-        if sender_record is not None and claim_about_self.epoch in (own.epoch, self.before):
-            return True
+        return claim_about_self.epoch in (self._out.epoch, self.before)
+
+    # --- returning to a cluster after a wipe --------------------------------------------------
+
+    def _may_return(self, packet: Packet, view: PushPull) -> bool:
+        """Return whether this node is an empty replacement of a member of the sender's cluster."""
+        if self.has_data:
+            return False
         if self.knows_no_peers:
-            # If the sender knows this node at this address, this node is a member that lost its disk.
-            return claim_about_self.gossip == own.gossip
-        return self._has_outlived_all_disks(packet, view)
+            if self.joining() and self._out.now < self._booted_at + SEED_PRIORITY_US:
+                return False
+            claim = _find_claim(view, self._out.name)
+            return claim is not None and claim.gossip == self._members.own_claim.gossip
+        pending = self._pending_return
+        return pending is not None and pending.request.packet is packet and not pending.unconfirmed
+
+    def on_rejected(self, event: PacketReceived) -> OtherClusterRelation | None:
+        """Handle a packet from another cluster. Return the reason for reporting its sender, if any."""
+        packet, view = event.packet, event.packet.body
+        if not isinstance(view, PushPull):
+            return None
+        sender = _find_claim(view, packet.sender)
+        if sender is None or sender.state is not MemberState.ALIVE:
+            return None
+        if not view.answer and self._try_ask_peers_if_empty(event, view):
+            return None
+        relation = view.stays_separate if view.answer else self._relation_to_requester(view)
+        if relation is not None:
+            self._members.other_clusters.record(sender, _format_cluster_of(packet), relation)
+        return relation
+
+    def _relation_to_requester(self, view: PushPull) -> OtherClusterRelation | None:
+        if view.joins or (self.knows_no_peers and not self.has_data):
+            return None
+        own, claim = self._members.own_claim, _find_claim(view, self._out.name)
+        if claim is not None and claim.gossip == own.gossip:
+            is_earlier_disk = claim.disk != own.disk and claim.state is not MemberState.LEFT
+            return "member" if is_earlier_disk else None
+        is_seed = bool(view.at) and all(each.gossip != own.gossip for each in view.claims)
+        return "seed" if is_seed and (view.has_data or self.has_data) else None
+
+    def _try_ask_peers_if_empty(self, event: PacketReceived, view: PushPull) -> bool:
+        """Postpone a survivor's request until all peers have responded. Return False if this
+        cluster can't return, or if an earlier attempt has shown that it might have data.
+        """
+        if self.has_data or self.knows_no_peers:
+            return False
+        if not self._has_outlived_all_disks(event.packet, view):
+            return False
+        earlier = self._pending_return
+        if earlier is not None and self._out.now < earlier.expires_at:
+            return True
+        peers = self._members.claims.keys() - {self._out.name}
+        self._pending_return = _PendingReturn(event, self._out.now + CONFIRMATION_TIMEOUT_US, peers)
+        for name in sorted(peers):
+            self.request_member_list(name)
+        return earlier is None
+
+    def on_push_pull(self, packet: Packet, view: PushPull) -> PacketReceived | None:
+        """Handle a member's push/pull. Return a postponed request if it may now be accepted."""
+        own_origin, sender = self._members.founders.origin, _find_claim(view, packet.sender)
+        if sender is not None and 0 != own_origin != view.origin != 0:
+            self._members.other_clusters.record(sender, _format_cluster_of(packet), "history")
+        pending = self._pending_return
+        if pending is None or self._out.now >= pending.expires_at:
+            return None
+        if view.has_data or not view.answer or packet.sender not in pending.unconfirmed:
+            return None
+        pending.unconfirmed.remove(packet.sender)
+        return None if pending.unconfirmed else pending.request
 
     def _has_outlived_all_disks(self, packet: Packet, view: PushPull) -> bool:
         """Return whether every member of this node's cluster is a member of the sender's cluster
@@ -187,6 +304,6 @@ class ClusterIdentity:
         view, partitions = packet.body, self._out.config.ring.partitions
         if isinstance(view, PushPull) and view.partitions not in (0, partitions):
             return f"{packet.sender} has {view.partitions} partitions, but this cluster has {partitions}"
-        peer_cluster = format_cluster_name(packet.cluster, packet.identity)
+        peer_cluster = _format_cluster_of(packet)
         own_cluster = format_cluster_name(self._out.config.cluster, self._out.identity)
         return f"{packet.sender} belongs to cluster {peer_cluster}, but {self._out.name} belongs to {own_cluster}"

@@ -23,6 +23,7 @@ from cluster.messages import NOWHERE, Gossip, Packet, PushPull
 from cluster.outbox import Outbox
 from cluster.values.losses import Loss
 from cluster.values.members import NOBODY, Address, Claim, MemberState, NodeId
+from cluster.values.snapshot import OtherClusterRelation
 
 NOTICE_INTERVAL_US = 200_000
 """Minimum interval between corrective messages to the same peer, in microseconds."""
@@ -45,6 +46,10 @@ class MemberListSync:
         """Seeds whose cluster an operator told this node to join, even if the cluster's identity
         differs.
         """
+        self._commanded: set[Address] = set()
+        """Targets of the `join` command that haven't responded yet. They count as unreached even if
+        a member had the address, because that member might have founded another cluster.
+        """
         self._reached_seeds: set[Address] = set()
         """Seeds that responded as a member that is known under another address."""
         self._refused_at = -NOTICE_INTERVAL_US
@@ -55,6 +60,8 @@ class MemberListSync:
         members.on_accused = self._send_own_member_record
         self.whole: Callable[[], bool] = lambda: False
         """Callback that returns whether this node has complete data for all of its partitions."""
+        self.has_data: Callable[[], bool] = lambda: True
+        """Callback that returns whether this node has ever stored a key."""
         self.losses: Callable[[], tuple[Loss, ...]] = tuple
         """Callback that returns this node's records of partitions that started empty."""
         self._disks = members.disks
@@ -78,9 +85,19 @@ class MemberListSync:
         for seed in self._unreached_seeds():
             self._send_member_list(NOBODY, seed)
 
+    def join_on_command(self, address: Address) -> None:
+        """Join the cluster at an address that an operator has specified."""
+        if address != self._members.own_claim.gossip:
+            self._commanded.add(address)
+        self.join((address,), adopt_identity=True)
+
     def announce_restart(self) -> None:
         """Announce a restart to the previously known members, up to `greetings_max` of them."""
         self._push_pull_with(self._members.peers(MemberState.REMOVED))
+
+    def push_pull_with_member(self, name: NodeId) -> None:
+        """Send a push/pull to one member now."""
+        self._send_member_list(name, self._members.address(name))
 
     def announce_to_live_members(self) -> None:
         """Send a push/pull to the live members now, up to `greetings_max` of them."""
@@ -96,6 +113,10 @@ class MemberListSync:
         """Return whether this node was told to join a cluster that hasn't responded yet."""
         return any(map(self._is_seed_unreached, self._join_targets))
 
+    def stop_joining(self) -> None:
+        """Stop asking the seeds to admit this node, because it has returned to its own cluster."""
+        self._join_targets.clear()
+
     def update_seeds(self, seeds: tuple[Address, ...], *, adopt_identity: bool) -> None:
         """Join the configured seeds at their current addresses.
 
@@ -109,6 +130,8 @@ class MemberListSync:
         self.join(seeds, adopt_identity=adopt_identity)
 
     def _is_seed_unreached(self, seed: Address) -> bool:
+        if seed in self._commanded:
+            return True
         return seed not in self._reached_seeds and self._members.name_by_address(seed) is None
 
     def _unreached_seeds(self) -> list[Address]:
@@ -133,6 +156,8 @@ class MemberListSync:
             founders=self._members.founders.names,
             established=self._is_cluster_established(),
             losses=self.losses(),
+            has_data=self.has_data(),
+            origin=self._members.founders.origin,
         )
 
     def _is_cluster_established(self) -> bool:
@@ -194,6 +219,7 @@ class MemberListSync:
         else:
             if body.at in self._seeds:
                 self._reached_seeds.add(body.at)
+                self._commanded.discard(body.at)
             if sender_claim is not None and sender in self._members.founders.names:
                 self._disks.checked_by.add(sender)
         self._members.founders.record_matching_voters(body, sender)
@@ -238,14 +264,19 @@ class MemberListSync:
         elif view.established and not self._is_cluster_established():
             founders.halt_on_join_mismatch(view.founders or (), sender)
 
-    def reject_other_cluster(self, packet: Packet, source: Address) -> None:
+    def reject_other_cluster(
+        self, packet: Packet, source: Address, relation: OtherClusterRelation | None = None
+    ) -> None:
         """Reject a member list exchange from a node of another cluster. The response contains this
-        cluster's ID and an empty member list.
+        cluster's ID and no other members. If `relation` is set, the sender reports this node.
         """
         is_request = isinstance(packet.body, PushPull) and not packet.body.answer
         if is_request and self._out.now - self._refused_at >= NOTICE_INTERVAL_US:
             self._refused_at = self._out.now
-            answer = PushPull((), answer=True, partitions=self._partitions)
+            claims = () if relation is None else (self._members.own_claim,)
+            answer = PushPull(
+                claims, answer=True, partitions=self._partitions, stays_separate=relation
+            )
             self._out.send(packet.sender, source, "datagram", answer)
 
     def notify_replaced_process(self, newer_claim: Claim, source: Address) -> None:

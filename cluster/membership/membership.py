@@ -28,6 +28,7 @@ from cluster.membership.disks import DiskCommitCounts, ReplacedDisks
 from cluster.membership.founders import FoundingVoters
 from cluster.membership.gossip_queue import GossipQueue
 from cluster.membership.member_table import MemberTable
+from cluster.membership.other_clusters import OtherClusters
 from cluster.membership.suspicion import FlapCounter, LocalHealth, Suspicions
 from cluster.messages import Message
 from cluster.outbox import Outbox
@@ -80,6 +81,7 @@ class Membership:
         self.replaced = ReplacedDisks()
         self.disks = DiskCommitCounts()
         self.founders = FoundingVoters(out)
+        self.other_clusters = OtherClusters(out)
         self.since: dict[NodeId, int] = {out.name: 0}
         self.last_heard: dict[NodeId, int] = {}
         self._round_trips: dict[NodeId, int] = {}
@@ -413,6 +415,7 @@ class Membership:
         if claim.state is MemberState.ALIVE:
             if old is not None and MemberState.ALIVE < old.state < MemberState.LEFT:
                 self._flaps.record_recovery(claim.name)
+            self.other_clusters.on_member_alive(claim)
             self.on_alive(claim.name)
 
     def _trim_forgotten_members(self) -> None:

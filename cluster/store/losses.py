@@ -112,6 +112,17 @@ class Losses:
         for partition in range(self._placement.ring.partitions):
             self._record(partition, (old_disk,), needed=1)
 
+    def record_master_refilled(self, created_at_ms: int) -> None:
+        """Close the losses of an empty master, which has merged data from before its wipe.
+        `created_at_ms` is the time at which the history of that data began.
+        """
+        refilled: list[Loss] = []
+        for loss in self._open_losses():
+            claims = [self._members.claims.get(name) for name, _ in loss.holders]
+            if all(claim is not None and created_at_ms < claim.disk for claim in claims):
+                refilled.append(replace(loss, returned=loss.holders))
+        self._publish(refilled)
+
     def _record(self, partition: int, holders: DiskIds, needed: int) -> None:
         serial = self._out.now // MS
         if earlier := self._by_partition.get(partition, {}).get(holders):

@@ -96,6 +96,12 @@ class Policy(Protocol):
         """Serve the remaining copies of the keys that corrupt records have made unavailable."""
         ...
 
+    def discarded_writes(self) -> int:
+        """Return the number of acknowledged writes that this node has discarded since the last
+        `accept_loss`.
+        """
+        ...
+
     def rule(self) -> FollowedMaster:
         """Return the master that this node currently follows."""
         ...
@@ -143,6 +149,9 @@ class Masterless:
 
     def accept_loss(self) -> None:
         """Do nothing, because a corrupt record never makes its key unavailable."""
+
+    def discarded_writes(self) -> int:
+        return 0
 
     def rule(self) -> FollowedMaster:
         return NO_MASTER

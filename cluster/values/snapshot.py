@@ -7,7 +7,7 @@ from typing import Final, Literal
 import msgspec
 from msgspec import Struct
 
-from cluster.values.members import NOBODY, Claim, NodeId
+from cluster.values.members import NOBODY, Address, Claim, NodeId
 from cluster.values.observed import SystemTraits
 from cluster.values.rooms import Token
 
@@ -225,6 +225,26 @@ class LostPartitions(Struct, frozen=True, array_like=True):
     """The nodes that had the replicas."""
     awaited: tuple[NodeId, ...] = ()
     """The holders that are down, and that can still return with their data directories."""
+
+
+OtherClusterRelation = Literal["member", "seed", "history"]
+"""The reason why a node of another cluster is reported.
+
+- `member`: one of the two nodes lists the other one's name and address as a member.
+- `seed`: one of the two nodes has the other one's address as a seed.
+- `history`: the nodes are members of one `majority` cluster, which was founded twice.
+"""
+
+
+class OtherClusterNode(Struct, frozen=True, array_like=True):
+    """A node that stays separate from the reporting node, because their clusters differ."""
+
+    name: NodeId
+    gossip: Address
+    http_address: Address
+    cluster: str
+    """Name and identity of the node's cluster, formatted as in error messages."""
+    relation: OtherClusterRelation
 
 
 class DrainRow(Struct, frozen=True, array_like=True):

@@ -97,6 +97,8 @@ def _with_reported_state(
         new_disks=report.new_disks,
         unproven=report.unproven,
         lost_partitions=report.lost_partitions,
+        other_clusters=report.other_clusters,
+        discarded_writes=report.discarded_writes,
         recent=report.recent,
         path_problems=report.path_problems,
         room_code=report.room_code,

@@ -61,7 +61,8 @@ The exit status is 0 if the cluster is healthy, and 3 if no node responds. It is
 attention: data was lost, reads or writes are failing, replicas are missing, the nodes disagree about
 membership, or a member is suspect, dead or removed without having left gracefully. With --json, the
 `reasons` field lists the problems. If no problem was found but something couldn't be checked, the first
-line starts with "Unverified", and the exit status is 0 unless you specify --strict.
+line starts with "Unverified", and the exit status is 0 unless you specify --strict. The same applies to
+writes that a `failover` cluster has discarded.
 """
 
 
@@ -108,7 +109,7 @@ def add_inspection_commands(commands: Commands) -> None:
         metavar="NODE[,NODE]",
         help="Show what would fail if these nodes, hosts or pods stopped, and exit with 1 unless nothing would",
     )
-    command.add_flag("--strict", "Also exit with 1 if anything is unverified")
+    command.add_flag("--strict", "Also exit with 1 if anything is unverified or was discarded")
     command.epilog = STATUS_ENDS
 
     command = commands.add(
@@ -265,6 +266,7 @@ def _print_status(args: argparse.Namespace, view: ClusterView, now: int) -> Exit
     from tui.cli.text.json_text import to_json
     from tui.cli.text.status import status_text, summary_lines
     from tui.cli.text.status_report import build_status, predict_outage
+    from tui.status.health.findings import assess_health
 
     report = build_status(view, now)
     if args.without:
@@ -279,7 +281,9 @@ def _print_status(args: argparse.Namespace, view: ClusterView, now: int) -> Exit
     )
     if report.without is not None:
         return EXIT_OK if report.without.outcome == "safe" else EXIT_FAILURE
-    return EXIT_OK if report.fine and (report.verified or not args.strict) else EXIT_FAILURE
+    if args.strict and (not report.verified or assess_health(view, now).state == "DATA LOSS"):
+        return EXIT_FAILURE
+    return EXIT_OK if report.fine else EXIT_FAILURE
 
 
 def _wait_until_healthy(args: argparse.Namespace) -> ExitStatus:

@@ -185,8 +185,10 @@ def loss_preview(view: ClusterView, now: int) -> dict[str, Any]:
     partitions: set[int] = set()
     awaited: set[NodeId] = set()
     new_disks: set[NodeId] = set()
+    other_nodes: set[NodeId] = set()
     blocked_keys = 0
     for node in nodes:
+        other_nodes.update(other.name for other in node.other_clusters)
         new_disks.update(node.new_disks)
         for loss in node.lost_partitions or ():
             if loss.state != "returning":
@@ -201,6 +203,8 @@ def loss_preview(view: ClusterView, now: int) -> dict[str, Any]:
         "partitions": sorted(partitions),
         "new_disks": sorted(emptied, key=natural_sort_key),
         "blocked_keys": blocked_keys,
+        "other_cluster": sorted(other_nodes, key=natural_sort_key),
+        "discarded_writes": max((node.discarded_writes for node in nodes), default=0),
         "awaited": sorted(awaited, key=natural_sort_key),
         "done": False,
     }
@@ -214,7 +218,8 @@ def loss_reporters(view: ClusterView, now: int) -> list[str]:
     addresses: list[str] = []
     for node in sorted(nodes, key=lambda node: node.rule.leads):
         has_corruption = node.voting and (node.voting.corrupt_records or node.voting.blocked_keys)
-        if has_corruption or node.lost_partitions is not None:
+        has_record = node.other_clusters or node.discarded_writes
+        if has_corruption or has_record or node.lost_partitions is not None:
             addresses.append(node.window)
     return addresses
 
@@ -239,6 +244,13 @@ def format_loss_preview(preview: dict[str, Any]) -> list[str]:
             f"  The master will serve the remaining copies of {counted(count, 'key')} with corrupt "
             "records. Any later writes that those copies lack will be lost."
         )
+    if names := preview.get("other_cluster"):
+        lines.append(
+            f"  The nodes will stop reporting the other cluster of {joined(names, len(names))}, "
+            "until they meet it again. Its data stays unchanged."
+        )
+    if count := preview.get("discarded_writes"):
+        lines.append(f"  The nodes will stop reporting {counted(count, 'discarded write')}.")
     if names := preview["awaited"]:
         lines.append(f"  To recover data instead, start {joined(names, len(names))}.")
     return lines

@@ -224,6 +224,8 @@ def _recovery_advice(report: Status) -> list[str]:
     permanently.
     """
     lines: list[str] = []
+    if any(reason.word == "other-cluster" for reason in report.reasons):
+        return lines  # Restarting or forgetting the other cluster's nodes could discard its data.
     misconfigured = [node.name for node in report.nodes if node.other_secret]
     misconfigured += [
         name

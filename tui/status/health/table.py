@@ -20,6 +20,7 @@ from tui.status.health.checks import (
     masters,
     members,
     network,
+    other_clusters,
     replicas,
     replication,
     requests,
@@ -170,6 +171,28 @@ RULES: Final[tuple[Rule, ...]] = (
         state="DATA AT RISK",
     ),
     Rule(
+        "other-cluster",
+        other_clusters.check_other_clusters,
+        "critical",
+        "Two clusters expect to have the same members, and each lacks the other's writes.",
+        supersedes=(
+            "data-lost/new-cluster",
+            "data-lost/empty-side",
+            "nodes-starting",
+            *_ABSENCE,
+            *_DISAGREEMENT,
+            *_REPLICA_COUNTS,
+            *_ROUTINE,
+        ),
+        subcodes={
+            "same-members": "A node of one cluster lists a node of the other cluster as a member, "
+            "by its name and address. The clusters don't merge until an operator requests it.",
+            "founded-twice": "The first founders of a `majority` cluster lost their data and "
+            "founded it again. Another node still has the earlier data.",
+        },
+        state="DATA AT RISK",
+    ),
+    Rule(
         "data-lost/empty-side",
         data.check_emptied_nodes,
         "critical",
@@ -192,6 +215,17 @@ RULES: Final[tuple[Rule, ...]] = (
         masters.check_discarded_writes,
         "info",
         "A `failover` master had acknowledged the discarded writes.",
+        supersedes=_ROUTINE,
+        state="DATA LOSS",
+        tone="bad",
+        shown="always",
+    ),
+    Rule(
+        "writes-discarded/earlier",
+        masters.check_earlier_discards,
+        "info",
+        "A `failover` node has discarded writes to follow a master that lacked them. The nodes "
+        "report this until an operator accepts the loss.",
         supersedes=_ROUTINE,
         state="DATA LOSS",
         tone="bad",
@@ -739,6 +773,13 @@ RULES: Final[tuple[Rule, ...]] = (
         "The demo couldn't read some acknowledged writes in an earlier check.",
         tone="warn",
         screen="recovery",
+    ),
+    Rule(
+        "other-cluster/seed",
+        other_clusters.check_other_clusters,
+        "info",
+        "The `--join` option of a node lists the address of a node in another cluster.",
+        shown="always",
     ),
     Rule(
         "writes-discarded",

@@ -206,7 +206,7 @@ EXPECTED: dict[str, tuple[Tone, list[str], list[str]]] = {
         ["copies-missing/refusing(n3)", "partitions-copying/running(4 n3)"],
         ["warning copies-missing/refusing n3"]),
     "few-answered": ("bad",
-        ["few-answered(10 61)", "replicas-available(3)"], []),
+        ["few-answered(10 62)", "replicas-available(3)"], []),
     "most-operations-fail": ("bad",
         ["queries-refused/operations-fail(n3)", "replicas-available(3)"],
         ["critical queries-refused/operations-fail n3"]),

@@ -9,7 +9,7 @@ from typing import Final
 from cluster.values.findings import Finding
 from cluster.values.members import MemberState, NodeId
 from tui.status.health.checks.voters import blocked_election_finding
-from tui.status.health.statements import drop_none, info_finding
+from tui.status.health.statements import ACCEPT_LOSS, drop_none, info_finding, sorted_nodes
 from tui.status.state.agreement import MemberViews, is_live
 from tui.status.state.assessment import Assessment
 from tui.status.state.masters import followers, last_ended_master_term, leaders, leading_since
@@ -264,3 +264,21 @@ def check_discarded_writes(assessment: Assessment) -> Iterator[Finding]:
         yield info_finding(
             "writes-discarded", text, short, subcode=subcode, nodes=[*counts, master]
         )
+
+
+def check_earlier_discards(assessment: Assessment) -> Iterator[Finding]:
+    """Report the discarded writes that nodes have recorded, unless this view saw them happen."""
+    nodes = [node for node in assessment.live_nodes if node.discarded_writes]
+    if not nodes or assessment.view.court.discards:
+        return
+    names = sorted_nodes(node.name for node in nodes)
+    count = max(node.discarded_writes for node in nodes)  # Several nodes can have had each write.
+    short = f"{joined(names)} discarded at least {counted(count, 'write')}"
+    yield info_finding(
+        "writes-discarded",
+        f"{short} to follow a master with other data",
+        short,
+        subcode="earlier",
+        nodes=names,
+        detail=f"and will report that until you run {ACCEPT_LOSS}",
+    )

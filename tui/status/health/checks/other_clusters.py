@@ -1,0 +1,111 @@
+"""Checks for nodes that stay separate from a cluster, because each side might have data."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from cluster.values.findings import Finding
+from cluster.values.members import NodeId, natural_sort_key
+from cluster.values.snapshot import OtherClusterNode, OtherClusterRelation
+from tui.status.health.statements import ACCEPT_LOSS, info_finding, sorted_nodes
+from tui.status.state.assessment import Assessment
+from tui.view.format import joined, with_verb
+from tui.view.model import NodeView
+
+
+class _Separation(NamedTuple):
+    """The nodes of one cluster that report another cluster, and the nodes that they report."""
+
+    reporters: list[NodeView]
+    others: list[OtherClusterNode]
+
+    @property
+    def other_names(self) -> tuple[NodeId, ...]:
+        return sorted_nodes(node.name for node in self.others)
+
+    @property
+    def reporter_names(self) -> tuple[NodeId, ...]:
+        return sorted_nodes(node.name for node in self.reporters)
+
+
+def check_other_clusters(assessment: Assessment) -> Iterator[Finding]:
+    """Report the nodes of other clusters that this cluster's nodes have met."""
+    if separation := _find_separation(assessment, "member"):
+        yield _same_members(separation, can_merge=assessment.architecture != "majority")
+    if separation := _find_separation(assessment, "history"):
+        yield _founded_twice(separation)
+    if separation := _find_separation(assessment, "seed"):
+        other, reporter = separation.others[0], separation.reporters[0]
+        yield info_finding(
+            "other-cluster",
+            f"{other.name} at {other.http_address} is in a different cluster from {reporter.name}",
+            f"{other.name} is in another cluster",
+            subcode="seed",
+            detail="although one of them lists the other in --join",
+        )
+
+
+def _find_separation(assessment: Assessment, relation: OtherClusterRelation) -> _Separation | None:
+    """Return the reports of one side. A view can contain both sides, because a survivor lists the
+    addresses of the other cluster's nodes as those of its members.
+    """
+    reporters: list[NodeView] = []
+    others: dict[tuple[NodeId, str], OtherClusterNode] = {}
+    for node in sorted(assessment.live_nodes, key=lambda node: natural_sort_key(node.name)):
+        reported = [other for other in node.other_clusters if other.relation == relation]
+        if not reported or (node.name, node.gossip) in others:
+            continue
+        if any(_is_same_node(other, each) for other in reported for each in reporters):
+            continue
+        reporters.append(node)
+        others.update(((other.name, other.gossip), other) for other in reported)
+    if not reporters:
+        return None
+    return _Separation(reporters, [others[key] for key in sorted(others)])
+
+
+def _is_same_node(other: OtherClusterNode, node: NodeView) -> bool:
+    return (other.name, other.gossip) == (node.name, node.gossip)
+
+
+def _same_members(separation: _Separation, *, can_merge: bool) -> Finding:
+    names, other = separation.other_names, separation.others[0]
+    subject = with_verb(names, "is", "are")
+    impact = f"{subject} in a different cluster from {joined(separation.reporter_names)}"
+    cause = "both clusters use the same node names and addresses, and each lacks the other's writes"
+    step = f"keep all data directories, and check {other.name} at {other.http_address}. "
+    if can_merge:
+        body = f'{{"command": "join", "address": "{other.gossip}"}}'
+        target = separation.reporters[0].window
+        step += f"To merge the data, send `{body}` to POST /command at {target}. "
+    step += f"To keep the clusters separate, stop one, and run {ACCEPT_LOSS} on the other"
+    return Finding(
+        "other-cluster",
+        impact,
+        cause,
+        names,
+        subcode="same-members",
+        summary=f"{impact}: {cause}",
+        short=f"{subject} in another cluster",
+        next_step=step,
+        short_step="keep all data directories",
+    )
+
+
+def _founded_twice(separation: _Separation) -> Finding:
+    names = separation.other_names
+    impact = f"The writes on {joined(names)} are missing on {joined(separation.reporter_names)}"
+    cause = "the cluster was founded a second time, with empty data directories"
+    return Finding(
+        "other-cluster",
+        impact,
+        cause,
+        names,
+        subcode="founded-twice",
+        summary=f"{impact}: {cause}",
+        short=impact,
+        next_step="keep all data directories, and choose a history as `help troubleshooting` "
+        "describes",
+        short_step="keep all data directories",
+    )
