@@ -19,6 +19,7 @@ from cluster.config import (
     MS,
     SECOND,
     ArchitectureConfig,
+    ArchitectureName,
     Config,
     DataConfig,
     ObserveConfig,
@@ -150,6 +151,7 @@ FaultProfile = Literal[
     "hangs",
     "voters",
     "repeats",
+    "restarts",
 ]
 NAMES: Final[tuple[FaultProfile, ...]] = get_args(FaultProfile)
 REPORTED_FAILURE_NODES: Final[dict[FaultProfile, int]] = {
@@ -166,6 +168,9 @@ NODES: Final = (5, 9)
 """Range of the default number of nodes."""
 VOTER_NODES: Final = (3, 3, 5)
 """The cluster sizes that the `voters` schedule chooses from."""
+RESTART_NODES: Final = (3, 5)
+"""Range of the cluster size in the `restarts` schedule."""
+ARCHITECTURES: Final[tuple[ArchitectureName, ...]] = get_args(ArchitectureName)
 QUORUMS: Final = ((3, 2, 2),) * 6 + ((3, 1, 3), (3, 3, 1), (5, 3, 3))
 """The (N, R, W) settings to choose from, weighted towards the default. All have R + W > N."""
 LOSSY_SCHEDULES: Final[frozenset[FaultProfile]] = frozenset({"lossy", "hell"})
@@ -212,10 +217,17 @@ class SimOptions(Struct, frozen=True):
 
     @property
     def architecture(self) -> ArchitectureConfig:
-        """The architecture of the simulated cluster. It is `masterless` or `majority`."""
-        if self.faults != "voters" and not self.majority:
+        """The architecture of the simulated cluster. It is `masterless` or `majority`, except in
+        the `restarts` schedule, whose consecutive seeds cycle through all architectures.
+        """
+        kind: ArchitectureName = "masterless"
+        if self.faults == "voters" or self.majority:
+            kind = "majority"
+        elif self.faults == "restarts":
+            kind = ARCHITECTURES[self.seed % len(ARCHITECTURES)]
+        if kind == "masterless":
             return DEMO.architecture
-        return ArchitectureConfig("majority", tuple(f"n{i}" for i in range(1, self.nodes + 1)))
+        return ArchitectureConfig(kind, tuple(f"n{i}" for i in range(1, self.nodes + 1)))
 
     def config(self) -> Config:
         data = DataConfig(
@@ -239,12 +251,12 @@ class SimOptions(Struct, frozen=True):
 
     def format_lines(self) -> list[str]:
         """Format all options as lines of text, which are printed before the run."""
-        conditions = self.conditions
+        conditions, kind = self.conditions, self.architecture.kind
         return [
             f"seed {self.seed}, faults {self.faults}, {self.nodes} nodes, "
             f"{self.duration_us / SECOND:g} s of faults"
             + (f", only episodes {','.join(map(str, self.only))}" if self.only is not None else ""),
-            ("architecture majority, " if self.architecture.kind == "majority" else "")
+            ("" if kind == "masterless" else f"architecture {kind}, ")
             + f"N={self.replicas} R={self.read_quorum} W={self.write_quorum}, "
             f"{self.partitions} partitions, evicted after {self.evict_after_us / SECOND:g} s",
             f"at most {self.hints_max} hints per member, {self.hint_batch} per batch, pages "
@@ -306,6 +318,20 @@ def options_from_seed(
         # `RepeatedUpdateInvariant` supplies most of the load, and opens its own rooms.
         quiz_rooms = options.rooms if rooms else NO_ROOMS
         options = replace(options, clients=2, hints_max=DEMO.data.hints_max, rooms=quiz_rooms)
+    if faults == "restarts":
+        return replace(
+            options,
+            nodes=nodes or rng.randint(*RESTART_NODES),
+            replicas=3,
+            read_quorum=2,
+            write_quorum=2,
+            partitions=8,
+            clients=1,
+            counters=0,
+            sets=0,
+            rooms=NO_ROOMS,
+            majority=use_majority,
+        )
     if faults != "voters" and not use_majority:
         return options
     size = nodes or rng.choice(VOTER_NODES)

@@ -18,6 +18,7 @@ from msgspec.structs import replace
 from cluster.config import MS, SECOND, TimeUs
 from cluster.sim.faults import SIMULATED_FAULTS, TimedFault, node_names, random_node
 from cluster.sim.options import FaultProfile, SimOptions
+from cluster.sim.restarts import generate_restart_faults
 from cluster.sim.simulator import RandomStreams
 from cluster.sim.voter_schedule import generate_election_faults
 from cluster.values.faults import LastingFault
@@ -276,7 +277,9 @@ _RATES: Final[dict[FaultProfile, tuple[FaultRate, ...]]] = {
         FaultRate("kill", 5 * SECOND, 100 * MS, 3 * SECOND),
         FaultRate("pause", 10 * SECOND, 100 * MS, 4 * SECOND),
     ),
-    **dict.fromkeys(("calm", "swizzle", "outage", "steps", "voters", *REPORTED_FAILURES), ()),
+    **dict.fromkeys(
+        ("calm", "swizzle", "outage", "steps", "voters", "restarts", *REPORTED_FAILURES), ()
+    ),
 }
 _SWIZZLES: Final[dict[FaultProfile, int]] = {"swizzle": 10 * SECOND, "hell": 25 * SECOND}
 JOINS_MAX: Final = 3
@@ -314,6 +317,8 @@ def generate_faults(options: SimOptions) -> tuple[TimedFault, ...]:
         episodes += _clock_jump_faults(options, streams.stream("faults/steps"))
     if options.faults == "voters":
         episodes += generate_election_faults(options, streams.stream("faults/voters"))
+    if options.faults == "restarts":
+        episodes += generate_restart_faults(options, streams.stream("faults/restarts"))
     if options.faults in REPORTED_FAILURES:
         episodes += REPORTED_FAILURES[options.faults].draw(options, streams.stream("faults/story"))
     if options.majority:

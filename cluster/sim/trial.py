@@ -44,6 +44,7 @@ from cluster.sim.invariants.registry import INVARIANTS
 from cluster.sim.invariants.repeats import RepeatedUpdateInvariant
 from cluster.sim.invariants.rooms import RoomsUnderTest
 from cluster.sim.options import PUBLIC_CLIENT_SCHEDULES, FaultProfile, SimOptions, options_from_seed
+from cluster.sim.restarts import RestartTrial
 from cluster.sim.schedules import generate_faults
 from cluster.sim.simulator import World
 from cluster.sim.workers import WorkerPool, WorkerProcess
@@ -381,9 +382,54 @@ class Trial:
         )
 
 
+class WholeClusterTrial:
+    """A `RestartTrial` with the interface of `Trial`."""
+
+    def __init__(self, options: SimOptions) -> None:
+        self._options = options
+        self._episodes = generate_faults(options)
+        self._trial = RestartTrial(options, self._episodes)
+        self.world = self._trial.world
+
+    def run(self, progress: Progress | None = None) -> TrialResult:
+        """Run the trial, and return the result."""
+        world, start = self.world, self.world.now
+        recent: deque[Fact] = deque(maxlen=SIM.facts_shown)
+        world.watchers.append(recent.append)
+
+        def report_progress() -> None:
+            if progress is not None:
+                progress(world.now - start, self._options.duration_us, world.delivered)
+
+        broken: InvariantViolation | None = None
+        try:
+            self._trial.run(report_progress)
+        except InvariantBrokenError as error:
+            at = world.now - start
+            broken = InvariantViolation(error.check, error.message, at, tuple(recent), error.code)
+        return TrialResult(
+            options=self._options,
+            digest=world.state_digest(),
+            virtual_us=world.now - start,
+            messages=world.delivered,
+            inputs=world.handled,
+            episodes=self._episodes,
+            operations=dict(self._trial.writes),
+            checked=dict(sorted(self._trial.results.items())),
+            recovered_us={},
+            broken=broken,
+        )
+
+
+def _create_trial(options: SimOptions) -> Trial | WholeClusterTrial:
+    if options.faults == "restarts":
+        return WholeClusterTrial(options)
+    return Trial(options)
+
+
 def run_trial(options: SimOptions, progress: Progress | None = None) -> TrialResult:
     """Run one trial with the given options, and return its result."""
-    return Trial(options).run(progress)
+    return _create_trial(options).run(progress)
 
 
 class TrialSpec(Struct, frozen=True):
@@ -424,7 +470,7 @@ def options_from_spec(spec: TrialSpec) -> SimOptions:
 
 
 def execute_trial_order(spec: TrialSpec) -> TracedResult:
-    trial = Trial(options_from_spec(spec))
+    trial = _create_trial(options_from_spec(spec))
     first, last = spec.journal_range
     if last > first:
         trial.world.journal = []
