@@ -50,7 +50,10 @@ def apply_copy(
         copies[name] = ObservedCopy(held, at, caught_up_at=caught_up_at, history=held.context)
         if held.context and has_master:
             _remember_earlier_writes(copies, name, old)
-    was_stored = followed.was_stored or (held is not None and bool(held.siblings))
+    was_stored = followed.was_stored
+    if held is not None and held.siblings:
+        # The nodes remove a tombstone after a while, which is not a loss.
+        was_stored = any(sibling.kind != "deleted" for sibling in held.siblings)
     return replace(followed, copies=copies, was_stored=was_stored)
 
 

@@ -42,7 +42,7 @@ class FollowedKey(Struct, frozen=True, gc=False):
     replaces: str = ""
     """The earlier key, if the demo switched because a fault missed all replicas of that key."""
     was_stored: bool = False
-    """Whether any node has been seen with a value."""
+    """Whether a node has been seen with a value, and no node with a tombstone since."""
     written_at: int = 0
     """The start of the latest traced write of the key, or 0 if there was none."""
 

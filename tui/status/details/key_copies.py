@@ -17,6 +17,7 @@ from cluster.values.members import NodeId
 from cluster.values.versions import Context, ReplicaJson, SiblingJson
 from tui.status.details.key_detail import key_hash_partition_and_owners, value_text
 from tui.status.state.coverage import most_common_ring
+from tui.status.state.system import has_left
 from tui.view.followed_key import FollowedKey, ObservedCopy, includes
 from tui.view.format import StatusLine, Tone, joined
 from tui.view.memo import IdentityCache
@@ -61,6 +62,8 @@ class NodeCopy(Struct, frozen=True):
     """Whether the node should store the key. A running node is judged by its own ring."""
     hints_for: tuple[NodeId, ...] = ()
     """The nodes to which this node still has to deliver the key."""
+    is_deleted: bool = False
+    """Whether the node stores only a tombstone."""
     last_known: bool = False
     """Whether the node doesn't respond, so that `values` is what it stored when it last did."""
     caught_up: bool = False
@@ -99,13 +102,23 @@ def key_copies(view: ClusterView, key: str, now: int) -> KeyCopies:
     followed = view.followed if view.followed.key == key else _NOT_OBSERVED
     _, _, owners = key_hash_partition_and_owners(key, most_common_ring(view.nodes, now))
     names = tuple(view.nodes)
-    stopped = tuple(n.name for n in view.nodes.values() if n.process in ("gone", "paused"))
+    paused = tuple(n.name for n in view.nodes.values() if n.process == "paused")
+    exited = tuple(n.name for n in view.nodes.values() if n.process == "gone" or n.departed)
+    departed = tuple(name for name in exited if has_left(view, name))
     arrived = tuple(
         name
         for name, copy in followed.copies.items()
         if copy.caught_up_at and now - copy.caught_up_at < ARRIVAL_US
     )
-    situation = _Situation(key, names, owners, stopped, arrived)
+    situation = _Situation(
+        key,
+        names,
+        owners,
+        stopped=paused + exited,
+        paused=paused,
+        departed=departed,
+        arrived=arrived,
+    )
     return _cache.get(followed, situation, lambda: _compare_copies(followed, situation))
 
 
@@ -116,6 +129,8 @@ class _Situation(Struct, frozen=True):
     names: tuple[NodeId, ...]
     owners: tuple[NodeId, ...]
     stopped: tuple[NodeId, ...]
+    paused: tuple[NodeId, ...]
+    departed: tuple[NodeId, ...]
     arrived: tuple[NodeId, ...]
 
 
@@ -125,6 +140,8 @@ _NO_RESPONSE: Final = ObservedCopy(responds=False)
 
 def _compare_copies(followed: FollowedKey, situation: _Situation) -> KeyCopies:
     observed = {name: followed.copies.get(name, _NO_RESPONSE) for name in situation.names}
+    for name in situation.departed:  # A node that has left never returns with its data.
+        observed[name] = ObservedCopy(ReplicaJson(name, owner=False, context={}, siblings=()))
     newest = _newest_histories([copy.history for copy in observed.values() if copy.history])
     nodes: dict[NodeId, NodeCopy] = {}
     for name, copy in observed.items():
@@ -144,7 +161,8 @@ def _compare_copies(followed: FollowedKey, situation: _Situation) -> KeyCopies:
             context=held.context,
             is_replica=is_replica,
             hints_for=tuple(map(NodeId, held.hints_for)),
-            last_known=not responds and not copy.wiped,
+            is_deleted=bool(held.siblings) and all(s.kind == "deleted" for s in held.siblings),
+            last_known=not responds and not copy.wiped and name not in situation.departed,
             caught_up=has_arrived and copy.dropped is None,
             dropped=_values_of(copy.dropped) if has_arrived else (),
             branch=newest.index(copy.history) if state == "conflicting" else 0,
@@ -221,12 +239,19 @@ def _caption(situation: _Situation, copies: list[NodeCopy], *, was_stored: bool)
         return _caption_without_value(key, copies, was_stored=was_stored)
     if holders[0].state == "conflicting":
         return _conflict_caption(key, holders)
+    if holders[0].is_deleted:
+        text = f"{key} is deleted. The tombstone is on {joined(_names(holders))}."
+        return StatusLine(text, "plain", f"{key} is deleted.")
     value = _value_phrase(holders[0])
     write = f"{key} = {value}"
-    if all(copy.last_known for copy in holders):
+    absent = {copy.node for copy in holders if copy.last_known}
+    condition = "paused" if absent.issubset(situation.paused) else "down"
+    if len(absent) == len(holders):
         names = joined(_names(holders))
         verb = _verb(holders, "has", "have")
-        text = f"Only {names} {verb} {write}, and {_verb(holders, 'it is', 'they are')} down."
+        text = (
+            f"Only {names} {verb} {write}, and {_verb(holders, 'it is', 'they are')} {condition}."
+        )
         return StatusLine(text, "bad", f"Only {names} {verb} {value}.")
     if holders[0].state == "siblings":
         text = f"Concurrent writes left siblings: {write}."
@@ -244,9 +269,7 @@ def _caption(situation: _Situation, copies: list[NodeCopy], *, was_stored: bool)
     running = [copy for copy in holders if not copy.last_known]
     names = joined(_names([copy for copy in running if copy.is_replica] or running))
     if down := [copy for copy in holders if copy.last_known and copy.is_replica]:
-        text = (
-            f"{joined(_names(down))} {_verb(down, 'is', 'are')} down. {write} is still on {names}."
-        )
+        text = f"{joined(_names(down))} {_verb(down, 'is', 'are')} {condition}. {write} is still on {names}."
         return StatusLine(text, "plain", f"{value} is still on {names}.")
     text = f"{write} is stored on {names}."
     if stale := [copy for copy in copies if copy.last_known and copy.state == "outdated"]:
@@ -255,11 +278,11 @@ def _caption(situation: _Situation, copies: list[NodeCopy], *, was_stored: bool)
 
 
 def _caption_without_value(key: str, copies: list[NodeCopy], *, was_stored: bool) -> StatusLine:
-    if any(copy.state == "unknown" and copy.is_replica for copy in copies):
+    if any(copy.state == "unknown" for copy in copies):
         return StatusLine(f"No responding node stores {key}.", "warn")
     if was_stored:
         return StatusLine(f"{key} is lost: no node stores it any more.", "bad", f"{key} is lost.")
-    return StatusLine(f"No node stores {key} yet.", "muted")
+    return StatusLine(f"No node stores {key}.", "muted")
 
 
 def _conflict_caption(key: str, holders: list[NodeCopy]) -> StatusLine:
