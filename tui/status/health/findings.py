@@ -115,6 +115,8 @@ def run_health_checks(assessment: Assessment) -> HealthReport:
     )
     entries += map(entry_of, concluded)
     entries.sort(key=_reading_position)
+    if not _needs_client_effect(entries):
+        entries = [entry for entry in entries if entry.finding.code != "client-effect"]
 
     alarms: list[Entry] = []
     notices: list[Entry] = []
@@ -139,6 +141,14 @@ def run_health_checks(assessment: Assessment) -> HealthReport:
         evidence=evidence,
         unverified=unverified,
     )
+
+
+def _needs_client_effect(entries: Sequence[Entry]) -> bool:
+    """Return whether the verdict gives a cause whose effect on clients remains to be stated."""
+    current = [entry for entry in entries if _representative(entry, entries) is entry]
+    if not current or current[0].rule.explains_itself:
+        return False
+    return any(entry.rule.part == "cause" for entry in current)
 
 
 def _collect_entries(assessment: Assessment) -> list[Entry]:

@@ -21,6 +21,7 @@ from cluster.analysis.incidents.wait_text import format_transfer_count
 from cluster.values.faults import FAULTS
 from cluster.values.findings import Finding
 from cluster.values.members import MemberState, NodeId, natural_sort_key
+from tui.status.health.absences import absences_text, known_absence
 from tui.status.health.statements import (
     drop_none,
     info_finding,
@@ -131,10 +132,13 @@ def _ongoing_netsplit_findings(now: int, incident: Incident) -> list[Finding]:
         return [
             info_finding("several-failed", text, short, subcode="cut-off", nodes=incident.subjects)
         ]
-    text = f"{with_verb(incident.subjects, 'is', 'are')} rejoining"
+    text = short = f"{with_verb(incident.subjects, 'is', 'are')} rejoining"
     if incident.fault == "partition":
-        text = "The split is healed, and the sides are merging"
-    return [info_finding("node-returning", text, subcode="merging", nodes=incident.subjects)]
+        text, short = (
+            "The split is healed, and the sides are merging",
+            "The healed sides are merging",
+        )
+    return [info_finding("node-returning", text, short, subcode="merging", nodes=incident.subjects)]
 
 
 def has_failed_again(view: ClusterView, incident: Incident, down_nodes: tuple[NodeId, ...]) -> bool:
@@ -367,7 +371,7 @@ def _dead_node_findings(
         subcode = "marked-dead" if name in membership.suspicions else "dead-for-some"
         return [failure, _partial_detection_finding(subcode, count, unaware)]
     declared = f"{peers[0] if len(peers) == 1 else 'its peers'} declared it dead"
-    cause, short = declared, f"{name} is {dead_node_label(view.nodes.get(name))}"
+    cause, short = declared, absences_text(view, {name: dead_node_label(view.nodes.get(name))})
     if not peers:
         cause, short = "no peer is left to confirm it", failure.short
     elif name in membership.observers and engine_info(view) is not None:
@@ -387,11 +391,16 @@ def _dead_node_findings(
 
 
 def _removed_nodes_text(
-    name: NodeId, removed: tuple[NodeId, ...], downtime_us: int | None = None
+    view: ClusterView, name: NodeId, removed: tuple[NodeId, ...], downtime_us: int | None = None
 ) -> str:
     """Describe the removed nodes with `name` last, and optionally how long that node has been down."""
     others = [other for other in removed if other != name]
-    text = f"{with_verb([*others, name], 'was', 'were')} removed from the ring"
+    names = [*others, name]
+    text = f"{with_verb(names, 'was', 'were')} removed from the ring"
+    if any(known_absence(view, each) for each in names):
+        text = absences_text(view, dict.fromkeys(names, "dead"))
+        if not others:
+            text += ", and is out of the ring"
     if downtime_us is None:
         return text
     return f"{text} ({f'{name} ' if others else ''}down for {duration(downtime_us)})"
@@ -401,9 +410,9 @@ def _replica_rebuild_findings(
     view: ClusterView, now: int, incident: Incident, down_nodes: tuple[NodeId, ...]
 ) -> list[Finding]:
     name = incident.subject
-    text = short = _removed_nodes_text(name, down_nodes)
+    text = short = _removed_nodes_text(view, name, down_nodes)
     if not down_since_first_poll(view, incident):
-        text = _removed_nodes_text(name, down_nodes, now - incident.began)
+        text = _removed_nodes_text(view, name, down_nodes, now - incident.began)
     if incident.stage("rebuilt").wait_code == "ring-removal":
         names = sorted_nodes({name, *down_nodes})
         text = short = f"{with_verb(names, 'is', 'are')} being removed from the ring"
@@ -461,7 +470,8 @@ def _rejoin_findings(
         if has_restarted and not suffix:
             suffix = " with a new process"
     if incident.stage("back").ended:
-        back = info_finding("node-back", f"{name} is back{suffix}", f"{name} is back", nodes=[name])
+        short = f"{name} is back after a wipe" if incident.wiped else f"{name} is back"
+        back = info_finding("node-back", short + suffix, short, nodes=[name])
         return drop_none(back, _catch_up_finding(view, incident, membership))
 
     if has_restarted or incident.stage("dead").began:
@@ -550,8 +560,8 @@ def _finished_incident_finding(
     detail = ""
     if count := incident.stage("rebuilt").count:
         detail = f"and {counted(count, 'replica was', 'replicas were')} rebuilt"
-    text = _removed_nodes_text(name, down_nodes, now - incident.began)
-    short = _removed_nodes_text(name, down_nodes)
+    text = _removed_nodes_text(view, name, down_nodes, now - incident.began)
+    short = _removed_nodes_text(view, name, down_nodes)
     return info_finding(
         "node-removed", text, short, subcode="rebuilt", nodes=[name, *down_nodes], detail=detail
     )
@@ -603,6 +613,9 @@ def _recovery_finding(
         details.append(f"returned after {duration(away)}")
         short = f"{singular_or_plural(names, 'It', 'They')} returned after {duration(away)}"
     details += hint_outcomes
+    if incident.wiped and assessment.ring and incident.subject in assessment.ring.members:
+        short, short_details = "Its erased data was copied from its peers", []
+        details.insert(0, "its erased data was copied from its peers")
 
     subcode = "unaudited"
     if _is_no_write_lost(view, now) and view.audited_at >= incident.stage("back").ended:

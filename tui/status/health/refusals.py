@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from cluster.analysis.percentages import format_percent
-from tui.status.state.coverage import MIN_SUCCESS_RATE
+from tui.status.state.coverage import MIN_SUCCESS_RATE, nodes_failing_operations
 from tui.view.model import ClusterView, OperationOutcomeCounts
 
 SPAN_US: Final = 10_000_000
@@ -55,3 +55,12 @@ def current_success_rate(view: ClusterView) -> SuccessRate | None:
     tallies = view.court.operation_counts
     share = _success_rate([tally for tally in tallies if tally.at > tallies[-1].at - CURRENT_US])
     return share if share.tried else None
+
+
+def has_recent_failures(view: ClusterView, now: int) -> bool:
+    """Return whether requests have just failed. Without a workload, the nodes' own counts decide."""
+    tallies = view.court.operation_counts
+    if not tallies or now - tallies[-1].at > STALE_US:
+        return bool(nodes_failing_operations(view.nodes, now))
+    rate = _success_rate([tally for tally in tallies if tally.at > now - CURRENT_US])
+    return rate.answered < rate.tried

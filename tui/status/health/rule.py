@@ -55,6 +55,10 @@ class Rule(Struct, frozen=True):
     fixed_by_restart: bool = False
     """Whether a rolling restart resolves the alarm, and therefore must not wait for it."""
 
+    part: Literal["cause", "effect"] | None = None
+    """Whether the finding says what happened, or what that means for clients. The verdict starts
+    with the causes and one effect. An alarm that states both by itself has no part.
+    """
     shown: Literal["always", "if-room", "after-subject", "if-alone"] = "if-room"
     """When the verdict includes a notice. "after-subject" is for a sentence that continues the
     previous finding of its check. An alarm is always included.
@@ -63,6 +67,11 @@ class Rule(Struct, frozen=True):
     """The form on the dashboard. "short" leaves details to the panels. "news" is short too, and
     precedes the statement that the cluster is serving.
     """
+
+    @property
+    def explains_itself(self) -> bool:
+        """Whether the finding is serious, and needs no separate statement of its cause or effect."""
+        return self.state == "DATA LOSS" or (self.severity == "critical" and self.part is None)
 
     @property
     def code(self) -> str:

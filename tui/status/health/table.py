@@ -15,8 +15,10 @@ from typing import Final
 
 from tui.status.health.checks import (
     agreement,
+    clients,
     data,
     failures,
+    links,
     masters,
     members,
     network,
@@ -51,6 +53,13 @@ _DISAGREEMENT: Final = (
     "news-spreading",
 )
 _REPLICA_COUNTS: Final = ("replicas-available", "replicas-reduced", "replica-layout")
+_SERVICE: Final = (
+    "client-effect/served",
+    "client-effect/none-served",
+    "client-effect/writes-fail",
+    "client-effect/reads-fail",
+    "client-effect/reads-incomplete",
+)
 _ROUTINE: Final = ("replicas-available", "client-rates")
 _NO_MASTER: Final = (
     "no-master/not-followed",
@@ -107,15 +116,18 @@ _outage = partial(
     Rule,
     check=data.check_availability,
     severity="critical",
-    supersedes=_REPLICA_COUNTS,
+    supersedes=(*_REPLICA_COUNTS, *_SERVICE),
     state="UNAVAILABLE",
+    part="effect",
 )
-_absence = partial(Rule, check=members.check_member_states, severity="warning", per_node=True)
+_absence = partial(
+    Rule, check=members.check_member_states, severity="warning", per_node=True, part="cause"
+)
 _incident = partial(
     Rule, check=failures.check_failures, severity="info", supersedes=(*_ABSENCE, *_DISAGREEMENT)
 )
-_failure = partial(_incident, state="DEGRADED", dashboard="short")
-_return = partial(_incident, state="RECOVERING", tone="warn")
+_failure = partial(_incident, state="DEGRADED", dashboard="short", part="cause")
+_return = partial(_incident, state="RECOVERING", tone="warn", part="cause")
 
 RULES: Final[tuple[Rule, ...]] = (
     # --- Lost data --------------------------------------------------------------------------------
@@ -275,8 +287,9 @@ RULES: Final[tuple[Rule, ...]] = (
         requests.check_operations,
         "critical",
         "Many recent reads and writes failed on some nodes, although no node is down.",
-        supersedes=("few-answered",),
+        supersedes=("few-answered", "client-effect"),
         state="UNAVAILABLE",
+        part="effect",
     ),
     _reported(
         "owners-disagree",
@@ -516,9 +529,15 @@ RULES: Final[tuple[Rule, ...]] = (
         masters.check_master,
         "info",
         "Each master accepts writes, and all but one will discard them.",
-        supersedes=("no-master/not-followed", "master-leads", "client-answers"),
+        supersedes=(
+            "no-master/not-followed",
+            "master-leads",
+            "client-answers",
+            "client-effect/served",
+        ),
         state="SPLIT BRAIN",
         tone="bad",
+        part="effect",
     ),
     Rule(
         "several-masters",
@@ -532,6 +551,7 @@ RULES: Final[tuple[Rule, ...]] = (
         subcodes={
             "one-commits": "Only the master with the latest term can commit writes.",
         },
+        part="effect",
     ),
     Rule(
         "followers",
@@ -549,15 +569,17 @@ RULES: Final[tuple[Rule, ...]] = (
         supersedes=(*_NO_MASTER, *_FAILURE, "split-service"),
         state="UNAVAILABLE",
         tone="bad",
+        part="cause",
     ),
     Rule(
         "master-missing/no-majority",
         masters.check_master,
         "info",
         "Fewer nodes are running than an election needs.",
-        supersedes=(*_NO_MASTER, "split-service"),
+        supersedes=(*_NO_MASTER, "split-service", "client-effect"),
         state="UNAVAILABLE",
         tone="bad",
+        part="effect",
     ),
     Rule(
         "master-missing/electing",
@@ -567,19 +589,21 @@ RULES: Final[tuple[Rule, ...]] = (
         supersedes=("no-master/not-followed", *_FAILURE, *_DISAGREEMENT),
         state="UNAVAILABLE",
         tone="bad",
+        part="cause",
     ),
     Rule(
         "master-missing",
         masters.check_master,
         "info",
         "The cluster currently has no master.",
-        supersedes=("no-master/not-followed",),
+        supersedes=("no-master/not-followed", "client-effect/some-nodes-fail"),
         state="DEGRADED",
         tone="warn",
         screen="matrix",
         subcodes={
             "unknown-to-some": "A master exists, but some nodes don't know it.",
         },
+        part="effect",
     ),
     # --- Splits -----------------------------------------------------------------------------------
     _reported(
@@ -625,8 +649,9 @@ RULES: Final[tuple[Rule, ...]] = (
         splits.check_split,
         "info",
         "No side can serve requests.",
-        supersedes=(*_NO_MASTER, "master-missing/electing"),
+        supersedes=(*_NO_MASTER, "master-missing/electing", "client-effect"),
         tone="bad",
+        part="effect",
     ),
     Rule(
         "split-service",
@@ -644,6 +669,7 @@ RULES: Final[tuple[Rule, ...]] = (
             "workers-unreachable": "The master of a `primary` cluster can't reach all its workers.",
             "master-unreachable": "The listed nodes can't reach the fixed master.",
         },
+        part="effect",
     ),
     Rule(
         "master-leads",
@@ -651,14 +677,6 @@ RULES: Final[tuple[Rule, ...]] = (
         "info",
         "The finding names a master and its followers.",
         screen="matrix",
-    ),
-    Rule(
-        "links-cut/one-way",
-        splits.check_links,
-        "info",
-        "A link drops packets in one direction only.",
-        supersedes=("node-recovered", "false-alarm"),
-        tone="warn",
     ),
     Rule(
         "split-sides",
@@ -670,6 +688,7 @@ RULES: Final[tuple[Rule, ...]] = (
         tone="bad",
         dashboard="short",
         screen="matrix",
+        part="cause",
     ),
     Rule(
         "several-failed/cut-off",
@@ -681,6 +700,7 @@ RULES: Final[tuple[Rule, ...]] = (
         state="NETWORK SPLIT",
         tone="bad",
         dashboard="short",
+        part="cause",
     ),
     Rule(
         "several-failed/split",
@@ -691,8 +711,45 @@ RULES: Final[tuple[Rule, ...]] = (
         state="NETWORK SPLIT",
         tone="bad",
         dashboard="short",
+        part="cause",
     ),
-    Rule("split-service/all-write", splits.check_split, "info", "Every side accepts writes."),
+    Rule(
+        "links-cut",
+        links.check_links,
+        "info",
+        "An injected network fault is active.",
+        supersedes=(
+            "node-recovered",
+            "false-alarm",
+            "member-away/suspect",
+            "accusations",
+            *_DISAGREEMENT,
+        ),
+        tone="warn",
+        state="DEGRADED",
+        part="cause",
+        screen="matrix",
+        subcodes={
+            "partition": "The network is partitioned.",
+            "isolate": "A node is isolated.",
+            "cut": "A link is cut in both directions.",
+            "one-way": "A link drops packets in one direction only.",
+            "loss": "Packets are being dropped.",
+            "delay": "Packets are being delayed.",
+        },
+    ),
+    Rule(
+        "split-service/all-write",
+        splits.check_split,
+        "info",
+        "Every side accepts writes.",
+        part="effect",
+        supersedes=(
+            "client-effect/served",
+            "client-effect/reads-fail",
+            "client-effect/reads-incomplete",
+        ),
+    ),
     Rule(
         "secrets-differ",
         splits.check_split,
@@ -773,6 +830,8 @@ RULES: Final[tuple[Rule, ...]] = (
         "The demo couldn't read some acknowledged writes in an earlier check.",
         tone="warn",
         screen="recovery",
+        part="effect",
+        supersedes=("client-effect/served",),
     ),
     Rule(
         "other-cluster/seed",
@@ -811,6 +870,7 @@ RULES: Final[tuple[Rule, ...]] = (
         state="DEGRADED",
         tone="warn",
         screen="recovery",
+        part="cause",
     ),
     _failure(
         "several-failed",
@@ -965,6 +1025,7 @@ RULES: Final[tuple[Rule, ...]] = (
         tone="warn",
         dashboard="news",
         per_node=True,
+        part="cause",
     ),
     Rule(
         "member-away/http-fails",
@@ -972,7 +1033,7 @@ RULES: Final[tuple[Rule, ...]] = (
         "critical",
         "A node is alive according to its peers, but its HTTP API refuses connections or doesn't "
         "respond.",
-        supersedes=("node-silent",),
+        supersedes=("node-silent", "client-effect"),
     ),
     Rule(
         "followers/count",
@@ -1051,7 +1112,7 @@ RULES: Final[tuple[Rule, ...]] = (
         startup.check_startup,
         "info",
         "The nodes are starting and have not yet formed a complete cluster.",
-        supersedes=_STARTUP_SYMPTOMS,
+        supersedes=(*_STARTUP_SYMPTOMS, "client-effect"),
         state="STARTING",
         tone="plain",
         screen="matrix",
@@ -1109,22 +1170,6 @@ RULES: Final[tuple[Rule, ...]] = (
         shown="always",
     ),
     Rule(
-        "links-cut",
-        splits.check_links,
-        "info",
-        "An injected fault has cut network links, but no node is suspected yet.",
-        supersedes=("node-recovered", "false-alarm"),
-        tone="warn",
-        screen="matrix",
-        subcodes={
-            "partition": "The network is partitioned.",
-            "isolate": "A node is isolated.",
-            "cut": "A link is cut in both directions.",
-            "loss": "Packets are being dropped.",
-            "delay": "Packets are being delayed.",
-        },
-    ),
-    Rule(
         "few-answered",
         requests.check_success_rate,
         "info",
@@ -1132,6 +1177,26 @@ RULES: Final[tuple[Rule, ...]] = (
         state="DEGRADED",
         tone="bad",
         shown="always",
+        part="effect",
+        supersedes=("client-effect",),
+    ),
+    Rule(
+        "client-effect",
+        clients.check_client_effect,
+        "info",
+        "Whether clients can read and write. It is reported only together with a fault or a recovery.",
+        part="effect",
+        dashboard="short",
+        subcodes={
+            "served": "Reads and writes succeed through every running node.",
+            "can-time-out": "A faulty link or an undetected failure can make requests time out.",
+            "some-fail": "Some requests fail.",
+            "some-nodes-fail": "All requests through the listed nodes fail.",
+            "reads-fail": "Some partitions can't be read.",
+            "reads-incomplete": "Some partitions might lack their earlier writes.",
+            "writes-fail": "All writes fail.",
+            "none-served": "All requests fail.",
+        },
     ),
     Rule(
         "master-queue",
@@ -1651,7 +1716,9 @@ RULES: Final[tuple[Rule, ...]] = (
         "A node is moving its partitions to other nodes.",
         shown="always",
         screen="ring",
+        dashboard="news",
         subcodes={
+            "drained": "The drain has finished, and the node is still running.",
             "leaving": "The node leaves the cluster afterwards.",
             "staying": "The node stays in the cluster afterwards.",
         },

@@ -1,6 +1,7 @@
 """Lays out the verdict, the first sentence of every screen, from the findings about a cluster.
 
-The layout only shortens and omits findings. Every form shows the worst alarm, or the finding that
+The layout only orders, shortens and omits findings. The verdict of a masterless cluster gives the
+cause first, and then the effect on clients. Every form shows the worst alarm, or the finding that
 supersedes it. `text` fits 118 columns and `short` fits 78. An important finding that doesn't fit
 goes into `rest`, which is printed only when there is no width limit. `brief_verdict` is the
 dashboard's form.
@@ -14,6 +15,7 @@ from typing import Final, NamedTuple
 
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
+from tui.status.health.absences import absences_text
 from tui.status.health.findings import Entry, HealthReport, assess_health, entry_of
 from tui.status.health.rule import ClusterState
 from tui.status.health.statements import (
@@ -25,7 +27,15 @@ from tui.status.health.statements import (
 from tui.status.state.assessment import assess
 from tui.status.state.system import FIRST_POLLS_US, first_poll_at, is_locally_managed, traits_of
 from tui.status.text.finding_text import fitted_text_and_is_complete, uncapitalize
-from tui.view.format import NAME, FindingSpan, StatusLine, duration, joined, with_verb
+from tui.view.format import (
+    NAME,
+    FindingSpan,
+    StatusLine,
+    duration,
+    join_spaced,
+    joined,
+    singular_or_plural,
+)
 from tui.view.memo import IdentityCache
 from tui.view.model import ClusterView
 from tui.view.text_width import text_width
@@ -106,7 +116,8 @@ def verdict(view: ClusterView, now: int) -> StatusLine:
 def _build_status_line(view: ClusterView, now: int) -> StatusLine:
     report = assess_health(view, now)
     layout = _Layout(view, now, report, _WIDE, _health_label(report))
-    wide = layout.name_failed_nodes(layout.fill(report.entries, _WIDE))
+    wide = layout.cause_and_effect(report.entries)
+    wide = wide or layout.name_failed_nodes(layout.fill(report.entries, _WIDE))
     narrow = layout._replace(form=_NARROW).arrange(report.entries)
     rest: list[_Sentence] = []
     for entry in report.entries:
@@ -247,12 +258,116 @@ class _Layout(NamedTuple):
 
     def arrange(self, entries: Sequence[Entry]) -> list[_Sentence]:
         """Return the sentences that fit. They always include the worst alarm."""
+        if sentences := self.cause_and_effect(entries):
+            return sentences
         sentences = self.fill(entries, self.form)
         headlines = self.report.headlines
         if headlines and not _is_said(headlines[0], sentences):
             sentences = self._shorten_for(entries[0], headlines[0])
             sentences = sentences or self.fill([headlines[0], *entries], self.form)
         return self.name_failed_nodes(sentences)
+
+    def cause_and_effect(self, entries: Sequence[Entry]) -> list[_Sentence]:
+        """Return the causes, their effect on clients, and then the other findings that fit.
+
+        Shorter wordings are preferred to omitting a cause. The result is empty if the findings have
+        no separate cause and effect, or if not even one of each fits.
+        """
+        causes = [entry for entry in entries if entry.rule.part == "cause"]
+        effects = [entry for entry in entries if entry.rule.part == "effect"]
+        if not causes or not effects or entries[0].rule.explains_itself:
+            return []
+        if assess(self.view, self.now).is_external:
+            return []
+        # A node that is only suspected because of a network fault is a detail.
+        causes = [entry for entry in causes if not self._is_symptom(entry, causes)]
+        causes += self._unnamed_failures(causes)
+        headlines = self.report.headlines[:1]
+        effect = next((entry for entry in headlines if entry in effects), effects[0])
+        for count in range(len(causes), 0, -1):
+            required = [*causes[:count], effect]
+            required += [entry for entry in headlines if entry not in required]
+            if sentences := self._longest_wordings(required):
+                return self._with_details(sentences, entries)
+        return []
+
+    def _is_symptom(self, entry: Entry, causes: Sequence[Entry]) -> bool:
+        """Return whether a finding is only about running nodes, while a network fault explains it."""
+        if entry.finding.code == "links-cut" or entry.rule.state == "NETWORK SPLIT":
+            return False
+        if not any(cause.finding.code == "links-cut" for cause in causes):
+            return False
+        return set(entry.finding.nodes) <= set(assess(self.view, self.now).membership.observers)
+
+    def _unnamed_failures(self, causes: Sequence[Entry]) -> list[Entry]:
+        """Return a finding about the stopped and paused nodes that these causes don't name."""
+        assessment = assess(self.view, self.now)
+        failed = set(assessment.down).difference(assessment.membership.observers)
+        failed.update(name for name, node in self.view.nodes.items() if node.process == "paused")
+        failed -= _words([self.sentence(entry, _NARROW) for entry in causes])
+        if not failed or len(failed) > NAMES_MAX:
+            return []
+        return [self._reminder(sorted_nodes(failed), "down")]
+
+    def _reminder(self, names: tuple[NodeId, ...], state: str) -> Entry:
+        text = absences_text(self.view, dict.fromkeys(names, state))
+        return entry_of(info_finding("still-gone", text, nodes=names))
+
+    def _longest_wordings(self, entries: Sequence[Entry]) -> list[_Sentence]:
+        """Shorten the findings, the last one first, until all fit. Return [] if they never do."""
+        choices = [self._wordings(entry) for entry in entries]
+        sentences = [wordings[0] for wordings in choices]
+        for step in range(max(map(len, choices))):
+            for index in reversed(range(len(choices))):
+                if step < len(choices[index]):
+                    sentences[index] = choices[index][step]
+                if self.form.fits_in_line(sentences):
+                    return sentences
+        return []
+
+    def _wordings(self, entry: Entry) -> list[_Sentence]:
+        """Return the wordings of a cause or an effect, the longest first."""
+        texts = [short_text(entry.finding), self._shortest_cause(entry)]
+        if entry.rule.part == "effect":
+            texts.append(min(texts[0], entry.finding.impact, key=len))
+        if not self.form.brief or (self.form.is_dashboard and entry.rule.dashboard == "long"):
+            texts.insert(0, long_text(entry.finding))
+        return [_Sentence(entry, text + self.form.end) for text in texts if text]
+
+    def _shortest_cause(self, entry: Entry) -> str:
+        """Describe a split by its smaller side, and a failure by the nodes that are absent. Return
+        an empty string for any other finding.
+        """
+        assessment = assess(self.view, self.now)
+        if entry.rule.part != "cause" or entry.finding.code == "links-cut":
+            return ""
+        if entry.rule.state != "NETWORK SPLIT":
+            absent = [name for name in entry.finding.nodes if assessment.side_of(name) is None]
+            return absences_text(self.view, dict.fromkeys(absent, "down"))
+        if len(assessment.sides) != 2:
+            return f"The network has {len(assessment.sides)} sides" if assessment.is_split else ""
+        smaller = min((side.nodes for side in assessment.sides), key=len)
+        return f"{join_spaced(smaller)} {singular_or_plural(smaller, 'is', 'are')} cut off"
+
+    def _with_details(self, lead: list[_Sentence], entries: Sequence[Entry]) -> list[_Sentence]:
+        """Add each further finding that fits. One that continues a cause precedes the effect."""
+        sentences = list(lead)
+        for entry in entries:
+            if _is_said(entry, sentences) or entry.rule.part == "cause":
+                continue
+            position = len(sentences)
+            if entry.rule.shown == "after-subject":
+                checks = [sentence.entry.rule.check for sentence in sentences]
+                if entry.rule.check not in checks:
+                    continue
+                position = checks.index(entry.rule.check) + 1
+            for form in (self.form, self.form._replace(brief=True)):
+                extended = list(sentences)
+                extended.insert(position, self.sentence(entry, form))
+                if self.form.fits_in_line(extended):
+                    sentences = extended
+                    break
+        return sentences
 
     def name_failed_nodes(self, sentences: list[_Sentence]) -> list[_Sentence]:
         """Make room for the names of the failed nodes, by omitting the last sentences and then by
@@ -261,8 +376,7 @@ class _Layout(NamedTuple):
         failed, state = self._failed_nodes_and_state(sentences[0].entry)
         kept = list(sentences)
         while names := sorted_nodes(failed - _words(kept)):
-            text = f"{with_verb(names, 'is', 'are')} {state}"
-            reminder = entry_of(info_finding("still-gone", text, nodes=names))
+            reminder = self._reminder(names, state)
             extended = [*kept, self.sentence(reminder, self.form)]
             if text_width(self.form.join(extended)) <= self.form.width:
                 return extended

@@ -15,7 +15,6 @@ from __future__ import annotations
 
 from collections import Counter
 from functools import lru_cache
-from itertools import product
 from typing import Final, Literal, NamedTuple
 
 from msgspec import Struct
@@ -23,7 +22,7 @@ from msgspec import Struct
 from cluster.analysis.incidents.model import Incident
 from cluster.config import ArchitectureName
 from cluster.values.faults import FAULTS
-from cluster.values.members import ALIVE, NodeId, natural_sort_key
+from cluster.values.members import NodeId, natural_sort_key
 from cluster.values.snapshot import RingTable
 from tui.status.state.agreement import MemberViews, member_agreement
 from tui.status.state.coverage import (
@@ -52,6 +51,7 @@ from tui.status.state.placement import (
     partitions_by_node,
     write_and_read_quorums,
 )
+from tui.status.state.reachability import can_requests_time_out, nodes_without_master
 from tui.status.state.system import engine_info
 from tui.view.memo import IdentityCache
 from tui.view.model import ClusterView, NodeView
@@ -82,6 +82,8 @@ class Side(Struct, frozen=True, kw_only=True):
     """Whether a node of this side accepts writes in place of an absent owner."""
     is_impaired: bool
     """Whether requests can time out even for readable and writable partitions."""
+    without_master: tuple[NodeId, ...]
+    """The nodes through which every request fails, although their side has a master."""
     is_emptied: bool
     """Whether this side has lost its data, and behaves as a new cluster."""
 
@@ -172,12 +174,24 @@ class Assessment(Struct, frozen=True, kw_only=True):
     @property
     def is_fully_served(self) -> bool:
         """Whether every side can read and write every partition."""
-        for side in self.sides:
-            if side.is_impaired:
-                return False
-            if not len(side.readable) == len(side.writable) == len(self.replicas):
-                return False
-        return bool(self.sides)
+        total = len(self.replicas)
+        return self.accepts_every_write and all(len(side.readable) == total for side in self.sides)
+
+    @property
+    def accepts_every_write(self) -> bool:
+        """Whether every side accepts writes to every partition."""
+        total = len(self.replicas)
+        return bool(self.sides) and all(
+            len(side.writable) == total and not side.is_impaired for side in self.sides
+        )
+
+    @property
+    def most_unreadable(self) -> int:
+        """The largest number of partitions whose reads fail on one side. Reads of a partition that
+        started empty succeed, although they can miss earlier writes.
+        """
+        counts = (len(side.readable | self.started_empty) for side in self.sides)
+        return len(self.replicas) - min(counts, default=0)
 
     @property
     def below_quorum(self) -> int:
@@ -349,35 +363,12 @@ def _assess_side(
         health=_rate_ring(ring, tuple(map(len, holders)), write_quorum, NO_PARTITIONS),
         hints_by_target=dict(hints),
         has_fallback=access.has_fallback,
-        is_impaired=_has_cut_link(view, nodes) or _waits_for_absent_node(view, now, nodes, ring),
+        is_impaired=can_requests_time_out(
+            view, now, nodes=nodes, ring=ring, holders=holders, master=master
+        ),
+        without_master=nodes_without_master(view, nodes, master),
         is_emptied=is_emptied,
     )
-
-
-def _has_cut_link(view: ClusterView, nodes: tuple[NodeId, ...]) -> bool:
-    for fault in view.casebook.lives.faults:
-        if fault.kind == "cut" and fault.subject in nodes and set(fault.peers).intersection(nodes):
-            return True
-    return False
-
-
-def _waits_for_absent_node(
-    view: ClusterView, now: int, nodes: tuple[NodeId, ...], ring: RingTable | None
-) -> bool:
-    """Return whether a side still sends requests to owners that it can't reach."""
-    if ring is None or view.sample is not None:
-        return False
-    absent = set(ring.members).difference(nodes)
-    architecture = architecture_of(view)
-    if architecture == "primary":
-        return bool(absent)  # The master serves one request at a time, so one worker delays all.
-    if architecture != "masterless" or not member_agreement(view, now).network_groups:
-        return False
-    for name, other in product(nodes, absent):
-        belief = view.nodes[name].beliefs.get(other)
-        if belief is not None and belief.state is ALIVE:
-            return True
-    return False
 
 
 def _master_among(view: ClusterView, now: int, nodes: tuple[NodeId, ...]) -> NodeId | None:

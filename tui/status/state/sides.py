@@ -6,10 +6,8 @@ from cluster.values.members import NodeId
 from tui.view.model import ClusterView
 
 
-def links_cut_one_way(view: ClusterView) -> list[tuple[NodeId, NodeId]]:
-    """Return the (sender, receiver) pairs whose packets an injected fault drops, although packets
-    pass in the other direction.
-    """
+def blocked_links(view: ClusterView) -> dict[tuple[NodeId, NodeId], None]:
+    """Return the (sender, receiver) pairs whose packets a cut drops, as an ordered set."""
     blocked: dict[tuple[NodeId, NodeId], None] = {}
     for fault in view.casebook.lives.faults:
         for peer in (fault.peers or view.nodes) if fault.kind == "cut" else ():
@@ -18,6 +16,14 @@ def links_cut_one_way(view: ClusterView) -> list[tuple[NodeId, NodeId]]:
                     blocked[fault.subject, peer] = None
                 if fault.direction != "out":
                     blocked[peer, fault.subject] = None
+    return blocked
+
+
+def links_cut_one_way(view: ClusterView) -> list[tuple[NodeId, NodeId]]:
+    """Return the (sender, receiver) pairs whose packets an injected fault drops, although packets
+    pass in the other direction.
+    """
+    blocked = blocked_links(view)
     stopped = {name for name, node in view.nodes.items() if node.process == "gone"}
     return [link for link in blocked if link[::-1] not in blocked and stopped.isdisjoint(link)]
 

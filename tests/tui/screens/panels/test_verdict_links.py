@@ -45,7 +45,9 @@ def test_each_figure_leads_to_the_screen_of_its_finding() -> None:
     assert ("0.42", ScreenLink("recovery", node=N4)) in links
     assert ("3", ScreenLink("matrix", node=NodeId("n3"))) in links
     assert ("n3", ScreenLink("node", node=NodeId("n3"))) in links
-    assert ("41", ScreenLink("ring")) in links
+    line = verdict(view_at(DEAD), DEAD)
+    screens = {jump.screen for _, _, jump in status_line_links(line, TEXT_MAX, view_at(DEAD))}
+    assert "ring" in screens
 
 
 def test_the_link_of_a_finding_overrides_its_code() -> None:

@@ -17,7 +17,7 @@ from tui.cli.text.json_text import to_json
 from tui.cli.text.status import StatusWatch, status_text
 from tui.cli.text.status_report import build_status
 from tui.status.health.alarms import alarms
-from tui.status.health.findings import assess_health, health_findings
+from tui.status.health.findings import assess_health, entry_of, health_findings
 from tui.status.health.statements import long_text
 from tui.status.health.verdict import SHORT_MAX, TEXT_MAX, verdict
 from tui.status.text.finding_text import describe_finding, fitted_text_and_is_complete, headline
@@ -227,14 +227,14 @@ EXPECTED: dict[str, tuple[Tone, list[str], list[str]]] = {
         ["master-missing/electing(0.20 n1)", "several-failed/cut-off(1.0 n1 n2 n3 n4 n5)"],
         ["critical no-master/not-followed", "critical views-differ/members-differ n1 n2 n3 n4 n5"]),
     "minority-without-master": ("bad",
-        ["split-service/no-majority(2 5 n1 n2)", "master-leads(2 n3 n4 n5)",
+        ["split-service/no-majority(n1 n2)", "master-leads(2 n3 n4 n5)",
          "split-sides(6.0 n1 n2 n3 n4 n5)", "client-answers(162)"],
         ["critical no-master/not-followed n3", "critical split/minority n1 n2"]),
     "single-master": ("good",
         ["nodes-serve/single-points(5 n1)", "master-agreed/all(5 n1)",
          "replica-layout/single(n1)", "no-failure-margin(n1)"], []),
     "single-master-dead": ("bad",
-        ["master-missing/irreplaceable(0 36 4 n1)", "replica-layout/single(n1)"],
+        ["master-missing/irreplaceable(n1)", "client-answers(0 36)", "replica-layout/single(n1)"],
         ["critical no-master/not-followed", "critical member-away/dead n1"]),
     "elected-master-dead": ("bad",
         ["master-missing/electing(3.0 n1)", "client-answers(0 72)",
@@ -286,7 +286,7 @@ EXPECTED: dict[str, tuple[Tone, list[str], list[str]]] = {
         ["warning member-away/dead n4"]),
 }  # fmt: skip
 """The expected result of each scenario: the severity, the messages of the status line (without the
-request rates), and the alarms.
+request rates and the effect on clients), and the alarms.
 """
 
 
@@ -303,7 +303,11 @@ def test_scenario_has_the_expected_findings(name: str) -> None:
     assessment = assess_health(view, now)
     assert (
         assessment.tone,
-        [outline(each) for each in assessment.line if each.code != "client-rates"],
+        [
+            outline(each)
+            for each in assessment.line
+            if not each.code.startswith(("client-rates", "client-effect"))
+        ],
         [" ".join((each.severity, diagnosis(each), *each.nodes)) for each in alarms(view, now)],
     ) == EXPECTED[name]
 
@@ -319,7 +323,8 @@ def test_every_output_derives_from_the_findings(name: str) -> None:
     assert report.fine or line.tone != "good"
     for spans in (line.spans, line.short_spans):
         first = spans[0].finding
-        assert first == assess_health(view, now).line[0] or first.code == "still-gone"
+        is_cause = entry_of(first).rule.part == "cause" or first.code == "still-gone"
+        assert first == assess_health(view, now).line[0] or is_cause
     for text, spans, gap in (
         (line.full_text, line.spans, " "),
         (line.short, line.short_spans, " · "),
@@ -330,15 +335,16 @@ def test_every_output_derives_from_the_findings(name: str) -> None:
     assert len(line.short) <= SHORT_MAX
 
 
-def test_news_about_rooms_does_not_displace_the_replicas() -> None:
+def test_news_about_rooms_does_not_displace_the_effect_on_clients() -> None:
     line = verdict(*SCENARIOS["rooms-recovered"]())
-    assert shown(line)[:2] == ["node-dead/killed", "replicas-reduced/one-missing"]
+    assert shown(line)[:2] == ["node-dead/killed", "client-effect/served"]
     assert "rooms-recovered" in shown(line)
 
 
-def test_absent_nodes_that_no_statement_names_follow_the_worst_finding() -> None:
-    reminder = verdict(*SCENARIOS["one-of-three-left"]()).spans[1].finding
-    assert (reminder.code, reminder.nodes) == ("member-away", (N2, N3))
+def test_absent_nodes_precede_the_outage_that_they_cause() -> None:
+    cause, effect, *_ = verdict(*SCENARIOS["one-of-three-left"]()).spans
+    assert (cause.finding.code, cause.finding.nodes) == ("member-away", (N2, N3))
+    assert effect.finding.code == "too-few-owners"
 
 
 def test_a_leaving_node_is_named_until_it_is_done() -> None:

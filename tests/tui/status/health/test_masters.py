@@ -210,5 +210,5 @@ def test_status_is_fine_only_if_all_nodes_follow_one_master() -> None:
 def test_plain_log_reports_masters() -> None:
     lines: list[str] = []
     PlainLog(lines.append).print_new_events(view_at(SPLIT, two_masters), SPLIT)
-    assert "n4 and n5 follow n3." in lines[-1]
+    assert "n1 and n3 both accept writes." in lines[-1]
     assert any(re.search("n3 +became master in term 2", line) for line in lines)

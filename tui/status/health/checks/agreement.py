@@ -7,6 +7,7 @@ from typing import Final
 
 from cluster.values.findings import Finding
 from cluster.values.members import MemberState, NodeId
+from tui.status.health.absences import absences_text, known_absence
 from tui.status.health.incidents import suspicions_text
 from tui.status.health.silent_nodes import peerless_node_finding
 from tui.status.health.statements import info_finding
@@ -85,6 +86,8 @@ def _agreement_finding(assessment: Assessment) -> Finding:
         return info_finding("nodes-agree", text, subcode="node-left", nodes=left)
     if removed := _absent_nodes(assessment, MemberState.REMOVED):
         text = f"{with_verb(removed, 'was', 'were')} removed from the ring"
+        if any(known_absence(view, name) for name in removed):
+            text = absences_text(view, dict.fromkeys(removed, "dead"))
         detail = f"and {_agreement_text(assessment)}"
         return info_finding(
             "nodes-agree", text, detail=detail, subcode="node-removed", nodes=removed

@@ -10,13 +10,14 @@ from cluster.analysis.percentages import format_percent
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from cluster.values.snapshot import RingTable
+from tui.status.health.checks.clients import INCOMPLETE_READS, failing_reads_text
 from tui.status.health.statements import ACCEPT_LOSS, info_finding, sorted_nodes
 from tui.status.state.assessment import Assessment
 from tui.status.state.client_writes import write_findings
 from tui.status.state.losses import has_forgotten, permanent_losses
 from tui.status.state.observed import ring_availability, ring_title
 from tui.status.state.system import traits_of
-from tui.view.format import counted, duration, joined, singular_or_plural, with_verb
+from tui.view.format import counted, duration, joined, singular_or_plural
 
 COPYING_US: Final = 5_000_000
 """Microseconds that a node has after its start or a ring change to receive its partitions before an
@@ -169,14 +170,18 @@ def check_stranded_partitions(assessment: Assessment) -> Iterator[Finding]:
             names.append(name)
     if not partitions:
         return
-    impact = f"Earlier writes to {counted(len(partitions), 'partition')} cannot be read"
-    cause = f"only {with_verb(names, 'has', 'have')} them"
+    impact = f"Earlier writes to {counted(len(partitions), 'partition')} may be missing"
+    # A node that owned a partition only briefly counts too, so the other copies can be complete.
+    cause = f"they might be only on {joined(names)}"
     yield Finding(
         "too-few-owners",
         impact,
         cause,
         tuple(names),
         subcode="owners-removed",
+        short=INCOMPLETE_READS
+        if assessment.accepts_every_write
+        else "Reads can miss earlier writes",
         summary=f"{impact}: {cause}",
         next_step=f"start or reconnect {joined(names)} with the original data, or run {ACCEPT_LOSS} to give up those writes",
     )
@@ -220,7 +225,10 @@ def _too_few_replicas(assessment: Assessment, ring: RingTable, quorum: int) -> l
         impact = f"{_share_of_keys(count, ring)} have no reachable replica"
     else:
         impact = f"{_share_of_keys(count, ring)} have too few replicas for a quorum"
-    return [Finding("too-few-owners", impact, subcode="below-quorum")]
+    short = ""
+    if not assessment.is_external:
+        short = "All requests fail" if count == ring.partitions else "Some requests fail"
+    return [Finding("too-few-owners", impact, subcode="below-quorum", short=short)]
 
 
 def _too_few_nodes(assessment: Assessment) -> list[Finding]:
@@ -261,7 +269,9 @@ def _unreadable_partitions(assessment: Assessment, ring: RingTable) -> list[Find
         subcode, cause = "owners-cannot-copy", ""  # The alarm about the disks reports the cause.
     else:
         subcode, cause = "owners-copying", "too many replicas are being transferred"
-    return [Finding("too-few-owners", impact, cause, subcode=subcode)]
+    short = failing_reads_text(assessment, len(unreadable))
+    summary = ": ".join(filter(None, (short, cause)))
+    return [Finding("too-few-owners", impact, cause, subcode=subcode, short=short, summary=summary)]
 
 
 def _transferring_and_overdue_partitions(assessment: Assessment) -> tuple[set[int], set[int]]:

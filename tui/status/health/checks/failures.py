@@ -14,18 +14,18 @@ from msgspec.structs import replace
 from cluster.analysis.incidents.model import Incident
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
+from tui.status.health.absences import absences_text
 from tui.status.health.incidents import down_since_first_poll, has_failed_again, incident_findings
 from tui.status.health.statements import (
     drop_none,
     info_finding,
     pending_hints_finding,
-    sorted_nodes,
 )
 from tui.status.state.agreement import MemberViews
 from tui.status.state.assessment import Assessment
 from tui.status.state.system import LINKS_MISSING, dead_node_label, nodes_reported_by_adapter
 from tui.status.text.incident_summary import incident_state_label
-from tui.view.format import counted, duration, with_verb
+from tui.view.format import counted, duration
 from tui.view.model import ClusterView
 
 RECOVERED_US: Final = 10_000_000
@@ -116,7 +116,7 @@ def _choose_incident_to_report(view: ClusterView, last: Incident) -> Incident:
 
 def _several_failures_finding(assessment: Assessment, incidents: Sequence[Incident]) -> Finding:
     view = assessment.view
-    by_state: dict[str, list[NodeId]] = {}
+    states: dict[NodeId, str] = {}
     away: list[Incident] = []
     sentences: list[str] = []
     for incident in incidents:
@@ -130,7 +130,7 @@ def _several_failures_finding(assessment: Assessment, incidents: Sequence[Incide
             away.append(incident)
         if state == "dead":
             state = dead_node_label(view.nodes.get(incident.subject))
-        by_state.setdefault(state, []).append(incident.subject)
+        states[incident.subject] = state
 
     subcode = "all-back"
     if away:
@@ -138,10 +138,7 @@ def _several_failures_finding(assessment: Assessment, incidents: Sequence[Incide
         sentences.insert(0, _downtimes_text(assessment, away))
     text = "; ".join(sentences)
     impact = _down_count_text(assessment, away) if len(away) > 1 else text
-    short = "; ".join(
-        f"{with_verb(sorted_nodes(names), 'is', 'are')} {state}"
-        for state, names in by_state.items()
-    )
+    short = absences_text(view, states)
     subjects = [incident.subject for incident in incidents]
     return replace(
         info_finding("several-failed", impact, short, subcode=subcode, nodes=subjects), summary=text

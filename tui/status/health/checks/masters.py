@@ -8,6 +8,7 @@ from typing import Final
 
 from cluster.values.findings import Finding
 from cluster.values.members import MemberState, NodeId
+from tui.status.health.absences import absence_predicate
 from tui.status.health.checks.voters import blocked_election_finding
 from tui.status.health.statements import ACCEPT_LOSS, drop_none, info_finding, sorted_nodes
 from tui.status.state.agreement import MemberViews, is_live
@@ -49,6 +50,8 @@ def check_master(assessment: Assessment) -> Iterator[Finding]:
         yield from _partly_followed_findings(assessment, masters[0])
     elif assessment.has_fixed_master:
         yield _irreplaceable_master_finding(assessment)
+        last = last_ended_master_term(view)
+        yield from write_success_findings(assessment, last.ended if last else 0)
     elif view.court.terms or not blocked:
         yield from _vacancy_findings(assessment)
 
@@ -129,8 +132,9 @@ def _partly_followed_findings(assessment: Assessment, master: NodeId) -> Iterato
         node.name for node in assessment.live_nodes if node.name != master and not node.rule.master
     ]
     if names:
-        short = f"{with_verb(names, 'has', 'have')} no master"
-        text = f"{short} and {singular_or_plural(names, 'rejects', 'reject')} all requests"
+        rejects = singular_or_plural(names, "rejects", "reject")
+        text = f"{with_verb(names, 'has', 'have')} no master and {rejects} all requests"
+        short = f"{joined(names)} {rejects} all requests"
         yield info_finding("master-missing", text, short, subcode="unknown-to-some", nodes=names)
     if not assessment.is_split:
         yield from drop_none(
@@ -153,10 +157,10 @@ def _several_masters_finding(assessment: Assessment) -> Finding:
     if assessment.architecture == "majority":
         top = max(masters, key=lambda name: view.nodes[name].rule.term)
         text = f"{joined(masters)} have claimed to be master{age}; only {top}{term_suffix(view, top)} can commit"
-        short = f"{count} nodes claim to be master; only {top} can commit"
+        short = f"Of {len(masters)} masters, only {top} can commit"
         return info_finding("several-masters", text, short, subcode="one-commits", nodes=masters)
     text = f"{count} masters{age}: {joined(masters)} {quantifier} accept writes"
-    short = f"{joined(masters)} {quantifier} act as master and accept writes"
+    short = f"{count} masters accept writes"
     return info_finding("several-masters", text, short, subcode="all-write", nodes=masters)
 
 
@@ -181,13 +185,9 @@ def _irreplaceable_master_finding(assessment: Assessment) -> Finding:
     view = assessment.view
     named = (node.rule.master for node in view.nodes.values() if node.rule.master)
     master = next(named, NodeId("the master"))
-    text = short = (
-        f"{master} {_absence_reason(assessment, master)}, and no other node can be master"
-    )
-    last = last_ended_master_term(view)
-    for results in write_success_findings(assessment, last.ended if last else 0):
-        text += f". {results.impact}"
-    text += f"; {_alive_text(assessment)}"
+    reason = _absence_reason(assessment, master)
+    text = f"{master} {reason}, and no other node can be master"
+    short = f"{master}, the only master, {reason}"
     return info_finding("master-missing", text, short, subcode="irreplaceable", nodes=[master])
 
 
@@ -205,8 +205,9 @@ def _vacancy_findings(assessment: Assessment) -> Iterator[Finding]:
         cause, nodes = f"{last.node} {_absence_reason(assessment, last.node)}", [last.node]
     if len(assessment.membership.observers) < assessment.write_quorum:
         cause = f"{alive}, and {assessment.write_quorum} are needed"
-        text = f"No quorum{age}: {cause}. All requests are rejected"
-        yield info_finding("master-missing", text, f"No quorum: {cause}", subcode="no-majority")
+        text = f"All requests fail without a quorum{age}: {cause}"
+        short = "All requests fail: no quorum"
+        yield info_finding("master-missing", text, short, subcode="no-majority")
         return
     text = f"No master{age}: {cause}"
     if assessment.architecture == "failover":
@@ -224,10 +225,8 @@ def _absence_reason(assessment: Assessment, name: NodeId) -> str:
     node = assessment.view.nodes.get(name)
     if node is None:
         return "is unknown"
-    if node.process == "gone":
-        return "is dead"
-    if node.process == "paused":
-        return "is paused"
+    if node.process in ("gone", "paused"):
+        return absence_predicate(assessment.view, name, "dead")
     if is_live(node, assessment.now):
         return "stepped down"
     state = assessment.membership.majority_state(name)

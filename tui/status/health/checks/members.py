@@ -12,6 +12,7 @@ from cluster.api.http_client import HANGS, REFUSES
 from cluster.client.routing import silence_causes
 from cluster.values.findings import Finding
 from cluster.values.members import MemberState, NodeId
+from tui.status.health.absences import absences_text, known_absence
 from tui.status.health.silent_nodes import silent_nodes_finding
 from tui.status.health.statements import info_finding
 from tui.status.state.agreement import MemberViews, is_live, is_node_monitored, member_agreement
@@ -45,6 +46,8 @@ def check_member_states(assessment: Assessment) -> Iterator[Finding]:
             short = f"{with_verb(names, 'is', 'are')} cut off"
         elif state == "removed":
             summary = short = f"{with_verb(names, 'is', 'are')} still down"
+        if any(known_absence(view, name) for name in names):
+            summary = short = absences_text(view, dict.fromkeys(names, "down"))
         alarm = Finding(
             "member-away",
             member_state_text(label, names),
@@ -191,11 +194,16 @@ def check_silent_members(assessment: Assessment) -> Iterator[Finding]:
 
 
 def check_drains(assessment: Assessment) -> Iterator[Finding]:
-    """Report each node that is transferring its partitions to other nodes."""
+    """Report each node that is transferring its partitions to other nodes, or that has done so."""
     membership = assessment.membership
     for name in membership.observers:
         drain = assessment.view.nodes[name].drain
-        if drain is None or drain.done or membership.majority_state(name) is not MemberState.ALIVE:
+        if drain is None or membership.majority_state(name) is not MemberState.ALIVE:
+            continue
+        if drain.done and not drain.leaving:
+            text = f"{name} is drained, and owns no partitions"
+            yield info_finding("node-draining", text, subcode="drained", nodes=[name])
+        if drain.done:
             continue
         text, subcode = f"{name} is being drained", "staying"
         if drain.leaving:

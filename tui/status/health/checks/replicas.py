@@ -15,7 +15,7 @@ from tui.status.state.coverage import ReplicaShortfall, masters_without_replica,
 from tui.status.state.placement import partitions_by_node
 from tui.status.state.system import nodes_not_replicating
 from tui.view.format import capitalized, counted, format_ring_share, joined, with_verb
-from tui.view.model import ClusterView, NodeView
+from tui.view.model import NodeView
 
 _NUMBER_WORDS: Final = {2: "two", 3: "three", 4: "four", 5: "five"}
 
@@ -91,13 +91,9 @@ def _shortfall_finding(
     else:
         subcode, text = "one-missing", f"{share} {has} {remaining}"
     short = ""
-    if 0 < assessment.write_quorum <= have and _latest_writes_succeeded(assessment.view):
-        short = f"Writes still succeed with {have} of {wanted} replicas"
+    if not assessment.is_external:
+        short = f"{'All' if count == ring.partitions else 'Some'} keys have {remaining}"
     return info_finding("replicas-reduced", text, short, subcode=subcode)
-
-
-def _latest_writes_succeeded(view: ClusterView) -> bool:
-    return view.load is not None and view.load.successes > 0 and not view.load_failed
 
 
 def _full_replication_finding(ring: RingTable) -> Finding:

@@ -1,4 +1,4 @@
-"""Checks for a network split or a cut link, and reports which requests each side can serve."""
+"""Checks for a network split, and reports which requests each side can serve."""
 
 from __future__ import annotations
 
@@ -6,17 +6,17 @@ from collections.abc import Iterator
 from itertools import chain
 from typing import Final
 
+from msgspec.structs import replace
+
 from cluster.values.findings import Finding
 from cluster.values.members import MemberState, NodeId
 from tui.status.health.checks.masters import term_suffix, write_success_findings
-from tui.status.health.incidents import down_since_first_poll, one_way_cuts_text, split_sides_text
+from tui.status.health.incidents import down_since_first_poll, split_sides_text
 from tui.status.health.secrets import find_secret_mismatch, lone_node_secret_mismatch
 from tui.status.health.statements import info_finding
 from tui.status.state.agreement import MemberViews, NodeGroups
 from tui.status.state.assessment import Assessment, Side
-from tui.status.state.sides import links_cut_one_way
 from tui.status.state.system import engine_info
-from tui.status.text.event_log import fault_text
 from tui.status.text.external_systems import (
     JOIN_DATA,
     diverged_data_findings,
@@ -32,7 +32,7 @@ from tui.view.format import (
     singular_or_plural,
     with_verb,
 )
-from tui.view.model import LAB, ClusterView
+from tui.view.model import ClusterView
 
 NAMED_MAX: Final = 60
 """Maximum width in columns of the node names that describe a split. Longer names are abbreviated to
@@ -156,7 +156,10 @@ def split_service_findings(assessment: Assessment) -> Iterator[Finding]:
     if assessment.architecture == "primary" and assessment.unreadable - assessment.started_empty:
         # The master handles one request at a time, so a missing worker can stall all of them.
         text = f"Requests fail on every side: {assessment.masters[0]} cannot reach all workers"
-        yield info_finding("split-service", text, subcode="workers-unreachable", nodes=accepting)
+        short = "Requests fail on every side"
+        yield info_finding(
+            "split-service", text, short, subcode="workers-unreachable", nodes=accepting
+        )
         return
     for side in assessment.sides:
         if side.service == "writes" and side.master is not None:
@@ -177,23 +180,29 @@ def _quorum_service_finding(
 ) -> Finding:
     if not rejecting:
         subject = "Both sides" if len(assessment.sides) == 2 else "All sides"
-        return info_finding("split-service", f"{subject} accept writes", subcode="all-write")
+        text = f"{subject} accept writes"
+        finding = info_finding("split-service", text, subcode="all-write")
+        if assessment.most_unreadable:
+            text += "; some reads fail"
+        elif assessment.started_empty:
+            text += "; reads can miss data"
+        return replace(finding, summary=text, short=text)
     quorum = assessment.write_quorum
     operations = "reads and writes"
     if any(side.readable and not side.writable for side in assessment.sides):
         operations = "writes"
     subject = f"{with_verb(rejecting, 'rejects', 'reject')} {operations}"
-    detail = ""
+    detail, short = "", subject
     if accepting and not _can_writes_time_out(assessment):
+        short = f"Only {subject}"
         detail = f"but {with_verb(accepting, 'does', 'do', 8)} not"
     return info_finding(
         "split-service",
         f"{subject} at the default quorum of {quorum}",
-        f"{subject} at quorum {quorum}",
+        short,
         subcode="no-quorum",
         nodes=rejecting,
         detail=detail,
-        short_detail=detail,
     )
 
 
@@ -213,7 +222,8 @@ def _total_outage_finding(assessment: Assessment, nodes: list[NodeId]) -> Findin
     elif assessment.masters:
         missing = "a master and a quorum"
     text = f"All requests fail: no side has {missing}"
-    return info_finding("split-service", text, subcode="none-serves", nodes=nodes)
+    short = "All requests fail"
+    return info_finding("split-service", text, short, subcode="none-serves", nodes=nodes)
 
 
 def _side_master_finding(assessment: Assessment, side: Side, master: NodeId) -> Finding:
@@ -227,7 +237,7 @@ def _side_master_finding(assessment: Assessment, side: Side, master: NodeId) -> 
 
 
 def _rejecting_side_finding(assessment: Assessment, side: Side) -> Finding:
-    subject = f"{joined(side.nodes, 8)} ({len(side.nodes)} of {len(assessment.view.nodes)})"
+    subject = joined(side.nodes, 8)
     has = singular_or_plural(side.nodes, "has", "have")
     rejects = singular_or_plural(side.nodes, "rejects", "reject")
     if assessment.has_fixed_master:
@@ -238,40 +248,10 @@ def _rejecting_side_finding(assessment: Assessment, side: Side) -> Finding:
     else:
         subcode, text = "no-master", f"{subject} {has} no master yet"
     short = f"{joined(side.nodes, 8)} {rejects} all requests"
+    others = [other for other in assessment.sides if other is not side]
+    if all(other.writable and not other.is_impaired for other in others):
+        short = f"Only {joined(side.nodes, 8)} {rejects} requests"
     return info_finding("split-service", text, short, subcode=subcode, nodes=side.nodes)
-
-
-def check_links(assessment: Assessment) -> Iterator[Finding]:
-    """Report a link that is cut one way, or an injected network fault that has no effect yet."""
-    view = assessment.view
-    if cuts := links_cut_one_way(view):
-        detail = "but the other direction works"
-        yield info_finding(
-            "links-cut",
-            one_way_cuts_text(cuts),
-            subcode="one-way",
-            nodes=chain(*cuts),
-            detail=detail,
-            short_detail=detail,
-        )
-        return
-    faults = [
-        each for each in view.casebook.lives.faults if each.kind not in ("kill", "pause", "wipe")
-    ]
-    if not faults or not assessment.is_calm or not assessment.membership.all_agree:
-        return
-    fault = min(faults, key=lambda each: (each.id.node != LAB, each.at))
-    if fault.kind == "partition":
-        side = [name for name in view.nodes if name not in fault.peers]
-        short = f"{join_spaced(side)} cannot reach {join_spaced(fault.peers)}"
-    elif {each.subject for each in faults if each.kind == "loss"} >= view.nodes.keys():
-        short = "Packets are being lost between all nodes"
-    else:
-        short = fault_text(fault.kind, fault.subject, fault.peers)
-    text = f"{short} ({duration(assessment.now - fault.at)})"
-    if not assessment.down:
-        text += "; no node is suspected yet"
-    yield info_finding("links-cut", text, short, subcode=fault.kind)
 
 
 def check_split_remedies(assessment: Assessment) -> Iterator[Finding]:

@@ -1,0 +1,47 @@
+"""Names the reason why nodes are absent.
+
+Peers declare a paused node and a wiped node dead, like a killed one. The reader needs to tell them
+apart, because one returns with its memory, one with its disk, and one with nothing.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+
+from cluster.values.members import NodeId
+from tui.status.health.statements import sorted_nodes
+from tui.view.format import with_verb
+from tui.view.model import ClusterView
+
+
+def known_absence(view: ClusterView, name: NodeId) -> str:
+    """Return "paused" or "wiped" if the fault injector has reported that, or else an empty string."""
+    node = view.nodes.get(name)
+    if node is not None and node.process == "paused":
+        return "paused"
+    for fault in view.casebook.lives.faults:
+        if fault.kind == "wipe" and fault.subject == name:
+            return "wiped"
+    return ""
+
+
+def absence_predicate(view: ClusterView, name: NodeId, state: str) -> str:
+    """Return a phrase such as "is paused". `state` applies if no other reason is known."""
+    state = known_absence(view, name) or state
+    return f"{_verbs(state)[0]} {state}"
+
+
+def absences_text(view: ClusterView, states: Mapping[NodeId, str]) -> str:
+    """Describe nodes by their states, as in "n2 and n4 are dead; n3 is paused"."""
+    by_state: dict[str, list[NodeId]] = {}
+    for name, state in states.items():
+        by_state.setdefault(known_absence(view, name) or state, []).append(name)
+    return "; ".join(_clause(names, state) for state, names in by_state.items())
+
+
+def _clause(names: Iterable[NodeId], state: str) -> str:
+    return f"{with_verb(sorted_nodes(names), *_verbs(state))} {state}"
+
+
+def _verbs(state: str) -> tuple[str, str]:
+    return ("was", "were") if state == "wiped" else ("is", "are")
