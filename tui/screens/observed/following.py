@@ -134,7 +134,8 @@ def matching_traffic(view: ClusterView, filter_text: str) -> list[TrafficRow]:
         return rows
 
     def searchable(row: TrafficRow) -> str:
-        return " ".join((*row.key, row.problem, *(n for link in row.link_bytes for n in link)))
+        nodes = (node for link in row.link_bytes for node in link)
+        return " ".join((*row.key, *row.receivers, row.problem, *nodes))
 
     return [row for row in rows if matches_filter(filter_text, searchable(row))]
 
@@ -203,7 +204,7 @@ def _build_story(scene: Scene, traffic: TrafficKey | None) -> Story:
 
 def _example_story(scene: Scene, key: TrafficKey) -> Story:
     text_of = scene.message_text
-    steps = message_story(scene.view, lambda each: traffic_key(each.message) == key, text_of)
+    steps = message_story(scene.view, lambda each: key.matches(each.message), text_of)
     if not steps:
         for row in matching_traffic(scene.view, ""):
             # The outcome of a held example is reported only if the message was also listed.

@@ -13,6 +13,10 @@ from tui.view.format import duration
 from tui.view.memo import IdentityCache
 
 _LAG_MAX_US: Final = 2_000_000
+RECEIVERS_MAX: Final = 5
+"""Number of receivers of one kind of message above which they share one row."""
+MANY: Final = "many processes"
+"""The receiver in the key of such a row."""
 _MODE_NOTICES: Final[dict[LinkMode, tuple[str, ...]]] = {
     "encrypted": ("TLS: only bytes are counted", "TLS: bytes only"),
     "unreadable": ("unreadable stream: only bytes are counted", "unreadable: bytes only"),
@@ -27,6 +31,10 @@ class TrafficKey(NamedTuple):
     tag: str
     library: str
 
+    def matches(self, message: ProcessMessage) -> bool:
+        key = traffic_key(message)
+        return self in (key, key._replace(receiver=MANY))
+
 
 @dataclass
 class TrafficRow:
@@ -34,6 +42,7 @@ class TrafficRow:
     messages_per_s: float = 0.0
     bytes_per_s: float = 0.0
     link_bytes: Counter[tuple[NodeId, NodeId]] = field(default_factory=Counter)
+    receivers: set[str] = field(default_factory=set)
     example: ProcessMessage | None = None
     problem: str = ""
     """The latest `TrackedMessage.problem` since the last fault."""
@@ -52,28 +61,44 @@ _RANKINGS: Final = IdentityCache[list[TrafficRow]](2)
 
 def rank_traffic(application: ApplicationView, fault_at: int) -> list[TrafficRow]:
     """Return the rows by their share of the messages or of the bytes, whichever is larger. The
-    audit's rows come last.
+    audit's rows follow the other current traffic.
 
     Traffic that has stopped stays at the end of the list for as long as it has an example.
     """
     return _RANKINGS.get(application, fault_at, lambda: _rank(application, fault_at))
 
 
+def _keys_with_many_receivers(application: ApplicationView) -> set[TrafficKey]:
+    keys = {traffic_key(tracked.message) for tracked in application.messages.values()}
+    for interval in application.counts:
+        keys.update(TrafficKey(c.receiver, c.kind, c.tag, c.library) for c in interval.counts)
+    receivers = Counter(key._replace(receiver=MANY) for key in keys)
+    return {key for key, count in receivers.items() if count > RECEIVERS_MAX}
+
+
 def _rank(application: ApplicationView, fault_at: int) -> list[TrafficRow]:
     rows: dict[TrafficKey, TrafficRow] = {}
+    shared = _keys_with_many_receivers(application)
+
+    def row_for(key: TrafficKey) -> TrafficRow:
+        receiver = key.receiver
+        if key._replace(receiver=MANY) in shared:
+            key = key._replace(receiver=MANY)
+        row = rows.get(key) or rows.setdefault(key, TrafficRow(key))
+        row.receivers.add(receiver)
+        return row
+
     seconds = _counted_seconds(application)
     for interval in application.counts:
         for count in interval.counts:
-            key = TrafficKey(count.receiver, count.kind, count.tag, count.library)
-            row = rows.get(key) or rows.setdefault(key, TrafficRow(key))
+            row = row_for(TrafficKey(count.receiver, count.kind, count.tag, count.library))
             row.messages_per_s += count.messages / seconds
             row.bytes_per_s += count.bytes / seconds
             row.link_bytes[count.source, count.target] += count.bytes
             row.example = count.example or row.example
     for tracked in application.messages.values():
         message = tracked.message
-        key = traffic_key(message)
-        row = rows.get(key) or rows.setdefault(key, TrafficRow(key))
+        row = row_for(traffic_key(message))
         if not row.messages_per_s:
             row.link_bytes[message.sender.node, message.receiver.node] += message.size
         if tracked.problem and max(message.at, tracked.abandoned_at) >= fault_at:
@@ -81,9 +106,16 @@ def _rank(application: ApplicationView, fault_at: int) -> list[TrafficRow]:
     messages = sum(row.messages_per_s for row in rows.values()) or 1.0
     size = sum(row.bytes_per_s for row in rows.values()) or 1.0
 
-    def rank(row: TrafficRow) -> tuple[bool, float, bool, str, TrafficKey]:
+    def rank(row: TrafficRow) -> tuple[bool, bool, float, bool, str, TrafficKey]:
         share = max(row.messages_per_s / messages, row.bytes_per_s / size)
-        return row.key.library == AUDIT, -share, not row.problem, row.key.library, row.key
+        return (
+            not share,
+            row.key.library == AUDIT,
+            -share,
+            not row.problem,
+            row.key.library,
+            row.key,
+        )
 
     return sorted(rows.values(), key=rank)
 

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from cluster.values.process_messages import LinkMode, MessageOutcome
+from cluster.values.process_messages import AUDIT, LinkMode, MessageCount, MessageOutcome
 from tests.tui.observed_application import (
     CART,
     CLIENT,
@@ -22,6 +22,7 @@ from tests.tui.picture import assert_golden_body, assert_known_roles
 from tui.dashboard.selection import Selection, apply_click, apply_shortcut
 from tui.names import Action, ScreenName
 from tui.screens.observed.following import (
+    ALL_MESSAGES,
     TRAFFIC_TARGET,
     displayed_story,
     followed_in,
@@ -79,6 +80,7 @@ def test_a_small_panel_keeps_the_duplicate_and_the_end(lost: ObservedApplication
         (True, "late", "late)"),
         (True, "lost", "(lost)"),
         (False, "unanswered", "(no reply"),
+        (False, "unseen", "(reply not visible)"),
         (False, "unknown", "(reply not decoded)"),
         (False, None, "(waiting)"),
     ],
@@ -200,3 +202,29 @@ def test_a_called_duplicate_is_followed_before_an_idle_one() -> None:
     app.call(STOCK)
     app.list_names(CART, SECOND_CART, STOCK, replace(STOCK, node=N1))
     assert followed_in(app.scene()) == (":global", ":stock")
+
+
+def test_heartbeats_and_audit_reads_are_drawn_only_on_request() -> None:
+    app = ObservedApplication()
+    app.call(CART)
+    app.send("call", CLIENT, CART, ":has", library=AUDIT)
+    app.send("cast", CLIENT, CART, ":hb", heartbeat=True)
+    app.poll(4)
+    app.count()
+
+    def topics(**fields: Any) -> set[str]:
+        return {step.rows[0].topic for step in displayed_story(app.scene(**fields)).steps}
+
+    assert topics() == topics(followed_process=ALL_MESSAGES) == {"call :add"}
+    assert topics(filter="cart") == {"call :add", "call :has", "cast :hb"}
+
+
+def test_calls_to_many_processes_share_one_row_of_traffic() -> None:
+    app = ObservedApplication()
+    games = [MessageCount(N1, N2, f"game{n}", "call", ":move", "", 2, 200) for n in range(50)]
+    sync = MessageCount(N1, N2, "Crdt", "send", ":diff", "Horde", 30, 3_000)
+    reads = MessageCount(N1, N2, ":cart", "call", ":has", AUDIT, 500, 50_000)
+    app.count(*games, sync, reads)
+    rows = [(row.key.tag, row.messages_per_s) for row in matching_traffic(app.view, "")]
+    assert rows == [(":move", 100), (":diff", 30), (":has", 500)]
+    assert [row.key.tag for row in matching_traffic(app.view, "game42")] == [":move"]
