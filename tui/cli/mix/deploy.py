@@ -25,6 +25,7 @@ from tui.cli.mix.deploy_comparison import (
     write_symptom,
 )
 from tui.cli.mix.deploy_report import deploy_failure
+from tui.cli.mix.evidence import MISSED_TICKS
 from tui.cli.mix.failures import first_of_each_code
 from tui.cli.mix.plan import FaultStep
 from tui.cli.mix.result import CheckResult
@@ -122,6 +123,8 @@ class Deploy:
         sizes = self._lab.log_sizes()
         for name in sizes:
             for error in read_errors(self._lab.log_path(name), self._log_sizes.get(name, 0)):
+                if MISSED_TICKS.search(error):
+                    continue  # With the short tick time, a busy machine can cause this error.
                 text = outline_error(error) if self._hides_values else error
                 period.add(logged_symptom(error), name, text)
         self._log_sizes = sizes

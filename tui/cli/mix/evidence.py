@@ -26,7 +26,7 @@ from tui.view.format import counted
 EXCEPTIONS_MAX: Final = 5
 LEAD_S: Final = 5.0
 """Seconds before the first repeated fault, in which a workload writes the data that is at risk."""
-_MISSED_TICKS: Final = re.compile(r"\*\* Node \S+ not responding \*\*")
+MISSED_TICKS: Final = re.compile(r"\*\* Node \S+ not responding \*\*")
 """OTP logs this error in every split and pause, so it says nothing about the application."""
 _REPEATED_OPTIONS: Final = (
     "nodes", "names", "no_connect", "default_ticktime", "env",
@@ -137,7 +137,7 @@ def errors_during(faults: Sequence[InjectedFault], node: NodeId, log: Path) -> l
     if (sizes := faults[-1].checked_log_sizes) is not None:
         later_errors = read_errors(log, sizes.get(node, 0))
         errors = errors[: len(errors) - len(later_errors)]
-    return [error for error in errors if not _MISSED_TICKS.search(error)]
+    return [error for error in errors if not MISSED_TICKS.search(error)]
 
 
 def repeat_command(args: argparse.Namespace, faults: Sequence[InjectedFault]) -> str:
