@@ -273,7 +273,7 @@ def _applicable_columns(members: MemberRows, width: int) -> Iterator[_Column]:
 
 
 def _width_of(text: StyledText) -> int:
-    return sum(text_width(part) for part, _ in text)
+    return text_width("".join([part for part, _ in text]))
 
 
 def paint_table(frame: Frame, members: MemberRows, box: Box, names: Sequence[NodeId]) -> None:
@@ -309,10 +309,11 @@ def _paint_column(
         box.right - len(column.title) if column.align_right else box.x, box.y, column.title, "faint"
     )
     for y, (name, cell) in enumerate(zip(names, cells, strict=True), box.y + 1):
-        x = box.right - _width_of(cell) if column.align_right else box.x
+        width = _width_of(cell)
+        x = box.right - width if column.align_right else box.x
         frame.write_spans(x, y, cell)
         if column.link is not None:
-            frame.add_hitbox(x, y, _width_of(cell), 1, ScreenLink(column.link, name))
+            frame.add_hitbox(x, y, width, 1, ScreenLink(column.link, name))
 
 
 # --- the remaining width --------------------------------------------------------------------------
