@@ -47,11 +47,11 @@ stage_timed() {
 # quick_tests [--linked-tmpdir] VERSION: runs the README's commands without servers. The tests that
 # need a server may be skipped there, because the stage `real` runs them.
 quick_tests() {
-    .ci/test-python "$@" "${strict[@]}" --allow-skips real -n 2 "${pytest_arguments[@]}"
+    .ci/test-python "$@" "${strict[@]}" --allow-skips=real -n 2 "${pytest_arguments[@]}"
 }
 
 # run_tests MARKS [PYTEST ARGS...]: runs the tests with these marks, without repeating the static checks.
 run_tests() {
     retry ./demo.sh test --install || return
-    .venv/bin/python -m pytest --dist loadgroup -m "$@" "${strict[@]}" --allow-skips listed "${pytest_arguments[@]}"
+    .venv/bin/python -m pytest --dist loadgroup -m "$@" "${strict[@]}" --allow-skips=listed "${pytest_arguments[@]}"
 }

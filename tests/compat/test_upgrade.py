@@ -22,6 +22,8 @@ from tests.real.hosts import STARTED_WITHIN_S, Clients, until_whole
 
 ROOT = Path(__file__).parents[2]
 RELEASES = sorted(path.parent.name for path in Path(__file__).parent.glob("*/disks.tar.gz"))
+LATEST_RELEASE = "10ed8c7e"
+OLDER_RELEASES = [release for release in RELEASES if release != LATEST_RELEASE]
 NAMES = ("n1", "n2", "n3")
 WRITES_MIN = 100
 MAJORITY = ("--architecture", "majority", "--founders", ",".join(NAMES))
@@ -100,12 +102,11 @@ async def incidents_of(name: str, address: str) -> list[dict[str, Any]]:
 @pytest.mark.parametrize(
     ("release", "architecture"),
     [
-        *((release, ()) for release in RELEASES),
-        ("72649a08", MAJORITY),
-        ("0dc9d3c8", MAJORITY),
-        ("90ce9053", MAJORITY),
-        ("10ed8c7e", MAJORITY),
-        ("10ed8c7e", FAILOVER),
+        *((LATEST_RELEASE, architecture) for architecture in ((), MAJORITY, FAILOVER)),
+        *(pytest.param(release, (), marks=pytest.mark.sweep) for release in OLDER_RELEASES),
+        pytest.param("72649a08", MAJORITY, marks=pytest.mark.sweep),
+        pytest.param("0dc9d3c8", MAJORITY, marks=pytest.mark.sweep),
+        pytest.param("90ce9053", MAJORITY, marks=pytest.mark.sweep),
     ],
 )
 async def test_rolling_upgrade_and_partial_rollback_lose_no_writes(

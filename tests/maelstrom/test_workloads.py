@@ -20,7 +20,7 @@ def tried(options: Options, workload: Workload, flush_ms: int = 20, given: bool 
     return result
 
 
-@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("seed", [0, pytest.param(1, marks=pytest.mark.slow), 2])
 @pytest.mark.parametrize("workload", get_args(Workload))
 def test_workload_is_valid_and_totally_available_during_partitions(
     workload: Workload, seed: int

@@ -114,7 +114,7 @@ def wait_until_connected(nodes: list[RunningNode]) -> None:
     until(probes_succeed_directly)
 
 
-@pytest.mark.parametrize("release", ["72649a08", "0dc9d3c8"])
+@pytest.mark.parametrize("release", [pytest.param("72649a08", marks=pytest.mark.sweep), "0dc9d3c8"])
 def test_rolling_upgrade_and_rollback_with_a_secret(
     release: str, nodes: list[RunningNode], tmp_path: Path
 ) -> None:
