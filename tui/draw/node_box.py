@@ -167,7 +167,8 @@ def _paint_card(
     name = f"{node.symbol} {node.label}".strip()
     titles = [name, f"{node.symbol}{node.label}", node.label]
     is_body_full = node.stored is not None or bool(node.share) + len(node.tags) >= body.height
-    if node.caption and is_body_full:
+    is_state_or_role = bool(node.symbol) or node.is_new
+    if node.caption and is_state_or_role and is_body_full:
         # The caption of a node that is down says more than its symbol.
         short_name = node.label if node.condition == "down" else f"{node.symbol}{node.label}"
         titles[:0] = [f"{name} {node.caption}", f"{short_name} {node.caption}"]

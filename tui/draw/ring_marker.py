@@ -56,7 +56,8 @@ def place_ring_marker(
     for wordings in (list(product(marker.labels, lists)), list(product(marker.labels, [""]))):
         for label, replicas in wordings:
             for box, rows in _attached_labels(cell, label, replicas, is_right=marker.turn < 0.5):
-                if _is_free(band, box, obstacles):
+                # A wider label would cut through the picture.
+                if box.width <= band.width // 2 and _is_free(band, box, obstacles):
                     return PlacedMarker(cell, box, rows)
         for label, replicas in wordings:
             title = f" {KEY_MARK} {label} "

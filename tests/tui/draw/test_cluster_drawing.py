@@ -9,7 +9,7 @@ import pytest
 from tui.draw.cluster_diagram import Arrow, ClusterDiagram, RingMarker
 from tui.draw.cluster_drawing import draw_cluster
 from tui.draw.frame import style_by_id
-from tui.draw.node_box import NodeBadge, NodeBox
+from tui.draw.node_box import NodeBadge, NodeBox, StoredValue
 from tui.draw.node_layout import overlaps_any
 from tui.draw.panel import Box
 from tui.draw.ring_band import Arc, RingGeometry, draw_ring
@@ -76,6 +76,17 @@ def test_every_arrow_has_a_head_and_a_label(size: tuple[int, int]) -> None:
     assert len(named_boxes(drawing, size)) == 5
     assert sum(text.count(head) for head in "▶◢▼◣◀◤▲◥") == 4
     assert all(arrow.label in text for arrow in arrows)
+
+
+@pytest.mark.parametrize("size", SIZES)
+@pytest.mark.parametrize("count", [13, 30, 100])
+def test_crowded_picture_keeps_every_value(size: tuple[int, int], count: int) -> None:
+    members = [NodeBox(f"m{n}", f"m{n}", stored=StoredValue("none")) for n in range(count)]
+    for index in (1, 2, 7, 11):
+        members[index] = members[index]._replace(stored=StoredValue("current", ("tea",)))
+    drawing = ClusterDiagram((tuple(members),), ARCS)
+    named_boxes(drawing, size)
+    assert "".join(draw_cluster(drawing, *size).lines()).count("tea") == 4
 
 
 def test_lost_message_ends_before_the_wall() -> None:

@@ -11,6 +11,7 @@ from collections.abc import Collection
 from functools import lru_cache
 from typing import Final, NamedTuple
 
+from cluster.analysis.percentages import format_percent
 from cluster.values.members import NodeId
 from cluster.values.snapshot import RingTable
 from tui.draw.frame import Frame, StyledSpan, StyledText
@@ -228,7 +229,9 @@ def _paint_replica_count(frame: Frame, x: int, y: int, row: _Row, total_replicas
     text, room, down = f"{len(row.owned):>3}", frame.width - x - 1, row.condition == "down"
     if room >= len("000 replicas, 100.0% of all"):
         text += " replicas, " + (
-            "unreachable" if down else f"{len(row.owned) / total_replicas:.1%} of all"
+            "unreachable"
+            if down
+            else f"{format_percent(len(row.owned) / total_replicas, digits=1)} of all"
         )
     elif room >= len("000 replicas"):
         text += " replicas"

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from cluster.analysis.percentages import format_percent
 from cluster.store.ring import build_ring
 from cluster.values.members import NodeId
 from cluster.values.snapshot import MOVES_PREFIX, RingTable, TransferRow
@@ -128,7 +129,7 @@ def _format_replica_share(
 ) -> StyledText:
     if ring.led:
         role = "master" if primary_partitions_by_node(ring)[name] else "replica"
-        return [(f"{owned_count / ring.partitions:.0%} ", ""), (f"{role:<7}", "muted")]
+        return [(f"{format_percent(owned_count / ring.partitions)} ", ""), (f"{role:<7}", "muted")]
     if predicted_counts and name not in predicted_counts:
         return [(f"{owned_count} {'→ 0':<7}", "bad")]
     if predicted_counts:
@@ -136,7 +137,10 @@ def _format_replica_share(
     if synced_count < owned_count:
         return [(f"{synced_count} ", ""), (f"{f'of {owned_count}':<7}", "warn")]
     total = sum(len(owners) for owners in ring.owners)
-    return [(f"{owned_count} ", ""), (f"{owned_count / total:>7.1%}", "muted")]
+    return [
+        (f"{owned_count} ", ""),
+        (f"{format_percent(owned_count / total, digits=1):>7}", "muted"),
+    ]
 
 
 def _paint_notes(frame: Frame, box: Box, notes: list[StyledSpan]) -> None:
