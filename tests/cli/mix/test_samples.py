@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import shutil
 from collections.abc import Callable
+from itertools import takewhile
 from pathlib import Path
 from random import Random
 from typing import Any
@@ -12,9 +13,10 @@ from typing import Any
 import pytest
 
 from cluster.lab.beam.cluster import is_elixir_installed
+from cluster.lab.beam.options import BeamOptions
 from cluster.lab.beam.workload import trial
 from masterless import main
-from tui.cli.mix import data, serving
+from tui.cli.mix import data, plan, serving
 from tui.cli.mix.serving import SampleSize
 
 pytestmark = [
@@ -40,7 +42,7 @@ Check = Callable[..., Result]
 def check(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> Check:
-    """Return a function that checks one form of an application, and returns the JSON result."""
+    """Return a function that checks one form of an application, and returns the result."""
     monkeypatch.setenv("ERL_FLAGS", "+S 1:1 +sbwt none +sbwtdcpu none +sbwtdio none")
     monkeypatch.setattr("tempfile.tempdir", str(tmp_path))
     project = shutil.copytree(SAMPLES, tmp_path / "samples")
@@ -53,7 +55,8 @@ def check(
         for variable in (*variables, f"SAMPLE_DATABASE={database}"):
             words += ["--env", variable]
         status = main(words)
-        result = json.loads(capsys.readouterr().out)
+        output = capsys.readouterr()
+        result = json.loads(output.out) | {"progress": output.err}
         assert status == (0 if result["passed"] else 1), result["error"]
         return result
 
@@ -87,7 +90,23 @@ def assert_fails_for_its_defect(result: Result, sample: str, node: int) -> None:
     assert result["failures"][0]["text"] in Path(result["evidence"]["report"]).read_text()
 
 
-@pytest.mark.parametrize("sample", FAILURES)
+def test_kills_of_the_standard_series_find_the_owner(
+    check: Check, short_waits: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def only_kills(options: BeamOptions, **flags: bool) -> list[plan.FaultStep]:
+        steps = plan.default_fault_steps(options, **flags)
+        kills = takewhile(lambda step: step.fault.order in ("kill", "start"), steps)
+        return [step._replace(hold_s=0) for step in kills]
+
+    monkeypatch.setattr("tui.cli.mix.run.default_fault_steps", only_kills)
+    node = draw_node("Owner", seed=0, nodes=2)
+    result = check("Owner", "broken", node, f"{short_waits} --timeout 4")
+    assert_fails_for_its_defect(result, "Owner", node)
+    assert len(result["injected"]) == 2
+    assert all(fault in result["progress"] for fault in result["injected"])
+
+
+@pytest.mark.parametrize("sample", ["Fence", "Shards", "Scheduler", "Snapshot"])
 def test_broken_form_fails_in_one_fault(sample: str, check: Check, short_waits: str) -> None:
     node = draw_node(sample, seed=0, nodes=2)
     killed = 3 - node if sample in ("Fence", "Shards") else node
@@ -117,9 +136,22 @@ def test_broken_form_fails_the_standard_series(sample: str, check: Check) -> Non
 
 @pytest.mark.sweep
 @pytest.mark.timeout(1200)
-@pytest.mark.parametrize("seed", range(5))
 @pytest.mark.parametrize("sample", FAILURES)
-def test_sound_form_passes_the_standard_series(sample: str, seed: int, check: Check) -> None:
-    result = check(sample, "sound", draw_node(sample, seed, nodes=3), "")
+def test_sound_form_passes_the_standard_series(sample: str, check: Check) -> None:
+    result = check(sample, "sound", draw_node(sample, seed=1, nodes=3), "")
     assert result["failures"] == []
     assert (len(result["injected"]), result["shared_files"]) == (9, None)
+
+
+@pytest.mark.sweep
+@pytest.mark.parametrize("seed", range(2, 6))
+@pytest.mark.parametrize("sample", FAILURES)
+def test_sound_form_passes_a_kill_and_a_split(
+    sample: str, seed: int, check: Check, short_waits: str
+) -> None:
+    rng = Random(f"{sample} faults {seed}")
+    killed, split_off = rng.randint(1, 2), rng.randint(1, 2)
+    faults = f"--inject 0 kill n{killed} --inject 0 start n{killed}"
+    faults += f" --inject 9 partition n{split_off} --inject 16 heal"
+    result = check(sample, "sound", draw_node(sample, seed, nodes=2), f"{short_waits} {faults}")
+    assert result["failures"] == []
