@@ -81,8 +81,8 @@ def assert_fails_for_its_defect(result: Result, sample: str, node: int) -> None:
     name = f"n{node}@127.0.0.1"
     assert {failure["code"] for failure in result["failures"]} == {FAILURES[sample]}
     if sample == "Owner":
-        (failure,) = result["failures"]
-        assert failure["fault"] == f"kill {name}, start {name}"
+        # On a slow machine, a later audit finds the writes that the first one didn't reach.
+        assert result["failures"][0]["fault"] == f"kill {name}, start {name}"
     elif sample in ("Fence", "Shards"):
         assert result["workload"]["faults"][-1]["not_serving"] == [name]
     elif sample == "Snapshot":

@@ -21,6 +21,7 @@ from cluster.lab.beam.workload.runner import Workload
 from masterless import main
 from tests.cli.mix.projects import write_project
 from tui.api.recording import Recording
+from tui.cli.mix.serving import SampleSize
 from tui.cli.mix.session import MixSession, run_alongside
 
 pytestmark = [
@@ -90,6 +91,7 @@ WRONG_WORKLOADS = [
 def _environment(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.setenv("ERL_FLAGS", "+S 1:1 +sbwt none +sbwtdcpu none +sbwtdio none")
     monkeypatch.setattr("tempfile.tempdir", str(tmp_path))
+    monkeypatch.setattr("tui.cli.mix.data.BASELINE_SIZE", SampleSize(seconds=0, writes=20))
 
 
 def forgetful_project(folder: Path) -> Path:
@@ -212,8 +214,10 @@ def test_dashboard_audits_after_a_fault(tmp_path: Path, monkeypatch: pytest.Monk
 
             async def restart() -> None:
                 await facts.get()
+                await workload.suspend_writes()  # A write in flight can leave a file but no reply.
                 await session.lab.leave(node)
                 await session.lab.restart(node)
+                workload.resume_writes()
                 while not workload.last_audit.lost:
                     await facts.get()
 
