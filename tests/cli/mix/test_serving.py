@@ -11,6 +11,7 @@ from cluster.lab.beam.workload.outcomes import WriteTally
 from cluster.values.members import NodeId
 from tui.cli.mix.serving import (
     BASELINE_SIZE,
+    OVERLOADED_SAMPLES_MAX,
     BaselineSampler,
     RecoverySampler,
     Sample,
@@ -116,6 +117,18 @@ def test_outage_that_ends_within_the_timeout_passes(outage_s: float, rate: int) 
 def test_one_bad_sample_does_not_fail_even_after_the_timeout() -> None:
     sampler = RecoverySampler({A: WriteTally(80, 0)})
     assert sampler.add({A: WriteTally(40, 40)}, is_late=True) is None
+
+
+@pytest.mark.parametrize(("failed", "outage"), [(0, ()), (20, (A,))])
+def test_overloaded_machine_gets_more_time_but_no_pass(
+    failed: int, outage: tuple[NodeId, ...]
+) -> None:
+    sampler = RecoverySampler({A: WriteTally(80, 0)})
+    for _ in range(1 + OVERLOADED_SAMPLES_MAX):
+        assert sampler.add({A: WriteTally(60, 20)}, is_late=True, delay_s=0.2) is None
+    serving = sampler.add({A: WriteTally(60, failed)}, is_late=True, delay_s=0.2)
+    assert serving is not None
+    assert serving.outage == outage
 
 
 def test_rare_failures_are_undecided() -> None:

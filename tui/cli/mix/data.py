@@ -18,6 +18,7 @@ from cluster.values.writes import FaultAudit, NodeAudit, WriteState
 from tui.cli.mix.failures import Failure
 from tui.cli.mix.serving import (
     BASELINE_SIZE,
+    OVERLOAD_DELAY_S,
     BaselineSampler,
     RecoverySampler,
     Sample,
@@ -102,6 +103,11 @@ class FaultResult(Struct, frozen=True):
         serving = {each.node for each in self.serving.nodes if not each.after.has_only_failures}
         if self.serving.outage:
             text = self.describe_serving(self.serving.outage)
+            if self.serving.delay_s >= OVERLOAD_DELAY_S:
+                text += (
+                    f" The machine was overloaded, which delayed messages by {self.serving.delay_s:g} s "
+                    "and might be the cause."
+                )
             failures.append(Failure("lasting-outage", text, self.fault))
         elif not self.fault and not serving:
             text = "The application stopped acknowledging writes before any fault."
@@ -240,7 +246,7 @@ class DataCheck:
         while True:
             is_late = clock.now() >= deadline
             sample = await self.workload.sample_writes(BASELINE_SIZE.writes_at(self.workload.rate))
-            if (baseline := sampler.add(sample, is_late=is_late)) is not None:
+            if (baseline := sampler.add(sample.tallies(), is_late=is_late)) is not None:
                 return baseline
 
     async def _sample_recovery(self) -> Serving:
@@ -251,7 +257,8 @@ class DataCheck:
             is_late = clock.now() >= deadline
             count = sampler.next_size.writes_at(self.workload.rate)
             sample = await self.workload.sample_writes(count)
-            if (serving := sampler.add(sample, is_late=is_late)) is not None:
+            serving = sampler.add(sample.tallies(), is_late=is_late, delay_s=sample.mean_delay_s)
+            if serving is not None:
                 return serving
             if not has_warned:
                 warn(f"More writes fail than before. Allowing {self._serving_timeout_s:g} s…")

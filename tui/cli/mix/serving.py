@@ -18,6 +18,7 @@ from collections.abc import Iterable, Mapping
 from typing import Final, NamedTuple
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from cluster.lab.beam.workload.outcomes import WriteTally
 from cluster.values.members import NodeId
@@ -28,6 +29,12 @@ TOLERATED_DEVIATIONS: Final = 2.0
 """Standard deviations by which a sample's failures may exceed the baseline and still resemble it."""
 LATE_SAMPLES_MAX: Final = 2
 """Number of samples after the timeout that are combined before the question is left undecided."""
+OVERLOAD_DELAY_S: Final = 0.05
+"""The mean delay of masterless from which the machine counts as overloaded. The traffic between the
+nodes passes through masterless, so it has the same delay.
+"""
+OVERLOADED_SAMPLES_MAX: Final = 3
+"""Number of samples after the timeout that are discarded because of an overload."""
 
 Sample = Mapping[NodeId, WriteTally]
 
@@ -66,6 +73,8 @@ class Serving(Struct, frozen=True):
     """The nodes whose writes fail significantly more often than before."""
     undecided: tuple[NodeId, ...] = ()
     """The nodes whose writes fail more often than before, if no difference is significant."""
+    delay_s: float = 0.0
+    """The mean delay of masterless itself during the last sample."""
 
     @property
     def is_as_before(self) -> bool:
@@ -192,8 +201,9 @@ class RecoverySampler:
         self._baseline = baseline
         self._late_writes: Sample = {}
         self._late_count = 0
+        self._overloaded_count = 0
 
-    def add(self, sample: Sample, *, is_late: bool) -> Serving | None:
+    def add(self, sample: Sample, *, is_late: bool, delay_s: float = 0.0) -> Serving | None:
         """Return the result, or None if it needs another sample.
 
         `is_late` is true if the sample began after the timeout.
@@ -205,9 +215,12 @@ class RecoverySampler:
             return serving
         if is_first or not is_late:
             return None
+        if delay_s >= OVERLOAD_DELAY_S and self._overloaded_count < OVERLOADED_SAMPLES_MAX:
+            self._overloaded_count += 1
+            return None
         self._late_writes = combine(self._late_writes, sample)
         self._late_count += 1
         serving = compare(self._late_writes, baseline=self._baseline)
         if serving.undecided and self._late_count < LATE_SAMPLES_MAX:
             return None
-        return serving
+        return replace(serving, delay_s=round(delay_s, 3))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
+from statistics import fmean
 
 from msgspec import Struct
 
@@ -37,6 +38,12 @@ class WriteSample:
     def __init__(self) -> None:
         self.due: Counter[NodeId] = Counter()
         self.acknowledged: Counter[NodeId] = Counter()
+        self.delays_s: list[float] = []
+        """The time by which masterless was late for each round of writes."""
+
+    @property
+    def mean_delay_s(self) -> float:
+        return fmean(self.delays_s) if self.delays_s else 0.0
 
     def tallies(self) -> dict[NodeId, WriteTally]:
         return {

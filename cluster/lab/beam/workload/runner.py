@@ -23,7 +23,7 @@ from cluster.lab.beam.workload.file import (
     WorkloadFile,
 )
 from cluster.lab.beam.workload.ledger import AcknowledgedWrite, Ledger, count_by_state, spans_of
-from cluster.lab.beam.workload.outcomes import NodeOutcomes, WriteSample, WriteTally
+from cluster.lab.beam.workload.outcomes import NodeOutcomes, WriteSample
 from cluster.lab.lab_facts import LabError
 from cluster.runtime import clock
 from cluster.runtime.tasks import TaskSet, cancel_and_wait
@@ -132,7 +132,7 @@ class Workload:
                 return failing
             await asyncio.sleep(POLL_S)
 
-    async def sample_writes(self, count: int) -> dict[NodeId, WriteTally]:
+    async def sample_writes(self, count: int) -> WriteSample:
         """Wait for the outcomes of the next `count` writes through each running node."""
         await asyncio.gather(*map(self.driver.set_up, self.driver.running_nodes()))
         sample = self._sample = WriteSample()
@@ -144,7 +144,7 @@ class Workload:
             self._sample = None
         if self._writes:
             await asyncio.wait(self._writes)
-        return sample.tallies()
+        return sample
 
     def _outcomes_of(self, node: NodeId) -> NodeOutcomes:
         if node not in self.outcomes:
@@ -162,6 +162,8 @@ class Workload:
             targets = [self._outcomes_of(node) for node in nodes]
             # In a fixed order, `rem(id, 3)` would always send a key through the same node.
             rng.shuffle(targets)
+            if self._sample is not None:
+                self._sample.delays_s.append(loop.time() - due)
             for outcomes in targets:
                 if self._sample is not None:
                     self._sample.due[outcomes.node] += 1
