@@ -575,7 +575,9 @@ class OperationStarted(Struct, frozen=True, array_like=True, tag="op.start"):
 
 
 class OperationFinished(Struct, frozen=True, array_like=True, tag="op.end"):
-    """A client operation finished. `replicas` lists the nodes that confirmed the result."""
+    """A client operation finished. `replicas` lists the nodes that confirmed the result, in the order
+    in which the coordinator counted them.
+    """
 
     number: int
     kind: ClientOperationKind
@@ -585,6 +587,16 @@ class OperationFinished(Struct, frozen=True, array_like=True, tag="op.end"):
     primaries: int
     siblings: int
     took_us: int
+    error: str = ""
+    """The `RefusalCode` of a rejected operation."""
+    reason: str = ""
+    """The message that the client received with a failure or an unknown outcome."""
+
+
+class CopyStored(Struct, frozen=True, array_like=True, tag="op.stored"):
+    """The coordinator of a traced write has stored the write on its own disk."""
+
+    number: int
 
 
 class SiblingsKept(Struct, frozen=True, array_like=True, tag="sibling.create"):
@@ -1316,6 +1328,7 @@ Payload = (
     | PartitionFilled
     | OperationStarted
     | OperationFinished
+    | CopyStored
     | SiblingsKept
     | HintStored
     | HintsDelivered

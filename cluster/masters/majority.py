@@ -610,7 +610,8 @@ class Majority(ForwardingPolicy):
 
         def on_stored(error: str) -> None:
             response = Accepted(body.number, body.term, error, counts, self._members.disks.commits)
-            self._out.send(sender, address, "stream", response)
+            is_traced = bool(self._out.causing_fact_ids)
+            self._out.send(sender, address, "stream", response, traced=is_traced)
 
         self._copy.store_replicated_write(body, election.unsaved_vote_disk_writes(), on_stored)
 

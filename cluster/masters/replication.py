@@ -284,6 +284,7 @@ class MasterWrites:
                     self._finish_write(write, committed=False)
                 self.on_refused(error)
             else:
+                self._operations.report_own_copy(op)
                 self.on_persisted(op.number, own_name)
 
         self._out.persist((PutRecord(partition, key, Record(result)),), on_stored)
@@ -319,18 +320,19 @@ class MasterWrites:
         write = self._writes.get(operation_id)
         if write is None:
             return
+        op = self._operations.open.get(operation_id)
+        if op is not None and replica not in write.holders:
+            op.done.append(replica)
+            op.primaries += 1
         write.holders.add(replica)
         if not self._is_committed(write.holders):
             return
         del self._writes[operation_id]
         self._finish_write(write, committed=True)
-        op = self._operations.open.get(operation_id)
         if op is not None and not op.answered:
-            op.done = sorted(write.holders)
-            op.primaries = len(op.done)
             context = op.earlier_context or write.versions.context
             siblings = int(has_value(write.versions))
-            response = WriteResponse("ok", tuple(op.done), op.primaries, context, siblings)
+            response = WriteResponse("ok", tuple(sorted(op.done)), op.primaries, context, siblings)
             self._operations.finish(op, response, "ok")
 
     def on_persisted_through(self, replica: NodeId, last_write_seq: int) -> None:

@@ -8,7 +8,14 @@ from typing import Final
 
 from msgspec import Struct, field
 
-from cluster.facts import ClientOperationKind, FactId, OperationFinished, OperationStarted, Outcome
+from cluster.facts import (
+    ClientOperationKind,
+    CopyStored,
+    FactId,
+    OperationFinished,
+    OperationStarted,
+    Outcome,
+)
 from cluster.inputs import RequestId
 from cluster.membership.membership import Membership
 from cluster.messages import (
@@ -299,6 +306,11 @@ class OpenOperations:
         """
         self._members.send(node, body, traced=op.traced, key=op.request.key)
 
+    def report_own_copy(self, op: Operation) -> None:
+        """Report that this node's disk has stored a write, if the write is traced."""
+        if op.traced:
+            self._out.emit(CopyStored(op.number), op.causes)
+
     def finish(self, op: Operation, response: ClientResponse, outcome: Outcome) -> None:
         self.respond(op, response, outcome)
         self.close(op)
@@ -333,6 +345,8 @@ class OpenOperations:
                     op.primaries,
                     live_siblings,
                     duration,
+                    error=response.error if isinstance(response, Refusal) else "",
+                    reason="" if isinstance(response, ReadResponse) else response.detail,
                 )
             )
         if op.abandoned:

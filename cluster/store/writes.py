@@ -177,6 +177,8 @@ class Writes:
             self._send_to_fallback(op, node, hint_for or node)
         else:
             op.done.append(node)
+            if node == self._out.name:
+                self._operations.report_own_copy(op)
             if not hint_for and node in self._placement.ring.owners[op.partition]:
                 op.primaries += 1
         self._acknowledge_at_quorum(op)

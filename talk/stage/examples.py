@@ -32,8 +32,10 @@ from tui.view.message_rates import message_family_of
 from tui.view.model import ClusterView
 
 SEARCH_EVERY_US: Final = 200 * MS
-_WRITE: Final = ["request", "request", "request", "reply", "decision", "reply", "reply"]
-"""The rows of a write whose coordinator is a replica, and responds after one acknowledgement."""
+_WRITE: Final = ["request", "request", "request", "note", "reply", "decision", "reply", "reply"]
+"""The rows of a write whose coordinator is a replica, stores the first copy, and responds after one
+acknowledgement.
+"""
 _PROBE: Final = ["ping", "pingreq", "ping", "ack", "ack"]
 _CONTINUED_BY: Final = {"hint": "handoff", "handoff": "comparison"}
 """The examples that are about the same node as an earlier one, if a slide shows both."""
@@ -193,12 +195,13 @@ def _as_handoff(write: SequenceRow, ack: Fact) -> SequenceDiagram:
 
 def _as_quiz_answer(diagram: SequenceDiagram) -> SequenceDiagram:
     """Label a write in the words of the quiz, and order its participants by their first message."""
-    request, first_write, second_write, ack, quorum, response, late_ack = diagram.rows
+    request, first_write, second_write, own_copy, ack, quorum, response, late_ack = diagram.rows
     rows = (
         _labelled(request, "answer"),
         first_write,
         second_write,
-        _labelled(ack, "stored"),
+        replace(own_copy, labels=("stored: copy 1", "copy 1")),
+        replace(ack, labels=("stored: copy 2", "copy 2")),
         quorum,
         _labelled(response, "Got it"),
         _labelled(late_ack, "stored"),

@@ -3,7 +3,8 @@
       ms   client        n1          n2
      0.0      ├─── put ──▶│           │
      0.2      │           ├── write ─▶│
-     2.3      │           │◀╌╌ ack ╌╌╌┤
+     1.9      │    on disk: copy 1    │
+     2.3      │           │◀╌ copy 2 ╌┤
      2.3      │   ✓ quorum: 2 of 3    │
 
 Labels are above the arrows if there are enough rows, and inside the arrows otherwise. A diagram
@@ -164,7 +165,7 @@ def paint_diagram(
         else:
             _paint_lifeline_note(frame, area, row, columns[row.source], line, dimmed=dimmed)
         if style.detailed:
-            offset = row.fact.at - diagram.rows[0].fact.at
+            offset = row.fact.at - diagram.rows[0].fact.at if row.is_timed else None
             _paint_time_offset(frame, box, line, offset, selected=index == style.selected)
             frame.add_hitbox(box.x, y, box.width, height, f"{ROW_TARGET}{index}")
         elif style.times:
@@ -347,10 +348,12 @@ def _paint_lifeline_note(
         frame.text(x, y, f" {label} ", row.role, bg=_NOTE_BACKGROUNDS.get(row.role, "bar.bg"))
 
 
-def _paint_time_offset(frame: Frame, box: Box, y: int, offset_us: int, *, selected: bool) -> None:
-    text = f"{offset_us / 1000:.{1 if abs(offset_us) < 99_950 else 0}f}"
-    frame.text_right(
-        box.x + TIME_COLUMNS - 1, y, text, "title" if selected else "muted", bold=selected
-    )
+def _paint_time_offset(
+    frame: Frame, box: Box, y: int, offset_us: int | None, *, selected: bool
+) -> None:
+    if offset_us is not None:
+        text = f"{offset_us / 1000:.{1 if abs(offset_us) < 99_950 else 0}f}"
+        role = "title" if selected else "muted"
+        frame.text_right(box.x + TIME_COLUMNS - 1, y, text, role, bold=selected)
     if selected:
         frame.text(box.x, y, "▸", "title", bold=True)

@@ -11,7 +11,7 @@ from cluster.facts import Fact, MessagesObserved
 from cluster.values.members import NodeId
 from cluster.values.process_messages import AUDIT, MessageKind, ProcessMessage
 from tui.status.state.process_ends import ProcessEnd, short_node_name
-from tui.status.stories.sequence import RowShape, SequenceRow
+from tui.status.stories.sequence_row import RowShape, SequenceRow
 from tui.view.application import TrackedMessage
 from tui.view.format import duration, format_bytes, latency
 

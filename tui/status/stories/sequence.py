@@ -3,23 +3,26 @@
 A row is an arrow or a decision. An arrow between two nodes is one traced message. The client's two
 arrows are the start and the end of the operation, as its entry point reported them. A decision is
 a fact that one node reported, such as a quorum or a suspicion. Rows keep the story's causal order.
-Their times come from each node's own clock and are never adjusted.
+A replica's response is placed at its arrival, because the coordinator counts it only then. Other
+arrows are placed at their departure. Times come from each node's own clock and are never adjusted.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Final, Literal
+from typing import Final
 
 from msgspec import Struct
 from msgspec.structs import replace
 
 from cluster.config import ArchitectureName
 from cluster.facts import (
+    CopyStored,
     Fact,
     FactId,
     HintStored,
     MemberChanged,
+    MessageReceived,
     MessageSent,
     OperationFinished,
     OperationStarted,
@@ -29,8 +32,17 @@ from cluster.facts import (
 )
 from cluster.values.members import Claim, MemberState, NodeId
 from tui.status.state.system import engine_info
+from tui.status.stories.copy_rows import CopyRows
 from tui.status.stories.message_terms import labels_for_message_kind
-from tui.status.stories.story import LEARNERS_MAX, CausalTrace, MessageArrow
+from tui.status.stories.quorum_count import FORWARDS, REPLICA_RESPONSES, QuorumCount, count_copies
+from tui.status.stories.sequence_row import SequenceRow, annotation_row
+from tui.status.stories.story import (
+    LEARNERS_MAX,
+    CausalTrace,
+    MessageArrow,
+    failure_reason,
+    operation_kind,
+)
 from tui.view.format import counted, joined, latency
 from tui.view.key_operation import STALE_CAUSES, KeyOperation, describe_missed_write
 from tui.view.memo import IdentityCache
@@ -40,33 +52,8 @@ from tui.view.model import ClusterView
 CLIENT: Final = NodeId("")
 """The lane of the client. No node has this name."""
 
-RowShape = Literal["request", "reply", "decision", "note"]
-
-_FORWARDS: Final = ("forward", "relay")
 _RESULTS: Final = ("forwarded", "relayed")
 FAMILY_ROLES: Final = {"probe": "gossip", "gossip": "gossip", "data": "accent", "repair": "muted"}
-
-
-class SequenceRow(Struct, frozen=True):
-    """One step of a sequence diagram."""
-
-    fact: Fact
-    shape: RowShape
-    source: NodeId
-    target: NodeId
-    """The receiver of an arrow. For a decision or a note, it equals `source`."""
-    labels: tuple[str, ...]
-    """Variants of the label, longest first."""
-    role: str
-    topic: str
-    explanation: tuple[str, ...]
-    """Sentences, most important first. A small panel omits the last ones."""
-    lost: bool = False
-    in_flight: bool = False
-
-    @property
-    def is_arrow(self) -> bool:
-        return self.shape in ("request", "reply")
 
 
 class SequenceDiagram(Struct, frozen=True):
@@ -139,7 +126,7 @@ def has_client_request(trace: CausalTrace) -> bool:
     """
     kinds = {arrow.kind for arrow in trace.arrows}
     return trace.subject == "operation" and (
-        kinds.isdisjoint(_RESULTS) or not kinds.isdisjoint(_FORWARDS)
+        kinds.isdisjoint(_RESULTS) or not kinds.isdisjoint(FORWARDS)
     )
 
 
@@ -150,10 +137,9 @@ def operation_label_variants(kind: str, key: str) -> tuple[str, ...]:
 
 
 def _message_row(fact: Fact, arrow: MessageArrow) -> SequenceRow:
-    terms = labels_for_message_kind(arrow.kind)
-    explanation = tuple(
-        each.format(source=fact.node, target=arrow.to) for each in terms.explanation
-    )
+    """Return the row of a message. `fact` is its departure or its arrival."""
+    terms, source = labels_for_message_kind(arrow.kind), arrow.sent.node
+    explanation = tuple(each.format(source=source, target=arrow.to) for each in terms.explanation)
     if arrow.lost:
         lost = f"{arrow.to} never reported its arrival, so it is presumed lost."
         explanation = explanation[0], lost
@@ -165,14 +151,8 @@ def _message_row(fact: Fact, arrow: MessageArrow) -> SequenceRow:
     if isinstance(sent := fact.payload, MessageSent) and sent.kind == "pingreq" and sent.about:
         labels = (f"ping-req: probe {sent.about} for me", *labels)
     return SequenceRow(
-        fact, shape, fact.node, arrow.to, labels, role, terms.topic, explanation, arrow.lost
+        fact, shape, source, arrow.to, labels, role, terms.topic, explanation, arrow.lost
     )
-
-
-def _annotation_row(
-    fact: Fact, shape: RowShape, labels: tuple[str, ...], colour: str, title: str, *explanation: str
-) -> SequenceRow:
-    return SequenceRow(fact, shape, fact.node, fact.node, labels, colour, title, explanation)
 
 
 class _OperationRowBuilder:
@@ -182,6 +162,17 @@ class _OperationRowBuilder:
         self._story = trace
         self._architecture = architecture
         self._arrows = {arrow.sent: arrow for arrow in trace.arrows}
+        is_read = operation_kind(trace) == "get"
+        # A master reads only one copy, so there is nothing to count.
+        has_quorum = architecture == "masterless" or not is_read
+        self._count = count_copies(trace) if has_quorum else QuorumCount()
+        self._copies = CopyRows(self._count, is_read=is_read)
+        self._responses = {
+            arrow.received: arrow
+            for arrow in trace.arrows
+            if arrow.received and arrow.kind in REPLICA_RESPONSES
+        }
+        """The responses of replicas, by their arrival."""
         self._has_client = has_client_request(trace)
         self._owners: tuple[NodeId, ...] = ()
         self._hints: dict[NodeId, NodeId] = {}
@@ -195,7 +186,7 @@ class _OperationRowBuilder:
                     self._workers.add(to)
                 case OperationStarted(owners=owners) if step.fact.node not in self._workers:
                     self._owners, self._coordinator = owners, step.fact.node
-                case MessageSent(kind=kind, to=to) if kind in _FORWARDS:
+                case MessageSent(kind=kind, to=to) if kind in FORWARDS:
                     if not self._arrows[step.id].lost:
                         self._coordinator = to
                 # A replica that has switched to a newer ring also stores hints, but isn't a fallback.
@@ -227,11 +218,12 @@ class _OperationRowBuilder:
         replicating = {a.sent.node for a in self._story.arrows if a.kind == "replicawrite"}
         for step in self._story.steps:
             fact = step.fact
+            yield from self._copies.unreported_before(fact)
             match fact.payload:
                 case OperationStarted() as request if fact.id == self._story.root:
                     yield self._request_row(fact, request)
-                case MessageSent():
-                    yield self._node_message_row(fact, self._arrows[fact.id], after_outcome=decided)
+                case MessageSent() | MessageReceived() | CopyStored():
+                    yield from self._message_or_disk_rows(fact)
                 case OperationFinished() if fact.node in working and not decided:
                     working.remove(fact.node)  # The master reports the outcome.
                 case OperationFinished() as result:
@@ -258,13 +250,35 @@ class _OperationRowBuilder:
             )
         if not self._has_client:
             text = f"{fact.node} receives a forwarded {request.kind} whose start was not traced."
-            return _annotation_row(fact, "note", labels, "muted", "Request", text, *placement)
+            return annotation_row(fact, "note", labels, "muted", "Request", text, *placement)
         text = f"A client sends {labels[0]} to {fact.node}.", *placement
         return SequenceRow(fact, "request", CLIENT, fact.node, labels, "accent", "Request", text)
 
-    def _node_message_row(
-        self, fact: Fact, arrow: MessageArrow, *, after_outcome: bool
-    ) -> SequenceRow:
+    def _message_or_disk_rows(self, fact: Fact) -> Iterator[SequenceRow]:
+        """Yield the row of a message or of a disk write, if `fact` is the place of that row."""
+        match fact.payload:
+            case CopyStored():
+                yield self._copies.with_count(self._copies.own_copy(fact))
+            case MessageReceived() if fact.id in self._responses:
+                yield self._copies.with_count(self._replica_response_row(fact))
+            case MessageSent() if self._arrows[fact.id].received not in self._responses:
+                yield self._node_message_row(fact, self._arrows[fact.id])
+            case _:
+                pass
+
+    def _replica_response_row(self, arrival: Fact) -> SequenceRow:
+        row = _message_row(arrival, self._responses[arrival.id])
+        if self._result is not None and self._result.outcome == "absent":
+            text = (
+                f"{row.source} responds to {row.target}.",
+                "The read finds no value for the key.",
+            )
+            return replace(row, labels=("key absent", "absent", "none"), explanation=text)
+        if row.source in self._hints:
+            return replace(row, labels=("hint stored", "ack"))
+        return row
+
+    def _node_message_row(self, fact: Fact, arrow: MessageArrow) -> SequenceRow:
         row = _message_row(fact, arrow)
         if arrow.kind == "replicawrite" and arrow.to in self._hints:
             absent = self._hints[arrow.to]
@@ -288,33 +302,14 @@ class _OperationRowBuilder:
             return replace(
                 row, labels=(self._result.outcome, "res"), role=_outcome_colour_role(self._result)
             )
-        no_value = self._result is not None and self._result.outcome == "absent"
-        if arrow.kind == "replicavalue" and no_value and not arrow.lost:
-            text = (
-                f"{fact.node} responds to {arrow.to}.",
-                "The read finds no value for the key.",
-            )
-            return replace(row, labels=("key absent", "absent", "none"), explanation=text)
-        if arrow.kind == "replicawritten":
-            if fact.node in self._hints:
-                row = replace(row, labels=("hint stored", "ack"))
-            if after_outcome and not arrow.lost:
-                text = (
-                    f"{fact.node} acknowledges the write after {arrow.to} has responded.",
-                    "The client did not have to wait for this node.",
-                )
-                return replace(row, role="muted", explanation=text)
+        if arrow.kind in REPLICA_RESPONSES and not arrow.lost:
+            return replace(row, role="muted", in_flight=True)
         return row
 
     def _outcome_row(self, fact: Fact, result: OperationFinished) -> SequenceRow:
         count, nodes = len(result.replicas), joined(result.replicas)
         if _outcome_colour_role(result) == "bad":
-            text = (
-                f"{fact.node} ends the {result.kind} with the outcome “{result.outcome}”.",
-                f"{counted(count, 'node')} confirmed it within {latency(result.took_us)}.",
-            )
-            labels = (f"✕ {result.outcome}", "✕ failed")
-            return _annotation_row(fact, "decision", labels, "bad", "Failure", *text)
+            return _failure_row(fact, result)
         verb = "responded to the read" if result.kind == "get" else "stored the write"
         text = (f"{nodes or fact.node} {verb}, so {fact.node} reports success.",)
         senders = {step.fact.node for step in self._story.steps}
@@ -323,16 +318,14 @@ class _OperationRowBuilder:
         if self._architecture != "masterless":
             word = "read" if result.kind == "get" else "committed"
             labels = (f"✓ {word} on {counted(max(1, count), 'node')}", f"✓ {word}")
-            return _annotation_row(
-                fact, "decision", labels, "good", "Decision of the master", *text
-            )
+            return annotation_row(fact, "decision", labels, "good", "Decision of the master", *text)
         if result.kind == "get" and count > result.primaries >= len(self._owners) > 0:
             text += (
                 "Every replica responded.",
                 "The other nodes were queried in case they store a hint for the key.",
             )
             labels = (f"✓ all {counted(result.primaries, 'replica')} read", "✓ quorum")
-            return _annotation_row(fact, "decision", labels, "good", "Quorum", *text)
+            return annotation_row(fact, "decision", labels, "good", "Quorum", *text)
         if result.primaries < count:
             text += (
                 "A fallback counts in place of an unavailable replica, so a read might miss the newest write.",
@@ -340,13 +333,11 @@ class _OperationRowBuilder:
             # A read can query more nodes than its quorum, in case they store a hint for the key.
             size = "" if result.kind == "get" else f": {count}"
             labels = (f"◇ sloppy quorum{size}", "◇ quorum")
-            return _annotation_row(fact, "decision", labels, "warn", "Sloppy quorum", *text)
-        if fact.node in result.replicas:
-            text += (
-                "The coordinator's own replica counts towards the quorum and needs no message.",
-            )
+            return annotation_row(fact, "decision", labels, "warn", "Sloppy quorum", *text)
+        if count < len(self._owners):
+            text += (f"{fact.node} doesn't wait for the remaining replicas.",)
         labels = (f"✓ quorum: {count} of {max(count, len(self._owners))}", "✓ quorum")
-        return _annotation_row(fact, "decision", labels, "good", "Quorum", *text)
+        return annotation_row(fact, "decision", labels, "good", "Quorum", *text)
 
     def _untraced_replica_rows(
         self, fact: Fact, result: OperationFinished
@@ -354,11 +345,11 @@ class _OperationRowBuilder:
         """Yield a diagram note about replicas that are missing from the trace. These are replicas
         that the coordinator lists in its result, but to which no traced request was sent.
         """
-        relays = (*_FORWARDS, *_RESULTS)
+        relays = (*FORWARDS, *_RESULTS)
         reached = {arrow.to for arrow in self._story.arrows if arrow.kind not in relays}
         reached |= self._workers
         missing = [name for name in result.replicas if name != fact.node and name not in reached]
-        if not missing:
+        if not missing or fact.id in self._count.results:
             return
         text = (
             f"{fact.node} reports that {joined(result.replicas)} confirmed the {result.kind}.",
@@ -368,7 +359,7 @@ class _OperationRowBuilder:
         replicated = self._architecture != "primary" and result.kind != "get"
         subject = "replication" if replicated else f"request to {joined(missing, 2)}"
         labels = (f"{subject} not traced", "not traced")
-        yield _annotation_row(fact, "note", labels, "muted", "Untraced messages", *text)
+        yield annotation_row(fact, "note", labels, "muted", "Untraced messages", *text)
 
     def _untraced_note_row(self, fact: Fact, result: OperationFinished) -> SequenceRow:
         text = (
@@ -376,7 +367,7 @@ class _OperationRowBuilder:
             f"The messages of {self._coordinator} are missing, because nodes trace only a sample.",
         )
         labels = (f"{self._coordinator}'s messages not traced", "not traced")
-        return _annotation_row(fact, "note", labels, "muted", "Sampling", *text)
+        return annotation_row(fact, "note", labels, "muted", "Sampling", *text)
 
     def _response_row(self, fact: Fact, result: OperationFinished) -> SequenceRow:
         took = latency(result.took_us)
@@ -384,6 +375,10 @@ class _OperationRowBuilder:
         if result.siblings > 1:
             text += (f"The key has {result.siblings} siblings, which were written concurrently.",)
         labels = (f"{result.outcome}, {took}", result.outcome, result.outcome.split()[0])
+        if reason := failure_reason(result):
+            text += (f"The reason is: {reason}.",)
+        if result.error:
+            labels = (f"{result.outcome}: {result.error}", *labels[1:])
         return SequenceRow(
             fact, "reply", fact.node, CLIENT, labels, _outcome_colour_role(result), "Response", text
         )
@@ -395,13 +390,13 @@ class _OperationRowBuilder:
                     f"{fact.node} stores a hint for {target} and delivers it when {target} returns.",
                 )
                 labels = (f"hint kept for {target}", "hint kept")
-                yield _annotation_row(fact, "note", labels, "warn", "Hinted handoff", *text)
+                yield annotation_row(fact, "note", labels, "warn", "Hinted handoff", *text)
             case SiblingsKept(count=count):
                 text = (
                     f"{fact.node} keeps {count} concurrent versions.",
                     "A later write can merge them.",
                 )
-                yield _annotation_row(
+                yield annotation_row(
                     fact, "note", (f"{count} siblings",), "warn", "Siblings", *text
                 )
             case ReadRepaired(replicas=replicas):
@@ -409,9 +404,21 @@ class _OperationRowBuilder:
                     f"The read found stale data on {joined(replicas)}.",
                     f"{fact.node} sends the newest version.",
                 )
-                yield _annotation_row(fact, "note", ("read repair",), "warn", "Read repair", *text)
+                yield annotation_row(fact, "note", ("read repair",), "warn", "Read repair", *text)
             case _:
                 pass
+
+
+def _failure_row(fact: Fact, result: OperationFinished) -> SequenceRow:
+    reason = failure_reason(result)
+    causes = [f"✕ {result.outcome}: {cause}" for cause in (reason, result.error) if cause]
+    outcome = f"{fact.node} ends the {result.kind} with the outcome “{result.outcome}”"
+    text = (
+        f"{outcome}: {reason}." if reason else f"{outcome}.",
+        f"{counted(len(result.replicas), 'node')} confirmed it within {latency(result.took_us)}.",
+    )
+    labels = (*causes, f"✕ {result.outcome}", "✕ failed")
+    return annotation_row(fact, "decision", labels, "bad", "Failure", *text)
 
 
 def _outcome_colour_role(result: OperationFinished) -> str:
@@ -442,7 +449,7 @@ def _failure_detection_rows(trace: CausalTrace, is_external: bool) -> Iterator[S
                     "One missed probe proves nothing, because a packet can be lost or late.",
                 )
                 labels = (f"no ack in {latency(waited)}", "no ack")
-                yield _annotation_row(fact, "note", labels, "muted", "Missed probe", *text)
+                yield annotation_row(fact, "note", labels, "muted", "Missed probe", *text)
             case MemberChanged(claim=claim) if fact is changes[claim.state][0]:
                 row = _first_state_change_row(fact, claim.name, claim.state)
                 yield _with_polling_note(row, [fact], claim) if is_external else row
@@ -475,12 +482,12 @@ def _first_state_change_row(fact: Fact, subject: NodeId, state: MemberState) -> 
             f"{subject} remains a member, and it can refute the suspicion until a timeout expires.",
         )
         labels = (f"◐ {subject} is suspect", "◐ suspect")
-        return _annotation_row(fact, "decision", labels, "warn", "Suspicion", *text)
+        return annotation_row(fact, "decision", labels, "warn", "Suspicion", *text)
     text = (
         f"{fact.node} declares {subject} dead.",
         "Every node reaches this state by its own timeout or through gossip.",
     )
-    return _annotation_row(
+    return annotation_row(
         fact, "decision", (f"✕ {subject} is dead", "✕ dead"), "bad", "Declared dead", *text
     )
 
@@ -493,4 +500,4 @@ def _last_state_change_row(changes: list[Fact], subject: NodeId, state: MemberSt
     text = (f"{nodes} marked {subject} as {state.label} within {delay} of each other.",)
     labels = (f"{state.label} on {count} nodes, {delay} later", f"{state.label} on {count} nodes")
     role = "warn" if state is MemberState.SUSPECT else "bad"
-    return _annotation_row(last, "note", labels, role, "Agreement", *text)
+    return annotation_row(last, "note", labels, role, "Agreement", *text)

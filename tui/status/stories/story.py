@@ -438,6 +438,13 @@ def operation_result(trace: CausalTrace) -> OperationFinished | None:
     return next((payload for payload in payloads if isinstance(payload, OperationFinished)), None)
 
 
+def failure_reason(result: OperationFinished) -> str:
+    """Return the reason for a failure, without the outcome that its message starts with. The result
+    is empty for a success, and for a node before release 0.5.
+    """
+    return result.reason.removeprefix("not written: ").removeprefix("not read: ").rstrip(".")
+
+
 def reported_member_states(trace: CausalTrace) -> set[MemberState]:
     """Return the states that peers reported for the suspected node during a failure detection."""
     payloads = (step.fact.payload for step in trace.steps)

@@ -8,7 +8,7 @@ on the view and the time.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from itertools import islice
 from typing import Final
 
@@ -126,12 +126,14 @@ def reflects_current_state(trace: CausalTrace, view: ClusterView) -> bool:
     own = ("suspect", "dead") if trace.subject == "accusation" else ()
     changes = [mark.at for mark in view.marks if mark.kind not in own]
     changes += [incident.ended for incident in view.incidents]
+    if trace.subject == "operation":
+        changes += [at for at, _ in _automatic_changes(view)]
     return max(changes, default=0) <= trace.began
 
 
 def earlier_period_label(trace: CausalTrace, view: ClusterView, now: int) -> str:
-    """Return a label such as "before the split" if a fault has begun or ended since a trace began.
-    Return an empty string otherwise.
+    """Return a label such as "before the split" if the cluster's state has changed since a trace
+    began. Return an empty string otherwise.
     """
     for incident in reversed(view.incidents):
         if trace.began < incident.began <= now and incident.confirmed:
@@ -143,7 +145,32 @@ def earlier_period_label(trace: CausalTrace, view: ClusterView, now: int) -> str
             return "before the repair"
         if mark.kind == "fault":  # This includes harmless commands, such as adding a node.
             return "before the change"
-    return ""
+    if trace.subject != "operation":
+        return ""  # The remaining changes are the consequences of a failure detection.
+    changes = [(at, label) for at, label in _automatic_changes(view) if trace.began < at <= now]
+    return max(changes)[1] if changes else ""
+
+
+def _automatic_changes(view: ClusterView) -> Iterator[tuple[int, str]]:
+    """Yield the time of each change that the cluster made itself and that affects how it handles a
+    request, with the label for the period before that change.
+    """
+    for mark in view.marks:
+        if mark.kind == "dead":
+            yield mark.at, "before the detection"
+        elif mark.kind == "back":
+            yield mark.at, "before the return"
+    for term in view.court.terms:
+        if term.term:
+            yield term.began, "before the election"
+    # Nodes switch to a ring at different times, so only the first switch marks the change.
+    switches: dict[str, int] = {}
+    for node in view.nodes.values():
+        if node.ring is not None and node.previous_ring is not None:
+            earliest = switches.get(node.ring.digest, node.ring_changed_at)
+            switches[node.ring.digest] = min(earliest, node.ring_changed_at)
+    for switched_at in switches.values():
+        yield switched_at, "before the ring change"
 
 
 def is_suspicion_refuted(trace: CausalTrace, view: ClusterView, now: int) -> bool:

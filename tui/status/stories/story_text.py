@@ -9,6 +9,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.facts import (
+    CopyStored,
     Fact,
     FactId,
     FaultHealed,
@@ -33,6 +34,7 @@ from tui.status.stories.story import (
     LEARNERS_MAX,
     CausalTrace,
     TraceStep,
+    failure_reason,
     operation_kind,
     operation_result,
     reported_member_states,
@@ -66,6 +68,8 @@ def step_label(fact: Fact, omit_name_of: NodeId | None = None) -> str:
             return f"{kind} {key}"
         case OperationFinished(outcome=outcome, took_us=took):
             return f"{outcome} after {latency(took)}"
+        case CopyStored():
+            return "on disk"
         case MessageReceived(kind=kind):
             return _ON_ARRIVAL.get(kind, "")
         case HintStored(target=target):
@@ -200,6 +204,8 @@ def _summarize_operation(trace: CausalTrace) -> StatusLine:
             clauses.append(f"{joined(result.replicas)} {action}")
     else:
         tone, outcome = "bad", f"ended as “{result.outcome}” after {latency(result.took_us)}"
+        if reason := failure_reason(result):
+            clauses.append(reason)
     if lost := list(dict.fromkeys(arrow.to for arrow in trace.arrows if arrow.lost)):
         tone = "warn" if tone == "good" else tone
         clauses.append(f"{joined(lost)} didn't respond")

@@ -1,0 +1,45 @@
+"""One row of a sequence diagram."""
+
+from __future__ import annotations
+
+from typing import Literal
+
+from msgspec import Struct
+
+from cluster.facts import Fact
+from cluster.values.members import NodeId
+
+RowShape = Literal["request", "reply", "decision", "note"]
+
+
+class SequenceRow(Struct, frozen=True):
+    """One step of a sequence diagram."""
+
+    fact: Fact
+    shape: RowShape
+    source: NodeId
+    target: NodeId
+    """The receiver of an arrow. For a decision or a note, it equals `source`."""
+    labels: tuple[str, ...]
+    """Variants of the label, longest first."""
+    role: str
+    topic: str
+    explanation: tuple[str, ...]
+    """Sentences, most important first. A small panel omits the last ones."""
+    lost: bool = False
+    in_flight: bool = False
+    copy_number: int = 0
+    """The number of the copy that the coordinator counted in this step, or 0."""
+    is_timed: bool = True
+    """Whether the step happened at the time of `fact`. If not, it preceded `fact`."""
+
+    @property
+    def is_arrow(self) -> bool:
+        return self.shape in ("request", "reply")
+
+
+def annotation_row(
+    fact: Fact, shape: RowShape, labels: tuple[str, ...], colour: str, title: str, *explanation: str
+) -> SequenceRow:
+    """Return a decision or a note on the lifeline of the node that reported `fact`."""
+    return SequenceRow(fact, shape, fact.node, fact.node, labels, colour, title, explanation)
