@@ -270,6 +270,8 @@ class MasterWrites:
         op.versions = result
         self._writes[op.number] = _PendingWrite(self.seq, key, result, set())
         body = Accept(op.number, self.term, self.seq, partition, key, result)
+        # A write that waited in a queue starts during another input, which isn't its cause.
+        previous_causes = self._out.swap_causing_fact_ids(op.causes)
         for name in self._members.peers(MemberState.SUSPECT):
             self._members.send(name, body, traced=op.traced, key=key)
         term = self.term
@@ -288,6 +290,7 @@ class MasterWrites:
                 self.on_persisted(op.number, own_name)
 
         self._out.persist((PutRecord(partition, key, Record(result)),), on_stored)
+        self._out.swap_causing_fact_ids(previous_causes)
 
     def _apply_unless_duplicate(
         self, op: Operation, request: WriteRequest, stored: Versions, stamp: WriteStamp

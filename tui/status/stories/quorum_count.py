@@ -58,7 +58,7 @@ def count_copies(trace: CausalTrace) -> QuorumCount:
     count = QuorumCount()
     confirmations: dict[NodeId, dict[NodeId, Fact]] = defaultdict(dict)
     finished: set[NodeId] = set()
-    forwarders: set[NodeId] = set()
+    counting: set[NodeId] = set()
     for step in trace.steps:
         fact, node = step.fact, step.fact.node
         if (confirmer := _confirming_node(fact)) is not None:
@@ -69,14 +69,16 @@ def count_copies(trace: CausalTrace) -> QuorumCount:
             continue
         match fact.payload:
             case OperationStarted():
+                counting.add(node)
                 finished.discard(node)
                 confirmations[node].clear()
             case MessageSent(kind=kind) if kind in FORWARDS:
-                forwarders.add(node)
-            case OperationFinished(replicas=replicas) if node not in forwarders:
+                counting.discard(node)
+            case OperationFinished() as result if node in counting:
+                counting.remove(node)
                 finished.add(node)
-                if confirmations[node] or node in replicas:
-                    _number_copies(count, fact, replicas, confirmations[node])
+                if confirmations[node] or node in result.replicas:
+                    _number_copies(count, fact, result, confirmations[node])
             case _:
                 pass
     return count
@@ -93,14 +95,13 @@ def _confirming_node(fact: Fact) -> NodeId | None:
 
 
 def _number_copies(
-    count: QuorumCount, result: Fact, counted: tuple[NodeId, ...], confirmations: dict[NodeId, Fact]
+    count: QuorumCount, end: Fact, result: OperationFinished, confirmations: dict[NodeId, Fact]
 ) -> None:
-    count.results.add(result.id)
+    counted = result.replicas
+    count.results.add(end.id)
     count.ignored.update(fact.id for name, fact in confirmations.items() if name not in counted)
-    # A master before 0.5 lists its copies by name, but the cause of its result is the last copy.
-    deciders = {name for name, fact in confirmations.items() if fact.id in result.causes}
     order = [name for name in confirmations if name in counted]
-    for position, name in enumerate(sorted(counted, key=lambda name: name in deciders)):
+    for position, name in enumerate(_counting_order(end, result, confirmations)):
         if name not in confirmations:
             order.insert(position, name)
     unreported: list[UnreportedCopy] = []
@@ -110,4 +111,18 @@ def _number_copies(
             count.unreported[confirmations[name].id], unreported = unreported, []
         else:
             unreported.append(UnreportedCopy(name, number))
-    count.unreported[result.id] = unreported
+    count.unreported[end.id] = unreported
+
+
+def _counting_order(
+    end: Fact, result: OperationFinished, confirmations: dict[NodeId, Fact]
+) -> list[NodeId]:
+    """Return the counted nodes in order. A master before release 0.5 lists them by name, but the
+    cause of a successful write shows which copy was the last.
+    """
+    if result.kind == "get" or result.outcome != "ok":
+        return list(result.replicas)
+    last = {name for name, fact in confirmations.items() if fact.id in end.causes}
+    if not last and set(result.replicas) - {end.node} <= confirmations.keys():
+        last = {end.node}
+    return sorted(result.replicas, key=lambda name: name in last)

@@ -92,7 +92,12 @@ def test_every_traced_message_is_one_arrow_between_its_sender_and_receiver() -> 
         arrows = [row for row in diagram_of(scene).rows if row.is_arrow]
         assert (arrows[0].source, arrows[0].shape) == (CLIENT, "request")
         between_nodes = [row for row in arrows if CLIENT not in (row.source, row.target)]
-        assert [(row.fact.id, row.source, row.target) for row in between_nodes] == sent
+        departures = {arrow.received: arrow.sent for arrow in scene.story_selection.story.arrows}
+        drawn = [
+            (departures.get(row.fact.id, row.fact.id), row.source, row.target)
+            for row in between_nodes
+        ]
+        assert sorted(drawn) == sorted(sent)
 
 
 def test_quorum_follows_an_acknowledgement_and_precedes_the_response() -> None:
@@ -274,7 +279,7 @@ def test_replies_for_a_missing_key_are_not_labelled_as_values() -> None:
     view = fold(ClusterView(), sorted(world.facts, key=lambda fact: fact.at))
     rows = sequence_diagram_of(operations(TraceIndex(view.trace), world.now)[-1], view).rows
     replies = {row.labels[0] for row in rows if row.shape == "reply" and row.target != CLIENT}
-    assert replies == {"key absent"}
+    assert replies == {"key absent #2", "key absent #3"}
 
 
 @pytest.mark.wording
@@ -295,7 +300,7 @@ def test_a_write_through_a_master_notes_its_untraced_replicas(
     story = operations(TraceIndex(view.trace), world.now)[0]
     rows = sequence_diagram_of(story, replace(view, nodes=nodes)).rows
     assert any(row.shape == "decision" and row.role == "good" for row in rows)
-    assert sum("not traced" in row.labels for row in rows) == notes
+    assert sum(row.topic == "Untraced messages" for row in rows) == notes
 
 
 def test_replica_that_stores_a_hint_after_a_ring_change_is_not_called_a_fallback() -> None:
@@ -341,7 +346,7 @@ def test_a_write_under_primary_is_traced_to_the_worker_and_back(entry: str) -> N
     path = ["", *dict.fromkeys((entry, "n1")), "n3"]
     arrows = [(row.source, row.target) for row in diagram.rows if row.is_arrow]
     assert arrows == list(pairwise(path + path[-2::-1]))
-    assert [row.source for row in diagram.rows if not row.is_arrow] == ["n1"]
+    assert [row.source for row in diagram.rows if not row.is_arrow] == ["n3", "n1"]
     assert diagram.roles[NodeId("n1")] == "master"
 
 

@@ -50,7 +50,7 @@ def numbered(rows: Iterable[SequenceRow]) -> list[tuple[int, NodeId]]:
 
 
 def as_of_release_0_4(facts: Iterable[Fact]) -> list[Fact]:
-    """Return the facts without the coordinator's disk write, and with a master's copies by name."""
+    """Return the facts without the coordinator's disk write, and with the copies by name."""
     older: list[Fact] = []
     for fact in facts:
         if isinstance(result := fact.payload, OperationFinished):
