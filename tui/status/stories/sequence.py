@@ -324,7 +324,9 @@ class _OperationRowBuilder:
                 "Every replica responded.",
                 "The other nodes were queried in case they store a hint for the key.",
             )
-            labels = (f"✓ all {counted(result.primaries, 'replica')} read", "✓ quorum")
+            replicas = f"all {counted(result.primaries, 'replica')} read"
+            fallbacks = counted(count - result.primaries, "fallback")
+            labels = (f"✓ {fallbacks} and {replicas}", f"✓ {replicas}", "✓ quorum")
             return annotation_row(fact, "decision", labels, "good", "Quorum", *text)
         if result.primaries < count:
             text += (
