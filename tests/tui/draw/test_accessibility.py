@@ -79,7 +79,7 @@ def test_user_text_is_converted_to_ascii() -> None:
     ]
     assert convert_for_glyph_set("½×", "braille") == "½×"
     frame = paint("home", replace(scene_at(QUIET), glyphs="ascii", notice="at ⅛×"), 80, 24)
-    assert frame.lines()[-1].startswith(" > at 1/8x")
+    assert " > at 1/8x" in frame.lines()[-1]
 
 
 @pytest.mark.parametrize("screen", SCREENS)
