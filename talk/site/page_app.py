@@ -36,11 +36,9 @@ VERDICT_CHARACTERS: Final = 120
 
 
 def page_diagram(scene: Scene) -> ClusterDiagram:
-    """Return the cluster picture without the messages of other keys, which the page has no legend
-    for. The browser animates the messages, so their progress is left out too.
-    """
+    """Return the cluster picture without the progress of its messages, which the browser animates."""
     diagram = describe_cluster(scene)
-    arrows = (arrow._replace(progress=1) for arrow in diagram.arrows if arrow.role != "faint")
+    arrows = (arrow._replace(progress=1) for arrow in diagram.arrows)
     return diagram._replace(arrows=tuple(arrows))
 
 

@@ -27,10 +27,13 @@ UNUSED: Final = re.compile(
     | _pyrepl | email | encodings | html | http | multiprocessing | sqlite3 | unittest | wsgiref
     | xml | xmlrpc | logging | urllib
     | cluster/(api|experiments/pairs) | talk/(site|stage/layout) | pygments/styles | mdit_py_plugins
-    | linkify_it | tomllib | (?!textual)[^/]+\.dist-info
+    | linkify_it | tomllib | textual/document | (?!textual)[^/]+\.dist-info
     )/
     | (talk/\w+|talk/stage/(app|live|navigation|recorded)|talk/deck/lint|talk/learn/export
     |cluster/(__main__|encryption|experiments/compare/real))\.py
+    | (rich/(_win32_console|layout|logging|markdown|progress|prompt)|pygments/cmdline|ctypes/_aix
+    |textual/drivers/(linux_inline_driver|web_driver|win32|windows_driver)|sysconfig/__main__
+    |platformdirs/(android|macos|windows))\.py
     | (_markupbase|cmd|code|compileall|cProfile|filecmp|fileinput|modulefinder|netrc|profile|pstats
     |pyclbr|rlcompleter|runpy|sched|shelve|socketserver|stringprep|symtable|tabnanny|timeit|trace
     |wave|zipapp)\.py

@@ -51,14 +51,14 @@ async def kill_story(player: StoryPlayer) -> None:
     observers = _running_nodes(player.scene)
     # The nodes soon declare the death on their own, which hides how the suspicion has spread.
     await player.run_until(lambda: _is_suspected(player.scene, victim), speed=_DETECTION_SPEED)
-    ping, *gossip = _detection_arrows(player.scene, victim)
+    pings, gossip = _detection_arrows(player.scene, victim)
     spread = " The news spread from node to node, which is called gossip." if gossip else ""
     await player.show(
         "The other nodes notice",
-        f"No master is watching, so the nodes ping each other. {ping.sender} got no answer from "
-        f"{victim}.{spread}",
+        f"No master is watching, so the nodes ping each other. {victim} didn't answer, so "
+        f"the others suspect that it has failed.{spread}",
         next_label=f"Write {key} = {new}",
-        arrows=(ping, *gossip),
+        arrows=(*pings, *gossip),
     )
 
     player.announce(f"Writing {key} = {new}…")
@@ -235,13 +235,20 @@ def _running_nodes(scene: Scene) -> list[NodeId]:
     return [name for name, node in scene.view.nodes.items() if node.process == "running"]
 
 
-def _detection_arrows(scene: Scene, victim: NodeId) -> list[Arrow]:
-    """Return the unanswered ping, and then the messages from which nodes learned of the failure."""
+def _detection_arrows(scene: Scene, victim: NodeId) -> tuple[list[Arrow], list[Arrow]]:
+    """Return the unanswered pings, and the messages from which other nodes learned of the failure."""
+    pings: list[Arrow] = []
+    gossip: list[Arrow] = []
     beliefs = {name: scene.view.nodes[name].beliefs[victim] for name in _running_nodes(scene)}
-    observers = sorted(beliefs, key=lambda name: beliefs[name].since)
-    ping = Arrow(beliefs[observers[0]].accuser, victim, "ping", "bad", lost=True)
-    told = [name for name in observers if beliefs[name].learned_from != name]
-    return [ping, *(Arrow(beliefs[name].learned_from, name, "gossip", "gossip") for name in told)]
+    accusers = {
+        belief.accuser for belief in beliefs.values() if belief.state is MemberState.SUSPECT
+    }
+    for name, belief in beliefs.items():
+        if name in accusers:
+            pings.append(Arrow(name, victim, "ping", "bad", lost=True))
+        elif belief.learned_from != name:
+            gossip.append(Arrow(belief.learned_from, name, "gossip", "gossip"))
+    return pings, gossip
 
 
 def _hint_keepers(copies: KeyCopies, target: NodeId) -> list[NodeId]:
