@@ -173,7 +173,12 @@ def _paint_card(
         short_name = node.label if node.condition == "down" else f"{node.symbol}{node.label}"
         titles[:0] = [f"{name} {node.caption}", f"{short_name} {node.caption}"]
     if is_pointed:
-        titles = [f"▸{title}" for title in titles] + titles
+        pointed = [f"▸{title}" for title in titles]
+        if (
+            node.condition == "down"
+        ):  # A killed node is usually selected, and the cause matters more.
+            pointed[2:2] = titles[:2]
+        titles = pointed + titles
     title = first_fitting(titles, box.width)
     if node.stored is None and not (node.caption or node.share or node.tags):
         _paint_centred(frame, box, title, style)  # An empty body would mean "stores nothing".

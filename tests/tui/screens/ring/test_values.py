@@ -148,6 +148,13 @@ def test_failed_node_shows_the_cause_and_its_last_value(fault: str, rows: list[s
     ]
 
 
+@pytest.mark.wording
+@pytest.mark.parametrize("size", SIZES)
+def test_selecting_a_killed_node_keeps_the_cause(size: tuple[int, int]) -> None:
+    scene, victim = after("kill")
+    assert "killed" in cards(panel(replace(scene, selected=victim), size))[victim][0]
+
+
 @pytest.mark.parametrize("size", SIZES)
 @pytest.mark.parametrize("nodes", [5, 9])
 def test_replica_hint_and_outdated_copy_differ_without_colour(
