@@ -25,7 +25,9 @@ create_conda_environment() {
     conda_prefix=$1
     shift
     rm -rf "$conda_prefix"
-    micromamba create -q -y -p "$conda_prefix" -c conda-forge "$@" && return
+    mkdir -p "$programs"
+    # Several stages share micromamba's package cache, so they take turns.
+    flock "$programs" micromamba create -q -y -p "$conda_prefix" -c conda-forge "$@" && return
     rm -rf "$conda_prefix"
     return 1
 }
