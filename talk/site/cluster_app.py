@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from functools import cached_property
 from typing import TYPE_CHECKING, Final
 
@@ -30,7 +31,7 @@ from talk.site.content import (
 )
 from talk.site.controls import control_groups
 from talk.site.page_app import LESSON_LIST, PageApp
-from talk.site.stories import STORIES, Story, is_ready_for_story
+from talk.site.stories import STORIES, Story, can_tell_story
 from talk.site.story_player import StoryPlayer
 from tui.app import attach_simulation, sim_dashboard_options
 from tui.dashboard.actions import FaultInjector
@@ -41,6 +42,7 @@ from tui.draw.themes import AppearanceOptions
 from tui.names import TABS_BY_NAME
 from tui.offers.model import Offer
 from tui.scene import Scene
+from tui.screens.panels.cluster_picture.summary import NAMED_PARTITIONS_MAX
 from tui.screens.panels.followed import followed_copies
 from tui.sources.simulated import SimSource
 
@@ -186,16 +188,18 @@ class PageClusterApp(PageApp):
         self.shows_diagram = is_shown
 
     def _can_play_story(self) -> bool:
+        self.feed.apply_facts_until(sys.maxsize)
         scene = self.displayed_scene()
         is_idle = not (self.faults.is_injecting or self.keys.operations.busy or scene.frozen)
-        is_masterless = self.source.setup.architecture == "masterless"
-        return self.shows_diagram and is_masterless and is_idle and is_ready_for_story(scene)
+        setup = self.source.setup
+        is_usual = (setup.architecture, setup.replicas, setup.faults) == ("masterless", 3, "calm")
+        is_usual &= 0 < setup.partitions <= NAMED_PARTITIONS_MAX and not setup.background_writes
+        return self.shows_diagram and is_usual and is_idle and can_tell_story(scene)
 
     def _play(self, story: Story) -> None:
         self.state.selection = replace(self.state.selection, selected=None)
         self.state.show_notice("")
         self.story = StoryPlayer(self, self.source, story.name)
-        self.story.announce(story.name)
         self.story.start(story.play)
 
     def _kill_a_node(self) -> None:

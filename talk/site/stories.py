@@ -21,20 +21,37 @@ from tui.status.health.cluster_state import cluster_state
 from tui.view.format import counted, joined
 
 VALUES: Final = ("milk", "tea", "eggs", "rice", "jam")
+_NODES_MIN: Final = 5
+"""Three replicas, and a node on each side of a split that can keep a hint."""
 _DETECTION_SPEED: Final = 0.5
 _RING_SETTLES_US: Final = 500 * MS
 
 
-def is_ready_for_story(scene: Scene) -> bool:
-    """Return whether the cluster is healthy, and only the key's three replicas store its one value."""
-    holders = [copy for copy in followed_copies(scene).nodes.values() if copy.state != "none"]
-    is_settled = all(copy.state == "current" and copy.is_replica for copy in holders)
-    has_fallbacks = len(_running_nodes(scene)) >= len(holders) + 2
-    is_healthy = cluster_state(scene.view, scene.now) == "HEALTHY"
-    return is_healthy and is_settled and len(holders) == 3 and has_fallbacks
+def can_tell_story(scene: Scene) -> bool:
+    """Return whether the cluster has no fault, and its copies of the key will settle on one value."""
+    copies = followed_copies(scene)
+    states = {copy.state for copy in copies.nodes.values()}
+    has_one_value = "current" in states or states == {"unknown"}
+    has_fault = any(
+        fault.kind not in ("join", "leave") for fault in scene.view.casebook.lives.faults
+    )
+    return has_one_value and not has_fault and len(_running_nodes(scene)) >= _NODES_MIN
+
+
+async def _wait_until_settled(player: StoryPlayer) -> None:
+    """Wait until the cluster has finished starting, or has recovered from the previous story."""
+
+    def is_settled() -> bool:
+        scene = player.scene
+        is_healthy = cluster_state(scene.view, scene.now) == "HEALTHY"
+        return is_healthy and _have_converged(player, "current")
+
+    player.announce("Waiting until the cluster is healthy…")
+    await player.run_until(is_settled)
 
 
 async def kill_story(player: StoryPlayer) -> None:
+    await _wait_until_settled(player)
     key, old = player.copies.key, _value(player.copies)
     *survivors, victim = _replicas(player.copies)
     new = _next_value(old)
@@ -93,6 +110,7 @@ async def kill_story(player: StoryPlayer) -> None:
 
 
 async def split_story(player: StoryPlayer) -> None:
+    await _wait_until_settled(player)
     key, old = player.copies.key, _value(player.copies)
     *near, far = _replicas(player.copies)
     # The lone replica gets a neighbour, so that both sides can store two copies of a write.
@@ -165,6 +183,7 @@ async def split_story(player: StoryPlayer) -> None:
 
 
 async def join_story(player: StoryPlayer) -> None:
+    await _wait_until_settled(player)
     key, value, before = player.copies.key, _value(player.copies), _replicas(player.copies)
 
     player.announce("A node is starting…")
@@ -180,7 +199,7 @@ async def join_story(player: StoryPlayer) -> None:
     await player.run_until(lambda: has_joined() and _have_converged(player, "current"))
     summary = summarise_cluster(player.scene)
     assert summary.move is not None
-    total = sum(len(segment.replicas) for segment in summary.segments)
+    total = len(summary.arcs) * len(before)
     after = _replicas(player.copies)
     outcome = f"{key} = {value} stays on {joined(after)}."
     if gained := [name for name in after if name not in before]:

@@ -63,6 +63,7 @@ class StoryPlayer:
             self._release_clock()
 
         self.is_playing = self._source.paused = True
+        self.announce(self._name)
         self._task = self._app.start_task(play(), name="story")
 
     def advance(self) -> None:

@@ -151,7 +151,6 @@ async def test_a_scenario_shows_what_the_manual_promises(page: str, fragment: st
 async def read_story(visit: Visit, button: str) -> list[dict[str, str]]:
     """Play a story to its end, and return the values that each of its pictures shows."""
     pictures: list[dict[str, str]] = []
-    await visit.until(lambda: visit.status.tone == "good")
     await visit.press(button)
     await visit.until(lambda: visit.offers("skip"))
     while visit.offers("skip"):
@@ -183,6 +182,13 @@ async def test_the_split_story_shows_two_values_and_then_siblings() -> None:
         assert [divided[name] for name in REPLICAS] == ["tea", "tea", "eggs"]
         assert healed == dict.fromkeys(REPLICAS, "eggs tea")
         assert merged == dict.fromkeys(REPLICAS, "tea+eggs")
+
+
+async def test_a_story_can_follow_another_at_once() -> None:
+    async with visiting() as visit:
+        await read_story(visit, "kill")
+        *_, merged = await read_story(visit, "split")
+        assert merged == dict.fromkeys(REPLICAS, "eggs+rice")
 
 
 async def test_the_join_story_marks_the_few_replicas_that_moved() -> None:
