@@ -7,6 +7,7 @@ from functools import partial
 from itertools import combinations
 
 import pytest
+from msgspec.structs import replace
 
 from cluster.config import SECOND, RingConfig
 from cluster.store.ring import build_ring, partition_of, rendezvous_score_percent
@@ -29,6 +30,7 @@ from tui.draw.node_layout import overlaps_any
 from tui.draw.panel import Box
 from tui.scene import Scene
 from tui.screens.observed.picture import paint_cluster_panel
+from tui.view.followed_key import FollowedKey
 from tui.view.key_operation import KeyOperation
 from tui.view.text_width import text_width
 
@@ -184,7 +186,8 @@ async def test_example_in_the_manual_passes() -> None:
 async def test_narrow_ring_explains_its_worst_colour_when_two_replicas_are_dead() -> None:
     backend, sessions = SimulatedLessonBackend(1), list[LessonSession]()
     await run_lesson(LESSONS[5], backend, on_tick=sessions.append)
-    view, frame = sessions[-1].performance.view, Frame(36, 11)
+    # The caption of a followed key would take the place of the legend.
+    view, frame = replace(sessions[-1].performance.view, followed=FollowedKey()), Frame(36, 11)
     paint_cluster_panel(frame, Scene(view, view.at), Box(0, 0, 36, 11))
     assert "1 or none up" in frame.lines()[-1]
     nodes = [Box(hit.x, hit.y, hit.width, 1) for hit in frame.hits if hit.target in view.nodes]

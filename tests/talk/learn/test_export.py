@@ -53,7 +53,7 @@ async def test_page_plays_a_step_at_desktop_and_phone_widths(tmp_path: Path) -> 
             assert "9 Who" not in await page.evaluate(f"{step}.querySelector('svg').textContent")
             await page.press("2", "9", "1", "Enter")
             await page.until(f"{step}.innerText.includes('Two replicas are left.')")
-            assert "running" in await page.evaluate(f"{step}.querySelector('svg').textContent")
+            assert "last known" in await page.evaluate(f"{step}.querySelector('svg').textContent")
             assert await page.evaluate("document.documentElement.scrollWidth") <= size[0]
             for part in (".verdict:not([hidden])", ".next"):
                 box = f"{step}.querySelector('{part}').getBoundingClientRect()"

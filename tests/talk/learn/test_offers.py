@@ -167,7 +167,8 @@ async def test_moving_a_node_keeps_one_split_and_the_other_cuts(tmp_path: Path) 
             faults = visitor.app.feed.view.casebook.lives.faults
             return sorted((fault.kind, fault.subject, fault.peers) for fault in faults)
 
-        await visitor.play("split; select n4; menu cut; cut n4 n5; select n3; move n3")
+        await visitor.play("select n1; move n1; select n2; move n2")
+        await visitor.play("select n4; menu cut; cut n4 n5; select n3; move n3")
         link = ("cut", "n4", ("n5",))
         assert cuts() == [link, ("partition", "n1", ("n4", "n5"))]
         await visitor.play("select n4; move n4; select n5; move n5")
