@@ -1134,6 +1134,13 @@ class WorkloadCounted(Struct, frozen=True, array_like=True, tag="load.count"):
     """Longest period in which writes were waiting and none succeeded, in microseconds. It includes
     an ongoing outage. Reads may have succeeded during this period.
     """
+    unanswered: int = 0
+    """Number of the `unreadable` writes whose read failed, so that they might still exist."""
+
+    @property
+    def lost(self) -> int:
+        """Number of acknowledged writes that a successful read of the last audit didn't return."""
+        return max(0, self.unreadable) - self.unanswered
 
 
 class WritesCounted(Struct, frozen=True, array_like=True, tag="writes.count"):

@@ -16,7 +16,6 @@ from typing import Final
 
 from msgspec import Struct
 
-from cluster.analysis.availability import AvailabilityTracker
 from cluster.analysis.history import (
     ClientOperation,
     OperationKind,
@@ -26,9 +25,8 @@ from cluster.analysis.history import (
     decode_value,
 )
 from cluster.analysis.masters import MasterSpan
-from cluster.analysis.write_attempts import WriteAttempts
+from cluster.analysis.workload_ledger import WorkloadLedger
 from cluster.config import TimeUs
-from cluster.facts import WorkloadCounted
 from cluster.lab.connections import PlayerConnections, PutResult, QuorumReadResult
 from cluster.lab.lab_facts import LabFactEmitter
 from cluster.lab.ledger import AckedWriteLedger, LostWriteReport
@@ -89,15 +87,15 @@ class QuizAnswerGenerator:
 
 
 class WorkloadHistory(OperationLog[ClientOperation]):
-    """A log of the reads and writes that the load generator sends. The log also measures
-    availability, even if it is configured to store no operations.
+    """A log of the reads and writes that the load generator sends. It passes them on to the
+    workload's totals, even if it is configured to store no operations.
     """
 
     def __init__(self, began: TimeUs, operations_max: int) -> None:
         super().__init__(operations_max)
-        self.running = AvailabilityTracker(began)
-        self.writing = AvailabilityTracker(began)
-        """Availability of writes alone, because reads can succeed while writes fail."""
+        self.totals = WorkloadLedger(began)
+        self.running = self.totals.running
+        self.writing = self.totals.writing
         self.final: dict[str, tuple[str, ...]] = {}
         """The values that the last audit read, by key. Keys that it could not read are omitted."""
 
@@ -115,6 +113,7 @@ class WorkloadHistory(OperationLog[ClientOperation]):
             0, 0, kind, key, at, value=decode_value(value), dependencies=replaced
         )
         self.begin(operation)
+        self.totals.begin(operation)
         # Treat each operation as a separate client, so that no client has concurrent operations.
         operation.client = operation.number
         return operation
@@ -127,9 +126,7 @@ class WorkloadHistory(OperationLog[ClientOperation]):
         read_values: tuple[str, ...] = (),
     ) -> None:
         super().end(operation, outcome, at, read_values)
-        self.running.record_operation(operation, self.oldest_pending_start())
-        if operation.is_mutation:
-            self.writing.record_operation(operation, self.oldest_pending_start(writes_only=True))
+        self.totals.end(operation)
 
     def to_run_history(
         self, master_spans: tuple[MasterSpan, ...] = (), *, siblings: bool, until: TimeUs
@@ -191,9 +188,7 @@ class Workload:
         self.options = options
         self.ledger = AckedWriteLedger()
         self.history = WorkloadHistory(facts.now(), options.kept_max)
-        self.maybe = 0
-        self.failed = 0
-        self.acknowledged = 0
+        self.totals = self.history.totals
         self._longest_gap_us = 0
         self._facts = facts
         self._random = random
@@ -202,19 +197,22 @@ class Workload:
         self._player_connections = connections
         self._turn = 0
         self._pinned_writes = 0
-        self._write_attempts = WriteAttempts()
         self._failed_at: dict[NodeId, int] = {}
         self._tasks = TaskSet()
-        self._attempts = 0
-        """Number of operations that have finished since the last report."""
-        self._successes = 0
         self._last_ack = facts.now()
-        self._audited = 0
-        self._unreadable = -1
-        self._lost_key = ""
-        """A lost key that every later sample includes, so that no sample overlooks a known loss."""
-        self._audits = 0
         self._loops: list[asyncio.Task[None]] = []
+
+    @property
+    def acknowledged(self) -> int:
+        return self.totals.acknowledged
+
+    @property
+    def maybe(self) -> int:
+        return self.totals.maybe
+
+    @property
+    def failed(self) -> int:
+        return self.totals.failed
 
     def start(self) -> None:
         loops = self._start_operations_at_rate(), self._report_periodically()
@@ -257,8 +255,6 @@ class Workload:
             # Yield even when behind schedule, so that running operations can finish.
             await asyncio.sleep(max(0.0, (due - now) / 1_000_000))
             if len(self._tasks) >= self.options.in_flight_max:
-                self._attempts += 1
-                self.failed += 1
                 self._end_operation(self.history.begin_operation("write", "", now), "failed")
                 continue
             if len(self.ledger) > 0 and self._random.random() < self.options.reads_share:
@@ -291,7 +287,9 @@ class Workload:
                 began = self._facts.now()
                 result = await self._player_connections.put(node, answer.key, answer.value, context)
                 ended = self._facts.now()
-                self._write_attempts.record(node.name, answer.key, _OUTCOMES[result], began, ended)
+                self.totals.write_attempts.record(
+                    node.name, answer.key, _OUTCOMES[result], began, ended
+                )
                 if result == "acknowledged":
                     self._record_acknowledged(answer)
                     operation.retried = outcome_unknown
@@ -300,29 +298,20 @@ class Workload:
                 self._failed_at[node.name] = self._facts.now()
                 outcome_unknown = outcome_unknown or result == "maybe"
         except asyncio.CancelledError:
-            self.maybe += 1
+            self._end_operation(operation, "maybe")
             raise
-        self._attempts += 1
         self._end_operation(operation, "maybe" if outcome_unknown else "failed")
-        if outcome_unknown:
-            self.maybe += 1
-        else:
-            self.failed += 1
+        if not outcome_unknown:
             self.ledger.record_rejected(answer.key, answer.value)
 
     def _record_acknowledged(self, answer: QuizAnswer) -> None:
         now = self._facts.now()
         self._longest_gap_us = max(self._longest_gap_us, now - self._last_ack)
         self._last_ack = now
-        self.acknowledged += 1
-        self._attempts += 1
-        self._successes += 1
         self.ledger.record_acknowledged(answer.key, answer.value)
 
     async def _run_read_operation(self, key: str) -> None:
-        reading = await self._read_and_log_history(key)
-        self._attempts += 1
-        self._successes += reading is not None
+        await self._read_and_log_history(key)
 
     async def _read_and_log_history(self, key: str) -> QuorumReadResult | None:
         operation = self.history.begin_operation("read", key, self._facts.now())
@@ -379,33 +368,9 @@ class Workload:
             await asyncio.sleep(self.options.period_us / 1_000_000)
             now = self._facts.now()
             members = [node.name for node in self._nodes()]
-            self._facts.emit(self._write_attempts.take_report(now, members))
-            self._emit_totals(now - last)
+            self._facts.emit(self.totals.write_attempts.take_report(now, members))
+            self._facts.emit(self.totals.take_totals(now, now - last))
             last = now
-
-    def _emit_totals(self, interval_us: int) -> None:
-        attempts, self._attempts = self._attempts, 0
-        successes, self._successes = self._successes, 0
-        running, now = self.history.running, self._facts.now()
-        share = running.total.success_rate
-        outage = running.longest_outage(now, self.history.oldest_pending_start())
-        writing, waiting = self.history.writing, self.history.oldest_pending_start(writes_only=True)
-        self._facts.emit(
-            WorkloadCounted(
-                acknowledged=self.acknowledged,
-                maybe=self.maybe,
-                failed=self.failed,
-                unreadable=self._unreadable,
-                audited=self._audited,
-                interval_us=interval_us,
-                attempts=attempts,
-                successes=successes,
-                answered=-1.0 if share is None else share,
-                outage_us=outage.duration_us,
-                audits=self._audits,
-                unwritten_us=writing.longest_outage(now, waiting).duration_us,
-            )
-        )
 
     # --- auditing --------------------------------------------------------------------------------
 
@@ -418,8 +383,8 @@ class Workload:
         keys = self.ledger.keys()
         if 0 < sample_size < len(keys):
             sample = self._random.sample(keys, sample_size)
-            if self._lost_key in keys and self._lost_key not in sample:
-                sample[0] = self._lost_key
+            if self.totals.lost_key in keys and self.totals.lost_key not in sample:
+                sample[0] = self.totals.lost_key
             keys = sample
         self.history.final = {}
         missing: list[str] = []
@@ -428,7 +393,7 @@ class Workload:
 
         async def verify_next_keys() -> None:
             for key in waiting:
-                self._write_attempts.begin_audit_read(key)
+                self.totals.write_attempts.begin_audit_read(key)
                 before = self.ledger.valid_read_values(key)
                 reading = await self._read_with_retries(key)
                 if reading is None:
@@ -440,13 +405,7 @@ class Workload:
 
         await asyncio.gather(*(verify_next_keys() for _ in range(self.options.audit_parallel)))
         audit = LostWriteReport(len(keys), tuple(sorted(missing)), tuple(sorted(unanswered)))
-        self._lost_key = min(missing, default=self._lost_key)
-        self._audited = audit.checked
-        self._unreadable = len(audit.unreadable_keys)
-        self._audits += 1
-        self._facts.emit(
-            self._write_attempts.audit_report(len(keys), lost=missing, unreadable=unanswered)
-        )
+        self._facts.emit(self.totals.record_audit(len(keys), lost=missing, unanswered=unanswered))
         return audit
 
     async def _read_with_retries(self, key: str) -> QuorumReadResult | None:

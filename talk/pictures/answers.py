@@ -6,6 +6,7 @@ from collections import Counter
 from typing import Final, NamedTuple
 
 from cluster.config import SECOND
+from cluster.facts import WorkloadCounted
 from talk.pictures.big_font import render_large_text
 from talk.pictures.tiles import paint_centred, paint_legend
 from tui.draw.frame import Frame, StyledText
@@ -49,8 +50,7 @@ def _workload_totals(scene: Scene) -> list[_WorkloadTotal]:
         _WorkloadTotal(f"{refused:,}", "", ("refused or timed out", "failed"), "warn" if refused else "faint"),
     ]  # fmt: skip
     if load.unreadable >= 0:
-        role = "bad" if load.unreadable else "good"
-        figures.append(_WorkloadTotal(f"{load.unreadable:,}", "", ("lost",), role))
+        figures.append(_audit_total(load))
     if (outage_us := current_outage_us(scene)) >= OUTAGE_MIN_US:
         captions = ("without an answer", "outage")
         return [*figures, _WorkloadTotal(f"{outage_us / SECOND:.1f}", "s", captions, "bad")]
@@ -120,3 +120,9 @@ def paint_kill_counts(scene: Scene, width: int, height: int) -> Frame:
     entries += [[(f"{n} ×{kills[n]}", "bad" if kills[n] else "faint")] for n in scene.view.nodes]
     paint_legend(frame, height // 2, entries)
     return frame
+
+
+def _audit_total(load: WorkloadCounted) -> _WorkloadTotal:
+    if load.unanswered and not load.lost:
+        return _WorkloadTotal(f"{load.unanswered:,}", "", ("unreadable",), "warn")
+    return _WorkloadTotal(f"{load.lost:,}", "", ("lost",), "bad" if load.lost else "good")

@@ -69,14 +69,16 @@ def longest_outage(evidence: ClusterStats, _args: MeasureArgs) -> MeasuredValue:
 
 
 def lost_writes(evidence: ClusterStats, _args: MeasureArgs) -> MeasuredValue:
-    """Count the lost writes: quiz answers that were acknowledged but couldn't be read back.
+    """Count the lost writes: quiz answers that were acknowledged, but that a read didn't return.
 
-    The count is unknown until an audit has finished reading the answers back.
+    The count is unknown until an audit has finished. It isn't 0 while some reads have failed.
     """
     load = evidence.since.load
     if load is None or not evidence.since.audits or load.unreadable < 0:
         return UNKNOWN
-    return MeasuredValue(float(load.unreadable), load.audited, "answers read back")
+    if load.unanswered and not load.lost:
+        return UNKNOWN
+    return MeasuredValue(float(load.lost), load.audited, "answers read back")
 
 
 def lost_writes_through_node(evidence: ClusterStats, args: MeasureArgs) -> MeasuredValue:
@@ -558,7 +560,7 @@ MEASURES: Final = _index_by_name(
     Measure("answers-failed", (), "", "answers that failed", failed_quiz_answers, noun="rejected"),
     Measure("availability", (), "%", "share of finished operations that succeeded", availability, ideal=100),
     Measure("silence", (), "s", "longest period without a successful operation", longest_outage),
-    Measure("lost", (), "", "acknowledged answers that the audit could not read back", lost_writes, noun="lost"),
+    Measure("lost", (), "", "acknowledged answers that the audit's reads did not return", lost_writes, noun="lost"),
     _parameterized_measure("lost-on", NODE, "", "lost answers that {} had acknowledged", lost_writes_through_node, noun="lost"),
     _parameterized_measure("outage-on", NODE, "s", "time for which the writes through {} have been failing", current_outage_of_node),
     _parameterized_measure("traced", ("EXAMPLE",), "", "arrows in the slide's sequence diagram of {}", traced_arrow_count),

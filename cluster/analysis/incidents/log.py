@@ -139,7 +139,11 @@ def update_incident_log(log: IncidentLog, fact: Fact) -> IncidentLog:
     if isinstance(payload, SiblingsKept | NameWon):
         return replace(log, incidents=tuple(with_merge_conflict(i, payload) for i in log.incidents))
     if isinstance(payload, WritesDiscarded):
-        return replace(log, incidents=_with_discarded_writes(log.incidents, payload.count))
+        if log.lives.node(fact.node).architecture == "majority":
+            return log  # An elected master discards only writes that it never acknowledged.
+        return replace(
+            log, incidents=_with_discarded_writes(log.incidents, fact.node, payload.count)
+        )
     if type(payload) in OBSERVED_KINDS:
         cluster = apply_fact_to_cluster(log.lives, fact, cast("ObservedPayload", payload))
     elif isinstance(payload, ElectionPayload) and log.lives.node(fact.node).elected is not None:
@@ -206,14 +210,19 @@ _OPENING: Final = frozenset((
 """Payload types that can open or reopen an incident."""
 
 
-def _with_discarded_writes(incidents: tuple[Incident, ...], count: int) -> tuple[Incident, ...]:
-    """Add discarded writes to the latest open incident whose nodes have come back."""
-    for index in reversed(range(len(incidents))):
-        incident = incidents[index]
-        if not incident.ended and incident.stage("back").began:
-            incident = replace(incident, discarded=incident.discarded + count)
-            return (*incidents[:index], incident, *incidents[index + 1 :])
-    return incidents
+def _with_discarded_writes(
+    incidents: tuple[Incident, ...], node: NodeId, count: int
+) -> tuple[Incident, ...]:
+    """Add the writes that a node discarded to the latest incident that involved it or, failing that,
+    to the latest one. A slow node can report them after the incident has ended.
+    """
+    returned = [incident for incident in incidents if incident.stage("back").began]
+    involved = [each for each in returned if node in each.subjects or each.sides]
+    if not returned:
+        return incidents
+    cause = (involved or returned)[-1]
+    updated = replace(cause, discarded=cause.discarded + count)
+    return tuple(updated if incident is cause else incident for incident in incidents)
 
 
 def _node_state_changed(before: ObservedNode, after: ObservedNode) -> bool:

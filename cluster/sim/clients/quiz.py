@@ -13,7 +13,7 @@ from random import Random
 from typing import Final
 
 from cluster.analysis.history import OperationOutcome
-from cluster.analysis.write_attempts import WriteAttempts
+from cluster.analysis.workload_ledger import WorkloadLedger
 from cluster.config import (
     MS,
     SECOND,
@@ -21,7 +21,6 @@ from cluster.config import (
 from cluster.effects import Response
 from cluster.facts import (
     RoomCounted,
-    WorkloadCounted,
 )
 from cluster.inputs import Request
 from cluster.messages import (
@@ -89,17 +88,10 @@ class QuizClients(KeyClients):
         self._rng = world.random.stream("players")
         self._ledger = [ExpectedAnswer() for _ in range(KEYS_MAX)]
         self._turn = 0
-        self._write_attempts = WriteAttempts()
+        self.totals = WorkloadLedger(world.now)
         self._skipped: tuple[str, ...] = ()
         """The nodes that refused the connection when the latest node was chosen."""
-        self.acknowledged = self.maybe = self.failed = 0
-        self._attempts = self._successes = 0
-        self.audited, self._unreadable = 0, -1
-        self._lost_key: str | None = None
-        """A lost key that every later sample includes, so that no sample overlooks a known loss."""
-        self._audits = 0
-        self.audits = 0
-        """Number of completed audits."""
+        self._started_audits = 0
         self.is_auditing = True
         """Whether audits start periodically, and report their results."""
         self.counts = 0
@@ -108,6 +100,27 @@ class QuizClients(KeyClients):
         """Whether each answer goes to the next node in turn, and is never retried on another node.
         Such players don't read, and an audit checks all their answers, so nodes are comparable.
         """
+
+    @property
+    def acknowledged(self) -> int:
+        return self.totals.acknowledged
+
+    @property
+    def maybe(self) -> int:
+        return self.totals.maybe
+
+    @property
+    def failed(self) -> int:
+        return self.totals.failed
+
+    @property
+    def audits(self) -> int:
+        return self.totals.audits
+
+    @property
+    def audited(self) -> int:
+        """Number of answers that the latest audit read back."""
+        return self.totals.audit.checked if self.totals.audit else 0
 
     def start(self) -> None:
         if self._every_us:
@@ -152,20 +165,16 @@ class QuizClients(KeyClients):
         op = self.history.begin_operation(
             key_index, "write", _key_name(key_index), self.now, value=value
         )
+        self.totals.begin(op)
 
         def on_done(op: KeyOperation) -> None:
             entry.busy = False
-            self._attempts += 1
+            self.totals.end(op)
             if op.outcome == "ok":
                 entry.acknowledged, entry.possible = value, set()
                 entry.context = op.acked_context or {}
-                self.acknowledged += 1
-                self._successes += 1
             elif op.outcome == "failed":
                 entry.possible.discard(value)
-                self.failed += 1
-            else:
-                self.maybe += 1
 
         request = PutRequest(
             _key_name(key_index).encode(), value.encode(), "text/plain", entry.context
@@ -188,16 +197,15 @@ class QuizClients(KeyClients):
         self.send_request(node, operation, request, after_attempt)
 
     def _read(self, key_index: int) -> None:
-        def on_done(op: KeyOperation) -> None:
-            self._attempts += 1
-            if op.outcome == "ok":
-                self._successes += 1
+        op = self._begin_read(key_index)
+        self.totals.begin(op)
+        self._send_read(op, self.totals.end)
 
-        self._send_read(key_index, on_done)
+    def _begin_read(self, key_index: int) -> KeyOperation:
+        return self.history.begin_operation(key_index, "read", _key_name(key_index), self.now)
 
-    def _send_read(self, key_index: int, on_done: Callable[[KeyOperation], None]) -> None:
-        op = self.history.begin_operation(key_index, "read", _key_name(key_index), self.now)
-        self.send_with_retries(op, GetRequest(_key_name(key_index).encode()), self._rng, on_done)
+    def _send_read(self, op: KeyOperation, on_done: Callable[[KeyOperation], None]) -> None:
+        self.send_with_retries(op, GetRequest(op.key.encode()), self._rng, on_done)
 
     def choose_node(self, rng: Random) -> str:
         """Choose a random node, or the next one that accepts connections, as the real client does."""
@@ -219,7 +227,9 @@ class QuizClients(KeyClients):
 
         def count(name: str, outcome: OperationOutcome) -> None:
             if operation.is_mutation:
-                self._write_attempts.record(NodeId(name), operation.key, outcome, began, self.now)
+                self.totals.write_attempts.record(
+                    NodeId(name), operation.key, outcome, began, self.now
+                )
 
         def on_result(result: Response | NoResponse) -> None:
             count(node, _write_outcome(result))
@@ -237,21 +247,8 @@ class QuizClients(KeyClients):
 
     def _emit_workload_totals(self) -> None:
         self._world.after(COUNT_US, self._emit_workload_totals)
-        self._world.emit(self._write_attempts.take_report(self.now, self.names))
-        self._world.emit(
-            WorkloadCounted(
-                acknowledged=self.acknowledged,
-                maybe=self.maybe,
-                failed=self.failed,
-                unreadable=self._unreadable,
-                audited=self.audited,
-                interval_us=COUNT_US,
-                attempts=self._attempts,
-                successes=self._successes,
-                audits=self.audits,
-            )
-        )
-        self._attempts = self._successes = 0
+        self._world.emit(self.totals.write_attempts.take_report(self.now, self.names))
+        self._world.emit(self.totals.take_totals(self.now, COUNT_US))
 
     # --- the audit -------------------------------------------------------------------------------
 
@@ -268,10 +265,10 @@ class QuizClients(KeyClients):
             i for i, e in enumerate(self._ledger) if e.acknowledged is not None and not e.busy
         ]
         self._rng.shuffle(indexes)
-        indexes.sort(key=lambda index: _key_name(index) != self._lost_key)
+        indexes.sort(key=lambda index: _key_name(index) != self.totals.lost_key)
         # Vary the sample size, so that consumers of the counts can distinguish successive audits.
-        self._audits += 1
-        chosen = indexes if self.is_pinned else indexes[: AUDIT_MAX + self._audits % 2]
+        self._started_audits += 1
+        chosen = indexes if self.is_pinned else indexes[: AUDIT_MAX + self._started_audits % 2]
         # A read that overlaps a write may return the earlier value.
         valid_before = {index: self._ledger[index].valid_values() for index in chosen}
         remaining = len(chosen)
@@ -287,16 +284,13 @@ class QuizClients(KeyClients):
             elif not acceptable & set(op.read_values):
                 lost.append(op.key)
             if not remaining and self.is_auditing and self._is_stable():
-                self.audited, self._unreadable = len(chosen), len(lost)
-                self._lost_key = min(lost, default=self._lost_key)
                 self._world.emit(
-                    self._write_attempts.audit_report(len(chosen), lost=lost, unreadable=unreadable)
+                    self.totals.record_audit(len(chosen), lost=lost, unanswered=unreadable)
                 )
-                self.audits += 1
 
         for index in chosen:
-            self._write_attempts.begin_audit_read(_key_name(index))
-            self._send_read(index, on_done)
+            self.totals.write_attempts.begin_audit_read(_key_name(index))
+            self._send_read(self._begin_read(index), on_done)
 
     # --- rooms -----------------------------------------------------------------------------------
 

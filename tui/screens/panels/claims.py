@@ -121,14 +121,14 @@ def _check_durability(scene: Scene) -> GuaranteeResult | None:
             outdated = "no audit since the fault"
             return GuaranteeResult("pending", NO_WRITE_LOST, outdated, outdated)
         return GuaranteeResult("yes", NO_WRITE_LOST, figure, f"0 of {load.audited:,} writes lost")
-    brief = f"{load.unreadable:,} of {load.audited:,} writes unreadable"
-    figure = f"{load.unreadable:,} missing {figure}"
-    return GuaranteeResult(
-        "open" if assessment.unconfirmed_writes else "no",
-        NO_WRITE_LOST,
-        figure,
-        brief,
-    )
+    mark: ClaimMark = "no"
+    count, state = assessment.lost_writes, "lost"
+    if not count:
+        mark, count = "open", assessment.unconfirmed_writes
+    if not assessment.lost_writes or assessment.unreachable:
+        state = "unreadable"
+    brief = f"{count:,} of {load.audited:,} writes {state}"
+    return GuaranteeResult(mark, NO_WRITE_LOST, f"{count:,} {state} {figure}", brief)
 
 
 def _check_writes_acknowledged(scene: Scene) -> GuaranteeResult | None:
@@ -204,6 +204,8 @@ def _check_no_discarded_writes(scene: Scene) -> GuaranteeResult | None:
         return None
     count = assess(scene.view, scene.now).discarded_writes
     figure = f"{counted(count, 'write')} discarded"
+    if sum(bool(incident.discarded) for incident in scene.view.incidents) > 1:
+        figure += " in all"  # The other panels count one incident.
     return GuaranteeResult("no" if count else "yes", "No acked write discarded", figure, figure)
 
 
@@ -233,7 +235,7 @@ def _check_data(assessment: Assessment) -> list[GuaranteeResult]:
     if assessment.architecture != "masterless" and not assessment.masters:
         return [GuaranteeResult("no", "A master is serving", "no master", "no master is serving")]
     if assessment.is_split and len(assessment.sides) <= _SIDES_MAX:
-        return [_check_side(side, len(assessment.replicas)) for side in assessment.sides]
+        return [_check_side(assessment, side) for side in assessment.sides]
     mark, figure = _rate_reachability(assessment)
     return [GuaranteeResult(mark, ALL_DATA_REACHABLE, figure, figure)]
 
@@ -241,7 +243,9 @@ def _check_data(assessment: Assessment) -> list[GuaranteeResult]:
 def _rate_reachability(assessment: Assessment) -> tuple[ClaimMark, str]:
     total = len(assessment.replicas)
     if assessment.unreachable:
-        word = "missing" if assessment.started_empty else "unreachable"
+        word = "may be missing" if assessment.started_empty else "unreachable"
+        if assessment.unreachable <= assessment.lost_partitions:
+            word = "lost"
         return "no", f"{len(assessment.unreachable)} of {total} partitions {word}"
     if assessment.unreadable:
         return "no", f"{len(assessment.unreadable)} of {total} partitions unreadable"
@@ -257,13 +261,16 @@ def _rate_reachability(assessment: Assessment) -> tuple[ClaimMark, str]:
     return "yes", f"{total} of {total} partitions readable"
 
 
-def _check_side(side: Side, partitions: int) -> GuaranteeResult:
+def _check_side(assessment: Assessment, side: Side) -> GuaranteeResult:
     """Report what one side can read. The check never passes, because the network is split."""
+    partitions = len(assessment.replicas)
     names, count = join_spaced(side.nodes, 4), len(side.readable)
     mark: ClaimMark = "open" if count == partitions else "no"
     share = f"{count} of {partitions}"
     if side.is_impaired and count:
         share = f"up to {share}"
+    elif assessment.started_empty - side.readable and side.writable:
+        share = f"at least {share}"  # A partition that started empty can still be complete.
     figure = f"{share} partitions"
     brief = f"{names} can read {share}"
     return GuaranteeResult(mark, f"Readable through {names}", figure, brief)
@@ -287,6 +294,6 @@ def _check_load_balance(scene: Scene) -> GuaranteeResult | None:
     replicas = replicas_per_member(ring).values()
     mean, most = sum(replicas) / len(replicas), max(replicas)
     bound = max(config.ring.load_slack, (int(mean * config.ring.load_slack) + 1) / mean)
-    figure = f"largest share {most / sum(replicas):.1%}"
+    figure = f"largest share {format_percent(most / sum(replicas), 1)}"
     text = f"Load within {bound:.2f} × the mean"
     return GuaranteeResult("yes" if most <= mean * bound + 1e-9 else "no", text, figure, figure)

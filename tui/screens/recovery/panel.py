@@ -10,7 +10,6 @@ strip uses short names. If those don't fit, it shows the stages near the current
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from functools import lru_cache
 from typing import Final, NamedTuple
 
@@ -102,9 +101,7 @@ def paint_incident_panel(
     later = _sort_countdowns_first(due)[0 if split else max(1, box.height - 2 - strip_rows) :]
     legend = _summarize_hidden_forecasts(later, box.width - 6)
     recovery = find_recovery(scene, incident, recent_only=True)
-    status, role = _panel_status_label(
-        scene, incident, merge_in_recovery_stages(stages, recovery) if recovery else stages
-    )
+    status, role = _panel_status_label(scene, incident)
     running = [s for s in recovery.stages if s.state == "running"] if recovery is not None else []
     if recovery is not None and running and role != "warn":
         status, role = [f"{recovery.subject} is recovering", "recovering"], "warn"
@@ -165,9 +162,7 @@ def _summarize_hidden_forecasts(forecasts: list[EventForecast], width: int) -> s
     return first_fitting([*texts, f"+{len(forecasts)} more"], width)
 
 
-def _panel_status_label(
-    scene: Scene, incident: Incident | None, stages: Sequence[IncidentStage | RecoveryStage]
-) -> StyledVariants:
+def _panel_status_label(scene: Scene, incident: Incident | None) -> StyledVariants:
     """Return the status text for the panel's border in several lengths, and its colour role."""
     if incident is None and _undetected_failed_node(scene):
         return ["not detected yet"], "warn"
@@ -184,14 +179,7 @@ def _panel_status_label(
     if incident.ended:
         return _outcome_text_variants(scene, incident, mark), role if incident.returned else "muted"
     age = f"{duration(scene.now - incident.began)} ago"
-    numbers = [
-        str(number)
-        for number, stage in enumerate(stages, 1)
-        if (stage.state == "running" if isinstance(stage, RecoveryStage) else stage.open)
-    ]
-    position = f"stage{'s' if len(numbers) > 1 else ''} {', '.join(numbers)} of {len(stages)}"
-    event = f"{fault_label(scene, incident)} {age}"
-    return [f"{event} · {position}" if numbers else event, event, age], "warn"
+    return [f"{fault_label(scene, incident)} {age}", age], "warn"
 
 
 def _undetected_failed_node(scene: Scene) -> NodeId | None:

@@ -81,8 +81,9 @@ def _describe_merge_after_netsplit(scene: Scene, incident: Incident | None) -> l
     if incident is None or not incident.sides or not incident.stage("back").began:
         return []
     if architecture_of(scene.view) != "masterless":
-        lost = sum(each.count for each in scene.view.court.discards if each.at >= incident.began)
-        return [f"{counted(lost, 'acknowledged write')} discarded"] * (lost > 0)
+        if not incident.discarded:
+            return []
+        return [f"{counted(incident.discarded, 'acknowledged write')} discarded"]
 
     def count(names: tuple[str, ...], noun: str) -> str:
         return "at least " * (len(names) == CONFLICTS_MAX) + counted(len(names), noun)

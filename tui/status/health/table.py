@@ -53,13 +53,12 @@ _DISAGREEMENT: Final = (
     "news-spreading",
 )
 _REPLICA_COUNTS: Final = ("replicas-available", "replicas-reduced", "replica-layout")
-_SERVICE: Final = (
+_PARTIAL_SERVICE: Final = (
     "client-effect/served",
-    "client-effect/none-served",
-    "client-effect/writes-fail",
     "client-effect/reads-fail",
     "client-effect/reads-incomplete",
 )
+_SERVICE: Final = (*_PARTIAL_SERVICE, "client-effect/none-served", "client-effect/writes-fail")
 _ROUTINE: Final = ("replicas-available", "client-rates")
 _NO_MASTER: Final = (
     "no-master/not-followed",
@@ -420,6 +419,7 @@ RULES: Final[tuple[Rule, ...]] = (
         "too-few-owners/below-quorum",
         description="Some keys have fewer reachable replicas than a request needs, and no fallback node can "
         "replace them.",
+        supersedes=(*_REPLICA_COUNTS, *_PARTIAL_SERVICE),
     ),
     _outage(
         "too-few-owners/owners-down",
@@ -442,8 +442,9 @@ RULES: Final[tuple[Rule, ...]] = (
         "critical",
         "Some partitions started empty, because every node that has their data was removed from "
         "the ring.",
-        supersedes=_REPLICA_COUNTS,
+        supersedes=(*_REPLICA_COUNTS, "client-effect/served", "client-effect/reads-incomplete"),
         state="UNAVAILABLE",
+        part="effect",
     ),
     Rule(
         "too-few-owners/requirement-unmet",

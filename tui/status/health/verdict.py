@@ -275,7 +275,7 @@ class _Layout(NamedTuple):
         """
         causes = [entry for entry in entries if entry.rule.part == "cause"]
         effects = [entry for entry in entries if entry.rule.part == "effect"]
-        if not causes or not effects or entries[0].rule.explains_itself:
+        if not effects or entries[0].rule.explains_itself:
             return []
         if assess(self.view, self.now).is_external:
             return []

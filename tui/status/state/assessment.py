@@ -136,7 +136,7 @@ class Assessment(Struct, frozen=True, kw_only=True):
     wiped: tuple[NodeId, ...]
     """The nodes that restarted without data, if so many did that keys might be lost."""
     lost_writes: int
-    """Number of acknowledged writes that the workload couldn't read back."""
+    """Number of acknowledged writes that a successful read of the workload didn't return."""
     unconfirmed_writes: int
     """Number of writes that the audit couldn't confirm, for example because it ran too early."""
     discarded_writes: int
@@ -300,7 +300,7 @@ def _count_lost_and_unconfirmed_writes(view: ClusterView) -> tuple[int, int]:
         return 0, 0
     if write_audit_ran_before_recovery(view):
         return 0, view.load.unreadable
-    return view.load.unreadable, 0
+    return view.load.lost, view.load.unanswered
 
 
 @lru_cache(maxsize=8)

@@ -61,9 +61,14 @@ def _is_cut_link_needed(
 ) -> bool:
     """Return whether a cut link separates a coordinator from replicas that it needs."""
     cut_peers = _cut_peers(view, nodes)
-    if architecture_of(view) != "masterless":
-        return master in cut_peers
     quorum = max(write_and_read_quorums(view))
+    architecture = architecture_of(view)
+    if architecture != "masterless":
+        lost = cut_peers.get(master, set()) if master else set()
+        if architecture == "majority":
+            return bool(lost) and len(nodes) - len(lost) < quorum
+        # Only the master of `primary` waits for another node, the worker that stores the key.
+        return architecture == "primary" and bool(lost)
     for peers, names in product(cut_peers.values(), set(holders)):
         if not peers.isdisjoint(names) and len(set(names) - peers) < quorum:
             return True

@@ -102,7 +102,8 @@ def missing_data_text(incident: Incident) -> str:
         count = len(incident.unrestored)
     if not count:
         return ""
-    return f"{counted(count, 'partition')} missing"
+    # The new owners can't know whether the copies that they found are complete.
+    return f"{counted(count, 'partition')} {'missing' if incident.wiped else 'may be missing'}"
 
 
 def detection_time_us(incident: Incident) -> int:

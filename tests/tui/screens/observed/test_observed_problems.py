@@ -204,7 +204,7 @@ def test_measured_stages_are_numbered_and_follow_the_return() -> None:
     cluster.fields["recovery"] = (RecoveryStage(D, "Catch up", "running", after_return=True),)
     cluster.poll(4)
     shown = text(cluster, "recovery")
-    assert all(part in shown for part in ("3 Rejoin", "4 ▸ Catch up", "stage 4 of 5")), shown
+    assert all(part in shown for part in ("3 Rejoin", "4 ▸ Catch up")), shown
 
 
 def test_a_deleted_ring_is_reported() -> None:

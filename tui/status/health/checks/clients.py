@@ -37,13 +37,18 @@ def check_client_effect(assessment: Assessment) -> Iterator[Finding]:
     if not serving:
         yield _effect("none-served", "All reads and writes fail", "All requests fail")
     elif failing:
-        yield _failing_nodes_finding(failing, serving)
+        yield _failing_nodes_finding(assessment, failing, serving)
     else:
         yield _service_finding(assessment)
 
 
-def _failing_nodes_finding(failing: list[NodeId], serving: list[NodeId]) -> Finding:
+def _failing_nodes_finding(
+    assessment: Assessment, failing: list[NodeId], serving: list[NodeId]
+) -> Finding:
     names = joined(failing, NAMES_MAX)
+    if any(side.is_impaired and side.writable for side in assessment.sides):
+        text = f"Requests fail through {names}, and can time out elsewhere"
+        return _effect("some-nodes-fail", text, "Requests fail or time out", nodes=failing)
     return _effect(
         "some-nodes-fail",
         f"Requests fail through {names}, but not through {joined(serving, NAMES_MAX)}",

@@ -14,7 +14,7 @@ from tui.status.health.checks.clients import INCOMPLETE_READS, failing_reads_tex
 from tui.status.health.statements import ACCEPT_LOSS, info_finding, sorted_nodes
 from tui.status.state.assessment import Assessment
 from tui.status.state.client_writes import write_findings
-from tui.status.state.losses import has_forgotten, permanent_losses
+from tui.status.state.losses import has_forgotten, permanent_losses, write_audit_ran_before_recovery
 from tui.status.state.observed import ring_availability, ring_title
 from tui.status.state.system import traits_of
 from tui.view.format import counted, duration, joined, singular_or_plural
@@ -39,7 +39,7 @@ def check_write_audit(assessment: Assessment) -> Iterator[Finding]:
             "data-lost",
             f"{assessment.lost_writes:,} acknowledged writes {state}",
             subcode="audit-failed",
-            summary=f"{writes} were acknowledged but cannot be read",
+            summary=f"{writes} {state}, although they were acknowledged",
             short=f"{writes} {state}",
         )
     if assessment.unconfirmed_writes:
@@ -49,7 +49,7 @@ def check_write_audit(assessment: Assessment) -> Iterator[Finding]:
             "audit-early",
             f"{share} sampled writes were unreadable {age} ago",
             f"{share} writes were unreadable {age} ago",
-            detail="before the recovery finished",
+            detail="before the recovery finished" if write_audit_ran_before_recovery(view) else "",
         )
 
 

@@ -254,8 +254,14 @@ def check_discarded_writes(assessment: Assessment) -> Iterator[Finding]:
     if assessment.discarded_writes:
         noun, subcode = "acknowledged write", "acknowledged"
     by_master: dict[NodeId, Counter[NodeId]] = {}
-    for discard in assessment.view.court.discards:
-        if assessment.now - discard.at < RECENT_CHANGE_US:
+    discards = assessment.view.court.discards
+    if not discards or assessment.now - discards[-1].at >= RECENT_CHANGE_US:
+        return
+    # The count covers a whole incident, like the one on the Recovery tab.
+    starts = [incident.began for incident in assessment.view.incidents if incident.discarded]
+    since = max(starts, default=assessment.now - RECENT_CHANGE_US)
+    for discard in discards:
+        if discard.at >= since:
             by_master.setdefault(discard.master, Counter())[discard.node] += discard.count
     for master, counts in by_master.items():
         short = f"{joined(list(counts))} discarded {counted(counts.total(), noun)}"
