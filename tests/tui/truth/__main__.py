@@ -6,7 +6,7 @@ from argparse import ArgumentParser
 from tests.tui.truth.checks import false_statements
 from tests.tui.truth.data_checks import false_statements_in
 from tests.tui.truth.run import Run, setup_of
-from tests.tui.truth.scenarios import draw_scenario, draw_wipes
+from tests.tui.truth.scenarios import draw_commands, draw_scenario, draw_wipes
 
 parser = ArgumentParser(description=__doc__)
 parser.add_argument("first", type=int, help="First seed")
@@ -17,6 +17,7 @@ parser.add_argument(
     help="Use the simulator's fault schedules, and press the footer's keys",
 )
 parser.add_argument("--wipes", action="store_true", help="Wipe several nodes of a small cluster")
+parser.add_argument("--commands", action="store_true", help="Overlap any two fault commands")
 options = parser.parse_args()
 seeds = range(options.first, options.last + 1)
 failed = 0
@@ -26,7 +27,8 @@ for seed in seeds:
         title = f"{setup.nodes} nodes, {setup.architecture}, {setup.faults}"
         found = false_statements(Run(setup))
     else:
-        scenario = draw_wipes(seed) if options.wipes else draw_scenario(seed)
+        draw = draw_commands if options.commands else draw_scenario
+        scenario = draw_wipes(seed) if options.wipes else draw(seed)
         title = scenario.title
         found = false_statements_in(scenario)
     failed += bool(found)

@@ -5,13 +5,17 @@ requests. Each check yields a message for every false statement in one frame.
 from __future__ import annotations
 
 import re
-from collections.abc import Collection
 from typing import Final
 
+from msgspec.structs import replace
+
+from cluster.analysis.incidents.model import Incident
 from cluster.values.members import NodeId
 from tests.tui.truth.checks import Faults, hint_counts, node_states, replica_counts
 from tests.tui.truth.scenario_run import Observation, ScenarioRun
 from tests.tui.truth.scenarios import Scenario
+from tests.tui.truth.value_checks import drawn_values
+from tests.tui.truth.verdict_checks import can_time_out, cause, effect, mistaken_cause
 from tui.screens.panels.claims import NO_WRITE_LOST, check_guarantees
 from tui.screens.panels.cluster_picture.summary import summarise_cluster
 from tui.screens.panels.forecast import RECONNECTED, upcoming_events
@@ -19,16 +23,15 @@ from tui.screens.panels.stages import displayed_incident, incident_stages, stage
 from tui.status.health.cluster_state import cluster_state
 from tui.status.health.verdict import brief_verdict
 from tui.status.state.assessment import assess
+from tui.status.text.incident_summary import missing_data_text
 
 _ABOUT_DATA: Final = re.compile(r"[Qq]uorum|data|readable")
+_WARNS_OF_FAILURES: Final = re.compile(r"time out|[Rr]equests[^.]* fail|up to \d")
+_WARNS_OF_MISSING_DATA: Final = re.compile(r"may be missing|at least \d|partitions lost")
 
 
 def _node_names(text: str) -> set[str]:
     return set(re.findall(r"\bn\d+\b", text))
-
-
-def _has_cut_link(run: ScenarioRun, side: Collection[NodeId]) -> bool:
-    return any(run.world.network.is_cut(one, other) for one in side for other in side)
 
 
 def _ticked_checks(seen: Observation) -> list[str]:
@@ -74,11 +77,15 @@ def ticked_stages(run: ScenarioRun, seen: Observation) -> Faults:
 
 
 def false_losses(run: ScenarioRun, seen: Observation) -> Faults:
-    """Check that data isn't called missing while all of it has been on running nodes."""
+    """Check that data isn't called missing while all of it has been on running nodes. It may be
+    missing only if a write quorum of its owners was absent.
+    """
     if any(each.missing for each in run.observations):
         return
     for incident in seen.scene.view.incidents:
-        if incident.ended and incident.missing_partitions:
+        if not (incident.ended and incident.missing_partitions):
+            continue
+        if "may be" not in missing_data_text(incident) or not run.has_lost_a_write_quorum():
             yield f"no data was ever missing, but the incident of {incident.subject} says so"
 
 
@@ -97,14 +104,21 @@ def narrow_verdict(_run: ScenarioRun, seen: Observation) -> Faults:
             yield f"the verdict is cut off in a terminal of 40 columns: {text}"
 
 
+def _identity(incident: Incident) -> tuple[NodeId, int, str, int]:
+    """Identify an incident. Packet loss can cause several that begin with the same fault."""
+    return incident.subject, incident.began, incident.fault, incident.stage("suspected").began
+
+
 def finished_incidents(run: ScenarioRun, seen: Observation) -> Faults:
-    """Check that only the return of its node changes a finished incident."""
+    """Check that only the return of its node, or a late report of discarded writes, changes a finished incident."""
     before = run.observations[-2].scene
-    current = {(i.subject, i.began, i.fault): i for i in seen.scene.view.incidents}
+    current = {_identity(i): i for i in seen.scene.view.incidents}
     for old in before.view.incidents:
-        new = current.get((old.subject, old.began, old.fault))
+        new = current.get(_identity(old))
         if not old.ended:
             continue
+        if new is not None and new.discarded > old.discarded:
+            old = replace(old, discarded=new.discarded)
         if new is not None and not old.stage("back").began and old.subject in seen.running:
             for stage in old.stages:
                 if stage.ended and stage.name != "one view" and stage != new.stage(stage.name):
@@ -141,6 +155,15 @@ def one_value_per_quantity(_run: ScenarioRun, seen: Observation) -> Faults:
             yield f"the ring's title says {title[0]}, but its legend says {entry.partitions}"
 
 
+def discarded_writes(_run: ScenarioRun, seen: Observation) -> Faults:
+    counts = re.findall(
+        r"discarded (\d+) acknowledged|(\d+) (?:acknowledged )?writes? discarded", seen.recovery_tab
+    )
+    values = {"".join(match) for match in counts}
+    if len(values) > 1 and "discarded in all" not in seen.recovery_tab:
+        yield f"one screen counts {sorted(values)} discarded writes"
+
+
 def reads(run: ScenarioRun, seen: Observation) -> Faults:
     unread = run.partitions.difference(*(each.read for each in run.requests.values()))
     for text in filter(_ABOUT_DATA.search, _ticked_checks(seen)):
@@ -156,49 +179,29 @@ def green_ring(run: ScenarioRun, seen: Observation) -> Faults:
 
 
 def sides(run: ScenarioRun, seen: Observation) -> Faults:
-    """Check the partitions that the Sides and Checks panels call readable and writable."""
-    assessment = assess(seen.scene.view, seen.scene.now)
-    for side in assessment.sides:
+    """Check the partitions that the Sides and Checks panels call readable and writable.
+
+    A difference needs both a reason in the simulator and a warning on the screen.
+    """
+    figures = [f"{claim.text}: {claim.figure}" for claim in check_guarantees(seen.scene)]
+    screen = " ".join((seen.verdict, *figures))
+    for side in assess(seen.scene.view, seen.scene.now).sides:
         requests = run.requests.get(frozenset(side.nodes))
         if requests is None:
             yield f"the side {side.nodes} doesn't exist"
             continue
-        is_cut = _has_cut_link(run, side.nodes)
-        if side.is_impaired != is_cut and run.scenario.architecture != "primary":
-            yield f"the side {side.nodes} is impaired: {side.is_impaired}, but cut: {is_cut}"
-        # Nodes also report a partition if an unreachable node owned it only briefly, because that
-        # node might have accepted writes. A leftover copy can then still have the marker.
-        uncertain = assessment.started_empty - side.readable
-        for verb, shown, real in (
-            ("read", side.readable, requests.read - uncertain),
-            ("write", side.writable, requests.written),
+        may_fail = can_time_out(run, side.nodes) and _WARNS_OF_FAILURES.search(screen)
+        read = requests.read - side.readable
+        if _WARNS_OF_MISSING_DATA.search(screen):
+            read = {p for p in read if not run.was_owned_by_absent_node(p, side.nodes)}
+        for verb, failed, unexpected in (
+            ("read", side.readable - requests.read, read),
+            ("write", side.writable - requests.written, requests.written - side.writable),
         ):
-            if shown - real and not side.is_impaired:
-                yield f"failed to {verb} {sorted(shown - real)} through {requests.node}"
-            if real - shown:
-                yield f"unexpectedly able to {verb} {sorted(real - shown)} through {requests.node}"
-
-
-def verdict(run: ScenarioRun, seen: Observation) -> Faults:
-    view, now = seen.scene.view, seen.scene.now
-    text = brief_verdict(view, now, 120).text
-    failing = {name for side, each in run.requests.items() if not each.written for name in side}
-    if failing and cluster_state(view, now) == "HEALTHY":
-        yield f"the badge is HEALTHY, but writes through {sorted(failing)} fail"
-    if failing and re.search(r"(?:[Bb]oth|[Aa]ll) sides accept writes", text):
-        yield f"writes through {sorted(failing)} fail, but the verdict says: {text}"
-    # The subjects of the sentences that say who rejects requests.
-    subjects = re.findall(r"(?:^|\. )((?:n\d+,? (?:and )?)+)[^.]*?rejects? ", text)
-    blamed = _node_names(" ".join(subjects))
-    succeeding: set[NodeId] = set()
-    for side, each in run.requests.items():
-        if each.written:
-            succeeding.update([each.node] if _has_cut_link(run, side) else side)
-    if blamed & succeeding:
-        yield f"writes through {sorted(blamed & succeeding)} succeed, but the verdict says: {text}"
-    is_uniform = not any(_has_cut_link(run, side) for side in run.requests)
-    if blamed and blamed != failing == seen.running and is_uniform:
-        yield f"every write fails, but the verdict says: {text}"
+            if failed and not may_fail:
+                yield f"failed to {verb} {sorted(failed)} through {requests.node}: {screen}"
+            if unexpected:
+                yield f"unexpectedly able to {verb} {sorted(unexpected)} through {requests.node}: {screen}"
 
 
 FRAME_CHECKS: Final = (
@@ -210,8 +213,12 @@ FRAME_CHECKS: Final = (
     finished_incidents,
     explanations,
     one_value_per_quantity,
+    discarded_writes,
+    drawn_values,
+    cause,
+    mistaken_cause,
 )
-REQUEST_CHECKS: Final = (reads, green_ring, sides, verdict)
+REQUEST_CHECKS: Final = (reads, green_ring, sides, effect)
 
 
 def _check_frame(run: ScenarioRun) -> Faults:
@@ -234,4 +241,9 @@ def false_statements_in(scenario: Scenario) -> list[str]:
     for _ in run.scenes():
         for text in _check_frame(run):
             found.setdefault(re.sub(r"\d+", "", text)[:30], f"at {run.elapsed_s} s: {text}")
+    if not run.cards_checked and scenario.nodes <= 5:
+        found["values"] = "no value was drawn"
+    verdict = run.end_all_faults()
+    if "HEALTHY" not in verdict and not run.can_have_lost_data():
+        found["healing"] = f"all faults have ended without a loss, but the verdict says: {verdict}"
     return list(found.values())

@@ -13,11 +13,12 @@ from cluster.config import MS, SECOND, ArchitectureName
 from cluster.facts import MessageReceived, MessageSent
 from cluster.sim.faults import TimedFault
 from cluster.sim.interactive.commands import Setup
-from cluster.sim.interactive.session import InteractiveSim
+from cluster.sim.interactive.session import HARMLESS, InteractiveSim
 from cluster.sim.options import LOSSY_SCHEDULES, NAMES, REPORTED_FAILURE_NODES
 from cluster.sim.simulator import START
-from cluster.store.ring import Ring
+from cluster.store.ring import Ring, partition_of
 from cluster.values.members import NodeId
+from cluster.values.versions import Versions
 from tui.fold.fold import fold
 from tui.scene import Scene
 from tui.view.model import ClusterView
@@ -51,6 +52,8 @@ class Truth(NamedTuple):
     group to another.
     """
     has_faults: bool
+    followed: dict[NodeId, Versions]
+    """The record of the followed key on each disk that has one."""
 
 
 def setup_of(seed: int) -> Setup:
@@ -115,8 +118,28 @@ class Run:
             sides = [*(s for s in sides if s not in near), frozenset({name}).union(*near)]
         # These schedules drop packets even when no other fault is active.
         is_lossy = self.simulation.setup.faults in LOSSY_SCHEDULES
-        has_faults = is_lossy or not self.simulation.faults.has_no_active_faults
-        return Truth(self.world.now, running, frozenset(sides), has_faults)
+        has_faults = is_lossy or bool(self.active_faults())
+        return Truth(self.world.now, running, frozenset(sides), has_faults, self._followed())
+
+    def _followed(self) -> dict[NodeId, Versions]:
+        key = self.simulation.copies.key.encode()
+        partition = partition_of(key, self.world.config.ring.partitions)
+        records = {
+            name: host.disk.record(partition, key) for name, host in self.world.hosts.items()
+        }
+        return {name: record.versions for name, record in records.items() if record}
+
+    def active_faults(self) -> list[TimedFault]:
+        """Return the faults that are in effect. A node that has joined or left isn't a fault."""
+        episodes = self.simulation.faults.active_episodes()
+        return [episode for episode in episodes if episode.kind not in HARMLESS]
+
+    def has_unreliable_packets(self) -> bool:
+        return any(fault.kind in ("loss", "delay") for fault in self.active_faults())
+
+    def has_had_other_faults(self) -> bool:
+        """Return whether anything but the active faults has ever been injected."""
+        return len(self.simulation.faults.begun) > len(self.active_faults())
 
     def last(self, span_us: int = REPORT_US) -> list[Truth]:
         return self.truths[-(span_us // STEP_US) - 1 :]

@@ -2,24 +2,28 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+import re
+from collections.abc import Collection, Iterator
 from functools import cached_property
 from typing import Final
-from unittest.mock import patch
 
 from cluster.config import SECOND
-from cluster.sim.interactive import session
 from cluster.sim.interactive.commands import Setup
 from cluster.values.fault_actions import parse_fault, toggle_if_repeated
 from cluster.values.members import ALIVE, SUSPECT, NodeId
 from tests.tui.truth.data import Requests, marker_holders
 from tests.tui.truth.run import FORMED_US, Run
 from tests.tui.truth.scenarios import Scenario
+from tui.draw.frame import Frame
 from tui.scene import Scene
 from tui.screens.registry import paint_screen
 
 SETTLED_S: Final = 4
 """Seconds after a command from which requests are compared with the screens."""
+PROBES_MAX: Final = 3
+"""Maximum number of times that the requests are sent after one wait."""
+HEALING_S: Final = 30
+"""Seconds after the end of all faults within which the badge must be healthy."""
 
 
 class Observation:
@@ -36,6 +40,19 @@ class Observation:
     def recovery_tab(self) -> str:
         return "\n".join(paint_screen("recovery", self.scene, 120, 36).lines())
 
+    @cached_property
+    def overview(self) -> Frame:
+        return paint_screen("home", self.scene, 120, 36)
+
+    @cached_property
+    def narrow_overview(self) -> Frame:
+        return paint_screen("home", self.scene, 80, 24)
+
+    @cached_property
+    def verdict(self) -> str:
+        """The badge and the verdict, as they are drawn in 80 columns."""
+        return " ".join(self.narrow_overview.lines()[1].split())
+
 
 class ScenarioRun(Run):
     def __init__(self, scenario: Scenario) -> None:
@@ -46,9 +63,12 @@ class ScenarioRun(Run):
             architecture=scenario.architecture,
             answers_per_s=scenario.operations_per_s,
             replicas=scenario.replicas,
+            partitions=scenario.partitions,
+            background_writes=True,
         )
-        with patch.object(session, "PARTITIONS", ((scenario.nodes, scenario.partitions),)):
-            super().__init__(setup)
+        super().__init__(setup)
+        self.cards_checked = 0
+        """Number of drawn values that were compared with a disk."""
         self.scenario = scenario
         self.partitions = set(range(self.world.config.ring.partitions))
         self.observations: list[Observation] = []
@@ -68,14 +88,70 @@ class ScenarioRun(Run):
                 self.simulation.apply_action(toggle_if_repeated(parse_fault(step)))
                 continue
             for second in range(1, step + 1):
-                self.requests = {}
-                if SETTLED_S <= second == step and self._are_faults_detected():
-                    self.requests = self._send_requests()
-                self._advance(SECOND)
-                if self.requests and self.scenario.architecture == "primary":
-                    self._advance(SECOND)  # The master serves one request at a time.
-                self.observations.append(Observation(self))
-                yield self.observations[-1].scene
+                yield self._observe_next_second(sends_requests=SETTLED_S <= second == step)
+            # Requests that overlap a change can match either frame, so they are repeated.
+            for _ in range(PROBES_MAX - 1):
+                if self.requests and self._has_verdict_changed():
+                    yield self._observe_next_second(sends_requests=True)
+
+    def _observe_next_second(self, *, sends_requests: bool) -> Scene:
+        self.requests = {}
+        if sends_requests and self._are_faults_detected():
+            self.requests = self._send_requests()
+        self._advance(SECOND)
+        if self.requests and self.scenario.architecture == "primary":
+            self._advance(SECOND)  # The master serves one request at a time.
+        self.observations.append(Observation(self))
+        return self.observations[-1].scene
+
+    def _has_verdict_changed(self) -> bool:
+        before, after = (re.sub(r"\b\d+", "", each.verdict) for each in self.observations[-2:])
+        return before != after
+
+    def end_all_faults(self) -> str:
+        """End the remaining faults, wait for a healthy badge, and return the last verdict."""
+        for fault in self.active_faults():
+            self.simulation.faults.try_heal_fault(fault.number)
+        verdict = ""
+        for _ in range(HEALING_S):
+            self._advance(SECOND)
+            verdict = Observation(self).verdict
+            if "HEALTHY" in verdict:
+                break
+        return verdict
+
+    def can_have_lost_data(self) -> bool:
+        """Return whether a write quorum of disks was erased, or a master discarded writes."""
+        erased = {loss.node for loss in self.simulation.faults.losses}
+        if self.scenario.architecture == "failover" and self.view.court.discards:
+            return True
+        if self.scenario.architecture in ("single", "primary", "failover"):
+            # These acknowledge a write that only the master or one worker has.
+            return any(
+                name in node.ring.members
+                for truth in self.truths
+                for node in truth.running.values()
+                for name in erased
+            )
+        if self.scenario.architecture == "majority":
+            return 2 * len(erased) >= self.scenario.nodes
+        return len(erased) >= self.world.config.data.write_quorum
+
+    def has_lost_a_write_quorum(self) -> bool:
+        """Return whether enough owners of a partition to acknowledge a write were ever absent."""
+        for truth in self.truths:
+            for side in truth.sides:
+                for owners in truth.running[min(side)].ring.owners:
+                    if len(set(owners) - side) >= self.world.config.data.write_quorum:
+                        return True
+        return False
+
+    def was_owned_by_absent_node(self, partition: int, side: Collection[NodeId]) -> bool:
+        """Return whether an erased disk, or a node outside `side`, can have had writes to a partition."""
+        absent = set(self.world.hosts).difference(side)
+        absent.update(loss.node for loss in self.simulation.faults.losses)
+        rings = (node.ring for truth in self.truths for node in truth.running.values())
+        return any(not absent.isdisjoint(ring.owners[partition]) for ring in rings)
 
     def _are_faults_detected(self) -> bool:
         """Return whether each node considers exactly the nodes of its side alive. Until then,
@@ -94,7 +170,10 @@ class ScenarioRun(Run):
     def _send_requests(self) -> dict[frozenset[NodeId], Requests]:
         sent: dict[frozenset[NodeId], Requests] = {}
         for side in sorted(self.truths[-1].sides, key=min):
-            requests = sent[side] = Requests(self.world, self.rng.choice(sorted(side)))
+            # A node at a cut link is the most likely one to fail.
+            is_cut = self.world.network.is_cut
+            ends = [a for a in side if any(is_cut(a, b) or is_cut(b, a) for b in side)]
+            requests = sent[side] = Requests(self.world, self.rng.choice(sorted(ends or side)))
             requests.read_markers()
             requests.write("probe")
         return sent

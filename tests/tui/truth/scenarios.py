@@ -102,6 +102,53 @@ def draw_wipes(seed: int) -> Scenario:
     )
 
 
+COMMANDS: Final[dict[str, tuple[Step, ...]]] = {
+    "kill": ("kill {a}", 5, "start {a}", 4),
+    "wipe": ("wipe {a}", 5, "start {a}", 4),
+    "pause": ("pause {a}", 5, "resume {a}", 4),
+    "add": ("add", 4),
+    "drain": ("drain {spare}", 4),
+    "leave": ("leave {spare}", 5),
+    "cut": ("cut {a} {b}", 4, "heal", 4),
+    "one-way": ("cut {a} > {b}", 4, "reconnect", 4),
+    "isolate": ("isolate {a}", 6, "undo", 4),
+    "split": ("split {a},{b}", 6, "heal", 4),
+    "lose": ("lose 20%", 4, "lose nothing", 4),
+    "slow": ("slow {a} 200ms", 4, "slow {a} nothing", 4),
+}
+"""Every fault command, with the command that ends it. `spare` is never the first master."""
+
+
+def command_scenario(name: str, seed: int) -> Scenario:
+    """Return a scenario with the steps of one entry of `COMMANDS`. The seed selects the architecture."""
+    rng = Random(f"{name}{seed}")
+    return _with_nodes(COMMANDS[name], rng, ARCHITECTURES[seed % len(ARCHITECTURES)], seed)
+
+
+def draw_commands(seed: int) -> Scenario:
+    """Return a scenario in which one entry of `COMMANDS` happens during another."""
+    rng = Random(seed)
+    outer, inner = rng.sample(sorted(COMMANDS), 2)
+    first, wait, *repair = COMMANDS[outer]
+    # Only the first command of `inner` runs, because its repair could also end the outer fault.
+    second, second_wait = COMMANDS[inner][:2]
+    second = str(second).replace("{a}", "{c}").replace("{spare}", "{other_spare}")
+    steps = (first, wait, second, second_wait, *repair)
+    return _with_nodes(steps, rng, rng.choice(("masterless", *ARCHITECTURES)), seed)
+
+
+def _with_nodes(
+    steps: tuple[Step, ...], rng: Random, architecture: ArchitectureName, seed: int
+) -> Scenario:
+    nodes = rng.choice((5, 5, 6, 9))
+    spare, other_spare = rng.sample([f"n{number}" for number in range(2, nodes + 1)], 2)
+    others = [f"n{n}" for n in range(1, nodes + 1) if f"n{n}" not in (spare, other_spare)]
+    a, b, c = rng.sample(others, 3)
+    names = {"a": a, "b": b, "c": c, "spare": spare, "other_spare": other_spare}
+    steps = tuple(step.format(**names) if isinstance(step, str) else step for step in steps)
+    return Scenario(steps, nodes=nodes, architecture=architecture, seed=seed, partitions=16)
+
+
 _KILL_AND_SPLIT: Final = ("kill n3", 4, "partition n1,n2", 13)
 EXAMPLES: Final = {
     "two-kills": Scenario(("kill n2", "kill n3", 12, "start n2", 5)),
@@ -127,6 +174,19 @@ EXAMPLES: Final = {
         partitions=16,
     ),
     "late-suspicion": draw_scenario(108),
+    "transfer-ends-during-requests": draw_scenario(34),
+    "briefly-owned": draw_scenario(27),
+    "cut-to-the-master": Scenario(("cut n5 n1", 5), architecture="single", partitions=16),
+    "leave-beside-pauses": Scenario(
+        ("pause n7", 1, "pause n6", 1, "leave n3", 4, 8), nodes=9, seed=616
+    ),
+    "late-discard": Scenario(
+        ("partition n3,n2", 4, "slow n2 1500ms", 14, "heal", 1, "slow n2 nothing", 7),
+        nodes=4,
+        architecture="failover",
+        seed=609,
+        partitions=16,
+    ),
     "cut-inside-a-side": Scenario(("partition n1,n2", "cut n3,n4", 8), partitions=16),
     "wiped-in-split": Scenario(
         ("partition n1", "wipe n1", 5, "start n1", 6), architecture="single", partitions=16
