@@ -70,6 +70,7 @@ class ScenarioRun(Run):
         self.cards_checked = 0
         """Number of drawn values that were compared with a disk."""
         self.scenario = scenario
+        self._must_repeat_requests = False
         self.partitions = set(range(self.world.config.ring.partitions))
         self.observations: list[Observation] = []
         self.requests: dict[frozenset[NodeId], Requests] = {}
@@ -87,11 +88,11 @@ class ScenarioRun(Run):
             if isinstance(step, str):
                 self.simulation.apply_action(toggle_if_repeated(parse_fault(step)))
                 continue
+            self._must_repeat_requests = False
             for second in range(1, step + 1):
                 yield self._observe_next_second(sends_requests=SETTLED_S <= second == step)
-            # Requests that overlap a change can match either frame, so they are repeated.
             for _ in range(PROBES_MAX - 1):
-                if self.requests and self._has_verdict_changed():
+                if self._must_repeat_requests:
                     yield self._observe_next_second(sends_requests=True)
 
     def _observe_next_second(self, *, sends_requests: bool) -> Scene:
@@ -102,7 +103,20 @@ class ScenarioRun(Run):
         if self.requests and self.scenario.architecture == "primary":
             self._advance(SECOND)  # The master serves one request at a time.
         self.observations.append(Observation(self))
+        # Requests that overlap a change can match either frame. A transfer after a ring change can
+        # even begin and end between the two frames.
+        self._must_repeat_requests = bool(self.requests) and self._has_verdict_changed()
+        if self.requests and self._has_ring_changed():
+            self.requests, self._must_repeat_requests = {}, True
         return self.observations[-1].scene
+
+    def _has_ring_changed(self) -> bool:
+        span_us = self.world.now - self.observations[-2].scene.now
+        first, *later = (
+            {name: node.ring.digest for name, node in truth.running.items()}
+            for truth in self.last(span_us)
+        )
+        return any(rings != first for rings in later)
 
     def _has_verdict_changed(self) -> bool:
         before, after = (re.sub(r"\b\d+", "", each.verdict) for each in self.observations[-2:])

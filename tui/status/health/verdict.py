@@ -462,7 +462,10 @@ class _Layout(NamedTuple):
         for sentence in wordings:
             if form.fits_in_line([sentence]):
                 return sentence
-        for text in filter(None, (finding.short, finding.impact, _shortest_text(entry))):
+        shortest = _shortest_text(entry)
+        if not shortest and not assess(self.view, self.now).is_external:
+            shortest = self._shortest_cause(entry)
+        for text in filter(None, (finding.short, finding.impact, shortest)):
             bare = _Sentence(entry, text + form.end)
             wordings.append(self._labelled(bare))
         for sentence in wordings:

@@ -181,7 +181,7 @@ def check_stranded_partitions(assessment: Assessment) -> Iterator[Finding]:
         subcode="owners-removed",
         short=INCOMPLETE_READS
         if assessment.accepts_every_write
-        else "Reads can miss earlier writes",
+        else "Requests can fail or miss data",
         summary=f"{impact}: {cause}",
         next_step=f"start or reconnect {joined(names)} with the original data, or run {ACCEPT_LOSS} to give up those writes",
     )

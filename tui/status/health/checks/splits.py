@@ -38,6 +38,8 @@ NAMED_MAX: Final = 60
 """Maximum width in columns of the node names that describe a split. Longer names are abbreviated to
 their distinguishing parts.
 """
+_NAMES_MAX: Final = 3
+"""The most rejecting nodes that a short text lists by name."""
 _SHORT_SPLIT_MAX: Final = 60
 """Columns that an 80-column dashboard has for the verdict during a split."""
 
@@ -194,7 +196,7 @@ def _quorum_service_finding(
     subject = f"{with_verb(rejecting, 'rejects', 'reject')} {operations}"
     detail, short = "", subject
     if accepting and not _can_writes_time_out(assessment):
-        short = f"Only {subject}"
+        short = f"Only {with_verb(rejecting, 'rejects', 'reject', _NAMES_MAX)} {operations}"
         detail = f"but {with_verb(accepting, 'does', 'do', 8)} not"
     return info_finding(
         "split-service",
@@ -247,10 +249,13 @@ def _rejecting_side_finding(assessment: Assessment, side: Side) -> Finding:
         subcode, text = "no-majority", f"{subject} {has} no quorum and {rejects} requests"
     else:
         subcode, text = "no-master", f"{subject} {has} no master yet"
-    short = f"{joined(side.nodes, 8)} {rejects} all requests"
+    short = f"{joined(side.nodes, _NAMES_MAX)} {rejects} all requests"
     others = [other for other in assessment.sides if other is not side]
     if all(other.writable and not other.is_impaired for other in others):
-        short = f"Only {joined(side.nodes, 8)} {rejects} requests"
+        short = f"Only {joined(side.nodes, _NAMES_MAX)} {rejects} requests"
+        serving = [name for other in others for name in other.nodes]
+        if len(side.nodes) > _NAMES_MAX >= len(serving):
+            short = f"Requests fail, except through {joined(serving)}"
     return info_finding("split-service", text, short, subcode=subcode, nodes=side.nodes)
 
 
