@@ -93,6 +93,18 @@ def test_slow_reads_end_at_the_deadline_without_a_false_loss() -> None:
     assert not any(reading.state for reading in readings)
 
 
+def test_writes_that_were_never_read_come_first() -> None:
+    order: list[int] = []
+
+    async def read(_node: NodeId, write_id: int) -> Reply:
+        order.append(write_id)
+        return Reply("ok")
+
+    writes = [AcknowledgedWrite(number, A, 0, was_read=number < 90) for number in range(100)]
+    audit(read, writes, timeout_s=60)
+    assert set(order[: 10 * len(NODES)]) == set(range(90, 100))
+
+
 def test_audit_does_not_overload_a_slow_server(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("cluster.lab.beam.workload.audit.RETRY_EVERY_S", 0)
     monkeypatch.setattr("cluster.lab.beam.workload.audit.SLOW_READ_S", 0.005)

@@ -92,14 +92,16 @@ def test_violated_invariant_fails() -> None:
 def test_summary_fits_on_a_screen_and_the_report_has_the_rest(fault_count: int) -> None:
     spans = tuple(WriteSpan(NodeId(f"n{number}"), 0, 1, 1) for number in range(30))
     faults = [
-        fault_result(replace(AUDIT, fault=f"kill n{number}", lost=30, spans=spans), 0)
+        fault_result(replace(AUDIT, fault=f"kill n{number}", lost=30, unchecked=1, spans=spans), 0)
         for number in range(fault_count)
     ]
     errors = [LoggedException("frame\n" * 13 + f"error {number}", [N1]) for number in range(5)]
+    workload = replace(workload_result(AUDIT), faults=faults)
     result = replace(
         PASSED,
         passed=False,
-        workload=replace(workload_result(AUDIT), faults=faults),
+        workload=workload,
+        unverified=data_gaps(workload),
         injected=[fault.fault for fault in faults],
         failures=[failure for fault in faults for failure in fault.failures(None)],
         missing_processes=[MissingProcess(":global", f":job{number}", N1) for number in range(99)],

@@ -158,12 +158,17 @@ class WorkloadResult(Struct, frozen=True):
 
     def gaps(self) -> list[str]:
         """Describe what the audits couldn't show."""
-        return [
-            f"The audit {fault.occasion} did not reach {counted(fault.unchecked, 'write')}, "
-            "so a later fault can be blamed for their loss. Lower --rate or raise --timeout."
-            for fault in self.faults
-            if fault.unchecked
-        ]
+        incomplete = [fault for fault in self.faults if fault.unchecked]
+        if not incomplete:
+            return []
+        first, *later = incomplete
+        text = (
+            f"The audit {first.occasion} did not reach {counted(first.unchecked, 'write')}, so a "
+            "later fault can be blamed for their loss."
+        )
+        if later:
+            text += f" {counted(len(later), 'later audit')} also ran out of time."
+        return [f"{text} Lower --rate or raise --timeout."]
 
     def serving_doubts(self) -> list[str]:
         """Describe what the samples of writes couldn't show. A sound application can cause these."""

@@ -60,11 +60,12 @@ class Audit:
     async def run(self, writes: Sequence[AcknowledgedWrite], timeout_s: float) -> list[Reading]:
         """Read the writes for up to twice `timeout_s`, and then retry the failures for `timeout_s`.
 
-        The result omits the writes that weren't reached. The order of the reads is random, so the
-        other writes are a fair sample.
+        The result omits the writes that weren't reached. The writes that were never read come
+        first, because a fault is most likely to lose them. Otherwise, the order is random.
         """
         loop = asyncio.get_running_loop()
         shuffled = Random(len(writes)).sample(writes, len(writes))
+        shuffled.sort(key=lambda write: write.was_read)
         await self._read_all(shuffled, loop.time() + 2 * timeout_s)
         deadline = loop.time() + timeout_s
         while loop.time() < deadline:
