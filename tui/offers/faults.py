@@ -33,11 +33,11 @@ def node_offers(scene: Scene) -> Iterator[Offer]:
         yield from _shortcut_fault(scene, "pause", "Resume" if is_paused else "Pause", node)
         verb = "Reconnect" if is_isolated(view, node) else "Isolate"
         yield from _shortcut_fault(scene, "isolate", verb, node)
+        yield from _typed_fault_offers(scene, node)
         if cut_offers(scene):
             yield Offer("menu cut", f"Cut a link of {node}…", "node", OpenSubmenu("cut"))
         if _can_split(scene) and not has_left(view, node):
             yield _move_offer(view, node)
-        yield from _typed_fault_offers(scene, node)
     if (stopped := node_to_restart(view, node)) is not None:
         yield from _shortcut_fault(scene, "start", "Restart", stopped)
 

@@ -69,6 +69,16 @@ async def test_clicks_cut_a_link_and_write_with_chosen_quorums() -> None:
 
 
 @pytest.mark.slow
+async def test_the_menu_slows_wipes_and_removes_a_node() -> None:
+    app, hands = writable_dashboard()
+    async with app.run_test(size=(80, 24)) as pilot:
+        await see_cluster(pilot)
+        await click(app, pilot, "n2", "Slow n2", "n3", "Wipe the disk of n3", "n1", "Make n1 leave")
+        await see(pilot, lambda: len(hands.done) == 3)
+        assert hands.done == ["slow n2 500ms", "wipe n3", "leave n1"]
+
+
+@pytest.mark.slow
 async def test_a_click_cancels_every_prompt() -> None:
     app, hands = writable_dashboard()
     async with app.run_test(size=(80, 24)) as pilot:
