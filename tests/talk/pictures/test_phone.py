@@ -5,6 +5,7 @@ lost writes.
 from __future__ import annotations
 
 import pytest
+from msgspec.structs import replace
 
 from cluster.facts import WorkloadCounted
 from talk.pictures.big_font import render_large_text
@@ -19,14 +20,16 @@ def test_phone_shows_the_number_of_audited_answers(width: int, height: int) -> N
         attempts=1, successes=1,
     )  # fmt: skip
     text = "\n".join(paint_quiz_player_phone(load, width, height).lines())
-    assert "lost, of 1,000 answers read back" in text
+    assert "We read 1,000 answers back, and none is lost" in text
     assert GOT_IT in text
     assert all(
         row.rstrip() in text
-        for row in render_large_text("None", 60, 2 * WORD) or ["nothing is drawn"]
+        for row in render_large_text("Yes", 60, 2 * WORD) or ["nothing is drawn"]
     )
     before = "\n".join(paint_quiz_player_phone(None, width, height).lines())
     assert "answers" not in before
+    lost = paint_quiz_player_phone(replace(load, unreadable=3), width, height)
+    assert lost.words.split() == ["No"]
 
 
 @pytest.mark.parametrize("height", range(6, 30))
