@@ -185,7 +185,8 @@ class RecordedBackend:
         self._records = experiment_results
         self._real = real_time
         self._clock_ns = clock_ns
-        self._last_ns = clock_ns()
+        self._last_ns: int | None = None
+        """Wall-clock time of the last advance, or None until playback of the slide has begun."""
         self._slide_names = slide_names(deck.slides)
         all_visits = parse_slide_segments(recording.marks)
         if all_visits and not all_visits[-1].end_t:  # The recording is truncated.
@@ -283,11 +284,14 @@ class RecordedBackend:
         self._t = min(self._t + duration_us, self._next_pause_time_us())
 
     def _sync_to_wall_clock(self) -> None:
-        """Advance playback by the wall-clock time since the last call."""
-        now = self._clock_ns()
-        passed_us, self._last_ns = (now - self._last_ns) // 1_000, now
-        if self._real:
-            self._advance_playback(min(passed_us, CATCH_UP_MAX_US))
+        """Advance playback by the wall-clock time since the last call.
+
+        The first call after a seek only starts the clock. Otherwise, the slide would miss the facts
+        of the time that it took to load.
+        """
+        before, self._last_ns = self._last_ns, self._clock_ns()
+        if self._real and before is not None:
+            self._advance_playback(min((self._last_ns - before) // 1_000, CATCH_UP_MAX_US))
 
     def take(self) -> list[Fact]:
         self._sync_to_wall_clock()
@@ -318,7 +322,7 @@ class RecordedBackend:
         self._visit = visit
         self._pending_actions = list(visit.acts)
         self._t, self._position = visit.t, visit.seq
-        self._last_ns = self._clock_ns()
+        self._last_ns = None
 
     async def prepare(
         self,
