@@ -17,6 +17,9 @@ from cluster.runtime.storage.datadir import (
     classify_os_error,
 )
 
+DAMAGE_ERRORS: Final = (lmdb.CorruptedError, lmdb.PageNotFoundError, lmdb.InvalidError)
+"""The errors with which LMDB reports a damaged page or file header."""
+
 
 def extend_truncated_file(path: Path, env: lmdb.Environment) -> None:
     """Extend a truncated LMDB file if only unused pages are missing. Raise `lmdb.CorruptedError` if
@@ -85,7 +88,7 @@ def classify_lmdb_error(path: Path, error: lmdb.Error) -> StoreError:
     text.
     """
     text = str(error)
-    if isinstance(error, lmdb.CorruptedError | lmdb.PageNotFoundError | lmdb.InvalidError):
+    if isinstance(error, DAMAGE_ERRORS):
         return _damaged_file_error(path)
     for number in (errno.ENOSPC, errno.EACCES, errno.EROFS):
         if os.strerror(number) in text:

@@ -11,6 +11,7 @@ from typing import Final
 
 from cluster.errors import ErrorText
 from cluster.runtime import clock
+from cluster.runtime.storage.data_file import DAMAGE_ERRORS
 from cluster.runtime.storage.datadir import (
     can_file_grow,
 )
@@ -18,6 +19,11 @@ from cluster.runtime.storage.datadir import (
 DISK_FULL: Final = "the disk is full"  # verbatim
 """The start of `Store.last_error` on a full disk. The `status` command of earlier releases matches it."""
 DIRECTORY_GONE: Final = "the data directory is gone"
+FILE_DAMAGED: Final = "data.mdb is damaged"
+_FILE_DAMAGED_ERROR: Final = (
+    f"{FILE_DAMAGED}: kill the node, rename that file, and restart the node with --join, so that "
+    "the other nodes restore its data (one node at a time)"
+)
 FULL_BYTES: Final = 1 << 20
 """Threshold of free space in bytes, below which a failed commit is attributed to a full disk."""
 WRITE_ERROR_EXPIRY_US: Final = 180_000_000
@@ -64,6 +70,8 @@ class DiskHealth:
 
     def describe_commit_error(self, error: Exception) -> str:
         """Return the message for a failed commit. LMDB reports a full disk as a generic I/O error."""
+        if isinstance(error, DAMAGE_ERRORS):
+            return _FILE_DAMAGED_ERROR
         if self._missing_file_error or self._has_space():
             return str(error)
         self._disk_full_error = (
@@ -125,6 +133,8 @@ class DiskHealth:
         """The most recent storage error, without advice and without the name of an LMDB function."""
         if self._missing_file_error:
             return DIRECTORY_GONE
+        if self._write_error == _FILE_DAMAGED_ERROR:
+            return FILE_DAMAGED
         return DISK_FULL if self.is_full else re.sub(r"^mdb_\w+: ", "", self._write_error)
 
     def _try_test_write(self) -> None:

@@ -18,7 +18,7 @@ import pytest
 from cluster.effects import DiskWrite, DropAll, DropHint, DropRecord, PutHint, PutMeta, PutRecord
 from cluster.runtime import clock
 from cluster.runtime.storage.datadir import StoreError, can_file_grow, describe_lock_conflict
-from cluster.runtime.storage.health import DiskHealth
+from cluster.runtime.storage.health import FILE_DAMAGED, DiskHealth
 from cluster.runtime.storage.store import CallLater, Store, WriteBatch
 from cluster.values.members import NodeId
 from cluster.values.versions import Record, Sibling, Versions, scan_position
@@ -597,6 +597,7 @@ async def test_corrupt_pages_yield_no_hints_or_metadata_and_reject_writes(disk: 
     assert disk.store.last_corrupt_positions() == ()
     disk.store.persist(2, (put(b"1", b"new"), put(b"2", b"new")))
     await soon(lambda: [token for token, _ in disk.refused] == [2])
+    assert disk.store.health.last_error_cause == FILE_DAMAGED
 
 
 async def test_cached_record_is_reread_after_corruption_is_detected(disk: Disk) -> None:
