@@ -597,6 +597,18 @@ async def test_corrupt_pages_yield_no_hints_or_metadata_and_reject_writes(disk: 
     assert disk.store.last_corrupt_positions() == ()
     disk.store.persist(2, (put(b"1", b"new"), put(b"2", b"new")))
     await soon(lambda: [token for token, _ in disk.refused] == [2])
+
+
+async def test_write_to_a_damaged_page_names_the_damage(disk: Disk) -> None:
+    disk.start()
+    await disk.write(1, *(put(b"%d" % number, b"value %d." % number) for number in range(500)))
+    file, page_bytes = disk.path / "data.mdb", resource.getpagesize()
+    offset = file.read_bytes().index(b"value 250.") // page_bytes * page_bytes
+    with file.open("r+b") as pages:
+        pages.seek(offset)
+        pages.write(bytes(page_bytes))
+    disk.store.persist(2, (put(b"250", b"new"),))
+    await soon(lambda: [token for token, _ in disk.refused] == [2])
     assert disk.store.health.last_error_cause == FILE_DAMAGED
 
 
