@@ -650,7 +650,7 @@ RULES: Final[tuple[Rule, ...]] = (
         splits.check_split,
         "info",
         "No side can serve requests.",
-        supersedes=(*_NO_MASTER, "master-missing/electing", "client-effect"),
+        supersedes=(*_NO_MASTER, "master-missing/electing"),
         tone="bad",
         part="effect",
     ),

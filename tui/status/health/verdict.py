@@ -355,6 +355,8 @@ class _Layout(NamedTuple):
         for entry in entries:
             if _is_said(entry, sentences) or entry.rule.part == "cause":
                 continue
+            if entry.finding.subcode == "none-served":
+                continue  # A more specific finding has already reported the outage.
             position = len(sentences)
             if entry.rule.shown == "after-subject":
                 checks = [sentence.entry.rule.check for sentence in sentences]
