@@ -247,6 +247,17 @@ def test_young_name_is_reported_only_if_it_vanishes(fate: str) -> None:
     assert names == ([":invoices"] if fate == "vanishes" else [])
 
 
+def test_name_that_is_newer_than_the_fault_is_reported_if_it_ends_with_its_node() -> None:
+    run = Run()
+    run.timeline.record_expected_processes(run.now)
+    run.poll(
+        processes=(NamedProcess(":global", ":invoices", C), NamedProcess(":global", ":job", A))
+    )
+    run.poll(((A, B),))
+    run.timeline.record_vanished_names()
+    assert [process.name for process in run.timeline.vanished_names] == [":invoices"]
+
+
 def test_failure_names_the_missing_process() -> None:
     run = Run()
     run.poll(processes=(NamedProcess(":global", ":invoices", C),))

@@ -70,7 +70,7 @@ class Timeline:
         self._expected: dict[_ProcessName, NodeId] = {}
         """The names that must come back, each with the node that last ran it."""
         self._young: dict[_ProcessName, NodeId] = {}
-        """The names that were too new to be expected back when the current fault began."""
+        """The names that the current fault put at risk, and that might be too new to be expected."""
         self.vanished_names: list[MissingProcess] = []
         """The young names that were gone after their fault, without having ended normally."""
         self._duplicated_at: dict[_ProcessName, int] = {}
@@ -219,6 +219,10 @@ class Timeline:
         for name in self._ended_on.keys() & hosts.keys():
             if hosts[name] != (self._ended_on[name],):
                 self._expected[name] = self._ended_on.pop(name)
+        absent = down_nodes(poll).union(poll.silent)
+        for name in before.keys() - hosts.keys() - self._ended_on.keys():
+            if before[name][0] in absent:  # The name might be newer than the latest step.
+                self._young[name] = before[name][0]
         self._track_outages(poll)
         self._track_duplicates(poll.at)
         changes: dict[tuple[EventKind, str], list[_ProcessName]] = {}
