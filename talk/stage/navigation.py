@@ -1,7 +1,7 @@
 """Moves between slides without disturbing the slide that is running.
 
 One slide is live: the director runs its cues on the cluster. Going back only covers that slide with
-the last picture of an earlier one, so no cluster is restarted and no result is discarded. Going
+the picture of an earlier step or slide, so no cluster is restarted and no result is discarded. Going
 forward passes through the stored pictures until it uncovers the live slide. An earlier slide
 becomes live again when the speaker restarts it.
 """
@@ -30,6 +30,8 @@ class _Picture(Struct, frozen=True):
     scene: SlideScene
     is_complete: bool
     """Whether the speaker had reached the slide's last step."""
+    earlier_steps: tuple[SlideScene, ...] = ()
+    """The pictures of the steps that preceded `scene`."""
 
 
 class Navigator:
@@ -42,6 +44,10 @@ class Navigator:
         self._pictures: dict[int, _Picture] = {}
         self._way_back: set[int] = set()
         """Indexes of the slides that the speaker has passed while going back."""
+        self._steps_by_visit: dict[int, tuple[SlideScene, ...]] = {}
+        """The pictures of the live slide's earlier steps, under the number of its current visit."""
+        self._steps_back = 0
+        """Number of steps by which the displayed picture precedes the last one of its slide."""
 
     def forward(self) -> None:
         talk, past = self._talk, self._talk.past_slide
@@ -51,21 +57,35 @@ class Navigator:
             else:
                 with self._keeping_picture():
                     talk.step_forward()
+        elif self._steps_back:
+            self._look_back(past.director.place, steps_back=self._steps_back - 1)
         elif past.must_run_again:
             self._open(past.director.place)
         elif (following := past.director.next_slide) is None:
             talk.show_notice(AT_LAST_SLIDE)
         elif self._leads_to_live_slide(past.director):
-            self._look_back(following.number - 1)
+            index = following.number - 1
+            self._look_back(index, steps_back=len(self._earlier_steps(index)))
         else:
             self._open(following.number - 1)
+
+    def try_forward_on_node(self, node_number: int) -> bool:
+        """Advance the live slide, and apply its next action to the node with this number. Return
+        False if the displayed step isn't followed by an action on a node.
+        """
+        if self._talk.past_slide is not None:
+            return False
+        with self._keeping_picture():
+            return self._talk.try_next_action_on_node(node_number)
 
     def backward(self) -> None:
         talk = self._talk
         displayed = talk.displayed_director
         # During a hold, the next key press would continue the cue instead of restoring the text.
         is_holding = any(run.state == "holding" for run in displayed.runs)
-        if talk.past_slide is None and displayed.step > 0 and not is_holding:
+        if self._steps_back < len(self._earlier_steps(displayed.place)):
+            self._look_back(displayed.place, steps_back=self._steps_back + 1)
+        elif talk.past_slide is None and displayed.step > 0 and not is_holding:
             talk.step_backward()
         elif (previous := displayed.previous_slide_index) is None:
             talk.show_notice(AT_FIRST_SLIDE)
@@ -112,6 +132,13 @@ class Navigator:
         if (past := self._talk.past_slide) is not None:
             self._display(matching_slide_index(old, past.director.place, new))
 
+    def _earlier_steps(self, slide_index: int) -> tuple[SlideScene, ...]:
+        director = self._talk.director
+        if slide_index == director.place:
+            return self._steps_by_visit.get(director.visit, ())
+        picture = self._pictures.get(slide_index)
+        return picture.earlier_steps if picture is not None else ()
+
     def _leads_to_live_slide(self, past: DeckRunner) -> bool:
         """Return whether the slide after `past` is the live slide, or a picture before it."""
         following, live = past.next_slide, self._talk.director
@@ -127,34 +154,45 @@ class Navigator:
 
     @contextmanager
     def _keeping_picture(self) -> Generator[None]:
-        """Uncover the live slide, and store its picture if the block leaves that slide."""
+        """Uncover the live slide, and store its picture if the block leaves that slide or step.
+
+        A slide without cues needs no pictures of its steps, because its text can be hidden again.
+        """
         director = self._talk.director
         place, has_started = director.place, director.place >= 0 and not director.preparing
-        picture = _Picture(self._capture(), is_complete=not director.has_more_steps)
-        self._talk.past_slide = None
+        visit, position, steps = director.visit, _position(director), self._earlier_steps(place)
+        picture = _Picture(
+            self._capture(), is_complete=not director.has_more_steps, earlier_steps=steps
+        )
+        self._talk.past_slide, self._steps_back = None, 0
         self._way_back.clear()
         yield
         if has_started and director.place != place:
             self._pictures[place] = picture
+        elif director.visit == visit and director.runs and _position(director) != position:
+            self._steps_by_visit = {visit: (*steps, picture.scene)}
 
-    def _look_back(self, slide_index: int) -> None:
+    def _look_back(self, slide_index: int, *, steps_back: int = 0) -> None:
         self._talk.show_notice("")
-        self._display(slide_index)
+        self._display(slide_index, steps_back=steps_back)
 
-    def _display(self, slide_index: int) -> None:
-        talk = self._talk
-        if slide_index == talk.director.place:
+    def _display(self, slide_index: int, *, steps_back: int = 0) -> None:
+        talk, self._steps_back = self._talk, steps_back
+        if slide_index == talk.director.place and not steps_back:
             talk.past_slide = None
             return
         director = talk.director.preview(slide_index)
-        picture = self._pictures.get(slide_index) or self._picture_without_demo(director)
+        if steps_back:
+            picture = _Picture(self._earlier_steps(slide_index)[-steps_back], is_complete=False)
+        else:
+            picture = self._pictures.get(slide_index) or self._picture_without_demo(director)
         scene, following = picture.scene, director.next_slide
         director.live, director.caption = scene.live, scene.caption
         if not picture.is_complete:
             director.step = min(scene.step, director.step)
         notice = ""
         if director.slide.cues or not all(map(_is_drawing, director.slide.diagrams)):
-            notice = SHOWN_EARLIER if slide_index in self._pictures else NOT_RUN
+            notice = SHOWN_EARLIER if steps_back or slide_index in self._pictures else NOT_RUN
         scene = replace(
             scene,
             slide=director.slide,
@@ -174,6 +212,11 @@ class Navigator:
         if director.live is not None and _is_drawing(director.live):
             scene = replace(scene, live=director.live, label=data_source_label(director.live, ""))
         return _Picture(scene, is_complete=not slide.cues)
+
+
+def _position(director: DeckRunner) -> tuple[object, ...]:
+    """Return a value that changes when a key press advances the slide."""
+    return director.step, *((run.at, run.state) for run in director.runs)
 
 
 def _is_drawing(diagram: Diagram) -> bool:

@@ -67,7 +67,7 @@ async def _speaker(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIter
 
 
 @pytest.mark.parametrize(
-    "keys", ["backward", "2 forward", "first space", "backward " * 4 + "space"]
+    "keys", ["backward backward", "2 forward", "first space space", "backward " * 5 + "space space"]
 )
 async def test_going_back_shows_the_last_picture_and_keeps_the_cluster(
     speaker: Speaker, keys: str
@@ -79,8 +79,23 @@ async def test_going_back_shows_the_last_picture_and_keeps_the_cluster(
     assert await speaker.press(keys) == 2
     assert speaker.app.slide_scene().scene.view is last.scene.view
     assert [result.state for result in speaker.app.slide_scene().results] == ["held"]
-    assert await speaker.press("space") == 3
+    assert await speaker.press("space space") == 3
+    assert speaker.talk.past_slide is None
     assert (speaker.talk.renewed, speaker.talk.director.visit, speaker.talk.claim_results) == before
+
+
+@pytest.mark.parametrize("node", ["", "1"])
+async def test_going_back_one_step_undoes_nothing(speaker: Speaker, node: str) -> None:
+    await speaker.press(f"space {node}")
+    before_kill = speaker.app.slide_scene().scene.view
+    await speaker.press("space")
+    runs = list(speaker.talk.director.runs)
+    assert await speaker.press("backward") == 2
+    assert speaker.app.slide_scene().scene.view is before_kill
+    assert await speaker.press("space") == 2
+    assert speaker.talk.past_slide is None
+    assert (speaker.talk.director.runs, speaker.talk.renewed) == (runs, 1)
+    assert await speaker.press("again backward") == 1
 
 
 async def test_presenter_view_follows_the_displayed_slide(speaker: Speaker) -> None:
