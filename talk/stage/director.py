@@ -321,10 +321,7 @@ class DeckRunner:
         """
         if self.preparing:
             return "cluster"
-        if any(
-            run.state in ("running", "waiting", "late") or self._starts_automatically(run)
-            for run in self.runs
-        ):
+        if any(map(self._is_under_way, self.runs)):
             return "cue"
         if any(run.state == "holding" for run in self.runs) or self.step < self.slide.steps:
             return "key"
@@ -345,6 +342,10 @@ class DeckRunner:
         if (pending := self._next_keypress_cue_index()) is not None:
             return self.runs[pending].cue.alias
         return END if all(run.has_ended for run in self.runs) else ""
+
+    def _is_under_way(self, run: CueProgress) -> bool:
+        """Return whether a cue will continue without a key press."""
+        return run.state in ("running", "waiting", "late") or self._starts_automatically(run)
 
     def _starts_automatically(self, run: CueProgress) -> bool:
         """Return whether a pending cue will start automatically, on entry or after a delay."""
@@ -595,7 +596,7 @@ class DeckRunner:
         waited = moment.now - run.step_began
         match run.step:
             case Sleep(us=us):
-                if waited >= us or moment.is_replay_waiting_for(run):
+                if waited >= us or self._has_replay_ended_sleep(cue_index, moment):
                     self._advance_cue(cue_index, moment)
             case Wait() as wait:
                 allowed = round(wait.within_us * moment.slowdown)
@@ -614,6 +615,13 @@ class DeckRunner:
                 self._run_cue_steps(
                     cue_index, moment
                 )  # Resume a cue that reached `TURN_MAX` steps.
+
+    def _has_replay_ended_sleep(self, cue_index: int, moment: TimeAndState) -> bool:
+        """Return whether a recording is paused, and no other cue will resume it without a key press."""
+        if moment.is_replay_waiting_for(self.runs[cue_index]):
+            return True
+        others = (run for index, run in enumerate(self.runs) if index != cue_index)
+        return moment.paused_at is not None and not any(map(self._is_under_way, others))
 
     # --- slides ----------------------------------------------------------------------------------
 
