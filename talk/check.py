@@ -1,4 +1,5 @@
-"""`talk --check`: run every slide and cue without a display, and verify every claim.
+"""`talk --check`: run every slide and cue without a display, and verify every claim and
+picture.
 
 The check leaves a slide when its cues have finished and no claim has a pending deadline. Simulated
 nodes run in virtual time, whereas real processes take as long as the cluster needs. Question and
@@ -18,6 +19,7 @@ from cluster.config import MS, SECOND
 from cluster.errors import ErrorText
 from talk.deck.model import Deck, Slide
 from talk.pacing import NO_PAUSES, Pace
+from talk.picture_check import MissingPicture, capture_slide_scene, describe_missing_picture
 from talk.stage.backend import TalkBackend
 from talk.stage.claims import ClaimResult
 from talk.stage.director import CueProgress
@@ -50,6 +52,7 @@ class SlideReport(Struct, frozen=True):
     blocked_on: str = ""
     """Description of what the slide was waiting for when it timed out. Empty if the slide finished.
     """
+    missing_pictures: tuple[MissingPicture, ...] = ()
 
     @property
     def failed_claims(self) -> tuple[ClaimResult, ...]:
@@ -71,6 +74,8 @@ class DeckReport(Struct, frozen=True):
     """Description of the backend: "simulated nodes", "real processes" or "a recording"."""
     beam_recorded: bool = False
     """Whether the claims about BEAM nodes were evaluated against a recorded run."""
+    requires_pictures: bool = False
+    """Whether a step without its picture fails the check. Otherwise, it is only a warning."""
 
     @property
     def claims(self) -> tuple[ClaimResult, ...]:
@@ -78,8 +83,12 @@ class DeckReport(Struct, frozen=True):
 
     @property
     def exit_status(self) -> int:
-        """The exit status: 0 on success, 1 if a claim failed, or 2 if a cue was late or failed."""
+        """The exit status: 0 on success, 1 if a claim failed or a required picture is missing, or 2
+        if a cue was late or failed.
+        """
         if any(slide.failed_claims for slide in self.slides):
+            return 1
+        if self.requires_pictures and any(slide.missing_pictures for slide in self.slides):
             return 1
         return 2 if any(slide.late_cues or slide.blocked_on for slide in self.slides) else 0
 
@@ -113,12 +122,13 @@ async def check_deck(
     on_step: Callable[[RunningTalk], None] | None = None,
     listeners: Sequence[TalkListener] = (),
     pace: Pace = NO_PAUSES,
+    requires_pictures: bool = False,
 ) -> DeckReport:
     """Run the deck and return a report of its claims and cues.
 
     `on_slide` is called with each slide's report when the slide ends. `on_step` is called at each
     step of a slide, once the step is fully displayed. If `only_slide_index` is given, only the slide at that
-    index runs.
+    index runs. With `requires_pictures`, a step that ends without its picture fails the check.
     """
     performance = RunningTalk(deck, backend, unattended=True)
     performance.listeners += listeners
@@ -133,7 +143,7 @@ async def check_deck(
     try:
         for index in indexes:
             performance.go_to_slide(index)
-            stuck = await _run_slide(performance, on_step or (lambda _performance: None), pace)
+            stuck, missing_pictures = await _run_slide(performance, on_step, pace)
             director = performance.director
             runs, entered_at = tuple(director.runs), director.entered
             duration_us = backend.now - entered_at
@@ -144,7 +154,9 @@ async def check_deck(
                 deck.slides[index], shown[-1].results if shown else ()
             )
             stuck = f"no cluster: {director.prepare_error}" if director.prepare_error else stuck
-            report = SlideReport(deck.slides[index], results, runs, duration_us, stuck)
+            report = SlideReport(
+                deck.slides[index], results, runs, duration_us, stuck, missing_pictures
+            )
             reports.append(report)
             on_slide(report)
     finally:
@@ -154,7 +166,13 @@ async def check_deck(
         j.claim.predicate is not None and j.claim.predicate.beam for r in reports for j in r.results
     )
     recorded = beam and bool(performance.beam.cluster.status.recorded)
-    return DeckReport(deck, tuple(reports), kind if backend.makes else "a recording", recorded)
+    return DeckReport(
+        deck=deck,
+        slides=tuple(reports),
+        backend=kind if backend.makes else "a recording",
+        beam_recorded=recorded,
+        requires_pictures=requires_pictures,
+    )
 
 
 def _with_unmeasured_claims(
@@ -171,29 +189,35 @@ def _with_unmeasured_claims(
 
 
 async def _run_slide(
-    performance: RunningTalk, on_step: Callable[[RunningTalk], None], pace: Pace
-) -> ErrorText:
+    performance: RunningTalk, on_step: Callable[[RunningTalk], None] | None, pace: Pace
+) -> tuple[ErrorText, tuple[MissingPicture, ...]]:
     """Run the current slide to its end.
 
-    Return an empty string, or a description of the pending work if the slide times out.
+    Return a description of the pending work if the slide times out, and the steps that ended without
+    their picture.
     """
     director, backend = performance.director, performance.backend
     await performance.wait_until_idle()
     index, key_presses = director.place, 0
+    missing: list[MissingPicture] = []
     while True:
         began = backend.now
         if stuck := await _run_step(performance):
-            return stuck
+            break
         if pause_us := pace.pause_us(director.slide, key_presses, backend.now - began):
             await _pause(performance, pause_us)
             if stuck := await _run_step(performance):  # A condition might have started a cue.
-                return stuck
-        on_step(performance)
+                break
+        if shown := describe_missing_picture(capture_slide_scene(performance)):
+            missing.append(MissingPicture(key_presses, shown))
+        if on_step is not None:
+            on_step(performance)
         if not director.has_more_steps:
-            return ""
+            break
         performance.step_forward()
         key_presses += 1
         assert director.place == index, "revealing the next step must not change the slide"
+    return stuck, tuple(missing)
 
 
 async def _pause(performance: RunningTalk, duration_us: int) -> None:

@@ -175,7 +175,7 @@ NO_TERMINAL_MESSAGE: Final = (
 TALK_EPILOG: Final = """\
 keyboard shortcuts:
   Space  Go to the next step, or wait for the current live demo
-  Left   Go back to the last picture of the previous slide
+  Left   Show the picture of the previous step; the cluster keeps running
   N      Start a new cluster for the current slide
   R      Switch to the recorded rehearsal, or back to the live cluster
   B      Blank the screen
@@ -186,8 +186,9 @@ When you save the deck, the talk reloads it and stays on the current slide.
 
 With --check, the exit status is 0 if every claim (an assertion on a slide)
 passes, 1 if a claim fails, 2 if a live demo step takes too long, and 3 if the
-deck has an error. --check also prints style warnings. With --lint, the exit
-status is 1 if there are any warnings.
+deck has an error. --check also prints style warnings, and reports steps that
+end without their picture. With --lint, the exit status is 1 if there are any
+warnings.
 
 Run '{prog} help writing' to learn how to write a deck.
 """
@@ -480,7 +481,7 @@ async def _run_deck_check(deck: Deck, args: argparse.Namespace) -> ExitStatus:
     from talk.check import check_deck, experiments_with_claims
     from talk.deck.titles import deck_title
     from talk.export import TalkExporter
-    from talk.pacing import Pace
+    from talk.pacing import RECORDING_MARGIN_US, Pace
     from talk.stage.live import LiveBackend
     from talk.stage.pair_worker import ExperimentWorkers
     from talk.stage.simulated import SimulatedBackend
@@ -515,7 +516,12 @@ async def _run_deck_check(deck: Deck, args: argparse.Namespace) -> ExitStatus:
                 only_slide_index=only,
                 on_step=export.collector,
                 listeners=listeners,
-                pace=Pace(args.paced, round((args.interruption or 0) * 1e6)),
+                pace=Pace(
+                    speaks=args.paced,
+                    interruption_us=round((args.interruption or 0) * 1e6),
+                    margin_us=0 if rehearsal is None else RECORDING_MARGIN_US,
+                ),
+                requires_pictures=_is_bundled(deck),
             )
             await export.wait_for_animations()
         finally:
@@ -538,6 +544,10 @@ async def _run_deck_check(deck: Deck, args: argparse.Namespace) -> ExitStatus:
     if rehearsal is not None and rehearsal.error_message:
         return report.exit_status or EXIT_FAILURE  # The requested recording is incomplete.
     return report.exit_status
+
+
+def _is_bundled(deck: Deck) -> bool:
+    return Path(deck.path).resolve() == BUNDLED_DECK
 
 
 def _format_rerun_command(args: argparse.Namespace) -> str:

@@ -28,6 +28,7 @@ from talk.deck.titles import deck_title, slide_title, with_heading_as_title
 from talk.deck.vocabulary import MESH, WAVES
 from talk.handout.text import footnotes_html, notes_html, slide_text_html, table_html
 from talk.notebook import render_notebook
+from talk.picture_check import capture_slide_scene
 from talk.pictures.animations import (
     ANIMATED_KINDS,
     FLOOD,
@@ -47,7 +48,6 @@ from tui.cli.output import say
 from tui.draw.frame import Frame
 from tui.draw.svg import frame_to_svg
 from tui.draw.themes import Palette
-from tui.scene import ON_STAGE, Scene
 
 if TYPE_CHECKING:
     from talk.deck.model import Deck
@@ -227,23 +227,6 @@ class _TalkClock:
         slide_us = talk.backend.now - director.entered if director.place > 0 else 0
         self._slide_us = max(0, slide_us)
         return (self._before_us + self._slide_us) // 1_000_000
-
-
-def capture_slide_scene(
-    talk: RunningTalk, *, utc_offset_us: int = 0, elapsed_s: int = 0
-) -> SlideScene:
-    """Return a snapshot of the performance for rendering."""
-    view, now = talk.displayed_view_and_time
-    scene = Scene(
-        view=view,
-        now=now,
-        can_inject_faults=False,
-        frozen=talk.director.frozen,
-        motion=False,
-        zone_us=utc_offset_us,
-        source=ON_STAGE,
-    )
-    return talk.build_slide_scene(scene, elapsed_s)
 
 
 # --- the HTML page ---------------------------------------------------------------------------------

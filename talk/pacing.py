@@ -11,7 +11,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from cluster.config import SECOND
+from cluster.config import MS, SECOND
 from talk.deck.lint import speaking_time_s, speaking_times_by_step_s
 from talk.deck.model import Hold, Slide
 
@@ -23,20 +23,29 @@ class Pace(Struct, frozen=True):
     """Whether each step lasts at least as long as its notes take to read aloud."""
     interruption_us: int = 0
     """An additional pause before each key press, in microseconds."""
+    margin_us: int = 0
+    """The shortest pause after a step that had to wait for the cluster, in microseconds."""
 
     def pause_us(self, slide: Slide, key_presses: int, elapsed_us: int) -> int:
         """Return the time to wait before the next key press.
 
         The step after `key_presses` presses on this slide has already lasted for `elapsed_us`.
         """
-        passages_s = _passage_times_s(slide)
-        if not self.speaks or key_presses >= len(passages_s):
-            return self.interruption_us
-        speech_left_us = max(0, round(passages_s[key_presses] * SECOND) - elapsed_us)
-        return speech_left_us + self.interruption_us
+        pause_us, passages_s = self.interruption_us, _passage_times_s(slide)
+        if self.speaks and key_presses < len(passages_s):
+            pause_us += max(0, round(passages_s[key_presses] * SECOND) - elapsed_us)
+        if elapsed_us >= DISPLAY_STEP_US:
+            return max(pause_us, self.margin_us)
+        return pause_us
 
 
 NO_PAUSES: Final = Pace()
+RECORDING_MARGIN_US: Final = SECOND // 2
+"""The margin of a check that records a rehearsal. Playback can't go beyond the recorded time, and a
+speaker's clock doesn't tick at the same moments as the check's clock did.
+"""
+DISPLAY_STEP_US: Final = 50 * MS
+"""Time within which a step ends if it only changes the display."""
 
 
 def step_count(slide: Slide) -> int:

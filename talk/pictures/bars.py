@@ -20,6 +20,7 @@ TALL: Final = 3
 """Height of a bar whose figure is drawn in large digits, in rows."""
 BAR_MIN: Final = 16
 """Minimum length of the longest bar beside large digits, in columns."""
+NOT_MEASURED: Final = "not measured yet"
 MODEL_ROLE: Final = "accent"
 BEAM_ROLE: Final = "gossip"
 _SOURCES: Final = {MODEL_ROLE: "Python model", BEAM_ROLE: "real BEAM nodes"}
@@ -100,7 +101,8 @@ def draw_bars(
         middle, x = top + len(blocks) // 2, box.x + label_width + 2
         frame.text_right(x - 2, middle, fit(bar.label, label_width), bar.role, bold=True)
         if bar.value is None:
-            frame.text(x, middle, "not measured yet", "faint")
+            frame.text(x, middle, NOT_MEASURED, "faint")
+            frame.placeholder = NOT_MEASURED
             continue
         maximum = max(axis_max, *(other.value or 0.0 for other in bars if other.unit == bar.unit))
         length = max(1, round((available - widest) * bar.value / maximum)) if bar.value > 0 else 0

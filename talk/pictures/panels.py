@@ -91,6 +91,7 @@ def paint_sequence_diagram(scene: Scene, width: int, height: int) -> Frame:
     story, played = playing_trace_and_rows_played(scene)
     if story is None or story.subject == "exchange":
         paint_centred(frame, paint_panel(frame, box, "Messages"), height // 2, NO_TRACE, "muted")
+        frame.placeholder = NO_TRACE
         return frame
     subtitle = earlier_period_label(story, scene.view, scene.now)
     if not subtitle and scene.motion:

@@ -8,26 +8,49 @@ import pytest
 
 from cluster.experiments.pairs.model import PAIRS
 from talk.check import check_deck
+from talk.deck.model import Deck, is_in_main_sequence
 from talk.deck.parser import open_deck
+from talk.report import failure_lines
 from talk.stage.measures import MEASURES
 from talk.stage.recorded import open_recording
+from tests.talk.speaker_clock import play_as_speaker
 
 SLIDES = Path(__file__).resolve().parents[2] / "talk" / "slides"
 ADDED_MAX = 10
 """Maximum number of slides that can be missing from the recording."""
+RECORDING = SLIDES / "road.rec"
+RERECORD = "rerecord: talk --check --real --rehearse FILE.rec"
+
+
+@pytest.fixture(name="deck")
+def _deck(monkeypatch: pytest.MonkeyPatch) -> Deck:
+    monkeypatch.setattr("talk.stage.recorded.TICK_S", 0)
+    return open_deck(str(SLIDES / "road.md"), measures=MEASURES, experiment_names=frozenset(PAIRS))
 
 
 @pytest.mark.slow
-async def test_every_claim_holds_in_the_bundled_recording() -> None:
-    deck = open_deck(str(SLIDES / "road.md"), measures=MEASURES, experiment_names=frozenset(PAIRS))
-    assert deck.fallback == "road.rec"
-    recorded = open_recording(SLIDES / deck.fallback, deck, real_time=False)
-    assert len(recorded.missing) <= ADDED_MAX, "rerecord: talk --check --real --rehearse FILE"
+async def test_every_claim_and_picture_holds_in_the_bundled_recording(deck: Deck) -> None:
+    assert deck.fallback == RECORDING.name
+    recorded = open_recording(RECORDING, deck, real_time=False)
+    assert len(recorded.missing) <= ADDED_MAX, RERECORD
     report = await check_deck(deck, recorded, lambda _slide: None)
-    broken = [result.text for result in report.claims if result.state != "held"]
-    assert not broken, "rerecord: talk --check --real --rehearse FILE.rec"
+    assert failure_lines(report, "talk --check --recorded") == [], RERECORD
     assert len(report.claims) > 140
-    assert not [slide.slide.number for slide in report.slides if slide.blocked_on]
+
+
+@pytest.mark.slow
+async def test_bundled_recording_plays_with_a_speakers_clock(deck: Deck) -> None:
+    report = await play_as_speaker(RECORDING, deck)
+    assert failure_lines(report, "talk --recorded") == []
+
+
+@pytest.mark.slow
+async def test_each_main_slide_of_the_recording_can_be_entered_directly(deck: Deck) -> None:
+    failures: list[str] = []
+    for slide in filter(is_in_main_sequence, deck.slides):
+        report = await play_as_speaker(RECORDING, deck, slide.number - 1)
+        failures += failure_lines(report, "talk --recorded")
+    assert failures == []
 
 
 def test_bundled_recording_is_compact() -> None:

@@ -8,6 +8,7 @@ from functools import cache
 from xml.etree import ElementTree as Xml
 
 import pytest
+from msgspec.structs import replace
 
 from cluster.config import SECOND
 from talk.check import (
@@ -153,3 +154,27 @@ def test_broken_and_unknown_claims_fail_the_check(bad: DeckReport) -> None:
 def test_summary_of_a_passed_check_has_this_wording(good: DeckReport) -> None:
     assert summary_line(good) == "4 of 4 claims held, on simulated nodes"
     assert slide_summary_line(slide(good, 2)).endswith("3 of 3 claims")
+
+
+NO_PICTURE = """\
+Nothing is traced yet
+===
+```live
+sequence probe
+```
+```cue
+start nodes=2 answers=1
+on key
+show nodes
+```
+"""
+
+
+def test_step_without_its_picture_fails_only_if_pictures_are_required() -> None:
+    report = reported(NO_PICTURE)
+    assert [each.key_presses for each in report.slides[0].missing_pictures] == [0]
+    assert report.exit_status == 0
+    assert any("warning" in line for line in failure_lines(report, "talk --check"))
+    strict = replace(report, requires_pictures=True)
+    assert strict.exit_status == 1
+    assert Xml.fromstring(as_junit(strict)).get("failures") == "1"

@@ -220,13 +220,13 @@ def _preferred_diagram_rows(diagram: Diagram, available_rows: int) -> int:
 
 
 def _paint_diagram(frame: Frame, stage: SlideScene, diagram: Diagram, box: Box) -> None:
+    paste_frame(frame, render_slide_diagram(stage, diagram, box.width, box.height), box.x, box.y)
+
+
+def render_slide_diagram(stage: SlideScene, diagram: Diagram, width: int, height: int) -> Frame:
     """Draw the slide's diagram, or a progress message while its cluster is being prepared."""
     if stage.slow_start and diagram.kind not in CLUSTER_INDEPENDENT:
-        picture = placeholder_frame(f"{stage.preparing}…", box.width, box.height)
-    else:
-        playing = replace(stage.playing, parts=stage.parts, part=stage.part, bars=claim_bars(stage))
-        claimed = any(result.claim.pair for result in stage.results)
-        picture = render_diagram(
-            diagram, stage.scene, playing, box.width, box.height, hide_failures=claimed
-        )
-    paste_frame(frame, picture, box.x, box.y)
+        return placeholder_frame(f"{stage.preparing}…", width, height)
+    playing = replace(stage.playing, parts=stage.parts, part=stage.part, bars=claim_bars(stage))
+    claimed = any(result.claim.pair for result in stage.results)
+    return render_diagram(diagram, stage.scene, playing, width, height, hide_failures=claimed)
