@@ -11,7 +11,7 @@
 # The launcher runs the players of `workload.exs` and their audit (`talk.stage.beam.players`).
 defmodule Final do
   import Cluster, only: [say: 1, now: 0, ms: 1]
-  alias Quiz.MergingRoom
+  alias Quiz.{MergingRoom, Rooms}
 
   @names ~w(n1 n2 n3 n4 n5)
   @rooms for i <- 1..12, do: "room-#{i}"
@@ -41,9 +41,7 @@ defmodule Final do
 
   defp execute(["final"]) do
     if not get(:playing) do
-      for room <- @rooms,
-          do: on("n1", MergingRoom, :open, [room, on("n1", Quiz.Placement, :home, [room])])
-
+      for room <- @rooms, do: on("n1", MergingRoom, :answers, [room])
       launch("players")
       put(:playing, true)
       settle(fn -> serves?(@names) end)
@@ -91,14 +89,9 @@ defmodule Final do
 
   defp poll(name) do
     with peers when is_list(peers) <- on(name, Node, :list, []),
-         pids when is_list(pids) <- on(name, Enum, :map, [@rooms, &:global.whereis_name/1]) do
+         local when is_list(local) <- on(name, Rooms, :local, []) do
       peers = peers |> Enum.map(&short/1) |> Enum.sort()
-
-      rooms =
-        for {room, pid} <- Enum.zip(@rooms, pids),
-            is_pid(pid) and short(node(pid)) == name,
-            do: room
-
+      rooms = Enum.filter(@rooms, &List.keymember?(local, &1, 0))
       {old_peers, old_rooms} = get(:views)[name] || {nil, nil}
       if peers != old_peers, do: say(Enum.join(["sees", name | peers], " "))
       if rooms != old_rooms, do: say(Enum.join(["runs", name | rooms], " "))
@@ -120,10 +113,16 @@ defmodule Final do
     Enum.all?(side, fn name -> views[name] && elem(views[name], 0) == side -- [name] end)
   end
 
-  # Returns whether some nodes are connected only to each other, and run every room exactly once.
+  # Returns whether some nodes are connected only to each other, and run every room exactly once,
+  # at its home.
   defp serves?(side) do
-    rooms = for {name, {_peers, rooms}} <- get(:views), name in side, room <- rooms, do: room
-    connected?(side) and Enum.sort(rooms) == Enum.sort(@rooms)
+    nodes = Enum.map(side, &node_name/1)
+    homes = for room <- @rooms, do: {room, short(Quiz.Placement.home(room, nodes))}
+
+    running =
+      for {name, {_peers, rooms}} <- get(:views), name in side, room <- rooms, do: {room, name}
+
+    connected?(side) and Enum.sort(running) == Enum.sort(homes)
   end
 
   # Waits for a condition, and returns whether it became true in time.
@@ -140,11 +139,12 @@ defmodule Final do
   end
 
   defp on(name, module, function, args) do
-    :erpc.call(:"#{name}@127.0.0.1", module, function, args, 10_000)
+    :erpc.call(node_name(name), module, function, args, 10_000)
   catch
     _kind, _reason -> :failed
   end
 
+  defp node_name(name), do: :"#{name}@127.0.0.1"
   defp short(node), do: node |> to_string() |> String.split("@") |> hd()
   defp get(key), do: Agent.get(__MODULE__, & &1[key])
   defp put(key, value), do: update(key, fn _ -> value end)

@@ -6,7 +6,7 @@ import Cluster
 
 for run <- 1..runs do
   n = start([:n1, :n2, :n3], net_ticktime: tick)
-  {:ok, _} = on(n, :n1, Quiz.SafeRoom, :open, ["room-1"])
+  room = Enum.find(Enum.map(1..12, &"room-#{&1}"), &(home(n, &1) == :n1))
   t = signal(n, :n3, "STOP")
 
   opened =
@@ -18,7 +18,7 @@ for run <- 1..runs do
   answers =
     for i <- 1..5 do
       t = now()
-      reply = ask(n, :n1, "room-1", {:answer, "player #{i}", :b})
+      reply = on(n, :n1, Quiz.SafeRoom, :answer, [room, "player #{i}", :b])
       "#{reply} in #{ms(t)} ms"
     end
 

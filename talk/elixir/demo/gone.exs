@@ -8,13 +8,8 @@ rooms = for i <- 1..12, do: "room-#{i}"
 for run <- 1..String.to_integer(runs) do
   n = start([:n1, :n2, :n3])
 
-  for room <- rooms do
-    home = on(n, :n1, Quiz.Placement, :home, [room])
-    {:ok, _} = on(n, :n1, Quiz.MergingRoom, :open, [room, home])
-    20 = answer(n, :n1, room, 20)
-  end
-
-  here = Enum.count(rooms, &(node(where(n, :n1, &1)) == node_of(n, :n3)))
+  for room <- rooms, do: 20 = answer(n, :n1, {Quiz.MergingRoom, room}, 20)
+  here = length(on(n, :n3, Quiz.Rooms, :local, []))
 
   answer = fn room, player -> on(n, :n1, Quiz.MergingRoom, :answer, [room, player, :b]) end
 
@@ -22,7 +17,7 @@ for run <- 1..String.to_integer(runs) do
 
   shutdown =
     Task.async(fn ->
-      if how == "drain", do: on(n, :n3, Quiz.MergingRoom, :drain, [])
+      if how == "drain", do: on(n, :n3, Quiz, :prep_stop, [nil])
       signal(n, :n3, "KILL")
       ms(t)
     end)

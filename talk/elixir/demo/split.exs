@@ -12,17 +12,12 @@ one = fn n, room ->
   end)
 end
 
-for {module, child} <- [
-      {Quiz.Room, {Quiz.Room, "room-7"}},
-      {Quiz.SafeRoom, {Quiz.SafeRoom, "room-7"}},
-      {Quiz.MergingRoom, {Quiz.MergingRoom, {"room-7", MapSet.new()}}}
-    ],
-    run <- 1..runs do
+for run <- 1..runs do
   n = start(names, apart())
   cut(n, [:n1, :n2])
   # The result must not depend on which side opens the room first.
   order = if rem(run, 2) == 0, do: [:n1, :n3], else: [:n3, :n1]
-  for name <- order, do: {:ok, _} = open(n, name, child)
+  for name <- order, do: {:ok, _} = open(n, name, {Quiz.Room, "room-7"})
   {left, right} = {answer(n, :n1, "room-7", 4), answer(n, :n3, "room-7", 10)}
   t = now()
   join(n)
@@ -30,8 +25,22 @@ for {module, child} <- [
   took = ms(t)
   Process.sleep(1_000)
   kept = Enum.count(ask(n, :n1, "room-7", :answers))
-  say("#{inspect(module)} #{run}: acknowledged by n1 #{left} of 4, by n3 #{right} of 10")
+  say("Quiz.Room #{run}: acknowledged by n1 #{left} of 4, by n3 #{right} of 10")
   say("  one room after #{took} ms, on #{node(where(n, :n1, "room-7"))}, with #{kept} of 14")
+  stop(n)
+end
+
+for module <- [Quiz.SafeRoom, Quiz.MergingRoom], run <- 1..runs do
+  n = start(names, apart())
+  room = {module, "room-7"}
+  cut(n, [:n1, :n2])
+  {left, right} = {answer(n, :n1, room, 4), answer(n, :n3, room, 10)}
+  t = now()
+  join(n)
+  took = until(fn -> at_home?(n, room) end, t)
+  kept = Enum.count(on(n, :n1, module, :answers, ["room-7"]))
+  say("#{inspect(module)} #{run}: acknowledged by n1 #{left} of 4, by n3 #{right} of 10")
+  say("  one room after #{took} ms, on #{home(n, "room-7")}, with #{kept} of 14")
   stop(n)
 end
 

@@ -1,6 +1,6 @@
 # The players of the talk's final design, as a file for `masterless mix --workload`.
 defmodule Workload do
-  alias Quiz.MergingRoom
+  alias Quiz.{MergingRoom, Placement, Rooms}
 
   def write(player) do
     with :got_it <- MergingRoom.answer(room(player), player, :b), do: :ok
@@ -8,6 +8,20 @@ defmodule Workload do
 
   def read(player) do
     {player, :b} in recent_answers(room(player)) or {player, :b} in fetch_answers(room(player))
+  end
+
+  # Every room runs exactly once, on the node that the hash selects among all connected nodes.
+  def masterless_invariant do
+    nodes = [node() | Node.list()]
+
+    misplaced =
+      for room <- Enum.map(1..12, &room/1),
+          running = Enum.filter(nodes, &:erpc.call(&1, Rooms, :whereis, [MergingRoom, room])),
+          home = Placement.home(room, nodes),
+          running != [home],
+          do: {room, home: home, running: running}
+
+    if misplaced == [], do: :ok, else: {:error, misplaced}
   end
 
   defp room(player), do: "room-#{rem(player, 12) + 1}"
@@ -19,22 +33,8 @@ defmodule Workload do
   end
 
   defp fetch_answers(room) do
-    %MapSet{} = answers = stored_answers(room)
+    %MapSet{} = answers = MergingRoom.answers(room)
     :persistent_term.put({__MODULE__, room}, {System.monotonic_time(:second), answers})
     answers
   end
-
-  # A room opens with its first answer. Until then, it has what it would load from the replicas.
-  defp stored_answers(room) do
-    case :global.whereis_name(room) do
-      :undefined -> Quiz.Replica.read_all({MergingRoom, room})
-      _pid -> MergingRoom.answers(room)
-    end
-  end
-end
-
-# Open the rooms one at a time. Concurrent registrations compete for the lock of :global, and can
-# take many seconds on a busy machine.
-for number <- 1..12, room = "room-#{number}", :global.whereis_name(room) == :undefined do
-  Quiz.MergingRoom.open(room, Quiz.Placement.home(room))
 end

@@ -23,9 +23,6 @@ defmodule FaultSeriesTest do
       {:ok, log} = Agent.start(fn -> %{nodes: n, acknowledged: []} end)
       on_exit(fn -> stop(Agent.get(log, & &1.nodes)) end)
 
-      for {module, room} <- @rooms,
-          do: {:ok, _} = on(n, Enum.random(@names), module, :open, [room])
-
       for room <- @rooms, do: assert(submit(n, :n1, room, log))
       players = Task.async(fn -> play(log, 0) end)
 
@@ -33,6 +30,7 @@ defmodule FaultSeriesTest do
         n ->
           n = inject(fault, n, Enum.shuffle(@names), log)
           join(n)
+          check_placement(n)
           check_side(n, log)
           check_nothing_lost(n, log, fault)
           n
@@ -50,8 +48,7 @@ defmodule FaultSeriesTest do
     for side <- sides, do: cut(n, side)
     for side <- sides, do: check_side(Map.take(n, side), log)
 
-    for {SafeRoom, name} = room <- @rooms do
-      for [node | _] <- sides, do: on(n, node, SafeRoom, :open, [name])
+    for {SafeRoom, _name} = room <- @rooms do
       assert Enum.count(sides, &submit(n, hd(&1), room, log)) <= 1
     end
 
@@ -86,7 +83,7 @@ defmodule FaultSeriesTest do
     n = n |> exit_node(second, "TERM") |> restart_unbooted(second, apart()) |> track(log)
     running = Map.drop(n, [first, second])
     # Failover alone must restart the rooms, and not on a node that is still booting.
-    for {_module, room} <- @rooms, do: eventually(fn -> where(n, hd(Map.keys(running)), room) end)
+    check_placement(running)
     check_side(running, log)
     boot(n, [first, second])
   end
@@ -143,6 +140,11 @@ defmodule FaultSeriesTest do
     end
   end
 
+  defp check_placement(n) do
+    for {_module, name} = room <- @rooms,
+        do: eventually("#{name} runs only at its home", fn -> at_home?(n, room) end)
+  end
+
   # Checks the promises that hold on any group of connected nodes that run the application.
   defp check_side(side, log) do
     name = Enum.random(Map.keys(side))
@@ -159,9 +161,9 @@ defmodule FaultSeriesTest do
 
   defp check_heir(side, name) do
     room = unique_name()
-    {:ok, pid} = on(side, name, Rooms, :start, [node_of(side, name), room, {HeirRoom, room}])
+    {:ok, _} = open(side, name, {Rooms, {HeirRoom, room}})
     assert answer(side, name, room, 3) == 3
-    crash_and_await_restart(side, name, room, pid)
+    crash_and_await_restart(side, name, room, where(side, name, room))
     assert map_size(ask(side, name, room, :answers)) == 3
   end
 

@@ -15,6 +15,7 @@ defmodule FiveNodesTest do
     Placement,
     Replica,
     Room,
+    Rooms,
     RoomSupervisor,
     SafeRoom,
     SingletonRoom,
@@ -25,6 +26,8 @@ defmodule FiveNodesTest do
   @names [:n1, :n2, :n3, :n4, :n5]
   @minority [:n1, :n2]
   @room "room-7"
+  @safe {SafeRoom, @room}
+  @merging {MergingRoom, @room}
   @rooms for i <- 1..12, do: "room-#{i}"
 
   setup_all do
@@ -114,11 +117,11 @@ defmodule FiveNodesTest do
 
   for module <- [SafeRoom, MergingRoom] do
     test "four crashes of a #{inspect(module)} restart no other room", %{n: n} do
-      pids = Map.new(@rooms, &{&1, elem(on(n, :n1, unquote(module), :open, [&1]), 1)})
-      assert answer(n, :n1, @room, 5) == 5
-      crash_four_times(n, :n1, @room)
-      eventually(fn -> count(n, :n1, @room) == 5 end)
-      for room <- @rooms -- [@room], do: assert(where(n, :n1, room) == pids[room])
+      module = unquote(module)
+      before = open_at_home(n, module)
+      for _ <- 1..4, do: crash_and_await_restart(n, {module, @room})
+      eventually(fn -> count(n, :n1, {module, @room}) == 5 end)
+      for room <- @rooms -- [@room], do: assert(running(n, {module, room}) == before[room])
     end
   end
 
@@ -173,6 +176,25 @@ defmodule FiveNodesTest do
     end
   end
 
+  describe "a :global conflict resolver" do
+    test "keeps the name while the loser is busy, and the loser merges afterwards", %{n: n} do
+      cut(n, @minority)
+      args = [MergingRoom, @room, [name: {:via, Quiz.GlobalName, @room}]]
+
+      [{:ok, winner}, {:ok, loser}] =
+        for name <- [:n1, :n3], do: on(n, name, GenServer, :start, args)
+
+      assert {answer(n, :n1, @room, 4), answer(n, :n3, @room, 10)} == {4, 10}
+      suspend(n, :n3, loser)
+      heal(n, @room)
+      assert where(n, :n5, @room) == winner
+      resume(n, :n3, loser)
+      eventually(fn -> not on(n, :n3, Process, :alive?, [loser]) end)
+      eventually(fn -> count(n, :n5, @room) == 14 end)
+      on(n, :n1, GenServer, :stop, [winner])
+    end
+  end
+
   describe "strict quorum" do
     test "exactly one side of a netsplit acknowledges, and its answer survives", %{n: n} do
       cut(n, @minority)
@@ -180,10 +202,8 @@ defmodule FiveNodesTest do
       acknowledged =
         for room <- @rooms do
           replies =
-            for {name, choice} <- [n1: :c, n3: :b] do
-              {:ok, _} = on(n, name, SafeRoom, :open, [room])
-              {on(n, name, SafeRoom, :answer, [room, "ada", choice]), choice}
-            end
+            for {name, choice} <- [n1: :c, n3: :b],
+                do: {on(n, name, SafeRoom, :answer, [room, "ada", choice]), choice}
 
           assert [got_it: choice, try_again: _] = Enum.sort(replies)
           {room, choice}
@@ -191,7 +211,7 @@ defmodule FiveNodesTest do
 
       # The quorum is on the side with two owners, which isn't always the larger side.
       assert acknowledged |> Enum.map(&elem(&1, 1)) |> Enum.uniq() |> Enum.sort() == [:b, :c]
-      for room <- @rooms, do: heal(n, room)
+      for room <- @rooms, do: heal(n, {SafeRoom, room})
 
       for {room, choice} <- acknowledged,
           do: assert(on(n, :n5, SafeRoom, :answers, [room]) == %{"ada" => choice})
@@ -200,18 +220,16 @@ defmodule FiveNodesTest do
     test "an answer that is acknowledged after :try_again is the one that is kept", %{n: n} do
       [owner | _] = owners(n)
       cut(n, owner)
-      {:ok, _} = on(n, owner, SafeRoom, :open, [@room])
       assert on(n, owner, SafeRoom, :answer, [@room, "bo", :c]) == :try_again
-      heal(n, @room)
+      heal(n, @safe)
       assert on(n, owner, SafeRoom, :answer, [@room, "bo", :b]) == :got_it
       assert on(n, owner, SafeRoom, :answers, [@room]) == %{"bo" => :b}
     end
 
     test "one slow replica is tolerated, and two cause :try_again", %{n: n} do
       [first, second, _third] = owners(n)
-      {:ok, _} = on(n, :n1, SafeRoom, :open, [@room])
       suspend(n, first, Replica)
-      assert answer(n, :n1, @room, 10) == 10
+      assert answer(n, :n1, @safe, 10) == 10
       suspend(n, second, Replica)
       assert on(n, :n1, SafeRoom, :answer, [@room, "bo", :c]) == :try_again
       for name <- [first, second], do: resume(n, name, Replica)
@@ -222,30 +240,27 @@ defmodule FiveNodesTest do
 
     test "acknowledged answers survive the kill of the room's node, which is an owner", %{n: n} do
       [first, second, _third] = owners(n)
-      {:ok, _} = on(n, first, SafeRoom, :open, [@room])
-      assert answer(n, first, @room, 10) == 10
+      assert answer(n, first, @safe, 10) == 10
       n = kill(n, first)
-      eventually(fn -> count(n, second, @room) == 10 end)
-      assert answer(n, second, @room, 5) == 5
-      assert count(n, second, @room) == 15
+      eventually(fn -> count(n, second, @safe) == 10 end)
+      assert answer(n, second, @safe, 5) == 5
+      assert count(n, second, @safe) == 15
     end
 
     test "a restarted owner doesn't count until it has copied the other two", %{n: n} = context do
       [first, second, third] = owners(n)
       cut(n, third)
-      {:ok, _} = on(n, first, SafeRoom, :open, [@room])
-      assert answer(n, first, @room, 10) == 10
+      assert answer(n, first, @safe, 10) == 10
       # Only `second` still has the answers, and the two other owners can't reach it.
       cut(n, second)
       side = n |> kill(first) |> Map.delete(second) |> restart(first, apart())
       n = Map.merge(n, side)
       Agent.update(context.cluster, fn _ -> n end)
-      on(n, first, SafeRoom, :open, [@room])
       assert on(n, first, SafeRoom, :answers, [@room]) == :try_again
-      heal(n, @room)
+      heal(n, @safe)
       eventually(fn -> on(n, first, Replica, :missing, []) == [] end)
       n = kill(n, second)
-      eventually(fn -> count(n, first, @room) == 10 end)
+      eventually(fn -> count(n, first, @safe) == 10 end)
     end
   end
 
@@ -256,101 +271,79 @@ defmodule FiveNodesTest do
       for {name, choice} <- [n1: :c, n3: :b],
           do: assert(on(n, name, MergingRoom, :answer, [@room, "ada", choice]) == :got_it)
 
-      heal(n, @room)
-      eventually(fn -> count(n, :n5, @room) == 16 end)
-      assert MapSet.subset?(MapSet.new([{"ada", :b}, {"ada", :c}]), ask(n, :n5, @room, :answers))
+      heal(n, @merging)
+      eventually(fn -> count(n, :n5, @merging) == 16 end)
+      answers = on(n, :n5, MergingRoom, :answers, [@room])
+      assert MapSet.subset?(MapSet.new([{"ada", :b}, {"ada", :c}]), answers)
     end
 
-    test "the room keeps its name while the loser is busy, and merges afterwards", %{n: n} do
-      answer_on_both_sides(n)
-      loser = where(n, :n3, @room)
-      suspend(n, :n3, loser)
-      heal(n, @room)
-      assert on(n, :n5, MergingRoom, :answer, [@room, "bo", :a]) == :got_it
-      resume(n, :n3, loser)
-      eventually(fn -> count(n, :n5, @room) == 15 end)
-      eventually(fn -> not on(n, :n3, Process, :alive?, [loser]) end)
+    test "the home serves while the duplicate is busy, and they merge afterwards", %{n: n} do
+      {name, duplicate} = answer_on_both_sides(n)
+      suspend(n, name, duplicate)
+      join(n)
+      eventually(fn -> on(n, name, Placement, :home, [@room]) == node_of(n, home(n, @room)) end)
+      assert on(n, name, MergingRoom, :answer, [@room, "bo", :a]) == :got_it
+      resume(n, name, duplicate)
+      eventually(fn -> at_home?(n, @merging) and count(n, :n5, @merging) == 15 end)
     end
 
-    test "no answer is lost if the winner's node is killed before the merge", %{n: n} do
-      answer_on_both_sides(n)
-      loser = where(n, :n3, @room)
-      suspend(n, :n3, loser)
-      heal(n, @room)
-      n = kill(n, :n1)
-      resume(n, :n3, loser)
-      eventually(fn -> count(n, :n5, @room) == 14 end)
+    test "no answer is lost if the home is killed before the merge", %{n: n} do
+      {name, duplicate} = answer_on_both_sides(n)
+      suspend(n, name, duplicate)
+      join(n)
+      n = kill(n, home(n, @room))
+      resume(n, name, duplicate)
+      eventually(fn -> count(n, name, @merging) == 14 end)
     end
 
-    test "no answer is lost if the loser's node is killed before the merge", %{n: n} do
-      answer_on_both_sides(n)
-      suspend(n, :n3, where(n, :n3, @room))
-      heal(n, @room)
-      n = kill(n, :n3)
-      eventually(fn -> count(n, :n5, @room) == 14 end)
+    test "no answer is lost if the duplicate's node is killed before the merge", %{n: n} do
+      {name, duplicate} = answer_on_both_sides(n)
+      suspend(n, name, duplicate)
+      join(n)
+      n = kill(n, name)
+      eventually(fn -> count(n, home(n, @room), @merging) == 14 end)
     end
 
     test "a side without any replica of a room accepts answers for it", %{n: n} do
       [side, _] = others = @names -- owners(n)
       cut(n, others)
-      {:ok, _} = on(n, hd(owners(n)), MergingRoom, :open, [@room])
-      assert answer(n, hd(owners(n)), @room, 5) == 5
+      assert answer(n, hd(owners(n)), @merging, 5) == 5
       assert on(n, side, MergingRoom, :answer, [@room, "bo", :a]) == :got_it
-      heal(n, @room)
-      eventually(fn -> count(n, side, @room) == 6 end)
+      heal(n, @merging)
+      eventually(fn -> count(n, side, @merging) == 6 end)
     end
 
     test "a read returns answers that only a replica has", %{n: n} do
-      {:ok, _} = on(n, :n1, MergingRoom, :open, [@room])
-      assert answer(n, :n1, @room, 2) == 2
-      missed = {:merge, {MergingRoom, @room}, MapSet.new([{"bo", :a}])}
-      :ok = on(n, :n4, GenServer, :call, [Replica, missed])
+      assert answer(n, :n1, @merging, 2) == 2
+      :ok = on(n, :n4, GenServer, :call, [Replica, {:merge, @merging, MapSet.new([{"bo", :a}])}])
       assert {"bo", :a} in on(n, :n5, MergingRoom, :answers, [@room])
-      eventually(fn -> count(n, :n5, @room) == 3 end)
-    end
-
-    test "an answer reaches the room although it was merged into a stopped duplicate", %{n: n} do
-      for name <- @minority, do: cut(n, name)
-      for name <- [:n1, :n2, :n3], do: on(n, name, MergingRoom, :open, [@room])
-      [second, third] = for name <- [:n2, :n3], do: where(n, name, @room)
-      suspend(n, :n3, third)
-      request = [third, {:answer, "bo", :a}, :infinity]
-      player = Task.async(fn -> on(n, :n3, GenServer, :call, request) end)
-
-      eventually(fn ->
-        {:messages, messages} = on(n, :n3, Process, :info, [third, :messages])
-        List.keymember?(messages, :"$gen_call", 0)
-      end)
-
-      # The third room loses to the second, which loses to the first and stops.
-      heal(Map.delete(n, :n1), @room)
-      heal(n, @room)
-      eventually(fn -> not on(n, :n2, Process, :alive?, [second]) end)
-      eventually(fn -> count(n, :n1, @room) == 0 end)
-      resume(n, :n3, third)
-      assert Task.await(player, :infinity) == :got_it
-      eventually(fn -> count(n, :n1, @room) == 1 end)
+      eventually(fn -> count(n, :n5, @merging) == 3 end)
     end
 
     test "a last copy is replicated although its node was slow during the failover", %{n: n} do
       cut(n, @minority)
-      on(n, :n1, MergingRoom, :open, [@room])
-      eventually(fn -> on(n, :n1, MergingRoom, :answer, [@room, "bo", :a]) == :got_it end)
-      suspend(n, :n2, Replica)
-      n = kill(n, :n1)
+      assert on(n, :n1, MergingRoom, :answer, [@room, "bo", :a]) == :got_it
+      killed = home(Map.take(n, @minority), @room)
+      [slow] = @minority -- [killed]
+      suspend(n, slow, Replica)
+      n = kill(n, killed)
       join(n)
-      eventually(fn -> length(on(n, :n3, Placement, :reachable, [])) == 4 end)
-      on(n, :n3, MergingRoom, :open, [@room])
-      eventually(fn -> count(n, :n3, @room) == 0 end)
-      resume(n, :n2, Replica)
-      eventually(fn -> count(n, :n3, @room) == 1 end)
-      n = kill(n, :n2)
-      eventually(fn -> count(n, :n3, @room) == 1 end)
+      eventually(fn -> count(n, :n3, @merging) == 0 end)
+      resume(n, slow, Replica)
+
+      eventually(fn ->
+        Enum.any?(
+          @names -- @minority,
+          &(on(n, &1, GenServer, :call, [Replica, {:peek, @merging}]) != MapSet.new())
+        )
+      end)
+
+      n = kill(n, slow)
+      eventually(fn -> count(n, :n3, @merging) == 1 end)
     end
 
     test "an isolated node acknowledges nothing", %{n: n} do
       cut(n, :n1)
-      {:ok, _} = on(n, :n1, MergingRoom, :open, [@room])
       assert on(n, :n1, MergingRoom, :answer, [@room, "bo", :a]) == :try_again
     end
   end
@@ -364,53 +357,73 @@ defmodule FiveNodesTest do
     test "only a killed node's rooms move, with their answers, despite a slow replica", %{n: n} do
       before = open_at_home(n)
       victim = home(n, @room)
-      [slow, observer | _] = @names -- [victim]
-      suspend(n, slow, Replica)
+      suspend(n, hd(@names -- owners(n)), Replica)
       n = kill(n, victim)
-      for room <- @rooms, do: eventually(fn -> count(n, observer, room) == 5 end)
+      await_all_at_home(n)
 
-      for {room, pid} <- before,
-          node(pid) != node(before[@room]),
-          do: assert(where(n, observer, room) == pid)
+      for {room, [{name, _pid}] = processes} <- before,
+          name != victim,
+          do: assert(running(n, {MergingRoom, room}) == processes)
     end
 
-    test "both sides of a netsplit restart a room, and the duplicates merge", %{n: n} do
+    test "a restarted node gets its rooms back", %{n: n} = context do
       open_at_home(n)
-      [first | _] = owners(n)
-      side = [first, hd(@names -- owners(n))]
-      other = hd(@names -- side)
-      cut(n, side)
-      eventually(fn -> count(n, other, @room) == 5 end)
+      victim = home(n, @room)
+      n = kill(n, victim)
+      await_all_at_home(n)
+      n = restart(n, victim, apart())
+      Agent.update(context.cluster, fn _ -> n end)
+      await_all_at_home(n)
+    end
 
-      for name <- [first, other],
-          do: assert(on(n, name, MergingRoom, :answer, [@room, name, :a]) == :got_it)
-
-      heal(n, @room)
-      eventually(fn -> count(n, other, @room) == 7 end)
+    test "after a heal, every room returns to its home", %{n: n} do
+      open_at_home(n)
+      cut(n, @minority)
+      for room <- @rooms, name <- [:n1, :n3], do: count(n, name, {MergingRoom, room})
+      for room <- @rooms, do: eventually(fn -> length(running(n, {MergingRoom, room})) == 2 end)
+      join(n)
+      await_all_at_home(n)
     end
   end
 
   describe "drain" do
     test "SIGTERM hands all rooms off, and waits for a slow room", %{n: n} do
       before = open_at_home(n)
-      victim = home(n, @room)
-      observer = hd(@names -- [victim])
+      [{victim, slow}] = before[@room]
       # Without failover, only the handoff can move the rooms.
       for name <- @names,
           do: on(n, name, Supervisor, :terminate_child, [Quiz.Supervisor, Quiz.Failover])
 
-      suspend(n, victim, before[@room])
-      on(n, victim, :timer, :apply_after, [1_500, :sys, :resume, [before[@room]]])
-      n = kill(n, victim, "TERM")
-      for room <- @rooms, do: assert(count(n, observer, room) == 5)
+      suspend(n, victim, slow)
+      on(n, victim, :timer, :apply_after, [1_500, :sys, :resume, [slow]])
+      await_all_at_home(kill(n, victim, "TERM"))
+    end
+
+    test "a draining node starts no room, even for a caller that doesn't know yet", %{n: n} do
+      open_at_home(n)
+      victim = home(n, @room)
+      caller = hd(@names -- [victim])
+      on(n, victim, Quiz, :prep_stop, [nil])
+      request = [MergingRoom, @room, node_of(n, victim)]
+      assert {:error, _reason} = on(n, caller, Rooms, :open, request)
+      assert on(n, victim, MergingRoom, :answer, [@room, "bo", :a]) == :got_it
+      assert on(n, victim, Rooms, :local, []) == []
+    end
+
+    test "the last node of a side drains without losing the other side's answers", %{n: n} do
+      open_at_home(n)
+      victim = home(n, @room)
+      cut(n, victim)
+      await_all_at_home(kill(n, victim, "TERM"))
     end
 
     test "during a netsplit, rooms move within their side", %{n: n} do
       answer_on_both_sides(n)
-      assert on(n, :n1, MergingRoom, :drain, []) == [node_of(n, :n2)]
-      n = kill(n, :n1)
-      heal(n, @room)
-      eventually(fn -> count(n, :n5, @room) == 14 end)
+      victim = home(Map.take(n, @minority), @room)
+      n = kill(n, victim, "TERM")
+      assert [_process] = running(Map.take(n, @minority), @merging)
+      heal(n, @merging)
+      eventually(fn -> count(n, :n5, @merging) == 14 end)
     end
   end
 
@@ -427,7 +440,16 @@ defmodule FiveNodesTest do
     rest
   end
 
-  # Connects all nodes, and waits until they agree on the room's pid.
+  # Connects all nodes, and waits until they agree on the room's process.
+  defp heal(n, {module, name} = room) do
+    join(n)
+
+    eventually(fn ->
+      on(n, home(n, name), Rooms, :open, [module, name])
+      at_home?(n, room)
+    end)
+  end
+
   defp heal(n, room) do
     join(n)
 
@@ -437,10 +459,13 @@ defmodule FiveNodesTest do
     end)
   end
 
-  defp count(n, name, room) do
-    answers = on(n, name, Quiz.GlobalName, :call, [room, :answers])
+  # Counts the answers in the room's process, without a read repair.
+  defp count(n, name, {module, room}) do
+    answers = on(n, name, Rooms, :call, [module, room, :answers])
     if answers != :try_again, do: Enum.count(answers)
   end
+
+  defp count(n, name, room), do: Enum.count(ask(n, name, room, :answers))
 
   defp children(n, name), do: on(n, name, DynamicSupervisor, :count_children, [Quiz.Rooms]).active
 
@@ -451,7 +476,6 @@ defmodule FiveNodesTest do
   end
 
   defp short_name(n, node), do: Enum.find(@names, &(node_of(n, &1) == node))
-  defp home(n, room), do: short_name(n, on(n, :n1, Placement, :home, [room]))
 
   defp owners(n, name \\ :n1) do
     members = on(n, name, Placement, :members, [])
@@ -468,20 +492,33 @@ defmodule FiveNodesTest do
     {:ok, _} = open(n, :n1, {module, @room})
   end
 
-  defp open_at_home(n) do
+  defp open_at_home(n, module \\ MergingRoom) do
     Map.new(@rooms, fn room ->
-      {:ok, pid} = on(n, home(n, room), MergingRoom, :open, [room])
-      assert answer(n, :n1, room, 5) == 5
-      {room, pid}
+      assert answer(n, :n1, {module, room}, 5) == 5
+      {room, running(n, {module, room})}
     end)
   end
 
+  # Checks the placement first, because a call would start a missing room.
+  defp await_all_at_home(n) do
+    for room <- @rooms, do: eventually(fn -> at_home?(n, {MergingRoom, room}) end)
+
+    for room <- @rooms,
+        do: eventually(fn -> count(n, home(n, room), {MergingRoom, room}) == 5 end)
+  end
+
+  # Returns the process that must go home after the heal, as `{name, pid}`.
   defp answer_on_both_sides(n) do
     cut(n, @minority)
-    # Let failover finish handling the netsplit, so that it doesn't start the room itself.
-    for name <- @names, do: on(n, name, :sys, :get_state, [Quiz.Failover])
-    for name <- [:n1, :n3], do: {:ok, _} = on(n, name, MergingRoom, :open, [@room])
-    assert {answer(n, :n1, @room, 4), answer(n, :n3, @room, 10)} == {4, 10}
+    assert {answer(n, :n1, @merging, 4), answer(n, :n3, @merging, 10)} == {4, 10}
+    [duplicate] = running(Map.delete(n, home(n, @room)), @merging)
+    duplicate
+  end
+
+  defp crash_and_await_restart(n, room) do
+    [{name, old}] = running(n, room)
+    on(n, name, Process, :exit, [old, :kill])
+    eventually(fn -> match?([{_name, pid}] when pid != old, running(n, room)) end)
   end
 
   defp crash_and_await_restart(n, name, room) do

@@ -1,13 +1,15 @@
-# Both sides of a netsplit run room-7. When the netsplit heals, the two rooms merge their answers.
+# Both sides of a netsplit register room-7 with :global. The resolver stops one room without a kill.
 join(n)
 clear(n)
-{:ok, _} = on(n, :n1, Quiz.MergingRoom, :open, ["room-7"])
-4 = answer(n, :n1, "room-7", 4)
-
-# The other side restarts the room from its replicas.
 cut(n, :n1)
-until(fn -> where(n, :n2, "room-7") not in [nil, where(n, :n1, "room-7")] end)
+options = [name: {:via, Quiz.GlobalName, "room-7"}]
+
+for name <- [:n1, :n2],
+    do: {:ok, _} = on(n, name, GenServer, :start, [Quiz.MergingRoom, "room-7", options])
+
 10 = answer(n, :n2, "room-7", 10)
+loser = where(n, :n2, "room-7")
 join(n)
-until(fn -> MapSet.size(ask(n, :n3, "room-7", :answers)) == 14 end)
-14 = MapSet.size(ask(n, :n3, "room-7", :answers))
+until(fn -> not on(n, :n2, Process, :alive?, [loser]) end)
+until(fn -> MapSet.size(ask(n, :n3, "room-7", :answers)) == 10 end)
+on(n, :n1, GenServer, :stop, [{:global, "room-7"}])

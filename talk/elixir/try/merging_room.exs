@@ -1,15 +1,12 @@
-# Twelve rooms run on three nodes. Draining n3 moves its rooms with their answers.
+# Both sides of a netsplit run room-7. When the netsplit heals, only the room at its home remains.
 join(n)
 clear(n)
-rooms = for i <- 1..12, do: "room-#{i}"
+room = {Quiz.MergingRoom, "room-7"}
+4 = answer(n, :n1, room, 4)
 
-for room <- rooms do
-  {:ok, _} =
-    on(n, :n1, Quiz.MergingRoom, :open, [room, on(n, :n1, Quiz.Placement, :home, [room])])
-
-  5 = answer(n, :n1, room, 5)
-end
-
-moved = length(on(n, :n3, Quiz.MergingRoom, :drain, []))
-60 = Enum.sum(for room <- rooms, do: MapSet.size(ask(n, :n1, room, :answers)))
-"#{moved} rooms moved"
+# A node on its own has no second replica, so only the other side acknowledges answers.
+cut(n, :n1)
+{0, 10} = {answer(n, :n1, room, 1), answer(n, :n2, room, 10)}
+join(n)
+until(fn -> at_home?(n, room) end)
+14 = MapSet.size(on(n, :n3, Quiz.MergingRoom, :answers, ["room-7"]))

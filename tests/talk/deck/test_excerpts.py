@@ -83,7 +83,7 @@ def test_missing_or_ambiguous_excerpt_error_lists_candidates() -> None:
     ):
         of("global_name.ex", "def resolved")
     with pytest.raises(
-        ExcerptError, match=r"has 2 lines that begin with “def handle_call” \(.*longer prefix"
+        ExcerptError, match=r"has 3 lines that begin with “def handle_call” \(.*longer prefix"
     ):
         of("safe_room.ex", "def handle_call")
 

@@ -255,14 +255,37 @@ defmodule Cluster do
     took
   end
 
-  @doc "Submits the answers of `count` players, and returns how many were acknowledged."
+  @doc """
+  Submits the answers of `count` players, and returns how many were acknowledged. The room is a
+  `:global` name, or `{module, name}` for a replicated room.
+  """
   def answer(nodes, name, room, count) do
-    Enum.count(1..count, fn i ->
-      player = "player #{i} at #{name}"
+    Enum.count(1..count, &(answer_once(nodes, name, room, "player #{&1} at #{name}") == :got_it))
+  end
 
-      ask(nodes, name, room, {:answer, player, :b}) ==
-        :got_it
-    end)
+  defp answer_once(nodes, name, {module, room}, player),
+    do: on(nodes, name, module, :answer, [room, player, :b])
+
+  defp answer_once(nodes, name, room, player), do: ask(nodes, name, room, {:answer, player, :b})
+
+  @doc "Returns the processes of a replicated room on some nodes, as `{name, pid}`."
+  def running(nodes, {module, room}) do
+    for name <- Map.keys(nodes),
+        pid = on(nodes, name, Quiz.Rooms, :whereis, [module, room]),
+        do: {name, pid}
+  end
+
+  @doc "Returns the short name of a room's home, if `nodes` are all reachable nodes."
+  def home(nodes, room) do
+    names = Map.new(nodes, fn {name, {_peer, node, _pid}} -> {node, name} end)
+    names[Quiz.Placement.home(room, Map.keys(names))]
+  end
+
+  @doc "Returns whether all nodes agree on a replicated room's home, and only the home runs it."
+  def at_home?(nodes, {_module, name} = room) do
+    home = home(nodes, name)
+    homes = for other <- Map.keys(nodes), do: on(nodes, other, Quiz.Placement, :home, [name])
+    Enum.uniq(homes) == [node_of(nodes, home)] and match?([{^home, _pid}], running(nodes, room))
   end
 
   # --- time -------------------------------------------------

@@ -1,54 +1,57 @@
 defmodule Quiz.Failover do
   @moduledoc """
-  Restarts the rooms of a failed node from their replicas.
+  Keeps every room running at its computed home.
 
-  Every node runs this process, and starts the missing rooms that it
-  has a replica of. All nodes compute the same home for a room, so no
-  election is needed. In a netsplit, both sides do this.
+  A failure, a restart, a heal and a drain all change the list of
+  reachable nodes, and therefore some homes. Every node then hands
+  off the rooms that belong elsewhere, and starts the missing rooms
+  that it has a replica of. No election is needed. In a netsplit,
+  both sides do this.
 
-  The check is repeated every second, because a start can fail and a
-  room can exceed its restart limit. It also repairs the names of
-  this node's rooms.
+  The check is repeated every second, because nodes learn of a change
+  at different times, and because a handoff or a start can fail. It
+  sends one request per room, so use a longer period for many rooms.
   """
   use GenServer
-  alias Quiz.{GlobalName, MergingRoom, Placement, Replica}
-  alias Quiz.{Rooms, SafeRoom}
+  alias Quiz.{Placement, Replica, Rooms}
+
+  @period_ms 1_000
+  @hand_off_ms 15_000
 
   def start_link(_opts) do
     GenServer.start_link(__MODULE__, nil, name: __MODULE__)
   end
 
+  @doc "Hands off this node's rooms whose home is another node."
+  def send_rooms_home do
+    for {room, pid} <- Rooms.local(),
+        Placement.home(room) != node() do
+      hand_off(pid)
+    end
+  end
+
   @impl true
   def init(nil) do
-    :ok = :net_kernel.monitor_nodes(true)
-    Process.send_after(self(), :check, 1_000)
-    {:ok, nil}
+    :pg.monitor(Quiz, Replica)
+    {:ok, nil, @period_ms}
   end
 
   @impl true
-  def handle_info({:nodedown, _node}, state) do
-    # Let :global release the names of the failed node first.
-    :global.sync()
+  def handle_info(_join_leave_or_timeout, state) do
+    send_rooms_home()
     start_missing_rooms()
-    {:noreply, state}
-  end
-
-  def handle_info({:nodeup, _node}, state), do: {:noreply, state}
-
-  def handle_info(:check, state) do
-    GlobalName.repair(
-      Rooms.local(SafeRoom) ++ Rooms.local(MergingRoom)
-    )
-
-    start_missing_rooms()
-    Process.send_after(self(), :check, 1_000)
-    {:noreply, state}
+    {:noreply, state, @period_ms}
   end
 
   defp start_missing_rooms do
-    for {module, room} <- Replica.local_keys(),
-        :global.whereis_name(room) == :undefined do
-      module.open(room, Placement.home(room))
+    for {module, room} <- Replica.local_keys() do
+      Rooms.open(module, room, Placement.home(room))
     end
+  end
+
+  defp hand_off(pid) do
+    GenServer.call(pid, :hand_off, @hand_off_ms)
+  catch
+    :exit, _reason -> :try_again
   end
 end

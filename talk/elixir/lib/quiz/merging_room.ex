@@ -11,9 +11,9 @@ defmodule Quiz.MergingRoom do
   missed earlier writes. Large states need deltas instead.
 
   A room can miss an acknowledged answer: a replica might be too slow
-  to reply during a failover, or a duplicate might merge into a room
-  that has just stopped. Each room therefore also compares its set
-  with the replicas every five seconds (anti-entropy).
+  to reply during a failover, or the room's node might fail just after
+  a handoff. Each room therefore also compares its set with the
+  replicas every five seconds (anti-entropy).
 
   An acknowledged answer is in the memory of at least two nodes. It
   is lost if both fail before the room has copied it to another node.
@@ -23,30 +23,15 @@ defmodule Quiz.MergingRoom do
   default, so this design needs a `net_ticktime` of a few seconds.
   """
   use GenServer
-  alias Quiz.{GlobalName, Placement, Replica, Rooms}
+  alias Quiz.{Placement, Replica, Rooms}
 
   @anti_entropy_ms 5_000
 
-  @doc "Starts a room on `node`, unless the room is already running."
-  def open(room, node \\ node(), answers \\ MapSet.new()) do
-    Rooms.start(node, room, {__MODULE__, {room, answers}})
-  end
+  def start_link(room), do: Rooms.start_room(__MODULE__, room)
 
-  def start_link({room, _answers} = state) do
-    GlobalName.start_link(__MODULE__, state, room)
-  end
-
-  @doc """
-  Submits an answer. Returns `:got_it` or `:try_again`.
-
-  Opens the room if it isn't running, because one side of a netsplit
-  might have no replica of the room.
-  """
+  @doc "Submits an answer. Returns `:got_it` or `:try_again`."
   def answer(room, player, choice) do
-    if GlobalName.whereis_name(room) == :undefined,
-      do: open(room, Placement.home(room))
-
-    GlobalName.call(room, {:answer, player, choice})
+    Rooms.call(__MODULE__, room, {:answer, player, choice})
   end
 
   @doc """
@@ -56,28 +41,21 @@ defmodule Quiz.MergingRoom do
   while all nodes that store an answer are slow or unreachable.
   """
   def answers(room) do
-    with %MapSet{} = answers <- GlobalName.call(room, :answers),
-         do: read_repair({:global, room}, room, answers)
-  end
+    with %MapSet{} = known <- Rooms.call(__MODULE__, room, :answers) do
+      stored = Replica.read_all({__MODULE__, room})
 
-  @doc "Hands this node's rooms off to other nodes, if there are any."
-  def drain do
-    for {_room, pid} <- Rooms.local(__MODULE__),
-        other_nodes() != [] do
-      try do
-        GenServer.call(pid, :hand_off, 30_000)
-      catch
-        # The room has exited, so failover restarts it if necessary.
-        :exit, reason -> {:error, reason}
-      end
+      if not MapSet.subset?(stored, known),
+        do: Rooms.call(__MODULE__, room, {:merge, stored})
+
+      MapSet.union(known, stored)
     end
   end
 
   @impl true
-  def init(state) do
+  def init(room) do
     :pg.monitor(Quiz, Replica)
     Process.send_after(self(), :anti_entropy, @anti_entropy_ms)
-    {:ok, state, {:continue, :repair}}
+    {:ok, {room, MapSet.new()}, {:continue, :repair}}
   end
 
   @impl true
@@ -103,24 +81,27 @@ defmodule Quiz.MergingRoom do
   end
 
   def handle_call(:hand_off, _from, {room, answers} = state) do
-    :global.unregister_name(room)
-    target = Placement.home(room, other_nodes())
-
-    case open(room, target, answers) do
-      {:error, reason} -> {:reply, {:error, reason}, state}
-      _running -> {:stop, :normal, target, state}
+    case Rooms.call(__MODULE__, room, {:merge, answers}) do
+      :ok -> {:stop, :normal, :ok, state}
+      :try_again -> {:reply, :try_again, state}
     end
   end
 
-  @impl true
-  def handle_cast({:merge_into, winner}, {_room, answers} = state) do
-    GenServer.cast(winner, {:merge, answers})
-    {:stop, :normal, state}
+  def handle_call({:merge, theirs}, _from, {room, ours}) do
+    merged = MapSet.union(ours, theirs)
+    {:reply, :ok, {room, merged}, {:continue, :repair}}
   end
 
+  @impl true
   def handle_cast({:merge, theirs}, {room, ours}) do
     merged = MapSet.union(ours, theirs)
     {:noreply, {room, merged}, {:continue, :repair}}
+  end
+
+  # Only a room that is registered with Quiz.GlobalName receives this.
+  def handle_cast({:merge_into, winner}, {_room, answers} = state) do
+    GenServer.cast(winner, {:merge, answers})
+    {:stop, :normal, state}
   end
 
   # A failed node might have held a replica, or a duplicate room that
@@ -136,24 +117,16 @@ defmodule Quiz.MergingRoom do
     server = self()
 
     Task.Supervisor.start_child(Quiz.Tasks, fn ->
-      replicate(room, read_repair(server, room, answers))
+      stored = Replica.read_all({__MODULE__, room})
+
+      if MapSet.subset?(stored, answers),
+        do: replicate(room, answers),
+        else: GenServer.cast(server, {:merge, stored})
     end)
 
     Process.send_after(self(), :anti_entropy, @anti_entropy_ms)
     {:noreply, state}
   end
-
-  # Adds the replicas' answers, and sends any new ones to the room.
-  defp read_repair(server, room, answers) do
-    stored = Replica.read_all({__MODULE__, room})
-
-    if not MapSet.subset?(stored, answers),
-      do: GenServer.cast(server, {:merge, stored})
-
-    MapSet.union(answers, stored)
-  end
-
-  defp other_nodes, do: Placement.reachable() -- [node()]
 
   defp replicate(room, answers) do
     owners = Placement.owners(room, Placement.reachable())

@@ -8,13 +8,19 @@ defmodule Quiz.Placement do
   def members, do: Application.get_env(:quiz, :members, [node()])
 
   @doc """
-  Returns this node and the connected nodes that run the application.
-  `Node.list/0` also includes nodes that are still booting.
+  Returns the connected nodes that run the application, including
+  this one. `Node.list/0` also has nodes that are booting or draining.
   """
   def reachable do
     replicas = :pg.get_members(Quiz, Quiz.Replica)
     running = Enum.map(replicas, &node/1)
-    [node() | Enum.filter(Node.list(), &(&1 in running))]
+    Enum.filter([node() | Node.list()], &(&1 in running))
+  end
+
+  @doc "Removes this node from every node's `reachable/0`."
+  def leave do
+    replicas = :pg.get_local_members(Quiz, Quiz.Replica)
+    :pg.leave(Quiz, Quiz.Replica, replicas)
   end
 
   @doc "Returns the three of `nodes` that store a room's replicas."
@@ -25,5 +31,7 @@ defmodule Quiz.Placement do
   end
 
   @doc "Returns the one of `nodes` that runs a room's process."
-  def home(room, nodes \\ reachable()), do: hd(owners(room, nodes))
+  def home(room, nodes \\ reachable()) do
+    List.first(owners(room, nodes), node())
+  end
 end

@@ -32,7 +32,7 @@ defmodule Quiz.Replica do
         nodes,
         &call(&1, request),
         ordered: false,
-        max_concurrency: length(nodes),
+        max_concurrency: max(length(nodes), 1),
         timeout: :infinity
       )
       |> Stream.flat_map(fn
