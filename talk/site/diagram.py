@@ -224,6 +224,7 @@ def _node(node: NodeBox, layout: NodeLayout) -> Markup:
     at = layout.centres[node.name]
     return _element(
         "g",
+        _element("title", _node_description(node, heading)),
         _rectangle(CENTRE, CARD_WIDTH + 7, CARD_HEIGHT + 7, corner=11, style="halo"),
         _rectangle(CENTRE, CARD_WIDTH, CARD_HEIGHT, corner=8, style="card"),
         _element("path", class_="header", d=header),
@@ -236,7 +237,6 @@ def _node(node: NodeBox, layout: NodeLayout) -> Markup:
         role="button",
         tabindex=0,
         aria_pressed=str(node.selected).lower(),
-        aria_label=_node_description(node, heading),
     )
 
 

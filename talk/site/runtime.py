@@ -72,6 +72,8 @@ def pack_runtime(
         for path in sorted((ROOT / package).rglob("*"))
         if path.suffix in (".py", ".tsv") and "talk/elixir/" not in path.as_posix()
     }
+    # The page runs no program of an earlier release, so its tables of old names can be empty.
+    app |= {name: b"" for name in app if name.startswith("cluster/compat/") and ".tsv" in name}
     bytecode, early = _bytecode_and_boot_packages(nodejs_path, pyodide_files, app)
     with ZipFile(BytesIO(pyodide_files["python_stdlib.zip"])) as source:
         library = {name: source.read(name) for name in source.namelist() if name[-1] != "/"}

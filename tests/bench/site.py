@@ -114,7 +114,7 @@ async def measure_speed(site: Path, rounds: int) -> bool:
     async with visit(site, [], "#tab=overview") as (browser, page):
         await run_command(page, "speed 100")
         for _ in range(rounds):
-            await click(page, "[data-button=kill]")
+            await click(page, "#dock [data-button=kill]")
             began, before = monotonic(), await simulated_seconds(browser)
             await asyncio.sleep(3)
             speeds.append((await simulated_seconds(browser) - before) / (monotonic() - began))

@@ -11,7 +11,7 @@ function updateElement(target, source) {
   for (const { name, value } of source.attributes) {
     if (target.getAttribute(name) !== value) target.setAttribute(name, value);
   }
-  if (source.tagName === "text") target.textContent = source.textContent;
+  if (source.matches("text, title")) target.textContent = source.textContent;
   else updateChildren(target, source);
 }
 

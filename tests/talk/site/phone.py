@@ -46,7 +46,7 @@ _TOO_SMALL: Final = """[...document.querySelectorAll('body *:not(#stage *)')].fi
 def enabled_button(name: str, label: str = "") -> str:
     """Return an expression that finds a button by the start of its id and a part of its label."""
     selector = f'[data-button^="{name}"]' if label else f'[data-button="{name}"]'
-    return f"""[...document.querySelectorAll('{selector}:not([aria-disabled=true])')]
+    return f"""[...document.querySelectorAll('{selector}:not([aria-disabled=true], svg *)')]
         .find((each) => each.textContent.includes({json.dumps(label)}))"""
 
 

@@ -150,9 +150,13 @@ def test_the_site_has_its_parts_and_no_local_path(site: Path) -> None:
 async def test_a_visitor_kills_a_node_and_shares_the_run(host: Host) -> None:
     page = await host.browser.open(host.url)
     await wait_for(page, LIVE)
-    await click(page, "[data-button=kill]")
+    await click(page, "#dock [data-button=kill]")
     await wait_for(page, f"{TEXT}.includes('n5 is down') && {DIAGRAM}.includes('n5 killed')")
     await assert_accessible(page)
+    await click(page, "[data-button=skip]")
+    await wait_for(page, enabled_button("tutorial"))
+    await click(page, "#diagram [data-id=n2]")
+    await wait_for(page, f"{enabled_button('wipe n2')}?.checkVisibility()")
     await click(page, "[data-button=dashboard]")
     await wait_for(page, f"{VERDICT}.includes('n5') && {SCREEN}.includes('Ring')")
     for mode in ("list", "cluster"):

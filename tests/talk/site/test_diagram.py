@@ -37,7 +37,7 @@ def test_a_long_value_is_shortened_but_a_screen_reader_gets_all_of_it() -> None:
     value = "a rather long shopping list"
     svg = diagram_to_svg(cluster_with(value))
     assert drawn_values(svg)["n1"].endswith("…")
-    assert f'aria-label="n1, {value}"' in svg
+    assert f"<title>n1, {value}</title>" in svg
 
 
 @pytest.mark.parametrize("count", range(1, 13))
