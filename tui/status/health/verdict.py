@@ -345,7 +345,7 @@ class _Layout(NamedTuple):
             absent = [name for name in entry.finding.nodes if assessment.side_of(name) is None]
             return absences_text(self.view, dict.fromkeys(absent, "down"))
         if len(assessment.sides) != 2:
-            return f"The network has {len(assessment.sides)} sides" if assessment.is_split else ""
+            return f"The network is split {len(assessment.sides)} ways" if assessment.is_split else ""
         smaller = min((side.nodes for side in assessment.sides), key=len)
         return f"{join_spaced(smaller)} {singular_or_plural(smaller, 'is', 'are')} cut off"
 

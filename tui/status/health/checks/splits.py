@@ -254,7 +254,7 @@ def _rejecting_side_finding(assessment: Assessment, side: Side) -> Finding:
     if all(other.writable and not other.is_impaired for other in others):
         short = f"Only {joined(side.nodes, _NAMES_MAX)} {rejects} requests"
         serving = [name for other in others for name in other.nodes]
-        if len(side.nodes) > _NAMES_MAX >= len(serving):
+        if len(side.nodes) > _NAMES_MAX and len(serving) == 1:
             short = f"Requests fail, except through {joined(serving)}"
     return info_finding("split-service", text, short, subcode=subcode, nodes=side.nodes)
 
