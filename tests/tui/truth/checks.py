@@ -195,7 +195,12 @@ def sides_of_a_split(run: Run, scene: Scene) -> Faults:
         yield f"{alone} are equally cut off, but have different symbols"
     text = brief_verdict(scene.view, scene.now, 100).text
     rejects = assess_health(scene.view, scene.now).line[0].subcode == "no-quorum"
-    if rejects and (omitted := run.truths[-1].running.keys() - {*NAME.findall(text)}):
+    # "Only n1 rejects" already says that the other nodes accept.
+    if (
+        rejects
+        and "Only" not in text
+        and (omitted := run.truths[-1].running.keys() - {*NAME.findall(text)})
+    ):
         yield f"the verdict omits {omitted}: {text}"
 
 
