@@ -244,8 +244,16 @@ class BeamOutputParser:
             crashed = self._crashed_at.pop((node, room), None) and self._command == "crash"
             reason = "crashed" if crashed else "died" if room in self._orphans else "opened"
             self._orphans.discard(room)
+            facts += self._end_moved_instances(room, at_us)
             facts.append(self._room_started_fact(node, room, reason, 0, at_us))
         return facts
+
+    def _end_moved_instances(self, room: str, at_us: int) -> list[Fact]:
+        """Report that a room has moved, if its old node was polled before its new one."""
+        old_nodes = [node for node, missing in self._crashed_at if missing == room]
+        for node in old_nodes:
+            del self._crashed_at[node, room]
+        return [self._room_exited_fact(node, room, "lost", at_us) for node in old_nodes]
 
     def _on_room_restarted(self, room: str, duration_us: int, at_us: int) -> list[Fact]:
         name = next(

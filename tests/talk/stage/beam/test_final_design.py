@@ -131,3 +131,12 @@ def test_reopened_room_is_not_shown_as_crashed() -> None:
     parser.on_command(("partition", "n1"), 4_000)
     facts += parser.on_line("runs n1 room-7", 5_000)
     assert fold(ClusterView(), facts).rooms.by_name["room-7"].why == "opened"
+
+
+def test_room_that_moves_between_two_polls_leaves_no_instance_behind() -> None:
+    parser = BeamOutputParser()
+    facts = parser.on_line("runs n2 room-7", 1_000)
+    facts += parser.on_line("runs n2", 2_000)
+    facts += parser.on_line("runs n1 room-7", 3_000)
+    view = fold(ClusterView(), facts + parser.poll(5_000_000))
+    assert [instance.node for instance in view.rooms.by_name["room-7"].instances] == ["n1"]
