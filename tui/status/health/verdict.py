@@ -330,6 +330,8 @@ class _Layout(NamedTuple):
         texts = [short_text(entry.finding), self._shortest_cause(entry)]
         if entry.rule.part == "effect":
             texts.append(min(texts[0], entry.finding.impact, key=len))
+        if entry.finding.code == "split-service" and entry.finding.nodes:
+            texts.append("Some requests fail")  # The names of the rejecting nodes don't fit.
         if not self.form.brief or (self.form.is_dashboard and entry.rule.dashboard == "long"):
             texts.insert(0, long_text(entry.finding))
         return [_Sentence(entry, text + self.form.end) for text in texts if text]
@@ -345,7 +347,9 @@ class _Layout(NamedTuple):
             absent = [name for name in entry.finding.nodes if assessment.side_of(name) is None]
             return absences_text(self.view, dict.fromkeys(absent, "down"))
         if len(assessment.sides) != 2:
-            return f"The network is split {len(assessment.sides)} ways" if assessment.is_split else ""
+            return (
+                f"The network is split {len(assessment.sides)} ways" if assessment.is_split else ""
+            )
         smaller = min((side.nodes for side in assessment.sides), key=len)
         return f"{join_spaced(smaller)} {singular_or_plural(smaller, 'is', 'are')} cut off"
 

@@ -225,9 +225,14 @@ def _too_few_replicas(assessment: Assessment, ring: RingTable, quorum: int) -> l
         impact = f"{_share_of_keys(count, ring)} have no reachable replica"
     else:
         impact = f"{_share_of_keys(count, ring)} have too few replicas for a quorum"
-    short = ""
-    if not assessment.is_external:
-        short = "All requests fail" if count == ring.partitions else "Some requests fail"
+    if assessment.is_external:
+        short = ""
+    elif not any(side.readable or side.writable for side in assessment.sides):
+        short = "All requests fail"
+    elif assessment.accepts_every_write:
+        short = INCOMPLETE_READS  # The master has restarted without its data.
+    else:
+        short = "Some requests fail"
     return [Finding("too-few-owners", impact, subcode="below-quorum", short=short)]
 
 
