@@ -76,7 +76,7 @@ and its players, whose answers `audit` reads back. `split` drops packets silentl
 """
 BEAM_FINAL_ACTS: Final = ("final", "restart", "split", "mend", "audit")
 """The actions that make a slide use the five nodes of the final design."""
-BEAM_PICTURES: Final = ("rooms", "matrix", "phone", "clients", "conflict")
+BEAM_PICTURES: Final = ("rooms", "matrix", "phone", "clients", "conflict", "links")
 VERBS: Final[dict[str, ActionSyntax]] = {
     verb.name: verb
     for verb in (
@@ -86,6 +86,9 @@ VERBS: Final[dict[str, ActionSyntax]] = {
         ),
         ActionSyntax(
             "put", "COUNT", 1, 1, "write COUNT quiz answers and record which were acknowledged"
+        ),
+        ActionSyntax(
+            "write", "KEY VALUE NODE", 3, 3, "write a key through a node, and follow its copies"
         ),
         ActionSyntax("audit", "", 0, 0, "read every acknowledged answer back"),
         ActionSyntax(
@@ -180,7 +183,7 @@ LIVES: Final[dict[str, DiagramKind]] = {
             BEAM,
             "[PICTURE]",
             "below",
-            "how long real BEAM nodes list an unresponsive node; or their "
+            "how long real BEAM nodes list a frozen node, which frozen=hidden conceals; or their "
             f"{', their '.join(BEAM_PICTURES)}",
         ),
         DiagramKind(
@@ -205,6 +208,7 @@ LIVES: Final[dict[str, DiagramKind]] = {
         DiagramKind(
             "owners", "", "below", "each node's replicas, and those that moved on this slide"
         ),
+        DiagramKind("copies", "", "below", "the value that each node stores for the written key"),
         DiagramKind("stages", "", "below", "the recovery stages of the latest incident"),
         DiagramKind(
             "clients", "", "below", "acknowledged, refused and lost writes by node, over time"
@@ -222,6 +226,12 @@ LIVES: Final[dict[str, DiagramKind]] = {
             "",
             "below",
             "the values of the slide's claims, or LABEL=NUMBER ... source=TEXT [best=high]",
+        ),
+        DiagramKind(
+            "outcomes",
+            "",
+            "below",
+            "lost and refused answers of several designs: LABEL=LOST%,REFUSED% ... source=TEXT",
         ),
     )
 }

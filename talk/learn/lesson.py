@@ -30,13 +30,13 @@ from talk.deck.model import (
 )
 from talk.deck.parser import read_deck, read_deck_text
 from talk.deck.titles import with_heading_as_title
-from talk.deck.vocabulary import BEAM, MASTER, STEP_VERBS, ActionSyntax
+from talk.deck.vocabulary import BEAM, MASTER, STEP_VERBS, VERBS, ActionSyntax
 from talk.stage.key_measures import LESSON_MEASURES
 from tui.commands import InvalidCommandError, parse_quorums
 
 BUNDLED: Final = Path(__file__).resolve().parents[1] / "lessons"
 KEY_VERBS: Final = {
-    "write": ActionSyntax("write", "KEY VALUE NODE", 3, 3, "write a key through a node"),
+    "write": VERBS["write"],
     "read": ActionSyntax("read", "KEY NODE", 2, 2, "read a key through a node"),
     "increment": ActionSyntax(
         "increment", "KEY NODE [ID]", 2, 3, "add 1 to a counter (simulator only)"

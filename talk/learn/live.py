@@ -5,8 +5,6 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Sequence
 
-from msgspec.structs import replace
-
 from cluster.config import ProfileName
 from cluster.errors import ExitStatus
 from cluster.lab.lab_facts import LabError
@@ -31,11 +29,8 @@ from tui.dashboard.key_inspector import read_replica
 from tui.draw.themes import AppearanceOptions
 from tui.fullscreen.runner import run_full_screen
 from tui.keys import PROGRAM
-from tui.sources.copy_poller import LOCAL_INTERVAL_S
-from tui.sources.http_keys import HttpKeyStore
 from tui.view.key_inspection import KeyCopy
 from tui.view.key_operation import KeyOperation, Quorums
-from tui.view.model import ClusterView, NodeView
 
 
 class LiveLessonBackend(LiveBackend):
@@ -60,13 +55,7 @@ class LiveLessonBackend(LiveBackend):
         return await super().perform(act, progress)
 
     async def send_operation(self, operation: KeyOperation) -> KeyOperation:
-        name = operation.node
-        address = self._demo.http_addresses_by_node().get(name) if self._demo else None
-        if address is None:
-            result = replace(operation, outcome="failed", detail=f"{name} is not running")
-        else:
-            view = ClusterView(nodes={name: NodeView(name, window=address)})
-            result = await HttpKeyStore().perform(operation, view)
+        result = await super().send_operation(operation)
         self.operations.append(result)
         return result
 
@@ -77,11 +66,6 @@ class LiveLessonBackend(LiveBackend):
         if self._demo is None:
             raise LabError(NO_CLUSTER)
         return await self._demo.apply_fault(request)
-
-    def observe_key(self, key: str) -> None:
-        if self._live is not None:
-            self._live.copies.interval_s = LOCAL_INTERVAL_S
-            self._live.copies.follow(key)
 
     async def read_replicas(self, key: str) -> tuple[KeyCopy, ...]:
         if (demo := self._demo) is None:

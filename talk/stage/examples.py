@@ -2,6 +2,7 @@
 
 The speaker's notes explain a diagram arrow by arrow, so an example must have exactly the expected
 messages. A slide keeps the first example that it finds, because the trace holds only a few seconds.
+If the slide writes a key itself, that write is the example.
 """
 
 from __future__ import annotations
@@ -23,8 +24,9 @@ from cluster.facts import (
     ProbeMissed,
     ReadRepaired,
 )
+from cluster.outbox import format_key
 from cluster.values.members import NodeId
-from talk.deck.model import Slide, diagrams_of
+from talk.deck.model import Act, Slide, diagrams_of, slide_actions
 from tui.status.stories.sequence import CLIENT, SequenceDiagram, SequenceRow, sequence_diagram_of
 from tui.status.stories.story import SETTLED_US, CausalTrace, build_trace
 from tui.status.stories.trace_index import TraceIndex
@@ -47,6 +49,7 @@ class SequenceExamples:
     def __init__(self, slide: Slide, since: int) -> None:
         self.found: dict[str, SequenceDiagram] = {}
         self._wanted = {d.subject for d in diagrams_of(slide) if d.kind == "sequence" and d.subject}
+        self._own_write = next((act for act in slide_actions(slide) if act.verb == "write"), None)
         self._since = since
         self._searched_at = self._called_at = 0
 
@@ -62,8 +65,8 @@ class SequenceExamples:
         self._searched_at = now
         search = _Search(view, self._since, now)
         candidates = {
-            "write": search.writes(with_hint=False),
-            "hint": search.writes(with_hint=True),
+            "write": search.writes(self._own_write, with_hint=False),
+            "hint": search.writes(self._own_write, with_hint=True),
             "probe": search.indirect_probes(),
             "handoff": search.handoffs(self.found.get("hint")),
             "comparison": search.tree_comparisons(self.found.get("handoff")),
@@ -83,9 +86,15 @@ class _Search:
             if self._since <= root.at <= self._now - SETTLED_US:
                 yield build_trace(self._index, root, self._now)
 
-    def writes(self, *, with_hint: bool) -> Iterator[SequenceDiagram]:
-        """Yield writes to three replicas, or to two replicas and a fallback node."""
-        roots = self._index.operation_starts()
+    def writes(self, own_write: Act | None, *, with_hint: bool) -> Iterator[SequenceDiagram]:
+        """Yield writes to three replicas, or to two replicas and a fallback node.
+
+        The slide's own write happens only once, so its confirmations may arrive in any order.
+        """
+        roots, value = self._index.operation_starts(), ""
+        if own_write is not None:
+            key, value, _ = own_write.args
+            roots = [root for root in roots if _operation_key(root) == format_key(key.encode())]
         if with_hint:
             hints = self._index.facts_between(self._since, self._now)
             if not any(isinstance(fact.payload, HintStored) for fact in hints):
@@ -95,11 +104,13 @@ class _Search:
             if sorted(kinds) != ["replicawrite"] * 2 + ["replicawritten"] * 2:
                 continue
             diagram = sequence_diagram_of(trace, self._view)
-            if [row.shape for row in diagram.rows] != _WRITE:
+            shapes = [row.shape for row in diagram.rows]
+            if shapes != _WRITE and (own_write is None or sorted(shapes) != sorted(_WRITE)):
                 continue
-            receivers = [diagram.roles[row.target] for row in diagram.rows[1:3]]
+            _, *writes = (row for row in diagram.rows if row.shape == "request")
+            receivers = [diagram.roles[row.target] for row in writes]
             if receivers == ["replica", "fallback" if with_hint else "replica"]:
-                yield _as_quiz_answer(diagram)
+                yield _as_quiz_answer(diagram, value)
 
     def indirect_probes(self) -> Iterator[SequenceDiagram]:
         """Yield lost probes that another node completed. Only that helper's messages are kept."""
@@ -170,6 +181,10 @@ class _Search:
         return not any(map(_belongs_to_request, causes))
 
 
+def _operation_key(fact: Fact) -> str:
+    return fact.payload.key if isinstance(fact.payload, OperationStarted) else ""
+
+
 def _belongs_to_request(fact: Fact) -> bool:
     if isinstance(fact.payload, MessageReceived):
         return message_family_of(fact.payload.kind) == "data"
@@ -193,23 +208,24 @@ def _as_handoff(write: SequenceRow, ack: Fact) -> SequenceDiagram:
     return SequenceDiagram((request, _labelled(reply, "stored")), roles, frozenset(roles))
 
 
-def _as_quiz_answer(diagram: SequenceDiagram) -> SequenceDiagram:
+def _as_quiz_answer(diagram: SequenceDiagram, value: str) -> SequenceDiagram:
     """Label a write in the words of the quiz, and order its participants by their first message."""
-    request, first_write, second_write, own_copy, ack, quorum, response, late_ack = diagram.rows
-    rows = (
-        _labelled(request, "answer"),
-        first_write,
-        second_write,
-        replace(own_copy, labels=("stored: copy 1", "copy 1")),
-        replace(ack, labels=("stored: copy 2", "copy 2")),
-        quorum,
-        _labelled(response, "Got it"),
-        _labelled(late_ack, "stored"),
-    )
-    roles = {CLIENT: "player", request.target: "replica"}
-    for name in (first_write.target, second_write.target, *diagram.roles):
+    rows = tuple(_in_quiz_words(row, value) for row in diagram.rows)
+    coordinator, *receivers = (row.target for row in rows if row.shape == "request")
+    roles = {CLIENT: "player", coordinator: "replica"}
+    for name in (*receivers, *diagram.roles):
         roles.setdefault(name, diagram.roles[name])
     return replace(diagram, rows=rows, roles=roles)
+
+
+def _in_quiz_words(row: SequenceRow, value: str) -> SequenceRow:
+    if row.source == CLIENT:
+        return _labelled(row, f"answer {value}".strip())
+    if row.target == CLIENT:
+        return _labelled(row, "Got it")
+    if number := row.copy_number:
+        return replace(row, labels=(f"stored: copy {number}", f"copy {number}"))
+    return _labelled(row, "stored") if row.shape in ("reply", "note") else row
 
 
 def _labelled(row: SequenceRow, label: str) -> SequenceRow:

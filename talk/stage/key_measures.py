@@ -8,7 +8,6 @@ from typing import Final
 from cluster.values.steps import ANY, Fate, StepMessage
 from talk.stage.evidence import UNKNOWN, ClusterStats, MeasuredValue
 from talk.stage.measures import MEASURES, Measure, MeasureArgs
-from tui.status.details.key_copies import NodeCopy, key_copies
 from tui.status.state.coverage import most_common_ring
 from tui.status.state.placement import write_and_read_quorums
 from tui.view.key_operation import KeyOperation
@@ -69,25 +68,6 @@ def _count_kills_and_pauses(evidence: ClusterStats, _args: MeasureArgs) -> Measu
     return MeasuredValue(evidence.since.counts["stops"], 1)
 
 
-def _responding_copies(evidence: ClusterStats, key: str) -> list[NodeCopy]:
-    copies = key_copies(evidence.view, key, evidence.view.at).nodes.values()
-    return [copy for copy in copies if copy.state != "unknown" and not copy.last_known]
-
-
-def _count_up_to_date_replicas(evidence: ClusterStats, args: MeasureArgs) -> MeasuredValue:
-    copies = _responding_copies(evidence, args[0])
-    newest = sum(copy.state in ("current", "siblings") for copy in copies)
-    return MeasuredValue(newest, len(evidence.view.nodes) if copies else 0, "nodes")
-
-
-def _count_key_values_on_node(evidence: ClusterStats, args: MeasureArgs) -> MeasuredValue:
-    node, key = args
-    for copy in _responding_copies(evidence, key):
-        if copy.node == node:
-            return MeasuredValue(len(copy.values), 1)
-    return UNKNOWN
-
-
 def _percent_replicas_moved(evidence: ClusterStats, _args: MeasureArgs) -> MeasuredValue:
     rings = [most_common_ring(view.nodes, view.at) for view in (evidence.since.view, evidence.view)]
     before, after = (
@@ -124,8 +104,6 @@ KEY_MEASURES: Final = (
     Measure("unacknowledged", (), "", "reads of this step that returned an unacknowledged write", _count_reads_of_unacked_writes),
     Measure("custom-quorums", (), "", "requests of this step that changed R or W", _count_quorum_overrides, noun="request(s)", preposition="in"),
     Measure("stops", (), "", "times that a node was killed or paused", _count_kills_and_pauses, noun="stop(s)", preposition="in"),
-    Measure("copies", ("KEY",), "", "nodes that store the newest version of the key", _count_up_to_date_replicas, noun="node(s)", preposition="in"),
-    Measure("stores", ("NODE", "KEY"), "", "values of the key that the node stores", _count_key_values_on_node, noun="value(s)", preposition="in"),
     Measure("moved", (), "%", "share of partition replicas that moved to another node", _percent_replicas_moved),
 )  # fmt: skip
 LESSON_MEASURES: Final = MEASURES | {measure.name: measure for measure in KEY_MEASURES}

@@ -13,6 +13,8 @@ from collections import deque
 from time import monotonic_ns
 from typing import Final
 
+from msgspec.structs import replace
+
 from cluster.config import ProfileName, TimeUs
 from cluster.facts import Fact, PulseReported
 from cluster.lab.demo import Demo, DemoOptions
@@ -31,9 +33,12 @@ from talk.stage.backend import (
     TalkBackendError,
 )
 from talk.stage.pair_worker import ExperimentWorkers
+from tui.sources.copy_poller import LOCAL_INTERVAL_S
+from tui.sources.http_keys import HttpKeyStore
 from tui.sources.live import LiveSource
 from tui.view.format import counted
-from tui.view.model import ClusterView
+from tui.view.key_operation import KeyOperation, describe_operation
+from tui.view.model import ClusterView, NodeView
 
 UNDO_MAX: Final = 40
 FACTS_MAX: Final = 200_000
@@ -224,10 +229,29 @@ class LiveBackend:
     async def _resolve_master(self, demo: Demo, fault: FaultAction) -> FaultAction:
         if MASTER not in fault.nodes:
             return fault
+        master = await self._find_master(demo)
+        return fault.with_node_names(lambda name: master if name == MASTER else name)
+
+    async def _find_master(self, demo: Demo) -> NodeId:
         master = self._master = self._master or await demo.lab.find_master()
         if master is None:
             raise LabError("No node is currently the master. Specify a node, such as n1.")
-        return fault.with_node_names(lambda name: master if name == MASTER else name)
+        return master
+
+    def observe_key(self, key: str) -> None:
+        """Report what each node stores for a key as facts, instead of any earlier key."""
+        if self._live is not None:
+            self._live.copies.interval_s = LOCAL_INTERVAL_S
+            self._live.copies.follow(key)
+
+    async def send_operation(self, operation: KeyOperation) -> KeyOperation:
+        """Send a read or a write to its node, and return the operation with its result."""
+        name = operation.node
+        address = self._demo.http_addresses_by_node().get(name) if self._demo else None
+        if address is None:
+            return replace(operation, outcome="failed", detail=f"{name} is not running")
+        view = ClusterView(nodes={name: NodeView(name, window=address)})
+        return await HttpKeyStore().perform(operation, view)
 
     async def _perform_cluster_action(self, demo: Demo, action: Act) -> ActionSummary:
         match action.verb, action.args:
@@ -235,6 +259,11 @@ class LiveBackend:
                 before = demo.workload.acknowledged
                 await demo.workload.write_extra_quiz_answers(int(count))
                 return f"{demo.workload.acknowledged - before:,} answers acknowledged"
+            case "write", (key, value, name):
+                node = await self._find_master(demo) if name == MASTER else NodeId(name)
+                self.observe_key(key)
+                operation = KeyOperation("put", key, value, node, self.now)
+                return describe_operation(await self.send_operation(operation))
             case "audit", ():
                 await demo.lab.wait_until_serving()
                 await demo.lab.wait_for_hint_delivery()

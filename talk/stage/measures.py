@@ -26,6 +26,7 @@ from talk.deck.vocabulary import RECOVERY_STAGES
 from talk.stage.evidence import REPORTS, UNKNOWN, ClusterStats, MeasuredValue
 from tui.scene import Scene
 from tui.screens.panels.stages import displayed_incident, incident_stages, stage_state
+from tui.status.details.key_copies import NodeCopy, key_copies
 from tui.status.health.rooms import check_rooms, room_host_liveness
 from tui.status.state.agreement import live_observers, member_agreement
 from tui.status.state.coverage import live_replica_histogram, most_common_ring, replicas_per_member
@@ -94,6 +95,25 @@ def current_outage_of_node(evidence: ClusterStats, args: MeasureArgs) -> Measure
     if lane is None:
         return UNKNOWN
     return MeasuredValue(lane.totals.current_outage_us / 1e6, 1, "node")
+
+
+def _responding_copies(evidence: ClusterStats, key: str) -> list[NodeCopy]:
+    copies = key_copies(evidence.view, key, evidence.view.at).nodes.values()
+    return [copy for copy in copies if copy.state != "unknown" and not copy.last_known]
+
+
+def _count_up_to_date_replicas(evidence: ClusterStats, args: MeasureArgs) -> MeasuredValue:
+    copies = _responding_copies(evidence, args[0])
+    newest = sum(copy.state in ("current", "siblings") for copy in copies)
+    return MeasuredValue(newest, len(evidence.view.nodes) if copies else 0, "nodes")
+
+
+def _count_key_values_on_node(evidence: ClusterStats, args: MeasureArgs) -> MeasuredValue:
+    node, key = args
+    for copy in _responding_copies(evidence, key):
+        if copy.node == node:
+            return MeasuredValue(len(copy.values), 1)
+    return UNKNOWN
 
 
 def traced_arrow_count(evidence: ClusterStats, args: MeasureArgs) -> MeasuredValue:
@@ -563,6 +583,8 @@ MEASURES: Final = _index_by_name(
     Measure("lost", (), "", "acknowledged answers that the audit's reads did not return", lost_writes, noun="lost"),
     _parameterized_measure("lost-on", NODE, "", "lost answers that {} had acknowledged", lost_writes_through_node, noun="lost"),
     _parameterized_measure("outage-on", NODE, "s", "time for which the writes through {} have been failing", current_outage_of_node),
+    Measure("copies", ("KEY",), "", "nodes that store the newest version of the key", _count_up_to_date_replicas, noun="node(s)", preposition="in"),
+    Measure("stores", ("NODE", "KEY"), "", "values of the key that the node stores", _count_key_values_on_node, noun="value(s)", preposition="in"),
     _parameterized_measure("traced", ("EXAMPLE",), "", "arrows in the slide's sequence diagram of {}", traced_arrow_count),
     _parameterized_measure("finished", ("STAGE",), "", "1 if {} has finished in the latest recovery", finished_stage_count),
     Measure("hints", (), "", "hints stored for unreachable nodes", pending_hint_count, noun="hint(s)", preposition="at"),

@@ -16,7 +16,7 @@ from msgspec.structs import replace
 
 from cluster.config import MS, SECOND, ProfileName, TimeUs
 from cluster.facts import Fact
-from cluster.sim.interactive.commands import Setup, UserAction
+from cluster.sim.interactive.commands import RequestResult, Setup, UserAction
 from cluster.sim.interactive.manual_faults import FaultRefusedError
 from cluster.sim.interactive.session import WORKLOAD_START_US, InteractiveSim
 from cluster.sim.simulator import START
@@ -37,6 +37,8 @@ from talk.stage.backend import (
 )
 from talk.stage.pair_worker import ExperimentWorkers
 from talk.stage.simulated_audit import AuditedSimulation
+from tui.sources.simulated_keys import to_request, with_result
+from tui.view.key_operation import KeyOperation, describe_operation
 from tui.view.model import ClusterView
 
 AGREES_WITHIN_US: Final = 30 * SECOND
@@ -154,6 +156,8 @@ class SimulatedBackend:
         match action.verb:
             case "put":
                 return self._write_quiz_answers(world, int(args[0]))
+            case "write":
+                return self._write_and_follow_key(world, *args)
             case "audit":
                 return self._check_for_lost_writes(world)
             case "fill":
@@ -200,6 +204,21 @@ class SimulatedBackend:
             lambda: finished_count() >= before + count, PUTS_WITHIN_US, f"{count} writes to finish"
         )
         return f"{players.acknowledged - acknowledged_before:,} answers acknowledged"
+
+    def _write_and_follow_key(
+        self, world: InteractiveSim, key: str, value: str, node: str
+    ) -> ActionSummary:
+        operation = KeyOperation("put", key, value, NodeId(node), self.now)
+        results: list[RequestResult] = []
+
+        def has_finished() -> bool:
+            results.extend(world.requests.take_results())
+            return bool(results)
+
+        world.copies.follow(key)
+        self._apply_action(world, to_request(len(world.done), operation))
+        self._run_until(has_finished, PUTS_WITHIN_US, f"the write of {key}")
+        return describe_operation(with_result(operation, results[0]))
 
     def _open_room_with_answers(
         self, world: InteractiveSim, room: str, storage_mode: str

@@ -25,6 +25,9 @@ from talk.deck.vocabulary import (
 _OPTION: Final = re.compile(r"([^\s=]+)=(\S+)")
 BAR_VALUE: Final = re.compile(rf"({NUMBER})(\S*)")
 """The value of a bar in the `bars` diagram: a number and an optional unit."""
+OUTCOME_VALUE: Final = re.compile(r"(100|[0-9]{1,2})%,(100|[0-9]{1,2})%")
+"""The value of a design in the `outcomes` diagram: its lost and its refused answers."""
+OUTCOMES_MAX: Final = 4
 _SUBJECTS: Final = {
     BEAM: ("BEAM diagram", BEAM_PICTURES),
     "overlay": ("overlay wave", OVERLAYS),
@@ -69,6 +72,8 @@ def parse_diagram(
         )
     if kind.name == "bars":
         _check_bar_chart_options(source, options, line)
+    elif kind.name == "outcomes":
+        _check_outcome_options(source, options, line)
     else:
         _check_options(source, options, line)
     if kind.name == "sequence" and "arrows" in options and not subject:
@@ -81,6 +86,8 @@ def _check_options(source: DeckSource, options: dict[str, str], line: int) -> No
         source.parse_keyword(options["with"], COMPANIONS, line, "`with` diagram")
     if "stage" in options:
         source.parse_keyword(options["stage"], RECOVERY_STAGES, line, "recovery stage")
+    if "frozen" in options:
+        source.parse_keyword(options["frozen"], ("hidden",), line, "`frozen` option")
     if "with" in options and "stage" in options:
         raise source.error(line, "`with` and `stage` both add a second diagram; remove one of them")
     if not re.fullmatch(r"[0-9]{1,2}", arrows := options.get("arrows", "0")):
@@ -100,6 +107,23 @@ def _check_bar_chart_options(source: DeckSource, options: dict[str, str], line: 
         raise source.error(line, "bars with figures need a source, as in `source=load_test`")
     if options.get("best", "low") not in ("low", "high"):
         raise source.error(line, "the `best` option must be `low` or `high`")
+
+
+def _check_outcome_options(source: DeckSource, options: dict[str, str], line: int) -> None:
+    designs = {label: value for label, value in options.items() if label != "source"}
+    for label, value in designs.items():
+        if not OUTCOME_VALUE.fullmatch(value):
+            raise source.error(
+                line,
+                f"the design {quote_for_error(label)} needs two percentages, as in 50%,10%, not "
+                f"{quote_for_error(value)}",
+            )
+    if not 1 <= len(designs) <= OUTCOMES_MAX or "source" not in options:
+        raise source.error(
+            line,
+            f"`outcomes` needs 1 to {OUTCOMES_MAX} designs and a source, as in "
+            "`outcomes Standby=50%,10% source=load_test`",
+        )
 
 
 def _parse_diagram_argument(

@@ -12,15 +12,18 @@ from typing import Final
 from cluster.values.snapshot import RingTable
 from talk.pictures.nodes import paint_node_tile
 from talk.pictures.tiles import paint_centred, paint_legend, paint_tile, supports_half_blocks
+from talk.pictures.views.copies import paint_cards
+from tui.draw.cluster_drawing import draw_cluster
 from tui.draw.frame import Frame, StyledText
 from tui.draw.panel import Box, first_fitting
 from tui.draw.ring_band import names_all_replicas
 from tui.glyphs import SETS
 from tui.scene import Scene
+from tui.screens.panels.cluster_picture.description import build_diagram
 from tui.screens.panels.cluster_picture.panel import owner_labels_legend, paint_cluster_diagram
 from tui.screens.panels.cluster_picture.summary import ClusterSummary, summarise_cluster
 from tui.screens.panels.ownership import paint_ownership
-from tui.screens.panels.ring_state import ring_state
+from tui.screens.panels.ring_state import highlighted_key_location, ring_state
 from tui.status.state.coverage import node_state
 from tui.status.state.placement import partitions_by_node
 from tui.view.format import counted
@@ -29,6 +32,10 @@ NODE_WIDTH_MIN: Final = 6
 COUNT_WIDTH: Final = 4
 NODE_WIDTH_MAX: Final = 10
 FIGURE_WIDTH: Final = 17
+CARDS_WIDTH: Final = 35
+"""Columns beside a small ring for the replicas of the followed key."""
+CARDS_GAP: Final = 3
+BESIDE_CARDS_WIDTH_MIN: Final = 90
 
 
 def paint_owners(
@@ -73,7 +80,19 @@ def paint_owners(
 
 def _paint_small_ring(frame: Frame, scene: Scene, summary: ClusterSummary) -> None:
     picture = Box(0, 0, frame.width, frame.height - 1)
-    paint_cluster_diagram(frame, scene, picture, summary, None)
+    location = highlighted_key_location(scene)
+    if location is not None and frame.width >= BESIDE_CARDS_WIDTH_MIN:
+        picture, beside = picture.split_left(frame.width - CARDS_WIDTH)
+        _, beside = beside.split_left(CARDS_GAP)
+        diagram = build_diagram(scene, summary, location)
+        replicas = [node for side in diagram.sides for node in side if node.has_value_row]
+        cards = paint_cards(scene, diagram, [replicas], beside.width, beside.height)
+        if cards is not None:
+            frame.paste(cards, beside.x, beside.y)
+        ring = draw_cluster(diagram._replace(captions=()), picture.width, picture.height)
+        frame.paste(ring, picture.x, picture.y)
+    else:
+        paint_cluster_diagram(frame, scene, picture, summary, location)
     total = sum(len(segment.replicas) for segment in summary.segments)
     headline = summary.subtitles[0]
     if summary.move is not None:

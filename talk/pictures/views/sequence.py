@@ -2,14 +2,18 @@
 
 from __future__ import annotations
 
+from itertools import chain
 from typing import Final
 
+from cluster.values.members import NodeId
 from talk.pictures.tiles import paint_tile, supports_half_blocks
 from tui.draw.frame import Frame
+from tui.draw.node_box import NodeBox, StoredValue, paint_node
 from tui.draw.panel import Box
 from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.messages.sequence_diagram import paint_large_row
+from tui.screens.panels.cluster_picture.description import describe_cluster
 from tui.status.state.coverage import node_state
 from tui.status.stories.sequence import CLIENT, SequenceDiagram, SequenceRow
 
@@ -32,10 +36,17 @@ def revealed_rows(diagram: SequenceDiagram, arrows: int | None) -> list[Sequence
 
 
 def paint_large_sequence(
-    scene: Scene, diagram: SequenceDiagram, arrows: int | None, width: int, height: int
+    scene: Scene,
+    diagram: SequenceDiagram,
+    arrows: int | None,
+    width: int,
+    height: int,
+    *,
+    shows_values: bool = False,
 ) -> Frame:
     """Draw one lifeline for each of the diagram's roles. Revealing an arrow moves no other row,
-    unless the diagram has to scroll.
+    unless the diagram has to scroll. With `shows_values`, each node shows its copy of the followed key
+    once the write to that node has been revealed.
     """
     frame = Frame(width, height)
     gaps = max(1, len(diagram.rows) - 1)
@@ -46,6 +57,8 @@ def paint_large_sequence(
     gap = width // len(diagram.roles)
     columns = {name: gap // 2 + place * gap for place, name in enumerate(diagram.roles)}
     tile_width = min(TILE_WIDTH_MAX, gap - 1)
+    revealed = revealed_rows(diagram, arrows)
+    cards = _cards_with_values(scene, diagram, revealed) if shows_values and has_tall_tiles else {}
     for name, x in columns.items():
         label, fill, lifeline = name, "node.bg", "│"
         if name == CLIENT:
@@ -54,12 +67,35 @@ def paint_large_sequence(
             label, fill, lifeline = f"{SETS[scene.glyphs].dead} {name}", "bad", "╎"
         tile = Box(x - tile_width // 2, 0, tile_width, header.height)
         lines = [label, diagram.roles[name]]
-        paint_tile(frame, tile, lines, fill, half_blocks=supports_half_blocks(scene))
+        if name in cards:
+            paint_node(frame, cards[name], tile, use_colour=scene.colour)
+        else:
+            paint_tile(frame, tile, lines, fill, half_blocks=supports_half_blocks(scene))
         for y in range(body.y, body.bottom):
             frame.text(x, y, lifeline, "thread")
     pitch = max(1, min(ROW_PITCH_MAX, (body.height - 1) // gaps))
     y = body.y + max(0, body.height - 1 - gaps * pitch) // 2
-    for row in revealed_rows(diagram, arrows)[-body.height :]:
+    for row in revealed[-body.height :]:
         paint_large_row(frame, body, row, columns, y, ascii_only=scene.glyphs == "ascii")
         y += pitch
     return frame
+
+
+def _cards_with_values(
+    scene: Scene, diagram: SequenceDiagram, revealed: list[SequenceRow]
+) -> dict[str, NodeBox]:
+    """Return the nodes' cards from the cluster picture, or none if no key is followed."""
+    unreached = {row.target for row in diagram.rows if row.shape == "request"}
+    unreached -= {row.target for row in revealed if row.shape == "request"}
+    cards: dict[str, NodeBox] = {}
+    for node in chain.from_iterable(describe_cluster(scene).sides):
+        role = diagram.roles.get(NodeId(node.name))
+        if role is None or node.stored is None:
+            continue
+        stored = node.stored
+        if node.name in unreached:
+            stored = StoredValue("none", notes=(role,), placeholder="no copy")
+        elif stored.kind == "none":
+            stored = stored._replace(notes=(role,))
+        cards[node.name] = node._replace(stored=stored)
+    return cards

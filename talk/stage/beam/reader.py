@@ -91,6 +91,10 @@ class BeamOutputParser:
         self._command = command[0]
         if command[0] == "begin":
             self._count_summaries.clear()
+        if command[0] == "break":
+            self.result = replace(
+                self.result, broken_link=frozenset(map(NodeId, ("n1", command[1])))
+            )
         self.last = _PROGRESS.get(command[0], "").format(*command[1:])
         if command[0] in (*_SPLITTING, *_ENDING_SPLIT):
             return self._update_netsplit(command, at_us)

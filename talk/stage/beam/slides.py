@@ -22,6 +22,8 @@ ENDS_US: Final = 90_000_000
 """Virtual time to advance before the paused node is last displayed, in microseconds. By then, its
 peers have dropped it.
 """
+STILL_FROZEN: Final = "meanwhile, a real Erlang node is still frozen"
+"""The footer's reminder. It has no time, because a later slide asks for that."""
 
 
 class BeamSlideController:
@@ -133,8 +135,7 @@ class BeamSlideController:
         if self._acting[self._place]:
             text = STARTING_TEXT if result.state in STARTING else self.cluster.last_command_status
         elif self._compared and self._place < self._last and result.stop is not None:
-            still = "still connected" if not result.stop.known else "now disconnected"
-            text = f"real Erlang node frozen: {result.stop.after_s:.0f} s, {still}"
+            text = STILL_FROZEN
         return f"{text} (recorded)" if text and result.recorded else text
 
     async def run_command(self, command: tuple[str, ...]) -> None:

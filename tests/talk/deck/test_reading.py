@@ -154,6 +154,8 @@ def test_every_verb_is_parsed(name: str) -> None:
         "NODE": ("n1", "n2"),
         "NODE,NODE": ("n1,n2",),
         "COUNT": ("20",),
+        "KEY": ("cart",),
+        "VALUE": ("milk",),
         "ROOM": ("room-7",),
         "PAIR": ("two-masters",),
         "SHARE": ("20%",),
@@ -180,10 +182,19 @@ def test_every_picture_kind_is_parsed(name: str) -> None:
     subjects = {"NAME": "two-masters", "[WAVE]": "calm", "[PICTURE]": "rooms", "[audit]": "audit"}
     subject = (subjects | {"[STOP]": "standby", "[EXAMPLE]": "probe"}).get(kind.synopsis, "")
     assert bool(subject) == bool(kind.synopsis)
-    (live,) = read(fenced("live", f"{name} {subject} source=9 place=whole")).slides[0].diagrams
-    assert live == Diagram(name, subject, {"source": "9"}, "whole", 2)
-    (plain,) = read(fenced("live", f"{name} {subject}")).slides[0].diagrams
+    options = {"source": "9", "Standby": "50%,10%"} if name == "outcomes" else {"source": "9"}
+    text = " ".join((name, subject, *(f"{key}={value}" for key, value in options.items())))
+    (live,) = read(fenced("live", f"{text} place=whole")).slides[0].diagrams
+    assert live == Diagram(name, subject, options, "whole", 2)
+    (plain,) = read(fenced("live", text)).slides[0].diagrams
     assert plain.place == kind.place
+
+
+@pytest.mark.parametrize(
+    "text", ["outcomes source=x", "outcomes A=5%,5%", "outcomes A=5% source=x", "beam frozen=no"]
+)
+def test_invalid_picture_options_are_rejected(text: str) -> None:
+    assert mistake(fenced("live", text)).line == 2
 
 
 @pytest.mark.parametrize(

@@ -29,7 +29,8 @@ from tui.view.trace import Trace
 SEED = 7
 WRITE, PROBE, RECOVERY = "Don't say", "No reply?", "A replica that was down"
 STANDBY, MAJORITY, MASTERLESS = "Two masters", "The minority says", "CP or AP?"
-RING = "Every node is equal"
+RING, MERGE = "Every node is equal", "Answers are a set"
+KEY = "your-answer"
 
 
 @cache
@@ -81,12 +82,12 @@ def test_every_arrow_between_nodes_is_a_reported_message(title: str) -> None:
             assert (row.fact.payload.sender, row.fact.node) == (row.source, row.target)
 
 
-def test_delivered_hint_is_an_answer_from_the_time_when_the_node_was_down() -> None:
+def test_hints_are_delivered_by_the_fallback_that_stored_the_slides_answer() -> None:
     examples = steps_of(RECOVERY)[-1].playing.examples
     stored, delivered = examples["hint"].rows[2], examples["handoff"].rows[0]
     assert (delivered.source, delivered.target) == (stored.target, "n2")
-    numbers = [int(row.fact.payload.key.removeprefix("quiz/answer")) for row in (delivered, stored)]
-    assert numbers == sorted(numbers)
+    assert isinstance(stored.fact.payload, MessageSent)
+    assert stored.fact.payload.key == KEY
 
 
 def test_recovery_reveals_one_stage_at_a_time() -> None:
@@ -108,6 +109,32 @@ def test_ring_shows_three_owners_of_each_partition_and_the_replicas_that_moved()
         moved += len(arrived)
     assert 0 < moved <= 6
     assert f"{moved} of 24 replicas moved" in body_text(last)
+
+
+def large_values(scene: SlideScene) -> dict[str, set[str]]:
+    """Return the values that are drawn in large letters, by node."""
+    found = re.findall(r"(n\d) ([A-Z](?:\+[A-Z])*)\b", paint_slide(scene, 100, 30).words)
+    return {node: set(text.split("+")) for node, text in found}
+
+
+@pytest.mark.parametrize(
+    ("title", "step", "nodes", "values"),
+    [
+        (STANDBY, 2, "n3 n4 n5", {"B"}),
+        (STANDBY, 3, "", {"B"}),
+        (RING, -2, "n2 n4 n5", {"B"}),
+        (RING, -1, "n2 n4 n6", {"B"}),
+        (MERGE, -1, "n2 n4 n5", {"B", "C"}),
+        (RECOVERY, -1, "n2 n4 n5", {"B"}),
+    ],
+)
+def test_nodes_show_the_answer(title: str, step: int, nodes: str, values: set[str]) -> None:
+    assert large_values(steps_of(title)[step]) == dict.fromkeys(nodes.split(), values)
+
+
+def test_quorum_write_reaches_one_more_replica_with_each_request() -> None:
+    missing = [body_text(step).count("no copy") for step in steps_of(WRITE)[1:]]
+    assert missing == [2, 1, 0, 0, 0, 0]
 
 
 def test_ring_with_many_partitions_is_unrolled() -> None:
@@ -145,10 +172,12 @@ def test_lanes_show_no_audit_result_during_a_split() -> None:
     assert "None lost" in body_text(healed)
 
 
-def test_pending_claim_does_not_answer_the_question() -> None:
+def test_broken_link_is_marked_apart_from_the_links_that_erlang_drops() -> None:
     question, answer = steps_of("One link breaks")
-    assert "n3 loses" not in body_text(question)
-    assert "n3 loses" in body_text(answer)
+    assert body_text(question).count(" connected ") == 3 + 1
+    assert "broken" not in body_text(question)
+    assert body_text(answer).count("the broken link") == 1
+    assert body_text(answer).count("dropped by Erlang") == 2
 
 
 def test_counted_rooms_show_their_answers() -> None:
@@ -156,7 +185,7 @@ def test_counted_rooms_show_their_answers() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("title", [WRITE, RECOVERY, STANDBY, RING])
+@pytest.mark.parametrize("title", [WRITE, RECOVERY, STANDBY, RING, "One link", "Three designs"])
 def test_views_stay_inside_any_terminal(title: str) -> None:
     for step in steps_of(title):
         for width, height in [(50, 12), (50, 40), (64, 16), (80, 24), (200, 13), (200, 60)]:

@@ -14,7 +14,7 @@ from talk.check import check_deck
 from talk.deck.parser import read_deck
 from talk.stage.beam.cluster import RECORDED, BeamCluster, BeamError, BeamRecording
 from talk.stage.beam.reader import BeamOutputParser
-from talk.stage.beam.slides import BeamSlideController
+from talk.stage.beam.slides import ENDS_US, BeamSlideController
 from talk.stage.claims import ClaimEvaluator, format_measurement
 from talk.stage.measures import MEASURES
 from talk.stage.simulated import SimulatedBackend
@@ -168,7 +168,11 @@ async def test_pause_timer_does_not_wait_for_the_nodes_of_the_previous_slide() -
     await beam.wait_until_prepared()
     beam.enter_slide(2)
     beam.cluster.take_new_facts()
-    assert "still connected" in beam.footer_note
+    note = beam.footer_note
+    beam.cluster.advance_clock(ENDS_US)
+    beam.cluster.take_new_facts()
+    assert beam.cluster.status.state == "done"
+    assert beam.footer_note == note != "", "the footer must not give away a later slide's answer"
     await beam.stop()
 
 

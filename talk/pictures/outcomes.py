@@ -1,0 +1,68 @@
+"""The results of several designs for the same fault, side by side in large figures."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Final, NamedTuple
+
+from talk.deck.grammar.live_block import OUTCOME_VALUE
+from talk.pictures.big_font import HEIGHT, render_large_text
+from talk.pictures.tiles import paint_centred, paint_tile, supports_half_blocks
+from tui.draw.frame import Frame
+from tui.draw.panel import Box
+from tui.scene import Scene
+
+HEADER_ROWS: Final = 3
+REFUSED_FEW_PERCENT: Final = 20
+"""Percentage of refused answers up to which a design counts as available."""
+
+
+class Outcome(NamedTuple):
+    """What one design did with the answers that were sent during a fault."""
+
+    design: str
+    lost_percent: int
+    refused_percent: int
+
+
+def parse_outcomes(options: Mapping[str, str]) -> list[Outcome]:
+    """Return the outcomes that the options of an `outcomes` diagram define."""
+    return [
+        Outcome(label.replace("_", " "), int(match[1]), int(match[2]))
+        for label, text in options.items()
+        if label != "source" and (match := OUTCOME_VALUE.fullmatch(text))
+    ]
+
+
+def paint_outcomes(scene: Scene, options: Mapping[str, str], width: int, height: int) -> Frame:
+    """Draw one column for each design, with the source of the figures below them."""
+    frame, outcomes = Frame(width, height), parse_outcomes(options)
+    pitch, rows = width // len(outcomes), (height - HEADER_ROWS - 1) // 2
+    for index, outcome in enumerate(outcomes):
+        header = Box(index * pitch + 1, 0, pitch - 2, HEADER_ROWS)
+        half_blocks = supports_half_blocks(scene)
+        paint_tile(frame, header, [outcome.design], "done.bg", half_blocks=half_blocks)
+        lost = header._replace(y=header.bottom, height=rows)
+        role = "bad" if outcome.lost_percent else "good"
+        _paint_figure(frame, scene, lost, outcome.lost_percent, "lost after “Got it”", role)
+        refused = lost._replace(y=lost.bottom)
+        role = "warn" if outcome.refused_percent > REFUSED_FEW_PERCENT else "good"
+        _paint_figure(frame, scene, refused, outcome.refused_percent, "told to try again", role)
+    source = f"Source: {options['source'].replace('_', ' ')}"
+    paint_centred(frame, Box(0, 0, width, height), height - 1, source, "muted")
+    return frame
+
+
+def _paint_figure(
+    frame: Frame, scene: Scene, box: Box, percent: int, label: str, role: str
+) -> None:
+    text = f"{percent}%"
+    # The large font uses full blocks only if they take at most half of the rows that it is given.
+    rows_offered = 2 * HEIGHT if box.height > HEIGHT + 1 else box.height - 1
+    letters = render_large_text(text, box.width, rows_offered) if scene.glyphs != "ascii" else None
+    rows = [*(letters or [text]), label]
+    if box.height > len(rows) + 1:
+        rows.insert(-1, "")
+    frame.add_alt_text(f"{text} {label}")
+    for y, row in enumerate(rows, box.y + (box.height - len(rows)) // 2):
+        paint_centred(frame, box, y, row, role, bold=True)

@@ -1,0 +1,85 @@
+"""The node cards of the dashboard's cluster picture in one row, with the followed key's value in
+large letters.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+from talk.pictures.big_font import render_large_text
+from talk.pictures.tiles import paint_centred, supports_half_blocks
+from tui.draw.cluster_diagram import ClusterDiagram
+from tui.draw.frame import Frame
+from tui.draw.node_box import NodeBox, paint_node, value_style
+from tui.draw.node_layout import SPLIT_LABEL
+from tui.draw.panel import Box
+from tui.scene import Scene
+from tui.screens.panels.cluster_picture.description import describe_cluster
+from tui.screens.panels.wrapping import wrap
+
+CARD_WIDTH_MAX: Final = 20
+CARD_WIDTH_MIN: Final = 8
+CARD_ROWS_MAX: Final = 11
+CAPTION_ROWS: Final = 3
+"""Rows for the caption, including the blank row above it."""
+WALL_WIDTH: Final = 2
+
+
+def paint_copies(scene: Scene, width: int, height: int) -> Frame | None:
+    """Draw every node with its copy of the followed key, or return None if the cards don't fit."""
+    diagram = describe_cluster(scene)
+    return paint_cards(scene, diagram, diagram.sides, width, height)
+
+
+def paint_cards(
+    scene: Scene,
+    diagram: ClusterDiagram,
+    sides: Sequence[Sequence[NodeBox]],
+    width: int,
+    height: int,
+) -> Frame | None:
+    """Draw some nodes of a diagram above its caption, with a wall between the sides of a split."""
+    count, walls_width = sum(map(len, sides)), WALL_WIDTH * (len(sides) - 1)
+    card_width = min(CARD_WIDTH_MAX, (width + 1 - walls_width) // max(1, count) - 1)
+    if not count or card_width < CARD_WIDTH_MIN:
+        return None
+    frame = Frame(width, height)
+    rows = min(CARD_ROWS_MAX, height - CAPTION_ROWS - 1)
+    top = (height - rows - CAPTION_ROWS + 1) // 2
+    x = (width + 1 - walls_width - count * (card_width + 1)) // 2
+    for index, side in enumerate(sides):
+        if index:
+            _paint_wall(frame, scene, Box(x, top, 1, rows))
+            x += WALL_WIDTH
+        for node in side:
+            _paint_large_card(frame, scene, node, Box(x, top, card_width, rows))
+            x += card_width + 1
+    caption = wrap(diagram.captions[0], width) if diagram.captions else []
+    for y, line in enumerate(caption[: CAPTION_ROWS - 1], top + rows + 1):
+        role = "title" if diagram.caption_role == "plain" else diagram.caption_role
+        paint_centred(frame, Box(0, y, width, 1), y, line, role, bold=True)
+    return frame
+
+
+def _paint_wall(frame: Frame, scene: Scene, box: Box) -> None:
+    for y in range(box.y, box.bottom):
+        frame.text(box.x, y, "#" if scene.glyphs == "ascii" else "█", "bad")
+    frame.text(box.x - len(SPLIT_LABEL) // 2, box.y - 1, SPLIT_LABEL, "badge", bg="bad", bold=True)
+
+
+def _paint_large_card(frame: Frame, scene: Scene, node: NodeBox, box: Box) -> None:
+    """Draw a card, and enlarge its value if that is short enough."""
+    paint_node(frame, node, box, use_colour=scene.colour)
+    stored, area = node.stored, box.inset(0, 1)
+    if stored is None or stored.kind == "outdated" or not supports_half_blocks(scene):
+        return
+    text = "+".join(stored.values)
+    # The large font has only capitals, so it would misrepresent any other value.
+    letters = render_large_text(text, area.width, area.height + 1) if text.isupper() else None
+    if letters is None or len(letters) > area.height:
+        return
+    frame.add_alt_text(f"{node.label} {text}")
+    style = value_style(stored)
+    for y, row in enumerate(letters, area.y + (area.height - len(letters)) // 2):
+        paint_centred(frame, area, y, row.center(area.width), style.fg, bg=style.bg)
