@@ -26,7 +26,9 @@ from tui.status.state.assessment import assess
 from tui.status.text.incident_summary import missing_data_text
 
 _ABOUT_DATA: Final = re.compile(r"[Qq]uorum|data|readable")
-_WARNS_OF_FAILURES: Final = re.compile(r"time out|[Rr]equests[^.]* fail|up to \d")
+_WARNS_OF_FAILURES: Final = re.compile(
+    r"time out|[Rr]equests[^.]* fail|rejects? all requests|up to \d"
+)
 _WARNS_OF_MISSING_DATA: Final = re.compile(r"may be missing|at least \d|partitions lost")
 
 
