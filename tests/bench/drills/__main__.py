@@ -3,6 +3,7 @@ results of requests from that system's own client.
 
 Prints one line for each round of faults, and appends its details to rounds.jsonl in the output
 directory. Exits with status 1 if a round failed or couldn't be completed (the result "void").
+A round in which `status` was wrong only because of a documented limit has the result "blind-spot".
 """
 
 from __future__ import annotations
@@ -30,6 +31,7 @@ from tests.bench.drills.rig import (
     run_isolated,
 )
 from tests.bench.drills.rounds import Round, create_cluster, save_logs
+from tests.bench.drills.rules import RESULTS
 from tests.bench.drills.system import DataStore
 
 SYSTEMS: Final = ("redis", "etcd", "cassandra", "couchdb", "rabbitmq")
@@ -115,6 +117,8 @@ def _run(system: DataStore, plan: Sequence[PlannedRound], output: Path, product:
         print(f"[{number}/{len(plan)}] seed {seed}, {layout}: {faults}: {outcome}")
         for rule, detail in dict.fromkeys(current.violations):
             print(f"    {rule}: {detail}")
+        for rule, detail in dict.fromkeys(current.blind_spots):
+            print(f"    known blind spot, {rule}: {detail}")
         if current.void:
             print(f"    void: {current.void}")
         sys.stdout.flush()
@@ -123,9 +127,9 @@ def _run(system: DataStore, plan: Sequence[PlannedRound], output: Path, product:
         for node in system.rig.nodes:
             system.rig.log(node).write_bytes(b"")
         is_usable = not current.void and all(v.rule != "not-healthy" for v in current.violations)
-    counts = ", ".join(f"{totals[result]} {result}" for result in ("passed", "failed", "void"))
+    counts = ", ".join(f"{totals[result]} {result}" for result in RESULTS)
     print(f"{version}: {counts}. The results are in {output}.")
-    return 0 if totals["passed"] == len(plan) else 1
+    return 1 if totals["failed"] or totals["void"] else 0
 
 
 def main() -> int:

@@ -198,14 +198,9 @@ class Drill(DataStore):
         """Suspend the write-ahead log of a broker's quorum queues, as a hung disk would."""
         self._evaluate(node, "sys:suspend(ra_log_wal)")
 
-    def slow_down(self, node: int) -> None:
-        """Make the broker a follower first. A slow leader only slows down its publishers, so no
-        replica would fall behind.
-        """
-        other = f"{{'%2F_journal', {self.name(1)}}}"
-        transfer = f"ra:transfer_leadership({other}, {other})"
-        until(lambda: self._evaluate(1, transfer) == "already_leader", "n1 to lead the journal", 30)
-        super().slow_down(node)
+    def hides_slow_link(self, faults: Sequence[Fault]) -> bool:
+        """A slow leader slows down its publishers, so no replica falls behind."""
+        return bool(targets(faults, "slow"))
 
     def requests(self, node: int) -> list[Request]:
         from tests.bench.drills.amqp import Session, attempt

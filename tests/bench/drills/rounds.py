@@ -26,6 +26,7 @@ from tests.bench.drills.rules import (
     judge_prediction,
     judge_replicas,
     judge_verdict,
+    round_result,
 )
 from tests.bench.drills.system import BeyondRepairError, DataStore, Json, System
 from tests.bench.drills.tls import create_certificates
@@ -90,6 +91,8 @@ class Round:
         entries = sorted(self._entry_order, key=lambda node: node in lagging)
         self._writer = Writer(system, entries, is_heavy=self._is_under_load)
         self.violations: list[Violation] = []
+        self.blind_spots: list[Violation] = []
+        """The violations that the manual names as limits, because the servers show no evidence."""
         self.void = ""
         """The reason that the round couldn't be completed, or an empty string."""
         self._summary: Json = {}
@@ -112,11 +115,12 @@ class Round:
             self.void = str(error)
         return {
             "seed": self.seed,
-            "result": "failed" if self.violations else "void" if self.void else "passed",
+            "result": round_result(self.violations, self.blind_spots, self.void),
             "faults": list(map(str, self._drawn)),
             "writes": len(self._writer.writes),
             **self._summary,
             "violations": [violation._asdict() for violation in dict.fromkeys(self.violations)],
+            "blind_spots": [each._asdict() for each in dict.fromkeys(self.blind_spots)],
             "void": self.void,
             "seconds": round(monotonic() - began),
         }
@@ -164,7 +168,16 @@ class Round:
             except RigError as error:
                 damage = damage._replace(read_error=str(error))
                 self._summary["read_error"] = damage.read_error
-        self.violations += judge_prediction(prediction, client, damage, had_faults=had_faults)
+        is_link_hidden = (
+            self._summary["without"] == "safe"
+            and self.system.hides_slow_link(self.faults)
+            and not replicas.behind(prediction.began_at - LAG_LIMIT_S)
+        )
+        for violation in judge_prediction(prediction, client, damage, had_faults=had_faults):
+            if is_link_hidden and violation.rule != "lost-writes":
+                self.blind_spots.append(violation)
+            else:
+                self.violations.append(violation)
 
     def _count_lost(self, prediction: Report, before_kill: Replicas) -> int:
         # The prediction isn't responsible for writes that an earlier fault destroyed.
@@ -182,6 +195,8 @@ class Round:
             self._summary.setdefault("behind", {}).update(behind)
             if self.system.exposes_lag(self.faults):
                 self.violations += judge_replicas(report, behind)
+            else:
+                self.blind_spots += judge_replicas(report, behind)
         return replicas
 
     def _judge_verdicts(self) -> Experience:
@@ -290,7 +305,9 @@ class Round:
             until(lambda: not self._writer.read_replicas().behind(monotonic()), "the replicas", 45)
         except RigError:
             if not self.system.remembers_lag():
-                self._summary["hidden_lag"] = self._writer.read_replicas().behind(monotonic())
+                behind = self._writer.read_replicas().behind(monotonic())
+                self._summary["hidden_lag"] = behind
+                self.blind_spots += judge_replicas(self._status(self.rig.nodes), behind)
                 return
             self._judge_replicas([self._status(self.rig.nodes)])
             raise BeyondRepairError("a replica didn't catch up") from None

@@ -8,13 +8,13 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from tests.bench.drills.faults import LAGS, MOVES, Fault, targets
-from tests.bench.drills.rig import ROOT
 from tests.bench.drills.system import Json, Request, System
 
 LAG_LIMIT_S: Final = 10.0
 """A replica stays behind if, after `status`, it lacks a write that was this old when `status` began."""
 FAILOVER_LIMIT_S: Final = 15.0
 """Seconds for which a failover may interrupt writes, including the client's timeouts."""
+RESULTS: Final = ("passed", "blind-spot", "failed", "void")
 
 
 class Report(NamedTuple):
@@ -89,6 +89,17 @@ class Violation(NamedTuple):
     detail: str
 
 
+def round_result(
+    violations: Sequence[Violation], blind_spots: Sequence[Violation], void_reason: str
+) -> str:
+    """Return one of `RESULTS`. A round that reached a known blind spot has not passed."""
+    if violations:
+        return "failed"
+    if void_reason:
+        return "void"
+    return "blind-spot" if blind_spots else "passed"
+
+
 def judge_verdict(
     system: System,
     faults: Sequence[Fault],
@@ -105,7 +116,7 @@ def judge_verdict(
         yield Violation("no-verdict", f"exit status {report.exit_status}: {report.verdict}")
         return
     reasons = report.document["reasons"]
-    if client.failing and report.exit_status == 0 and not _is_blind_spot(system, faults, report):
+    if client.failing and report.exit_status == 0:
         yield Violation("missed-outage", report.verdict)
     is_reassuring = report.verdict.startswith("Still serving")
     if is_reassuring and client.fails_everywhere and not any(map(system.claim, reasons)):
@@ -182,10 +193,3 @@ def _working_nodes(system: System, faults: Sequence[Fault]) -> set[int]:
     affected = {node for fault in faults for node in fault.nodes}
     affected.update(system.rig.with_neighbours(targets(faults, "link", *LAGS)))
     return set(system.rig.running()) - affected
-
-
-def _is_blind_spot(system: System, faults: Sequence[Fault], report: Report) -> bool:
-    words = system.blind_spot(faults)
-    page = ROOT / "docs/inspect" / f"{type(system).__module__.rpartition('.')[2]}.md"
-    is_named = words is not None and words in " ".join(page.read_text("utf-8").split())
-    return is_named and "unverified" in report.verdict.lower()

@@ -154,12 +154,6 @@ class System(ABC):
             *(reason["nodes"] if reason["word"] == "member-away" else ()),
         ]
 
-    def blind_spot(self, faults: Sequence[Fault]) -> str | None:
-        """If `status` is documented as unable to detect these faults, return the phrase from the
-        manual that says so. Otherwise, return None.
-        """
-        return None
-
 
 class DataStore(System):
     """A system whose replicas the drill can slow down, restore, move and compare."""
@@ -219,6 +213,10 @@ class DataStore(System):
     def remembers_lag(self) -> bool:
         """Return whether the servers of a repaired cluster still show that a replica lacks writes."""
         return True
+
+    def hides_slow_link(self, faults: Sequence[Fault]) -> bool:
+        """Return whether these faults can slow down a link without leaving a replica behind."""
+        return False
 
     def host_name(self, node: int) -> str:
         """Return the name of a node's host for `status --without`."""

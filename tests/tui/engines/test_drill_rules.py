@@ -15,9 +15,11 @@ from tests.bench.drills.rules import (
     Damage,
     Experience,
     Report,
+    Violation,
     judge_prediction,
     judge_replicas,
     judge_verdict,
+    round_result,
 )
 from tests.bench.drills.system import Json, Request
 
@@ -112,3 +114,10 @@ def test_each_cycle_of_seeds_has_load_and_every_fault_of_replicas_and_hosts(firs
     kinds = {kind for seed in range(first, first + 10) for kind in kinds_of(seed)}
     assert kinds >= {"load", "stall", "slow", "restore", "kill-host"}
     assert kinds.intersection(MOVES)
+
+
+def test_known_blind_spot_is_not_a_pass_and_hides_no_failure() -> None:
+    missed = [Violation("missed-lag", "n3 lacks 15 values")]
+    assert round_result([], [], "") == "passed"
+    assert round_result([], missed, "") == "blind-spot"
+    assert round_result(missed, missed, "") == "failed"
