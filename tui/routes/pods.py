@@ -121,12 +121,13 @@ def find_pod(pods: Iterable[Pod], host: str, namespace: str) -> Pod | None:
 
 
 def replace_url_hosts_with_pods(
-    url: str, pods: Sequence[Pod], namespace: str, *, allows_credentials: bool
+    url: str, pods: Sequence[Pod], namespace: str, *, allows_credentials: bool, known_host: str = ""
 ) -> str:
     """Replace the hosts in the URL of an external system with one entry for each pod.
 
     The first entry is the pattern. Its port, and the name before the `@` of an Erlang node, apply
     to all pods. If its host is a pod, the other hosts get the same form, for the sake of TLS.
+    Otherwise, `known_host` gives the form. It is the host by which a node calls itself.
     """
     scheme, _, location = url.partition("://")
     base, separator, query = location.partition("?")
@@ -140,9 +141,17 @@ def replace_url_hosts_with_pods(
     pattern = parse_host_port(f"_{entry}" if entry[:1] in ("", ":") else entry)
     if pattern is None:
         return url  # The adapter reports the invalid address.
-    example = find_pod(pods, pattern.host, namespace)
-    hosts = [
-        pod.host_in_same_format(pattern.host, example) if example else pod.name for pod in pods
-    ]
+    hosts = _hosts_of_pods(pods, (pattern.host, known_host), namespace)
     listed = ",".join(f"{prefix}{HostPort(host, pattern.port)}" for host in hosts)
     return f"{scheme}://{head}{listed}{separator}{query}"
+
+
+def _hosts_of_pods(pods: Sequence[Pod], examples: Iterable[str], namespace: str) -> list[str]:
+    """Return a host for each pod, in the form of the first example that identifies a pod."""
+    for host in filter(None, examples):
+        if example := find_pod(pods, host, namespace):
+            return [pod.host_in_same_format(host, example) for pod in pods]
+        if any(pod.spec.node_name == host for pod in pods):
+            # The certificate of a static pod has its machine's name and address, but not its own name.
+            return [pod.ips[0] if pod.ips else pod.name for pod in pods]
+    return [pod.name for pod in pods]

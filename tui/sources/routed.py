@@ -64,6 +64,9 @@ class TunnelledAdapter:
         self._named_after_pods: deque[NodeId] = deque(maxlen=NAMES_MAX)
         """The nodes that the adapter has polled and that have a name of the form NAME@HOST."""
         self._pod_evidence = PodEvidence(tunnel) if isinstance(tunnel, KubernetesTunnel) else None
+        self._known_host = ""
+        """The host in the name of a node that has responded, if nodes are named NAME@HOST."""
+        self._needs_new_adapter = False
         self._last: Poll | None = None
         self._confirmed_at = -inf
         """The time when a reply or a check last showed that the route works."""
@@ -84,6 +87,8 @@ class TunnelledAdapter:
         while tunnel.failure is None:
             was_steady = tunnel.is_stable
             poll = await (await self._current_adapter()).look(every_us)
+            if self._learn_host_form(poll):
+                continue
             earlier = {n: row for n, row in (earlier | poll.rows).items() if n not in poll.silent}
             has_new_failures = bool(poll.silent.keys() - (self._last.silent if self._last else {}))
             is_disturbed = has_new_failures and not (was_steady and tunnel.is_stable)
@@ -110,6 +115,23 @@ class TunnelledAdapter:
         last = self._last or Poll(clock.now(), every_us, {})
         findings = (route_failed_finding(tunnel, last.at), *last.findings)
         return replace(last, rows={}, findings=findings, unsettled=False, pending=())
+
+    def _learn_host_form(self, poll: Poll) -> bool:
+        """Take the form of the nodes' names from the first node that responds. Return True if the
+        poll must be repeated, because it lists a pod under a guessed name of another form.
+        """
+        tunnel = self._tunnel
+        if self._known_host or not isinstance(tunnel, KubernetesTunnel):
+            return False
+        for name in poll.rows:
+            host = name.partition("@")[2]
+            if example := tunnel.pod_at(host):
+                self._known_host = host
+                guessed = {pod.name for pod in tunnel.pods}
+                guessed -= {pod.host_in_same_format(host, example) for pod in tunnel.pods}
+                self._needs_new_adapter = any(n.partition("@")[2] in guessed for n in poll.silent)
+                return self._needs_new_adapter
+        return False
 
     def _with_address_mapping_warnings(self, poll: Poll) -> Poll:
         """Explain the members that weren't read because their address is mapped to another node."""
@@ -157,13 +179,19 @@ class TunnelledAdapter:
             pods = [pod for pod in pods if pod.status.phase not in ("Succeeded", "Failed")]
             is_new = any(pod.name not in self._pods for pod in pods)
             self._pods |= {pod.name: now for pod in pods}
+            is_new |= self._needs_new_adapter
             if pods and (is_new or now - min(self._pods.values()) > POD_GONE_S):
                 await self.close()
+                self._needs_new_adapter = False
                 self._pods = {pod.name: now for pod in pods}
                 has_login = ENGINES[self._address.partition("://")[0]].login
                 namespace = tunnel.selection.namespace
                 url = replace_url_hosts_with_pods(
-                    self._address, pods, namespace, allows_credentials=has_login
+                    self._address,
+                    pods,
+                    namespace,
+                    allows_credentials=has_login,
+                    known_host=self._known_host,
                 )
                 self._adapter = self._open_adapter(url)
         assert self._adapter is not None, "a Kubernetes tunnel opens only if a pod is running"

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from argparse import ArgumentTypeError
 from pathlib import Path
 
@@ -61,3 +62,14 @@ def test_empty_password_file_is_rejected(tmp_path: Path, content: bytes) -> None
     (file := tmp_path / "password").write_bytes(content)
     with pytest.raises(EngineError, match="is empty"):
         read_password_file(str(file))
+
+
+def test_password_from_a_pipe_survives_opening_the_cluster_again() -> None:
+    for password in ("first", "second"):
+        reader, writer = os.pipe()
+        os.write(writer, password.encode())
+        os.close(writer)
+        try:
+            assert [read_password_file(f"/dev/fd/{reader}") for _ in range(2)] == [password] * 2
+        finally:
+            os.close(reader)

@@ -278,3 +278,22 @@ def test_explanation_has_the_message_of_the_plugin_once_and_no_log_record():
     for line in (*attempt, *attempt, "", "error: exit code 255"):
         log.feed(line)
     assert log.reason == "Token has expired. exit code 255"
+
+
+def test_name_of_a_machine_selects_the_addresses_of_the_pods():
+    pod = {
+        "metadata": {"name": "etcd-cp1"},
+        "spec": {"nodeName": "cp1"},
+        "status": {"podIPs": [{"ip": "10.0.0.1"}]},
+    }
+    pods = parse_pods(json.dumps({"items": [pod]}).encode())
+    url = replace_url_hosts_with_pods("etcds://cp1:2379", pods, "prod", allows_credentials=True)
+    assert url == "etcds://10.0.0.1:2379"
+
+
+def test_every_pod_is_named_like_a_node_that_has_responded():
+    pods = parse_pods(json.dumps({"items": [{"metadata": {"name": n}} for n in "ab"]}).encode())
+    url = replace_url_hosts_with_pods(
+        "erlang://mq", pods, "prod", allows_credentials=False, known_host="a.nodes.prod"
+    )
+    assert url == "erlang://mq@a.nodes.prod,mq@b.nodes.prod"

@@ -68,5 +68,5 @@ async def test_node_of_a_replaced_pod_stops_being_an_alarm(booting) -> None:
             poll = await routed.look(250_000)
             view = fold(view, differ.diff(poll))
             problems.append([name for alarm in alarms(view, poll.at) for name in alarm.nodes])
-    assert urls == ["erlang://shop@shop-1,shop@shop-2", "erlang://shop@shop-1,shop@shop-3"]
+    assert urls == ["erlang://shop@shop-1,shop@shop-2", f"erlang://{A},{C}"]
     assert problems == [[], [B], []]
