@@ -160,3 +160,13 @@ def test_writes_that_an_audit_misses_belong_to_the_audited_fault(
     (section,) = capsys.readouterr().out.split("\n## ")[1:]
     assert section.startswith("21 of 43 ")
     assert "kill n2@127.0.0.1" in section
+
+
+@pytest.mark.parametrize(
+    ("code", "summaries", "sections"), [("writes-refused", 1, 1), ("data-lost", 0, 3)]
+)
+def test_repeated_incidents_get_one_summary_unless_data_was_lost(code, summaries, sections) -> None:
+    outage = [None] * 5 + [replace(FULL, code=code)] * 2
+    lines = incident_report(read_history(PolledTimeline(*outage * 3, None)), [])
+    assert sum(line.startswith("## Summary: 3 ") for line in lines) == summaries
+    assert lines.count("## Writes fail") == sections

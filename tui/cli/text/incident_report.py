@@ -1,7 +1,7 @@
 """The output of `incidents --markdown`, which is meant to be pasted into a ticket.
 
 Alarms and node failures that overlap form one section, together with the writes that the following
-audit could not read back. The report omits the cluster's URL and all
+audit could not read back. Incidents of one kind that repeat get one summary. The report omits the cluster's URL and all
 next steps, because they can name users and credential files.
 """
 
@@ -11,11 +11,13 @@ import re
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from datetime import UTC, datetime, timedelta
+from functools import partial
 from typing import Final
 
 from msgspec import Struct
 
 from cluster.analysis.incidents.model import Incident
+from tui.engines.grouping import group_pairs
 from tui.recording.history import (
     Impact,
     RecordedHistory,
@@ -35,6 +37,8 @@ GAP_US: Final = 3_000_000
 ROWS_MAX: Final = 12
 STAGE_ROWS_MAX: Final = 36
 CAUSES_MAX: Final = 5
+REPEATS_MIN: Final = 3
+"""Number of incidents of one kind from which they are summarized."""
 _HARM_RANKS: Final = {
     "data-lost": 0,
     **dict.fromkeys(("queries-refused", "writes-refused", "data-diverges", "too-few-owners"), 1),
@@ -59,6 +63,10 @@ class _Episode(Struct):
     impacts: list[Impact] = []
     failures: list[Incident] = []
 
+    @property
+    def is_open(self) -> bool:
+        return not all(each.ended for each in (*merged_impacts(self.impacts), *self.failures))
+
 
 def incident_report(history: RecordedHistory, notes: Sequence[str]) -> list[str]:
     """Return the lines of the report. `notes` are sentences about missing data."""
@@ -69,8 +77,15 @@ def incident_report(history: RecordedHistory, notes: Sequence[str]) -> list[str]
         scope += " Its times come from polling, so each change happened slightly earlier."
     lines.append(" ".join([scope, *map(_escape, notes)]))
     episodes = _episodes(history)
+    omitted: list[_Episode] = []
+    for kind, alike in group_pairs((_kind_of(each), each) for each in episodes).items():
+        if kind and len(alike) >= REPEATS_MIN:
+            worst = min(alike, key=_worst_episode_first)
+            lines += _summary(history, kind, alike)
+            omitted += [each for each in alike if each is not worst]
     for episode in episodes:
-        lines += _section(history, episode)
+        if episode not in omitted:
+            lines += _section(history, episode)
     return lines if episodes else [*lines, "", "No incidents recorded."]
 
 
@@ -93,17 +108,58 @@ def _episodes(history: RecordedHistory) -> list[_Episode]:
     return episodes
 
 
-def _section(history: RecordedHistory, episode: _Episode) -> Iterator[str]:
-    def worst_first(impact: Impact) -> tuple[int, int, int]:
-        return (
-            _HARM_RANKS.get(impact.code, len(_HARM_RANKS)),
-            impact.rank,
-            impact.began - (impact.ended or history.end_us),
-        )
+def _kind_of(episode: _Episode) -> str:
+    """Return the plural noun for the kind of an incident, or an empty string if the incident always
+    needs its own section, because data was lost or the user injected the fault.
+    """
+    if any(each.code == "data-lost" for each in episode.impacts):
+        return ""
+    if any(each.fault or each.discarded or each.missing_partitions for each in episode.failures):
+        return ""
+    if episode.failures:
+        return "network splits" if episode.failures[0].sides else "node failures"
+    return f"incidents with the code {min(episode.impacts, key=lambda each: each.rank).code}"
 
+
+def _harm_rank(impact: Impact) -> int:
+    return _HARM_RANKS.get(impact.code, len(_HARM_RANKS))
+
+
+def _worst_episode_first(episode: _Episode) -> tuple[bool, int, int]:
+    harm = min(map(_harm_rank, episode.impacts), default=len(_HARM_RANKS))
+    return not episode.is_open, harm, episode.began - episode.ended
+
+
+def _worst_impact_first(end_us: int, impact: Impact) -> tuple[int, int, int]:
+    return _harm_rank(impact), impact.rank, impact.began - (impact.ended or end_us)
+
+
+def _title(history: RecordedHistory, episode: _Episode) -> str:
+    if impacts := merged_impacts(episode.impacts):
+        return min(impacts, key=partial(_worst_impact_first, history.end_us)).impact
+    return headline(episode.failures[0], history.end_us)
+
+
+def _summary(history: RecordedHistory, kind: str, episodes: Sequence[_Episode]) -> Iterator[str]:
+    """Yield the overview of repeated incidents, with one row for each."""
+    span = duration(episodes[-1].ended - episodes[0].began)
+    total = duration(sum(each.ended - each.began for each in episodes))
+    yield from ("", f"## Summary: {len(episodes)} {kind} in {span}", "")
+    yield f"They lasted {total} in total. Only the worst or still open one has a section below."
+    rows: list[Row] = []
+    for each in episodes:
+        nodes = list(dict.fromkeys(name for failure in each.failures for name in failure.subjects))
+        length = "still open" if each.is_open else duration(each.ended - each.began)
+        names = joined(nodes) if nodes else "none"
+        rows.append((_date_and_time(each.began), length, names, _title(history, each)))
+    header = "Start", "Duration", "Failed nodes", "Worst impact"
+    yield from _table("Occurrences", header, rows, len(rows))
+
+
+def _section(history: RecordedHistory, episode: _Episode) -> Iterator[str]:
+    worst_first = partial(_worst_impact_first, history.end_us)
     impacts = sorted(merged_impacts(episode.impacts), key=worst_first)
-    title = impacts[0].impact if impacts else headline(episode.failures[0], history.end_us)
-    is_open = not all(each.ended for each in (*impacts, *episode.failures))
+    title, is_open = _title(history, episode), episode.is_open
     began_earlier = any(each.began_earlier and each.began == episode.began for each in impacts)
     began_earlier |= any((i.subject, i.began) in history.undated for i in episode.failures)
     length = duration(episode.ended - episode.began)

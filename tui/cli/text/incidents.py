@@ -10,6 +10,7 @@ received from that peer. A dashboard that injected the fault shows the exact tim
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import Literal
@@ -29,6 +30,7 @@ from cluster.analysis.incidents.model import (
 from cluster.facts import FactId, SnapshotTaken
 from cluster.values.members import NodeId
 from tui.cli.cluster_queries import FailureHistory
+from tui.cli.text.incident_report import REPEATS_MIN
 from tui.cli.text.layout import format_table, format_time
 from tui.fold.fold import fold
 from tui.fold.outcomes import reported_as_missing, with_missing_data
@@ -249,6 +251,7 @@ def incidents_text(
     """
     lines = [document.cause, ""] if document.cause else []
     listed = [i for i in document.incidents if not i.sides or i.subject == i.sides[-1][0]]
+    lines += _repeated_failure_lines(listed)
     for incident in listed:
         lines += [
             f"{format_time(incident.began)}  {incident.summary}",
@@ -271,6 +274,17 @@ def incidents_text(
     if document.incidents and not document.open and not all(i.ended for i in document.impacts):
         lines.append("An alarm was still active at the end of the recording.")
     return lines + missing_history_lines(document)
+
+
+def _repeated_failure_lines(incidents: Sequence[IncidentDocument]) -> list[str]:
+    """Return a summary of the node failures that weren't injected, if there are several."""
+    failures = [each for each in incidents if not (each.fault or each.sides or each.false_alarm)]
+    if len(failures) < REPEATS_MIN:
+        return []
+    span = duration(max(each.began + each.took_us for each in failures) - failures[0].began)
+    counts = Counter(each.subject for each in failures).most_common()
+    by_node = ", ".join(f"{count} of {name}" for name, count in counts)
+    return [f"Summary: {len(failures)} node failures in {span} ({by_node}).", ""]
 
 
 def missing_history_lines(document: IncidentsDocument) -> list[str]:
