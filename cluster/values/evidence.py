@@ -53,6 +53,15 @@ class Replica(Struct, frozen=True, array_like=True):
     """
     is_suspect: bool = False
     """Whether the state is unknown, but the readings suggest that the replica is behind."""
+    is_idle: bool = False
+    """Whether nothing is known to be copying the missing data to a recovering replica."""
+
+    @property
+    def label(self) -> str:
+        """The word with which every screen and command marks a replica that is behind or diverged."""
+        if self.state == "diverged":
+            return "diverged"
+        return "catching up" if self.is_recovering and not self.is_idle else "outdated"
 
 
 class Caveat(Struct, frozen=True, array_like=True):
@@ -128,3 +137,5 @@ class Evidence(Struct, frozen=True, array_like=True):
     """
     caveats: tuple[Caveat, ...] = ()
     locations: tuple[Location, ...] = ()
+    standby: tuple[NodeId, ...] = ()
+    """The members that only receive data and don't provide the `service`, such as etcd's learners."""

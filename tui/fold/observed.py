@@ -13,9 +13,13 @@ from cluster.facts import (
     RingsObserved,
     TrafficObserved,
 )
+from cluster.values.evidence import Evidence
+from cluster.values.members import NodeId
 from cluster.values.observed import NodeRecovery, ObservedGroup, ObservedRing
 from tui.status.state.observed import ring_title, skipped_text, stage_progress_text
-from tui.view.format import Phrase, counted, duration
+from tui.status.state.requirements import replicas_in_state
+from tui.view.format import Phrase, counted, duration, joined
+from tui.view.leader_history import with_observed_leaders
 from tui.view.model import ObservedState
 from tui.view.rooms import RECOVERIES_MAX
 
@@ -30,8 +34,8 @@ Observation = (
 )
 
 
-def apply_observation(state: ObservedState, payload: Observation) -> ObservedState:
-    """Return the state after one fact."""
+def apply_observation(state: ObservedState, payload: Observation, at: int = 0) -> ObservedState:
+    """Return the state after one fact, whose time is `at`."""
     match payload:
         case GroupsObserved():
             return replace(state, groups=payload.groups)
@@ -51,7 +55,10 @@ def apply_observation(state: ObservedState, payload: Observation) -> ObservedSta
         case ChecksSkipped():
             return replace(state, skipped_checks=payload.checks)
         case EvidenceObserved():
-            return replace(state, evidence=payload.evidence)
+            leaders = state.leaders
+            if payload.evidence is not None:
+                leaders = with_observed_leaders(leaders, payload.evidence, at)
+            return replace(state, evidence=payload.evidence, leaders=leaders)
 
 
 def describe_observed_change(before: ObservedState, payload: Observation) -> Phrase | None:
@@ -73,8 +80,32 @@ def describe_observed_change(before: ObservedState, payload: Observation) -> Phr
             if before.skipped_checks and not payload.checks:
                 return Phrase("No health check is skipped any longer", "good")
             return Phrase(skipped_text(new[0]), "warn") if new else None
-        case TrafficObserved() | NamesObserved() | EvidenceObserved():
+        case EvidenceObserved():
+            return _describe_replica_change(before.evidence, payload.evidence)
+        case TrafficObserved() | NamesObserved():
             return None
+
+
+def _describe_replica_change(old: Evidence | None, new: Evidence | None) -> Phrase | None:
+    """Return a log line about the replicas that have become outdated, or are current again."""
+    if new is None:
+        return None
+    before, after = _stalled_replicas(old or Evidence(())), _stalled_replicas(new)
+    for label in ("diverged", "outdated"):
+        if names := [name for name in after if after[name] == label != before.get(name)]:
+            return Phrase(f"The data on {joined(names)} is {label}", "warn")
+    current = {each.node for each in replicas_in_state(new, "current")}
+    for state in ("behind", "diverged", "unknown"):
+        current.difference_update(each.node for each in replicas_in_state(new, state))
+    if names := [name for name in before if name in current]:
+        return Phrase(f"The data on {joined(names)} is current again", "good")
+    return None
+
+
+def _stalled_replicas(evidence: Evidence) -> dict[NodeId, str]:
+    """Return the label of each node that lacks data for another reason than an ordinary catch-up."""
+    replicas = (*replicas_in_state(evidence, "behind"), *replicas_in_state(evidence, "diverged"))
+    return {each.node: each.label for each in replicas if not each.is_recovering}
 
 
 def _describe_group_change(

@@ -22,7 +22,13 @@ from tui.cli.text.observed_report import (
     format_ring_summary,
     truncate_lines,
 )
-from tui.cli.text.status_report import NodeStatus, PredictionStatus, Reason, RuleStatus, Status
+from tui.cli.text.status_report import (
+    REPLICA_STATE,
+    NodeStatus,
+    Reason,
+    RuleStatus,
+    Status,
+)
 from tui.status.health.checks.members import member_state_text
 from tui.status.health.checks.replication import REPLICA_ALARMS
 from tui.status.health.findings import assess_health
@@ -48,7 +54,7 @@ def status_text(report: Status, width: int | None = None, summary: Sequence[str]
     many columns. The lines in `summary`, which come from `summary_lines`, replace the verdict.
     """
     summary = summary or [report.verdict]
-    lines = wrap_lines([*_format_outage_prediction(report.without), *summary], width)
+    lines = wrap_lines([*_format_outage_prediction(report), *summary], width)
     if report.nodes:
         lines += format_table_to_fit(_node_rows(report), width)
         lines += wrap_lines(
@@ -57,8 +63,9 @@ def status_text(report: Status, width: int | None = None, summary: Sequence[str]
     return lines
 
 
-def _format_outage_prediction(prediction: PredictionStatus | None) -> list[str]:
+def _format_outage_prediction(report: Status) -> list[str]:
     """Return the answer to `--without`, which precedes the cluster's current status."""
+    prediction = report.without
     if prediction is None:
         return []
     names = joined(prediction.nodes, len(prediction.nodes))
@@ -82,7 +89,12 @@ def _format_outage_prediction(prediction: PredictionStatus | None) -> list[str]:
     lines += dict.fromkeys(f"{note}." for each in prediction.failures for note in each.notes)
     lines += [f"A failover would briefly interrupt {each}." for each in prediction.failovers]
     lines = truncate_lines(lines, "line", "status --json")
-    lines += [f"Warning: {text}." for text in prediction.warnings]
+    risks = {notice.impact for notice in report.notices if notice.word == "caveat"}
+    lines += [f"Warning: {text}." for text in prediction.warnings if text in risks]
+    assumptions = [text for text in prediction.warnings if text not in risks]
+    if assumptions and prediction.outcome == "safe":
+        count = counted(len(assumptions), "general assumption")
+        lines.append(f"The prediction rests on {count}, which --json lists.")
     return [heading, *(f"  {line}" for line in lines), ""]
 
 
@@ -201,6 +213,8 @@ def _node_rows(report: Status) -> list[list[str]]:
     unchecked = {name for check in report.skipped_checks for name in check.nodes}
     for node in report.nodes:
         state = "cut off" if node.cut_off else NO_REPLY if node.stuck else node.state
+        if state == "alive":
+            state = node.says.get(REPLICA_STATE, state)
         share = None if node.share is None else format_percent(node.share, 1)
         role = _format_master(node.rule) if has_master else share
         keys = None if not node.keys and node.name in unchecked else node.keys
@@ -214,7 +228,9 @@ def _node_rows(report: Status) -> list[list[str]]:
         rows[0].append("details")
         for row, node in zip(rows[1:], report.nodes, strict=True):
             tags = [f"{key}={value}" for key, value in node.tags.items()]
-            metrics = [f"{label} {value}" for label, value in node.says.items()]
+            metrics = [
+                f"{label} {value}" for label, value in node.says.items() if label != REPLICA_STATE
+            ]
             row.append(", ".join([*tags[:DETAILS_MAX], *metrics[:DETAILS_MAX]]))
     return rows
 

@@ -49,7 +49,7 @@ from tui.status.state.legacy_findings import disk_error_cause
 from tui.status.state.masters import architecture_of
 from tui.status.state.placement import owned_partitions
 from tui.status.state.pods import terminating_nodes
-from tui.status.state.requirements import fault_tolerance, unmet_requirements
+from tui.status.state.requirements import fault_tolerance, outdated_replicas, unmet_requirements
 from tui.status.state.system import engine_info, reports_metric, traits_of
 from tui.status.text.external_systems import with_operator_advice
 from tui.view.format import abbreviate_names, joined
@@ -217,6 +217,10 @@ class Reason(Struct, frozen=True):
     must_start: list[NodeId] = []
     since: int = 0
     """Start time in microseconds since 1970, or 0 if it is unknown."""
+
+
+REPLICA_STATE: Final = "replica state"
+"""The entry of `NodeStatus.says` that exists only while the node's data isn't current."""
 
 
 class FailureStatus(Struct, frozen=True):
@@ -575,7 +579,7 @@ def _node_status(
         else None,
         queue=node.queue if reporting else None,
         clock_ahead_s=round(node.clock_ahead_us / 1e6, 1) if reporting and is_native else None,
-        says=dict(node.extras) if reporting else {},
+        says=_node_details(view, node, is_reporting=reporting),
         processes=list(map(_process_status, node.processes)) if reporting else [],
         address=node.gossip,
         tags=node.tags,
@@ -585,6 +589,13 @@ def _node_status(
         stuck=state.hung
         or (is_native and state.word in ("dead", "removed") and node.window_fails == HANGS),
     )
+
+
+def _node_details(view: ClusterView, node: NodeView, *, is_reporting: bool) -> dict[str, str]:
+    details = dict(node.extras) if is_reporting else {}
+    if replica := outdated_replicas(view).get(node.name):
+        details[REPLICA_STATE] = replica.label
+    return details
 
 
 def _describe_disk_failure(node: NodeView) -> str:

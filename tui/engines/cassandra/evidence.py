@@ -71,6 +71,10 @@ def _node_replica(state: ClusterState, delivery: DeliveryTracker, name: NodeId) 
         step = "check its network, its disk and its load"
         return Replica(name, "peer", "behind", reason=reason, next_step=step)
     if holders := [holder for holder, report in state.reports.items() if name in report.hints]:
+        if all(delivery.senders(holder, "behind") for holder in holders):
+            # A stalled node misses the acknowledgements, and so stores hints for healthy peers.
+            reason = f"only the stalled {with_verb(holders, 'holds', 'hold')} hints for it"
+            return Replica(name, "peer", "unknown", reason=reason, is_suspect=True)
         reason = f"it has missed writes, for which {with_verb(holders, 'holds', 'hold')} hints"
         return Replica(name, "peer", "behind", reason=reason, is_recovering=True)
     if delivery.senders(name, "unknown"):

@@ -288,7 +288,9 @@ def learner_error(address: Address, status: Status | None = None) -> EtcdError:
 
 
 def _is_login_required(response: bytes) -> bool:
-    return any(fragment in response for fragment in (b"user name is empty", b"invalid auth token"))
+    """Return whether a token is missing, has expired, or predates a change of users or roles."""
+    fragments = (b"user name is empty", b"invalid auth token", b"revision of auth store is old")
+    return any(fragment in response for fragment in fragments)
 
 
 class EtcdMember:

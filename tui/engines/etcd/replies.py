@@ -162,6 +162,7 @@ READ: Final = (
 )
 HAS_LEADER_FIGURE: Final = "etcd_server_has_leader"
 IS_LEARNER_FIGURE: Final = "etcd_server_is_learner"
+LEADER_CHANGES_FIGURE: Final = "etcd_server_leader_changes_seen_total"
 WAL_FSYNC: Final = "etcd_disk_wal_fsync_duration_seconds"
 BACKEND_COMMIT: Final = "etcd_disk_backend_commit_duration_seconds"
 SLOW_DISK_BOUNDS_S: Final = {WAL_FSYNC: 0.128, BACKEND_COMMIT: 0.256}
@@ -170,6 +171,7 @@ recommends less than 10 ms for a WAL fsync, and less than 25 ms for a backend co
 """
 _PREFIXES: Final = (
     *(*READ, HAS_LEADER_FIGURE, IS_LEARNER_FIGURE, "etcd_server_id", "etcd_server_version"),
+    LEADER_CHANGES_FIGURE,
     *(f"{BACKEND_COMMIT}_count", f"{BACKEND_COMMIT}_sum"),
     *(f'{name}_bucket{{le="{bound}"}}' for name, bound in SLOW_DISK_BOUNDS_S.items()),
 )

@@ -9,6 +9,7 @@ from cluster.values.members import NOBODY, MemberState, NodeId
 from cluster.values.snapshot import MOVES_PREFIX, FollowedMaster, RingTable
 from tui.engines.poll import DetailRow, PolledNode, PolledState
 from tui.engines.redis.client import RedisServer
+from tui.engines.redis.elections import is_link_up
 from tui.engines.redis.health.replicas import is_link_down
 from tui.engines.redis.reachability import announced_addresses
 from tui.engines.redis.replies import (
@@ -150,6 +151,8 @@ class PolledNodeBuilder:
         ids = (own.id, own.master, *(line.id for line in shard))
         offsets = {id_: self._replication_offset_of(id_, server) for id_ in ids}
         lag_rows = replication_rows(own, shard, offsets, names, backlog)
+        if own.master and not is_link_up(info):
+            lag_rows = []  # Without a link, equal offsets don't show that the replica has the data.
         if "commands" in rates:
             details.append(("commands", f"{rates['commands']:,.0f}/s"))
         # `status` shows only the first rows. For a master, the rows about lag are warnings.

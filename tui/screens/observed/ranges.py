@@ -23,6 +23,7 @@ from tui.status.state.observed import (
     range_severity_level,
     ring_name,
 )
+from tui.status.state.requirements import outdated_replicas
 from tui.view.format import capitalized
 from tui.view.ring_ranges import (
     owners_of,
@@ -63,7 +64,7 @@ def paint_ranges_panel(frame: Frame, scene: Scene, box: Box, layout: RingLayout)
         status=[netsplit_side_label(scene, state.side)],
         legend=[[(f"{count - len(shown):,} more", "muted")]] * (len(shown) < count),
     )
-    lengths = range_lengths(layout)
+    lengths, outdated = range_lengths(layout), outdated_replicas(scene.view)
 
     def range_name_cell(index: int) -> StyledSpan:
         text = format_position(layout, layout.ends[index])
@@ -74,6 +75,8 @@ def paint_ranges_panel(frame: Frame, scene: Scene, box: Box, layout: RingLayout)
     def live_owners_cell(index: int) -> StyledSpan:
         live = state.live[index]
         cell = f"{live} of {len(layout.owners[index])}", range_colour(layout, index, live)
+        if lacking := (outdated.keys() - state.down).intersection(owners_of(layout, index)):
+            cell = f"{cell[0]}, {len(lacking)} outdated", "bad" if cell[1] == "bad" else "warn"
         return cell if state.is_known else ("?", "muted")
 
     columns = [

@@ -22,7 +22,6 @@ from tui.screens.observed.picture import (
 from tui.screens.observed.ranges import paint_ranges_panel, range_colour
 from tui.screens.observed.table import Column, paint_paragraphs, paint_table
 from tui.screens.panels.cluster_picture.panel import DRAWING_MIN
-from tui.screens.panels.outdated import replica_state_label
 from tui.screens.panels.parts import names_around_selection, node_name_colour
 from tui.screens.panels.ring_state import node_labels, ring_state, shorten
 from tui.screens.panels.wrapping import wrap
@@ -143,8 +142,8 @@ def _node_state_cell(scene: Scene, name: NodeId, availability: RingAvailability)
         return f"{SETS[scene.glyphs].suspect} not serving", "warn"
     if is_down and availability.side and state.word == "alive":
         return f"{SETS[scene.glyphs].suspect} unreachable", "warn"
-    if state.word == "alive" and (replica := outdated_replicas(scene.view).get(name)):
-        return f"{SETS[scene.glyphs].suspect} {replica_state_label(replica)}", "warn"
+    if state.replica:
+        return f"{state.glyph(scene.glyphs)} {state.label}", "warn"
     role = "bad" if is_down else "muted" if state.word == "alive" else "warn"
     return f"{state.glyph(scene.glyphs)} {state.label}", role
 

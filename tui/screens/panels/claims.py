@@ -26,6 +26,7 @@ from tui.status.state.coverage import (
     replicas_per_member,
 )
 from tui.status.state.masters import architecture_of
+from tui.status.state.requirements import outdated_replicas
 from tui.view.format import counted, duration, join_spaced
 
 ClaimMark = Literal["yes", "no", "open", "pending"]
@@ -33,6 +34,8 @@ ClaimMark = Literal["yes", "no", "open", "pending"]
 """
 NO_WRITE_LOST: Final = "No acknowledged write lost"
 ALL_DATA_REACHABLE: Final = "All data is reachable"
+_REPLICA_LABELS: Final = ("diverged", "outdated", "catching up")
+"""The labels of replicas that lack data, worst first."""
 _SIDES_MAX: Final = 3
 """Number of sides of a split up to which each side has its own check."""
 
@@ -71,6 +74,7 @@ def check_guarantees(scene: Scene) -> list[GuaranteeResult]:
         _check_single_master(scene),  # These two come early, in case not all claims fit.
         _check_no_discarded_writes(scene),
         *_check_data(assess(scene.view, scene.now)),
+        _check_replicas_current(scene),
         _check_writes_acknowledged(scene),
         _check_membership_agreement(scene),
         _check_availability(scene),
@@ -224,6 +228,18 @@ def _check_membership_agreement(scene: Scene) -> GuaranteeResult | None:
     agreeing = live if membership.all_agree else min(membership.agreeing_node_count, live)
     figure = f"{agreeing} of {live} views agree"
     return GuaranteeResult("yes" if membership.all_agree else "open", text, figure, figure)
+
+
+def _check_replicas_current(scene: Scene) -> GuaranteeResult | None:
+    """Report the running replicas of an external system that lack data, if there are any."""
+    outdated = outdated_replicas(scene.view)
+    if not outdated:
+        return None
+    label = min((each.label for each in outdated.values()), key=_REPLICA_LABELS.index)
+    names = [name for name, each in outdated.items() if each.label == label]
+    mark: ClaimMark = "open" if label == "catching up" else "no"
+    brief = f"{counted(len(names), 'replica')} {label}"
+    return GuaranteeResult(mark, "Replicas are current", f"{join_spaced(names, 2)} {label}", brief)
 
 
 def _check_data(assessment: Assessment) -> list[GuaranteeResult]:

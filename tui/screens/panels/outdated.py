@@ -16,9 +16,7 @@ from tui.status.state.requirements import outdated_replicas
 
 def replica_state_label(replica: Replica) -> str:
     """Return the label of a replica that is behind or diverged."""
-    if replica.state == "diverged":
-        return "diverged"
-    return "catching up" if replica.is_recovering else "outdated"
+    return replica.label
 
 
 def drawn_condition(scene: Scene, name: NodeId) -> Condition:

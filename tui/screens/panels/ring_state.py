@@ -19,10 +19,10 @@ from tui.status.state.coverage import (
     NodeState,
     StateName,
     most_common_ring,
-    node_states,
     ring_of_split_side,
 )
 from tui.status.state.masters import architecture_of
+from tui.status.state.node_rows import displayed_node_states
 from tui.status.state.placement import (
     PartitionLocation,
     hint_fallback_nodes,
@@ -91,7 +91,7 @@ def _compute_ring_state(scene: Scene, side: tuple[NodeId, ...]) -> RingState:
     members = dict.fromkeys(table.members if table else ())
     states = {
         name: state
-        for name, state in node_states(view, scene.now).items()
+        for name, state in displayed_node_states(view, scene.now).items()
         if state.word != "left" or name in members
     }
     states |= {name: _UNKNOWN for name in members if name not in states}

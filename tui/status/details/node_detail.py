@@ -18,6 +18,7 @@ from tui.status.state.agreement import MemberViews, is_live, member_agreement
 from tui.status.state.coverage import most_common_ring, state_of
 from tui.status.state.legacy_findings import disk_error_cause
 from tui.status.state.member_views import alive_votes_and_peer_count
+from tui.status.state.requirements import outdated_replicas
 from tui.status.stories.story import LATE_US
 from tui.view.format import StatusLine, Tone, counted, duration, format_partitions, join_spaced
 from tui.view.memo import IdentityCache
@@ -128,6 +129,8 @@ def summarize_node(view: ClusterView, name: NodeId, now: int) -> StatusLine:
         )
     elif not is_live(node, now) or not state.healthy:
         parts = _down_node_phrases(view, node, membership, now)
+    elif replica := outdated_replicas(view).get(name):
+        tone, parts = "warn", [f"is {replica.label}: {replica.reason}"]
     elif not (parts := _node_activity_phrases(node, now)):
         parts = _healthy_node_phrases(view, node, membership, now)
     elif node.hints or node.filling or node.drain is not None:

@@ -21,7 +21,12 @@ from tui.status.state.client_writes import read_back_result
 from tui.status.state.hosts import host_risks, node_locations
 from tui.status.state.masters import architecture_of
 from tui.status.state.observed import format_count, skipped_text
-from tui.status.state.requirements import UnmetRequirement, fault_tolerance, replicas_in_state
+from tui.status.state.requirements import (
+    UnmetRequirement,
+    fault_tolerance,
+    outdated_replicas,
+    replicas_in_state,
+)
 from tui.status.state.system import engine_info, traits_of
 from tui.status.text.finding_text import uncapitalize
 from tui.view.format import counted, joined, singular_or_plural, with_verb
@@ -155,6 +160,7 @@ def healthy_service_finding(
 ) -> Finding:
     """Return the statement that a verified cluster serves its clients, and which nodes can fail."""
     running = {*evidence.members}.intersection(membership.observers)
+    running.difference_update(evidence.standby, outdated_replicas(view))
     count = len(running) if view.sample is None else view.sample.nodes
     if not evidence.service:
         text = f"{count:,} nodes are running and connected" if count > 1 else "1 node is running"

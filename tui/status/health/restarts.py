@@ -141,7 +141,7 @@ def reason_to_delay_restart(view: ClusterView, now: int) -> str:
     if traits_of(view.nodes).fixed_owners and (reason := _pending_transfer_text(view)):
         return reason
     if behind := replicas_in_state(assess_health(view, now).evidence, "behind"):
-        return f"{with_verb([each.node for each in behind], 'is', 'are')} still catching up."
+        return f"{with_verb([each.node for each in behind], 'is', 'are')} still behind."
     unknown = replicas_in_state(assess_health(view, now).evidence, "unknown")
     if suspects := [each.node for each in unknown if each.is_suspect]:
         return f"{joined(suspects)} might be behind."

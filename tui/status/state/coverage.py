@@ -273,26 +273,33 @@ class NodeState(Struct, frozen=True):
     """
     hung: bool = False
     """Whether a node of an external system is marked as dead, but still accepts connections."""
+    replica: str = ""
+    """The `Replica.label` of an otherwise healthy node whose data isn't current."""
 
     @property
     def label(self) -> str:
         """The label that the dashboard shows for this state."""
-        return "cut off" if self.cut_off else NO_REPLY if self.hung else self.word
+        return "cut off" if self.cut_off else NO_REPLY if self.hung else self.replica or self.word
 
     @property
     def theme_role(self) -> str:
         """The theme role that determines the colour of the state's label."""
-        return _ROLE["suspect" if self.cut_off and self.word == "alive" else self.word]
+        return _ROLE[self._drawn_as]
 
     @property
     def healthy(self) -> bool:
-        """Whether the node is alive and can reach its peers."""
-        return self.word == "alive" and not self.cut_off
+        """Whether the node is alive, can reach its peers, and isn't known to lack data."""
+        return self._drawn_as == "alive"
+
+    @property
+    def _drawn_as(self) -> StateName:
+        is_impaired = self.cut_off or bool(self.replica)
+        return "suspect" if is_impaired and self.word == "alive" else self.word
 
     def glyph(self, name: GlyphSet) -> str:
         """Return the symbol for this state from the named glyph set."""
         glyphs = SETS[name]
-        match "suspect" if self.cut_off and self.word == "alive" else self.word:
+        match self._drawn_as:
             case "alive":
                 return glyphs.alive
             case "suspect" | "refusing":

@@ -11,7 +11,10 @@ from collections.abc import Collection, Iterator
 from functools import lru_cache
 from typing import Final, NamedTuple
 
+from msgspec.structs import replace
+
 from cluster.values.evidence import Evidence, Replica, ReplicaCondition, Requirement
+from cluster.values.findings import Finding
 from cluster.values.members import NOBODY, NodeId, natural_sort_key
 from cluster.values.observed import RingLayout, RingTerms
 from cluster.values.snapshot import RingTable
@@ -79,12 +82,22 @@ def outdated_replicas(view: ClusterView) -> dict[NodeId, Replica]:
     evidence = view.observed.evidence
     if evidence is None:
         return {}
-    return _OUTDATED.get(evidence, None, lambda: _find_outdated_replicas(evidence))
+    findings = view.adapter_findings
+    return _OUTDATED.get_for_all(
+        (evidence, findings), None, lambda: _find_outdated_replicas(evidence, findings)
+    )
 
 
-def _find_outdated_replicas(evidence: Evidence) -> dict[NodeId, Replica]:
+def _find_outdated_replicas(
+    evidence: Evidence, findings: Collection[Finding]
+) -> dict[NodeId, Replica]:
+    # A replica that an alarm names, such as one whose sync keeps restarting, isn't catching up.
+    troubled = {name for finding in findings if finding.alarm for name in finding.nodes}
     outdated = (*replicas_in_state(evidence, "behind"), *replicas_in_state(evidence, "diverged"))
-    return {replica.node: replica for replica in outdated}
+    return {
+        each.node: replace(each, is_recovering=False) if each.node in troubled else each
+        for each in outdated
+    }
 
 
 def needed_unknown_replicas(evidence: Evidence, stopped: Collection[NodeId]) -> list[Replica]:

@@ -47,6 +47,8 @@ class Recorded:
         """The path of every request."""
         self.token = ""
         """The token that requests must carry, or empty if none is required."""
+        self.token_error = "invalid auth token"
+        """The error for a request with any other token."""
         self.slow: dict[str, float] = {}
         """The delay of each response in seconds, by request path."""
         self.paused: set[str] = set()
@@ -103,7 +105,7 @@ class Recorded:
                 request.path != etcd_member.METRICS
                 and request.headers.get("Authorization", "") != self.token
             ):
-                return web.json_response({"message": "etcdserver: invalid auth token"}, status=401)
+                return web.json_response({"message": f"etcdserver: {self.token_error}"}, status=401)
             text = self.answers[port].get(request.path)
             # For a range request, a recording stores only the error message, if there was one.
             if request.path == etcd_member.RANGE:

@@ -12,7 +12,7 @@ import pytest
 from tests.tui.engines.etcd.recorded import Recorded
 from tests.tui.engines.etcd.scenarios import AT_N1, AT_N2, AT_N3, kill, part, shorten
 from tui.cli.text.status_report import predict_outage
-from tui.engines.etcd.client import RANGE, STATUS
+from tui.engines.etcd.client import MEMBERS, RANGE, STATUS
 from tui.engines.poll import Poll
 from tui.status.state.requirements import replicas_in_state
 
@@ -113,3 +113,18 @@ async def test_member_without_a_link_to_the_leader_can_follow_the_next(cluster, 
     await cluster.look(7, 1)
     seen = cluster.observations[-1]
     assert predict_outage(seen.view, seen.poll.at, [stopped]).outcome == outcome
+
+
+@pytest.mark.wording
+async def test_learner_is_not_counted_as_serving(cluster: Recorded) -> None:
+    for answers in cluster.answers.values():
+        answers[MEMBERS] = answers[MEMBERS].replace('"name":"n3"', '"name":"n3","isLearner":true')
+    assert "2 nodes serve" in (await cluster.look(1)).verdict
+
+
+async def test_token_is_renewed_after_a_change_of_roles(cluster: Recorded, monkeypatch) -> None:
+    monkeypatch.setenv("ETCDCTL_USER", "root:secret")
+    cluster.token = "first"
+    assert (await cluster.look(1)).verified
+    cluster.token, cluster.token_error = "second", "revision of auth store is old"
+    assert (await cluster.look(1)).verified

@@ -19,6 +19,7 @@ from tui.engines.erlang.rabbitmq.match_specs import KHEPRI
 from tui.engines.erlang.rabbitmq.reader import FILE_ALARM
 from tui.engines.erlang.replies import NodeStates
 from tui.engines.findings import connected_components
+from tui.engines.grouping import group_pairs
 from tui.view.format import join_spaced, joined, with_verb
 
 
@@ -33,6 +34,7 @@ def find_broker_problems(cluster: BrokerCluster) -> Iterator[Finding]:
     yield from _find_missing_members(cluster)
     yield from _find_brokers_outside_cluster(cluster)
     yield from _find_stopped_replicas(cluster)
+    yield from _find_replicas_on_removed_brokers(cluster)
 
 
 def _connectivity_advice(cluster: BrokerCluster, node: NodeId) -> str:
@@ -191,6 +193,33 @@ def _find_stopped_replicas(cluster: BrokerCluster) -> Iterator[Finding]:
                 next_step="check the log there",
                 subcode="rabbitmq-replica-stopped",
             )
+
+
+def _find_replicas_on_removed_brokers(cluster: BrokerCluster) -> Iterator[Finding]:
+    """Report queues that still count a replica on a broker that has left the cluster."""
+    if not cluster.members:
+        return
+    orphaned = group_pairs(
+        (name, each.replicas)
+        for each in cluster.queue_availability
+        if each.replicas.name and each.replicas.needs_majority and each.spare_replicas >= 0
+        for name in each.replicas.members - cluster.members - each.usable
+    )
+    for name, sets in sorted(orphaned.items()):
+        first = sets[0]
+        tool, action = "rabbitmq-queues", "delete_member"
+        if first.kind == "stream":
+            tool, action = "rabbitmq-streams", "delete_replica"
+        arguments = shlex.join([action, "-p", first.virtual_host, first.name, name])
+        command = cluster.format_command(tool, cluster.serving[0], arguments)
+        yield Finding(
+            "copies-missing",
+            f"RabbitMQ's {format_replica_sets(sets)} {'lacks' if len(sets) == 1 else 'lack'} a replica",
+            f"it was on {name}, which is no longer in the cluster",
+            next_step=f"remove that replica with {command}, and then add one on another broker",
+            short_step="replace that replica",
+            subcode="rabbitmq-replica-removed",
+        )
 
 
 def _find_stopped_brokers(cluster: BrokerCluster) -> Iterator[Finding]:

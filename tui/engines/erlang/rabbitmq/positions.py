@@ -52,8 +52,11 @@ class PositionTracker:
             role: ReplicaRole = "leader" if name == replicas.leader else "follower"
             if impairment in ("joining", "non-voting"):
                 role = "non-voter"
-            if impairment in ("recovering", "joining") or name in replicas.unsynchronized:
+            if impairment in ("recovering", "joining"):
                 yield Replica(name, role, "behind", reason="it is catching up", is_recovering=True)
+            elif name in replicas.unsynchronized:
+                reason = "it is an unsynchronized mirror"
+                yield Replica(name, role, "behind", reason=reason, is_recovering=True, is_idle=True)
             elif _has_hung_log_writer(cluster, name, replicas):
                 reason = "its write-ahead log is stalled, so it can't confirm new messages"
                 yield Replica(name, role, "behind", reason=reason, next_step="check its disk")

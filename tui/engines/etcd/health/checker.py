@@ -29,6 +29,7 @@ from tui.engines.etcd.health.availability import (
 from tui.engines.etcd.health.membership import (
     check_cluster_ids,
     check_learners,
+    check_past_leader_changes,
     check_rejected_members,
     check_unknown_addresses,
 )
@@ -77,7 +78,7 @@ class EtcdHealthChecker:
             check_quorum, check_hung_members, check_alarms, check_status_errors, check_cluster_ids,
             check_rejected_members, check_cut_off_from_leader, check_auth_timeouts, check_disks, check_read_latency,
             self._check_apply_lag, self._check_fault_tolerance, check_peer_links, check_unknown_addresses, check_quota,
-            _check_versions, check_learners,
+            _check_versions, check_learners, check_past_leader_changes,
         )  # fmt: skip
         candidates = [item for check in checks for item in check(poll)]
         findings, unsettled = self._findings.update(candidates, poll.at)

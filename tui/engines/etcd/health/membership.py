@@ -3,15 +3,22 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from typing import Final
 
 from msgspec.structs import replace
 
+from cluster.config import SECOND
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from tui.engines.etcd.client import SETTLES_US, EtcdMember
 from tui.engines.etcd.health.poll_result import ELECTION_US, PollResult
+from tui.engines.etcd.replies import LEADER_CHANGES_FIGURE, STARTED_FIGURE
 from tui.engines.findings import CandidateFinding, unknown_address_finding
-from tui.view.format import joined, singular_or_plural, with_verb
+from tui.view.format import duration, joined, singular_or_plural, with_verb
+
+LEADER_CHANGES_MIN: Final = 4
+USUAL_TERM_US: Final = 86_400 * SECOND
+"""Leader changes are mentioned only if a leader has lasted less than this on average."""
 
 
 def check_rejected_members(poll: PollResult) -> Iterator[CandidateFinding]:
@@ -78,6 +85,32 @@ def check_unknown_addresses(poll: PollResult) -> Iterator[CandidateFinding]:
         cause = f"{short}, so it is a single-member cluster"
     finding = unknown_address_finding("etcd member", poll.missing, cause)
     yield CandidateFinding(replace(finding, short_cause=short), SETTLES_US)
+
+
+def check_past_leader_changes(poll: PollResult) -> Iterator[CandidateFinding]:
+    """Mention many leader changes since a member started. The counter doesn't show when they
+    happened, so this is never an alarm.
+    """
+    member = max(poll.answers.values(), key=_leader_change_count)
+    changes, started_s = _leader_change_count(member), member.metrics.figures.get(STARTED_FIGURE)
+    if changes < LEADER_CHANGES_MIN or not started_s:
+        return
+    uptime_us = max(0, poll.at - round(started_s * SECOND))
+    if uptime_us < changes * USUAL_TERM_US:
+        name = poll.names[member.id]
+        impact = (
+            f"{name} has seen {changes:,} leader changes since it started {duration(uptime_us)} ago"
+        )
+        finding = Finding(
+            "leader-changed", impact, nodes=(name,), alarm=False, subcode="since-start",
+            next_step="run status --watch to see whether they continue",
+        )  # fmt: skip
+        yield CandidateFinding(finding)
+
+
+def _leader_change_count(member: EtcdMember) -> int:
+    """Return the number of leader changes that a member has seen. etcd also counts the first leader."""
+    return int(member.metrics.figures.get(LEADER_CHANGES_FIGURE, 1)) - 1
 
 
 def check_learners(poll: PollResult) -> Iterator[CandidateFinding]:

@@ -145,6 +145,7 @@ class PollResult(NamedTuple):
             tuple(requirements),
             caveats=(_EQUAL_VALUES,),
             locations=tuple(map(self._location, self.listed.values())),
+            standby=tuple(self.names_of(self.listed.keys() - self.voters)),
         )
 
     def _location(self, member: Member) -> Location:

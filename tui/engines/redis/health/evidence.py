@@ -56,12 +56,12 @@ def collect_health_evidence(
     return Evidence(
         tuple(poll.names_of(poll.lines)),
         tuple(requirements),
-        caveats=tuple(_caveats(poll)),
+        caveats=tuple(_caveats(poll, states)),
         locations=tuple(Location(poll.name_of(id_), k.ip, (k.host,)) for id_, k in lines),
     )
 
 
-def _caveats(poll: PollResult) -> Iterator[Caveat]:
+def _caveats(poll: PollResult, states: Mapping[str, Replica]) -> Iterator[Caveat]:
     """Yield the ways in which the stop of a master can lose data despite a current replica."""
     masters = [master.id for master in poll.masters]
     without_log = {id_ for id_ in masters if poll.info_of(id_).get("aof_enabled") == "0"}
@@ -78,7 +78,10 @@ def _caveats(poll: PollResult) -> Iterator[Caveat]:
             "not to restart before a failover"
         )
         yield Caveat("assumption", text, names)
-    if names := tuple(poll.names_of(masters)):
+    # The window limits the loss only if every replica that could be promoted is current.
+    replicated = {poll.lines[id_].master for id_ in states}
+    replicated -= {poll.lines[id_].master for id_ in states if states[id_].state != "current"}
+    if names := tuple(poll.names_of(replicated.intersection(masters))):
         text = f"Replication is asynchronous, so a crash can lose the last {WINDOW_TEXT} of writes"
         yield Caveat("assumption", text, names)
     if any(line.master for line in poll.lines.values()):

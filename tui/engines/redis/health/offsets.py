@@ -6,12 +6,14 @@ promotes such a replica however many writes it lacks.
 
 from __future__ import annotations
 
+from math import inf
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
 from cluster.values.evidence import Replica
-from tui.engines.redis.health.replicas import is_syncing
+from tui.engines.redis.elections import data_age_s
+from tui.engines.redis.health.replicas import is_loading_sync, is_syncing
 from tui.engines.redis.replies import (
     InfoFields,
     NodeEntry,
@@ -26,6 +28,8 @@ KEY_BYTES_MIN: Final = 7
 """The fewest bytes of the replication stream that can create or delete one key."""
 _SENT: Final = "master_repl_offset"
 _APPLIED: Final = "slave_repl_offset"
+_TRIMMING: Final = "cluster_slot_migration_active_trim_running"
+"""After an atomic slot migration, each node deletes the moved keys outside the replication stream."""
 
 
 class _Link(NamedTuple):
@@ -53,13 +57,14 @@ class OffsetTracker:
         self.replicas, self.undecided = {}, set()
         for id_, line in poll.lines.items():
             slots = poll.slots.owned_by(line.master)
-            if not line.master or not slots or poll.is_dead(id_) or id_ in poll.outages:
+            if not line.master or not slots or poll.is_dead(id_):
+                continue
+            if id_ in poll.outages and not is_loading_sync(poll, line):
                 continue
             replica = Replica(poll.name_of(id_), "follower", "unknown", slots_text(slots))
             own, master = poll.answers.get(id_), poll.answers.get(line.master)
-            if own is not None and is_syncing(poll, own):
-                reason = "it hasn't finished its sync"
-                replica = replace(replica, state="behind", reason=reason, is_recovering=True)
+            if incomplete := _as_incomplete(poll, line, replica):
+                replica = incomplete
             elif own is None or master is None or not _are_comparable(master.info, own.info):
                 replica = replace(replica, reason="its offset can't be compared with its master's")
                 if id_ in previous:  # One of the replies might only be late.
@@ -94,6 +99,17 @@ class OffsetTracker:
             self.undecided.add(master.id)
 
 
+def _as_incomplete(poll: PollResult, line: NodeEntry, replica: Replica) -> Replica | None:
+    """Return the state of a replica that hasn't completed a sync, or None for any other replica."""
+    own = poll.answers.get(line.id)
+    if is_loading_sync(poll, line) or (own is not None and is_syncing(poll, own)):
+        reason = "it hasn't finished its sync"
+        return replace(replica, state="behind", reason=reason, is_recovering=True)
+    if own is not None and line.master in poll.answers and data_age_s(own.info) == inf:
+        return replace(replica, state="behind", reason="it has never synchronized with its master")
+    return None
+
+
 def _are_comparable(master: InfoFields, replica: InfoFields) -> bool:
     """Return whether both nodes report an offset in the same replication stream."""
     is_same = master.get("master_replid") == replica.get("master_replid")
@@ -109,10 +125,11 @@ def _record_readings(link: _Link, master: NodeReplies, replica: NodeReplies, now
         link.lag.state = "current"  # This saves a one-shot command a second poll of a busy cluster.
     difference = abs(_key_count(master.info) - _key_count(replica.info))
     is_equal = None
-    if is_close and difference * KEY_BYTES_MIN > gap:
-        is_equal = False
-    elif is_close and not difference:
+    if is_close and not difference:
         is_equal = True
+    elif is_close and difference * KEY_BYTES_MIN > gap:
+        is_trimming = any(int_or_zero(node.info.get(_TRIMMING, "")) for node in (master, replica))
+        is_equal = None if is_trimming else False
     link.content.update(is_equal, min(sent.at, applied.at))
 
 

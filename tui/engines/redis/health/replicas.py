@@ -112,6 +112,13 @@ def is_syncing(poll: PollResult, node: NodeReplies) -> bool:
     return master in poll.answers and is_awaited
 
 
+def is_loading_sync(poll: PollResult, replica: NodeEntry) -> bool:
+    """Return whether a replica is loading its master's snapshot, which is the last step of a full
+    sync. A replica that loads its own files after a restart hasn't connected to its master yet.
+    """
+    return poll.is_loading(replica.id) and _is_listed_by_master(poll, replica.master, replica)
+
+
 def _stalled_replica_ids(
     poll: PollResult, master_id: str, replicas: Iterable[NodeEntry]
 ) -> tuple[list[str], IsUnsettled]:
@@ -221,12 +228,15 @@ def check_replicas(
         ):
             continue
         replicas = poll.replicas(master.id)
+        syncing = {r.id for r in replicas if is_loading_sync(poll, r)}
         dead_masters = [old for old, new in poll.successors.items() if new == master.id]
         dead = [r.id for r in replicas if poll.is_dead(r.id)]
         failing = {
-            r.id: poll.outages[r.id] for r in replicas if r.id in poll.outages and r.id not in dead
+            r.id: poll.outages[r.id]
+            for r in replicas
+            if r.id in poll.outages and r.id not in {*dead, *syncing}
         }
-        up = [r for r in replicas if r.id not in dead and r.id not in failing]
+        up = [r for r in replicas if r.id not in {*dead, *failing, *syncing}]
         stalled, uncertain = _stalled_replica_ids(poll, master.id, up)
         left = 1 + len(replicas) - len(dead) - len(failing) - len(stalled)
         had = 1 + len(replicas) + len(dead_masters)

@@ -17,7 +17,7 @@ from cluster.values.findings import Finding
 from tui.engines.findings import CandidateFinding
 from tui.engines.redis.replies import InfoFields, int_or_zero
 from tui.engines.redis.slots import PollResult, format_slots_with_verb
-from tui.view.format import with_verb
+from tui.view.format import joined, with_verb
 
 ATTEMPTS_MIN: Final = 3
 """Number of full syncs that make a loop."""
@@ -103,12 +103,27 @@ class ResyncLoopTracker:
             copies = f"{1 + len(working)} of {1 + len(poll.replicas(master))} copies"
             subject = format_slots_with_verb(poll.slots.owned_by(master), "has", "have")
             short = f"{with_verb(replicas, 'keeps', 'keep')} restarting a full sync"
+            cause = f"{short} from {name}"
+            step = f"check client-output-buffer-limit and repl-timeout on {name}"
+            release = _release(poll.info_of(master))
+            if older := [id_ for id_ in ids if () < _release(poll.info_of(id_)) < release]:
+                cause += f", which runs the newer version {'.'.join(map(str, release))}"
+                step = (
+                    f"upgrade {joined(poll.names_of(older))}, because an older version can't load a "
+                    "newer snapshot format; the replica's log shows whether that is the cause"
+                )
             finding = Finding(
                 "copies-missing", f"{subject} {copies if working else 'one copy left'}",
-                f"{short} from {name}", (name, *replicas), short_cause=short, subcode="resync-loop",
-                next_step=f"check client-output-buffer-limit and repl-timeout on {name}",
+                cause, (name, *replicas), short_cause=short, subcode="resync-loop",
+                next_step=step,
             )  # fmt: skip
             yield CandidateFinding(finding)
+
+
+def _release(info: InfoFields) -> tuple[int, ...]:
+    """Return a node's major and minor version, or an empty tuple if it isn't reported."""
+    version = info.get("valkey_version") or info.get("redis_version")
+    return tuple(map(int_or_zero, version.split(".")[:2])) if version else ()
 
 
 def _is_retrying_full_sync(master: InfoFields, replica: InfoFields, attempts: int) -> bool:

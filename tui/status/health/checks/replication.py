@@ -42,6 +42,10 @@ def check_replica_states(assessment: Assessment) -> Iterator[Finding]:
         name = replica.node
         if name in explained or (name in view.nodes and view.nodes[name].filling):
             continue
+        if replica.is_recovering and replica.is_idle:
+            text = f"{name} has an incomplete copy of {replica.subject}, because {replica.reason}"
+            yield info_finding("replica-recovering", text, f"{name} lacks older data", nodes=[name])
+            continue
         if replica.is_recovering:
             recovering.append(name)
             continue

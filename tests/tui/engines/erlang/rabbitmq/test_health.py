@@ -351,3 +351,11 @@ async def test_replica_with_a_hung_log_writer_is_behind(process, behind):
     hung = replace(SLOW_SERVER, name=process, consumed_nothing=True)
     answers[MQ3] = answers[MQ3]._replace(processes=(hung,))
     assert [each.node for each in replicas_in_state(evidence_for(answers), "behind")] == behind
+
+
+async def test_queue_that_lists_a_removed_broker_is_reported():
+    members = frozenset({MQ1, MQ2})
+    answers = {n: with_broker(s, members=members) for n, s in (await replay("one_down")).items()}
+    (finding,) = [each for each in findings_for(answers) if each.code == "copies-missing"]
+    assert finding.subcode == "rabbitmq-replica-removed"
+    assert MQ3 in finding.next_step

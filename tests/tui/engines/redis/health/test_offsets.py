@@ -1,9 +1,13 @@
 """Tests of running Redis replicas that couldn't replace their master."""
 
 import pytest
+from msgspec.structs import replace
 
 from tests.tui.engines.redis.recorded import Recorded
+from tui.cli.text.status import status_text
 from tui.cli.text.status_report import predict_outage
+from tui.screens.registry import paint_screen
+from tui.status.state.requirements import outdated_replicas
 
 MASTER, REPLICA = "127.0.0.1:7801", "127.0.0.1:7804"
 SYNCING = {"master_link_status": "down", "master_sync_in_progress": "1", "uptime_in_seconds": "15"}
@@ -68,3 +72,62 @@ async def test_disabled_persistence_is_only_a_warning(cluster: Recorded) -> None
     assert await diagnose(cluster) == ([], "safe")
     notices = (await cluster.look()).notices
     assert [each.nodes for each in notices if each.subcode == "no-persistence"] == [["r7801"]]
+
+
+@pytest.mark.parametrize(("trims", "alarms"), [("1", []), ("0", ["replica-diverged"])])
+async def test_key_counts_may_differ_while_moved_keys_are_deleted(cluster, trims, alarms) -> None:
+    cluster.answers[MASTER].info |= {"master_repl_offset": "1000", "db0": "keys=3"}
+    cluster.answers[REPLICA].info["cluster_slot_migration_active_trim_running"] = trims
+    assert (await diagnose(cluster))[0] == alarms
+
+
+@pytest.mark.parametrize(("is_connected", "alarms"), [(True, []), (False, ["replica-loading"])])
+async def test_loading_is_no_alarm_if_it_ends_a_sync(cluster, is_connected, alarms) -> None:
+    entry = "ip=127.0.0.1,port=7804,state=online,offset=0,lag=0"
+    cluster.answers[MASTER].info["slave0"] = entry if is_connected else ""
+    cluster.answers[REPLICA].info["loading"] = "1"
+    assert await diagnose(cluster) == (alarms, "fails")
+
+
+@pytest.mark.parametrize(("syncs", "label"), [("1", "catching up"), ("3", "outdated")])
+async def test_replica_whose_sync_keeps_restarting_is_not_catching_up(cluster, syncs, label):
+    cluster.answers[MASTER].info |= {"sync_full": syncs, "uptime_in_seconds": "15"}
+    cluster.answers[REPLICA].info |= SYNCING
+    await diagnose(cluster)
+    assert outdated_replicas(cluster.view)["r7804"].label == label
+
+
+@pytest.mark.wording
+async def test_sync_loop_of_an_older_replica_suggests_an_upgrade(cluster: Recorded) -> None:
+    newer = {"sync_full": "3", "uptime_in_seconds": "15", "redis_version": "8.8.0"}
+    cluster.answers[MASTER].info |= newer
+    cluster.answers[REPLICA].info |= SYNCING
+    (reason,) = (await cluster.look()).reasons
+    assert reason.next_step.startswith("upgrade r7804")
+
+
+@pytest.mark.wording
+async def test_rows_events_and_checks_all_show_an_outdated_replica(cluster: Recorded) -> None:
+    cluster.answers[MASTER].info["master_repl_offset"] = "1001"
+    await diagnose(cluster)
+    seen = cluster.observations[-1]
+    assert any(line.split()[:2] == ["r7804", "outdated"] for line in status_text(seen.status))
+    for screen, expected in (("home", "◐ outdated"), ("recovery", "r7804 outdated")):
+        frame = paint_screen(screen, seen.scene, 120, 36)
+        assert expected in "\n".join("".join(row) for row in frame.chars)
+    cluster.answers[REPLICA].info["slave_repl_offset"] = "1001"
+    await diagnose(cluster)
+    events = [event.text for event in cluster.view.events if "data on" in event.text]
+    assert events == ["The data on r7804 is outdated", "The data on r7804 is current again"]
+
+
+@pytest.mark.wording
+@pytest.mark.parametrize(("offset", "is_bounded"), [("1000", True), ("1001", False)])
+async def test_prediction_limits_the_loss_only_with_a_current_replica(cluster, offset, is_bounded):
+    cluster.answers[MASTER].info |= {"master_repl_offset": offset, "save": ""}
+    await diagnose(cluster)
+    without = predict_outage(cluster.view, cluster.at, [MASTER])
+    assert any("last 5 s" in text for text in without.warnings) == is_bounded
+    lines = status_text(replace(cluster.observations[-1].status, without=without))
+    assert sum(line.startswith("  Warning: Persistence") for line in lines) == 1
+    assert sum("assum" in line for line in lines) == is_bounded

@@ -1,0 +1,52 @@
+"""Checks for failures of an external system that repeat, although each of them ends quickly.
+
+A single poll between two such failures finds nothing. Only the changes that were observed count,
+because a server's counter doesn't show when it rose.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator
+from typing import Final
+
+from cluster.values.findings import Finding
+from tui.status.health.statements import info_finding
+from tui.status.state.assessment import Assessment
+from tui.view.format import with_verb
+from tui.view.leader_history import RECENT_MINUTES, RECENT_US
+
+ELECTIONS_MIN: Final = 4
+"""A rolling restart of three replicas causes fewer changes of leader than this."""
+FAILURES_MIN: Final = 3
+_PERIOD: Final = f"in the last {RECENT_MINUTES} minutes"
+
+
+def check_repeated_elections(assessment: Assessment) -> Iterator[Finding]:
+    """Report the quorum, range or queue whose leader has changed most often."""
+    counts = Counter[str]()
+    for subject, history in assessment.view.observed.leaders.items():
+        counts[subject] = sum(assessment.now - at < RECENT_US for at in history.changed_at)
+    for subject, count in counts.most_common(1):
+        if count >= ELECTIONS_MIN:
+            text = f"The leader of {subject} has changed {count} times {_PERIOD}"
+            short = f"The leader changed {count} times in {RECENT_MINUTES} min"
+            yield info_finding("unstable", text, short, subcode="elections")
+
+
+def check_repeated_failures(assessment: Assessment) -> Iterator[Finding]:
+    """Report the running nodes that keep failing. Injected faults don't count."""
+    if not assessment.is_external:
+        return
+    counts = Counter(
+        incident.subject
+        for incident in assessment.view.incidents
+        if incident.confirmed and not incident.fault and assessment.now - incident.began < RECENT_US
+    )
+    names = sorted(name for name in assessment.membership.observers if counts[name] >= FAILURES_MIN)
+    if names:
+        times = f"{min(counts[name] for name in names)} times"
+        if len(names) > 1:
+            times = f"at least {times}"
+        text = f"{with_verb(names, 'has', 'have')} failed {times} {_PERIOD}"
+        yield info_finding("unstable", text, subcode="failures", nodes=names)
