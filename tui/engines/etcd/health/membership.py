@@ -14,7 +14,7 @@ from tui.engines.etcd.client import SETTLES_US, EtcdMember
 from tui.engines.etcd.health.poll_result import ELECTION_US, PollResult
 from tui.engines.etcd.replies import LEADER_CHANGES_FIGURE, STARTED_FIGURE
 from tui.engines.findings import CandidateFinding, unknown_address_finding
-from tui.view.format import duration, joined, singular_or_plural, with_verb
+from tui.view.format import joined, singular_or_plural, with_verb
 
 LEADER_CHANGES_MIN: Final = 4
 USUAL_TERM_US: Final = 86_400 * SECOND
@@ -95,14 +95,12 @@ def check_past_leader_changes(poll: PollResult) -> Iterator[CandidateFinding]:
     changes, started_s = _leader_change_count(member), member.metrics.figures.get(STARTED_FIGURE)
     if changes < LEADER_CHANGES_MIN or not started_s:
         return
-    uptime_us = max(0, poll.at - round(started_s * SECOND))
-    if uptime_us < changes * USUAL_TERM_US:
+    started_at = round(started_s * SECOND)
+    if poll.at - started_at < changes * USUAL_TERM_US:
         name = poll.names[member.id]
-        impact = (
-            f"{name} has seen {changes:,} leader changes since it started {duration(uptime_us)} ago"
-        )
+        impact = f"{name} has seen {changes:,} leader changes since it started"
         finding = Finding(
-            "leader-changed", impact, nodes=(name,), alarm=False, subcode="since-start",
+            "leader-changed", impact, nodes=(name,), since=started_at, alarm=False, subcode="since-start",
             next_step="run status --watch to see whether they continue",
         )  # fmt: skip
         yield CandidateFinding(finding)
