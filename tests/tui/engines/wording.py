@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from itertools import groupby
 from pathlib import Path
 from types import ModuleType
@@ -43,8 +43,15 @@ class GoldenMessages:
     section for each variant of each `Scenario` that the given modules define.
     """
 
-    def __init__(self, path: Path, *modules: ModuleType, random_ports: bool = False) -> None:
+    def __init__(
+        self,
+        path: Path,
+        *modules: ModuleType,
+        random_ports: bool = False,
+        describe: Callable[[Observation], str] = _messages,
+    ) -> None:
         self._path = path
+        self._describe = describe
         self._random_ports = random_ports
         self.sections = {
             f"{name}/{variant}".rstrip("/"): (value, variant)
@@ -56,7 +63,8 @@ class GoldenMessages:
 
     async def render(self, section: str) -> str:
         scenario, variant = self.sections[section]
-        text = "".join(text for text, _ in groupby(map(_messages, await scenario.run(variant))))
+        descriptions = map(self._describe, await scenario.run(variant))
+        text = "".join(text for text, _ in groupby(descriptions))
         return re.sub(r"127\.0\.0\.1:\d+", "127.0.0.1:PORT", text) if self._random_ports else text
 
     async def lines_that_repeat_nodes(self, section: str) -> list[str]:
