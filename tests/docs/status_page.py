@@ -12,15 +12,16 @@ from pathlib import Path
 import msgspec
 from msgspec import inspect as types
 
+from cluster.values.findings import Severity
 from tests.docs.markdown import anchor, code_list, page, table
+from tests.tui.engines.tables import TABLES
 from tui.cli import errors
 from tui.cli.text.status_report import UNANSWERED, Status
+from tui.engines.diagnoses import SHARED, Effect
 from tui.status.health.table import RULES
 
 TEXT = tomllib.loads(Path(__file__).with_name("status_text.toml").read_text("utf-8"))
-ADAPTER_SUBCODES = tomllib.loads(
-    Path(__file__).with_name("adapter_subcodes.toml").read_text("utf-8")
-)
+SEVERITIES: dict[Effect, Severity] = {"affected": "critical", "at-risk": "warning", "none": "info"}
 JSON_TYPES = {
     types.StrType: "string", types.LiteralType: "string", types.IntType: "integer",
     types.FloatType: "number", types.BoolType: "boolean", types.NoneType: "null",
@@ -85,6 +86,7 @@ SUBCODES = """
 A subcode distinguishes the findings that share a [reason code](status.md#reason-codes). It is the `subcode` field in JSON
 and `Finding.subcode` in Python. A release can add new subcodes. The first two sections list the findings of the checks
 that apply to any cluster, and the remaining sections list the findings for external systems.
+For an external system, a warning is reported as critical while any other alarm is critical, or while the replicas that remain are outdated.
 
 ## Alarms
 
@@ -171,12 +173,18 @@ def render_subcodes() -> str:
 
 
 def _adapter_sections() -> Iterator[str]:
-    for system, meanings in ADAPTER_SUBCODES.items():
-        yield f"## {system}"
-        yield table(
-            ("Subcode", "Meaning"),
-            [(code_list(key.split()), text) for key, text in meanings.items()],
-        )
+    sections = [SHARED]
+    for diagnoses in TABLES.values():
+        sections += diagnoses.sections
+    for section in sections:
+        yield f"## {section.title}"
+        if section.note:
+            yield section.note
+        rows = [
+            (f"`{row.code}`", code_list(row.subcodes), SEVERITIES[row.effect], row.description)
+            for row in section.rows
+        ]
+        yield table(("Code", "Subcode", "Severity", "Meaning"), rows)
 
 
 def _notices() -> dict[str, str]:

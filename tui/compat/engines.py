@@ -1,13 +1,17 @@
-"""The entries of `ENGINES` in release 04459d9."""
+"""The entries of `ENGINES` in release 04459d9, and a helper for the adapters of old releases."""
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from functools import partial
 from pkgutil import resolve_name
 from typing import Any, Self
 
+from msgspec.structs import replace
+
+from cluster.values.findings import Finding
 from tui.engines import registry
+from tui.engines.findings import CandidateFinding
 from tui.engines.poll import EVERY_S
 from tui.sources.polled import LogSink
 
@@ -54,3 +58,19 @@ def open_engine(scheme: str, rest: str, hear: LogSink) -> _PacedAdapter:
 scheme = property(lambda entry: next(k for k, each in registry.ENGINES.items() if each is entry))
 opener = property(lambda entry: partial(resolve_name(f"{entry.adapter}:open_engine"), entry.scheme))
 every_s = property(lambda entry: 0.1 if "redis" in (entry.scheme, entry.same_as) else EVERY_S)
+
+
+def with_clients_served_flag(
+    findings: tuple[Finding, ...],
+    candidates: Iterable[CandidateFinding],
+    risk_codes: Iterable[str] = ("copies-missing", "no-spare"),
+) -> tuple[Finding, ...]:
+    """Set `clients_served` on the first finding if the code of every alarm is in `risk_codes`. An
+    adapter without a table of diagnoses marks its findings in this way.
+    """
+    codes = {finding.code for finding in findings if finding.alarm}
+    codes |= {candidate.finding.code for candidate in candidates if candidate.finding.alarm}
+    if not findings or not findings[0].alarm or not codes <= {*risk_codes}:
+        return findings
+    first, *rest = findings
+    return replace(first, clients_served=True), *rest

@@ -1,10 +1,15 @@
-"""Old functions of the etcd adapter."""
+"""Old functions and constants of the etcd adapter."""
 
 from __future__ import annotations
+
+from typing import Final
 
 from cluster.values.members import Address
 from tui.engines.etcd.client import TERMS
 from tui.engines.http import classify_http_error
+
+RISKS: Final = ("copies-missing", "no-spare", "links-missing")
+"""Codes of the findings that don't affect clients yet."""
 
 
 def connection_error_message(at: Address, error: Exception, *, tls: bool) -> str:

@@ -25,12 +25,12 @@ from tui.engines.checks import (
     partial_polling_findings,
     unidentified_seed_addresses,
 )
+from tui.engines.diagnoses import DiagnosisTable
 from tui.engines.errors import ErrorMessageTerms, PollError, classify_connection_error
 from tui.engines.findings import (
     CandidateFinding,
     FindingDebouncer,
     unknown_address_finding,
-    with_clients_served_flag,
 )
 from tui.engines.locations import with_ip_aliases
 from tui.engines.poll import Poll, PolledNode
@@ -42,6 +42,8 @@ class PollingAdapter(ABC, Generic[Reply]):
 
     info: EngineInfo
     """The system's name, its metrics and its traits. Each poll fills in `every_us`."""
+    diagnoses = DiagnosisTable()
+    """The findings that the adapter can report, each with its effect on clients."""
     terms: ErrorMessageTerms
     schedule = Schedule()
     every_s = schedule.fast_s
@@ -51,7 +53,7 @@ class PollingAdapter(ABC, Generic[Reply]):
         self.poller: Poller[Reply] = Poller(self, addresses, self.schedule)
         self.every_s = self.schedule.fast_s
         self._tracker = FindingDebouncer()
-        self._diagnoses: list[object] = []
+        self._alarms: list[object] = []
 
     # --- Methods that a subclass provides ----------------------------------------------------------
 
@@ -140,7 +142,7 @@ class PollingAdapter(ABC, Generic[Reply]):
             {row.name: row for row in rows},
             {name: error.detail for name, error in errors.items()},
             replace(self.info, every_us=every_us),
-            (*with_clients_served_flag(findings, candidates), *partial_polling_findings(endpoints)),
+            (*findings, *partial_polling_findings(endpoints)),
             unsettled,
             failures={name: error.kind for name, error in errors.items()},
             evidence=self.evidence(replies, errors) if replies else None,
@@ -160,13 +162,13 @@ class PollingAdapter(ABC, Generic[Reply]):
         poll = with_ip_aliases(with_certificate_checks(poll, logs), logs)
         if any(e.listed and e.reply is None and e.error is None for e in self.poller.endpoints):
             poll = replace(poll, unsettled=True)  # A first reply is late, but not yet overdue.
-        diagnoses: list[object] = [(f.code, f.subcode, f.nodes) for f in poll.findings if f.alarm]
-        if diagnoses != self._diagnoses:
-            self._diagnoses = diagnoses
+        alarms: list[object] = [(f.code, f.subcode, f.nodes) for f in poll.findings if f.alarm]
+        if alarms != self._alarms:
+            self._alarms = alarms
             self.poller.extend_fast_polling()
         elif poll.unsettled:
             self.poller.extend_fast_polling(self.schedule.slow_s)
-        return poll
+        return replace(poll, diagnoses=self.diagnoses)
 
     async def wait(self) -> None:
         """Wait until the next poll is due."""

@@ -4,9 +4,7 @@ shared code respects them.
 
 from __future__ import annotations
 
-import re
 from importlib import import_module
-from pathlib import Path
 from typing import get_args
 
 import msgspec
@@ -18,7 +16,9 @@ from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from cluster.values.observed import SystemTraits
 from cluster.values.snapshot import EngineInfo, RingTable
+from tests.tui.engines.tables import TABLES
 from tests.tui.observed_cluster import NAMES, TEMPLATE, A, B, C, ObservedCluster, even_layout
+from tui.engines.diagnoses import Trait
 from tui.engines.registry import ENGINES
 from tui.screens.panels.stages import stage_texts, stage_titles
 from tui.screens.ring.key_lookup import _key_lookup_steps
@@ -69,14 +69,10 @@ def test_declaration_survives_a_recording(module: str) -> None:
 
 
 @each_adapter
-def test_declared_subcodes_occur_in_the_checks_of_the_adapter(module: str) -> None:
-    adapter = Path(str(import_module(module).__file__))
-    sources = (path.read_text() for path in adapter.parent.rglob("*.py"))
-    literals = [word for source in sources for word in re.findall(r'"([a-z-]+)"', source)]
-    for name, subcodes in msgspec.structs.asdict(declared_traits(module)).items():
-        if name.endswith("_subcodes"):
-            # A declared problem code must also occur where the adapter reports that problem.
-            assert [subcode for subcode in subcodes if literals.count(subcode) < 2] == []
+@pytest.mark.parametrize("trait", get_args(Trait))
+def test_traits_list_the_subcodes_of_the_table(module: str, trait: Trait) -> None:
+    declared = getattr(declared_traits(module), f"{trait.replace('-', '_')}_subcodes")
+    assert declared == TABLES[module.split(".")[-2]].subcodes_with(trait)
 
 
 @each_adapter

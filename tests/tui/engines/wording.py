@@ -12,7 +12,7 @@ from types import ModuleType
 from tests.tui.engines.scenario import Observation, Scenario
 from tui.cli.text.status import status_text, summary_lines
 from tui.status.health.verdict import verdict
-from tui.status.text.finding_text import describe_finding
+from tui.status.text.finding_text import as_listed, describe_finding
 
 
 def _repeated_lists(line: str, members: Iterable[str]) -> list[list[str]]:
@@ -30,7 +30,7 @@ def _messages(seen: Observation) -> str:
     if seen.view.adapter_findings:
         lines.append(f"narrow:  {verdict(seen.view, seen.poll.at).text_for_width(78)}")
     for finding in seen.view.adapter_findings:
-        lines.append(f"finding: {describe_finding(finding)}")
+        lines.append(f"finding: {describe_finding(as_listed(finding, seen.view.adapter_findings))}")
         if finding.outlook:
             lines.append(f"outlook: {finding.outlook}")
     if seen.failure is not None:

@@ -37,7 +37,7 @@ from tui.status.health.statements import ACCEPT_LOSS
 from tui.status.health.verdict import finding_age_text, verdict
 from tui.status.state.coverage import NO_REPLY
 from tui.status.state.observed import skipped_text
-from tui.status.text.finding_text import describe_finding, uncapitalize
+from tui.status.text.finding_text import as_listed, describe_finding, uncapitalize
 from tui.view.format import counted, joined
 from tui.view.model import ClusterView
 
@@ -116,9 +116,8 @@ def summary_lines(view: ClusterView, now: int) -> list[str]:
         if finding not in detailed or not (finding.cause or finding.next_step):
             lines.append(line.full_text[span.start : span.end])
             continue
-        problem = describe_finding(
-            replace(finding, next_step=""), finding_age_text(view, now, finding)
-        )
+        listed = replace(as_listed(finding, view.adapter_findings), next_step="")
+        problem = describe_finding(listed, finding_age_text(view, now, finding))
         lines.append(f"{problem}.")
         if finding.next_step:
             lines.append(f"  Next step: {finding.next_step}.")

@@ -30,6 +30,7 @@ from tui.engines.cassandra import availability, health
 from tui.engines.cassandra.client import TERMS, CassandraClient, NodeNames
 from tui.engines.cassandra.connection import Credentials
 from tui.engines.cassandra.delivery import DeliveryTracker
+from tui.engines.cassandra.diagnoses import DIAGNOSES
 from tui.engines.cassandra.evidence import collect_health_evidence, skipped_checks
 from tui.engines.cassandra.liveness import CRASH_KINDS, PAUSE_US, LivenessEstimator
 from tui.engines.cassandra.overload import is_catch_up_in_doubt
@@ -58,12 +59,14 @@ RECOVERY_NOTES: Final = (
 
 
 class CassandraAdapter(PollingAdapter[NodeReport]):
+    diagnoses = DIAGNOSES
     info = EngineInfo(
         "Cassandra", 0, ("uptime",), suspects=False, recovery_notes=RECOVERY_NOTES, hint_unit="hint files",
         hint_delay_us=HINT_DELAY_US,
         traits=SystemTraits(
             fixed_owners=True, complete_findings=True, checks_quorum=True,
-            internal_prefixes=("system_",), client_only_subcodes=("client-port-closed",),
+            internal_prefixes=("system_",),
+            client_only_subcodes=DIAGNOSES.subcodes_with("client-only"),
         ),
     )  # fmt: skip
     # Gossip runs once per second, and the nodes push their changes. A login costs a bcrypt hash.

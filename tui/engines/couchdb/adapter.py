@@ -38,8 +38,9 @@ from tui.engines.couchdb.client import (
 from tui.engines.couchdb.cluster_state import ClusterState
 from tui.engines.couchdb.copies import ReplicaTracker
 from tui.engines.couchdb.copy_reader import ReplicaReader
+from tui.engines.couchdb.diagnoses import DIAGNOSES
 from tui.engines.couchdb.evidence import collect_health_evidence, find_skipped_checks
-from tui.engines.couchdb.health import RISKS, check_cluster
+from tui.engines.couchdb.health import check_cluster
 from tui.engines.couchdb.phrases import first_few_databases
 from tui.engines.couchdb.recovery import CatchUpProgress, RecoveryMonitor
 from tui.engines.couchdb.replies import NodeReply
@@ -66,13 +67,15 @@ DATABASES_LISTED: Final = 10
 
 
 class CouchAdapter(PollingAdapter[NodeReply]):
+    diagnoses = DIAGNOSES
     info = EngineInfo(
         "CouchDB", 0, ("memory", "uptime"), suspects=False, message_unit="packets",
         traits=SystemTraits(
             fixed_owners=True, complete_findings=True, checks_quorum=True, document_ids=True,
-            internal_prefixes=("_",), empty_subcodes=("no-databases",),
-            recovering_subcodes=("catching-up",), split_subcodes=("not-connected",),
-            polls_cause_traffic=True,
+            internal_prefixes=("_",), polls_cause_traffic=True,
+            empty_subcodes=DIAGNOSES.subcodes_with("empty"),
+            recovering_subcodes=DIAGNOSES.subcodes_with("recovering"),
+            split_subcodes=DIAGNOSES.subcodes_with("split"),
         ),
     )  # fmt: skip
     schedule = Schedule(
@@ -216,9 +219,7 @@ class CouchAdapter(PollingAdapter[NodeReply]):
         return replace(
             poll,
             silent={name: f"{name} was removed from the cluster" for name in former} | poll.silent,
-            findings=_with_clients_served_flag(
-                replace_repair_advice(_without_superseded_alarms(poll.findings), step)
-            ),
+            findings=tuple(replace_repair_advice(_without_superseded_alarms(poll.findings), step)),
             unsettled=poll.unsettled or measuring,
             measuring=measuring,
             # A node that is only briefly unresponsive needs no operator.
@@ -319,16 +320,6 @@ def _without_superseded_alarms(findings: Sequence[Finding]) -> list[Finding]:
     for finding in findings:
         first.setdefault((finding.subcode, finding.rings[:1] or finding.nodes), finding)
     return list(first.values())
-
-
-def _with_clients_served_flag(findings: Sequence[Finding]) -> tuple[Finding, ...]:
-    """Set `clients_served` on the first finding if there are alarms and all of them have a subcode
-    in `RISKS`.
-    """
-    alarms = {finding.subcode for finding in findings if finding.alarm}
-    if not alarms:
-        return tuple(findings)
-    return replace(findings[0], clients_served=alarms <= RISKS), *findings[1:]
 
 
 def _node_detail_rows(reply: NodeReply) -> Iterator[DetailRow]:

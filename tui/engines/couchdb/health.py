@@ -31,12 +31,6 @@ from tui.view.format import counted, joined, with_verb
 
 SYNC_US: Final = 3_000_000
 """Microseconds that a change of `_dbs` or `_nodes` may take to reach all nodes."""
-RISKS: Final = frozenset((
-    "below-quorum", "not-connected", "copies-down", "catching-up", "copies-behind", "removed-owner",
-    "maintenance-mode", "not-in-service", "idle-member-down", "split-failed", "same-name",
-    "not-a-member",
-))  # fmt: skip
-"""Subcodes of the alarms during which all requests still succeed."""
 
 
 def check_cluster(

@@ -19,7 +19,7 @@ from tui.status.details.detail_labels import display_label
 from tui.status.state.agreement import is_node_monitored
 from tui.status.state.placement import partitions_by_node, primary_partitions_by_node
 from tui.status.state.system import nodes_not_replicating, reports_metric
-from tui.status.text.finding_text import headline
+from tui.status.text.finding_text import as_listed, headline
 from tui.view.format import counted, duration, format_bytes, format_partitions, joined, with_verb
 from tui.view.model import NodeView
 from tui.view.text_width import text_width
@@ -176,7 +176,8 @@ def _replication_activity_notes(scene: Scene) -> list[StyledSpan]:
     """
     view = scene.view
     notes: list[StyledSpan] = [
-        (headline(t), "bad" if t.alarm else "warn") for t in view.adapter_findings
+        (headline(as_listed(t, view.adapter_findings)), "bad" if t.alarm else "warn")
+        for t in view.adapter_findings
     ]
     running = [node for node in view.nodes.values() if node.process != "gone"]
     stalled = nodes_not_replicating(view)

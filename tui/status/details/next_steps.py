@@ -12,7 +12,7 @@ from tui.status.health.findings import assess_health
 from tui.status.health.statements import long_text
 from tui.status.state.legacy_findings import has_legacy_format
 from tui.status.state.system import engine_info, is_locally_managed, traits_of
-from tui.status.text.finding_text import describe_finding, headline
+from tui.status.text.finding_text import as_listed, describe_finding, headline
 from tui.view.format import joined
 from tui.view.model import ClusterView
 
@@ -24,7 +24,7 @@ def full_finding_text(view: ClusterView, finding: Finding) -> str:
     reported the problem.
     """
     if finding in view.adapter_findings:
-        return describe_finding(finding)
+        return describe_finding(as_listed(finding, view.adapter_findings))
     return (
         describe_finding(replace(finding, clients_served=False))
         if finding.alarm

@@ -26,7 +26,7 @@ from tui.status.health.statements import (
 )
 from tui.status.state.assessment import assess
 from tui.status.state.system import FIRST_POLLS_US, first_poll_at, is_locally_managed, traits_of
-from tui.status.text.finding_text import fitted_text_and_is_complete, uncapitalize
+from tui.status.text.finding_text import as_listed, fitted_text_and_is_complete, uncapitalize
 from tui.view.format import (
     NAME,
     FindingSpan,
@@ -489,6 +489,7 @@ class _Layout(NamedTuple):
     def sentence(self, entry: Entry, form: _LineFormat) -> _Sentence:
         """Format one finding. That of an adapter also shows its age, and is shortened to fit."""
         finding, width = entry.finding, form.width - len(form.end)
+        finding = as_listed(finding, self.view.adapter_findings)
         if entry.is_reported and form.brief:
             text, _ = fitted_text_and_is_complete(finding, width, brief=True)
         elif entry.is_reported:

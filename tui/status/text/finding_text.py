@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterator
+from collections.abc import Container, Iterator, Sequence
 from typing import Final
+
+from msgspec.structs import replace
 
 from cluster.values.findings import STILL_SERVING_PREFIX, Finding
 from tui.status.state.legacy_findings import (
@@ -22,6 +24,16 @@ def uncapitalize(text: str, proper_names: Container[str]) -> str:
     with a node name is left unchanged.
     """
     return text if text.partition(" ")[0] in proper_names else text[:1].lower() + text[1:]
+
+
+def as_listed(finding: Finding, findings: Sequence[Finding]) -> Finding:
+    """Return a finding as a list of `findings` displays it. Only the first alarm says that
+    clients are still being served.
+    """
+    alarms = [each for each in findings if each.alarm]
+    if finding.clients_served and finding in alarms[1:]:
+        return replace(finding, clients_served=False)
+    return finding
 
 
 def headline(finding: Finding, age: str = "", *, brief: bool = False) -> str:

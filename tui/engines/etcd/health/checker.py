@@ -17,7 +17,6 @@ from tui.engines.checks import check_versions
 from tui.engines.etcd.client import SETTLES_US
 from tui.engines.etcd.health.alarms import check_alarms, check_quota, check_status_errors
 from tui.engines.etcd.health.availability import (
-    NEVER_US,
     check_auth_timeouts,
     check_cut_off_from_leader,
     check_disks,
@@ -39,7 +38,6 @@ from tui.engines.findings import (
     CandidateFinding,
     FindingDebouncer,
     IsUnsettled,
-    with_clients_served_flag,
 )
 from tui.engines.replication import REPLICATION_WINDOW_US
 from tui.view.format import counted, duration, with_verb
@@ -50,10 +48,6 @@ LATE_US: Final = REPLICATION_WINDOW_US
 """A member is behind if it hasn't applied entries that were committed this long ago."""
 PAIR: Final = 2
 """A cluster of this size can't tolerate any failure, just like a single member."""
-
-
-RISKS: Final = ("copies-missing", "no-spare", "links-missing")
-"""Codes of the findings that don't affect clients yet."""
 
 
 class EtcdHealthChecker:
@@ -82,9 +76,6 @@ class EtcdHealthChecker:
         )  # fmt: skip
         candidates = [item for check in checks for item in check(poll)]
         findings, unsettled = self._findings.update(candidates, poll.at)
-        findings = with_clients_served_flag(
-            findings, [item for item in candidates if item.min_duration_us < NEVER_US], RISKS
-        )
         change = self._recent_leader_change(poll.at)
         if change is not None and not any(item.subcode == "leader-replaced" for item in findings):
             findings = (*findings, change)

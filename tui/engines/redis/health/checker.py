@@ -26,7 +26,6 @@ from tui.engines.findings import (
     CandidateFinding,
     FindingDebouncer,
     IsUnsettled,
-    with_clients_served_flag,
 )
 from tui.engines.redis.health.combiner import ReplyCombiner
 from tui.engines.redis.health.evidence import collect_health_evidence, skipped_failover_checks
@@ -118,7 +117,7 @@ class RedisHealthChecker:
             is_moving = any(finding.code == "slots-moving" for finding in findings)
             might_move = not is_moving and any(map(has_resharded, poll.answers.values()))
             unsettled = unsettled or might_move or self._has_rejected_writes(poll)
-        return with_clients_served_flag(findings, candidates), unsettled
+        return findings, unsettled
 
     def _has_rejected_writes(self, poll: PollResult) -> bool:
         """Return whether a master has rejected or paused writes before, and might still do so.

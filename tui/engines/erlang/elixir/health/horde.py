@@ -147,7 +147,6 @@ def _check_absent_members(
         f"{joined(absent)} {verb} of {fixed[0].label}, but no node is connected to {pronoun}",
         nodes=tuple(absent),
         next_step=f"start {pronoun}, or remove {pronoun} from the members",
-        clients_served=True,
         subcode="horde-member-absent",
         link="matrix",
     )
