@@ -2,6 +2,8 @@
 defmodule Workload do
   alias Quiz.{MergingRoom, Placement, Rooms}
 
+  @reuse_ms 3_000
+
   def write(player) do
     with :got_it <- MergingRoom.answer(room(player), player, :b), do: :ok
   end
@@ -26,15 +28,20 @@ defmodule Workload do
 
   defp room(player), do: "room-#{rem(player, 12) + 1}"
 
-  # A room returns all its answers at once, so the reads of the same second share one reply.
+  # A room returns all its answers at once, so the reads of an audit share a recent reply. The reply
+  # expires before a cluster can settle after the next fault, so it can't hide a loss.
   defp recent_answers(room) do
-    {second, answers} = :persistent_term.get({__MODULE__, room}, {nil, []})
-    if second == System.monotonic_time(:second), do: answers, else: []
+    case :persistent_term.get({__MODULE__, room}, nil) do
+      {expiry, answers} -> if now_ms() < expiry, do: answers, else: []
+      nil -> []
+    end
   end
 
   defp fetch_answers(room) do
     %MapSet{} = answers = MergingRoom.answers(room)
-    :persistent_term.put({__MODULE__, room}, {System.monotonic_time(:second), answers})
+    :persistent_term.put({__MODULE__, room}, {now_ms() + @reuse_ms, answers})
     answers
   end
+
+  defp now_ms, do: System.monotonic_time(:millisecond)
 end
