@@ -146,6 +146,12 @@ SHARED: Final = Section(
             "affected",
             "Too few voters or masters reach each other for a quorum.",
         ),
+        Diagnosis(
+            "version-untested",
+            ("newer-minor",),
+            "none",
+            "A member runs a newer minor version than masterless was tested with.",
+        ),
         Diagnosis("versions-differ", ("members",), "none", "The members run different versions."),
         Diagnosis(
             "nobody-reports",

@@ -15,10 +15,9 @@ from tui.status.health.findings import assess_health
 
 def _severities(seen: Observation) -> str:
     report = assess_health(seen.view, seen.poll.at)
-    lines = [report.state]
-    for finding in seen.view.adapter_findings:
-        lines.append(f"  {finding.severity} {finding.code}/{finding.subcode}")
-    return "".join(f"{line}\n" for line in lines)
+    findings = seen.view.adapter_findings
+    lines = [f"  {each.severity} {each.code}/{each.subcode}\n" for each in findings]
+    return "".join([f"{report.state}\n", *lines])
 
 
 def golden_severities(test_file: str, *scenario_modules: ModuleType) -> GoldenMessages:

@@ -36,7 +36,7 @@ from tui.engines.cassandra.liveness import CRASH_KINDS, PAUSE_US, LivenessEstima
 from tui.engines.cassandra.overload import is_catch_up_in_doubt
 from tui.engines.cassandra.placement import FactorsByDc, TokenOwner, compute_ring_layout
 from tui.engines.cassandra.recovery import RepairTracker
-from tui.engines.cassandra.replies import DEPARTED, Liveness, NodeReport, to_epoch_us
+from tui.engines.cassandra.replies import DEPARTED, RELEASES, Liveness, NodeReport, to_epoch_us
 from tui.engines.cassandra.state import ClusterState
 from tui.engines.errors import PollError
 from tui.engines.findings import CandidateFinding
@@ -171,6 +171,8 @@ class CassandraAdapter(PollingAdapter[NodeReport]):
         covered = {*state.joining, *availability.owners_with_poll_error(state, "timeout")}
         compared = {name: reply for name, reply in replies.items() if not reply.is_probe}
         yield from super().check(compared, {n: e for n, e in errors.items() if n not in covered})
+        versions = (reply.topology.version for reply in compared.values())
+        yield from map(CandidateFinding, RELEASES.check_untested(versions))
 
     def evidence(
         self, replies: Mapping[NodeId, NodeReport], errors: Mapping[NodeId, PollError]

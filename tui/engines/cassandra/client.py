@@ -31,7 +31,7 @@ from tui.engines.cassandra.replies import (
     ALLOWED,
     DEPARTED,
     INTERNAL_KEYSPACES,
-    KNOWN_RELEASES,
+    RELEASES,
     TABLES,
     GossipRow,
     HintDispatcherRow,
@@ -50,13 +50,13 @@ from tui.engines.cassandra.replies import (
     VersionRow,
     decode_rows,
     parse_duration_us,
-    parse_major_minor,
     parse_name_list,
     parse_tokens,
     where_clauses_by_row_type,
 )
 from tui.engines.errors import ErrorMessageTerms, PollError, classify_connection_error
 from tui.engines.poller import Endpoint, SlowQueryError
+from tui.engines.versions import parse_major_minor
 
 TERMS: Final = ErrorMessageTerms("Cassandra node", "cassandra")
 MURMUR3: Final = "Murmur3Partitioner"
@@ -150,7 +150,7 @@ class CassandraClient:
 
     async def _check_version(self, connection: Connection) -> None:
         (row,) = await self._read_table(connection, VersionRow)
-        if () < parse_major_minor(row.release_version) < KNOWN_RELEASES[0]:
+        if () < parse_major_minor(row.release_version) < RELEASES.oldest:
             detail = f"{self._address} reports version {row.release_version}; {MINIMUM}"
             raise PollError("wrong-protocol", detail)
 

@@ -11,10 +11,9 @@ from cluster.values.observed import SkippedCheck
 from tui.engines.cassandra.delivery import DeliveryTracker
 from tui.engines.cassandra.placement import ANY_DC
 from tui.engines.cassandra.replies import (
-    KNOWN_RELEASES,
     KNOWN_STATUSES,
+    RELEASES,
     RING_CHANGES,
-    parse_major_minor,
 )
 from tui.engines.cassandra.state import ClusterState, ConsistencyLevel, KeyspaceGroup
 from tui.engines.cassandra.streams import operation_name
@@ -129,9 +128,7 @@ def _streaming_requirements(state: ClusterState) -> Iterator[Requirement]:
 
 def _unknown_versions(state: ClusterState) -> list[str]:
     versions = {report.topology.version for report in state.reports.values()}
-    return sorted(
-        version for version in versions if parse_major_minor(version) not in KNOWN_RELEASES
-    )
+    return sorted(version for version in versions if not RELEASES.supports(version))
 
 
 def skipped_checks(state: ClusterState) -> Iterator[SkippedCheck]:

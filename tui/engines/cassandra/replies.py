@@ -5,7 +5,6 @@ Every table is local to the node that receives the statement, so no statement in
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable
 from datetime import datetime
 from functools import lru_cache
@@ -17,6 +16,7 @@ from msgspec.json import decode
 
 from cluster.values.members import Address, NodeId
 from tui.engines.cassandra.placement import FactorsByDc, TokenOwner
+from tui.engines.versions import Releases
 
 Row = TypeVar("Row")
 
@@ -41,7 +41,7 @@ RING_CHANGES: Final = {
 }  # fmt: skip
 """The operation in progress that each gossip status announces."""
 KNOWN_STATUSES: Final = ("NORMAL", STOPPED, *DEPARTED, *RING_CHANGES)
-KNOWN_RELEASES: Final = ((4, 1), (5, 0))
+RELEASES: Final = Releases("Cassandra", oldest=(4, 1), newest=(5, 0))
 """The releases whose tables the adapter knows. Earlier releases have no `gossip_info`."""
 INTERNAL_KEYSPACES: Final = ("system", "system_schema", "system_traces", "system_distributed")
 """The keyspaces on which client requests don't depend."""
@@ -259,12 +259,6 @@ def parse_name_list(text: str) -> tuple[str, ...]:
         return tuple(sorted(decode(text, type=list[str])))
     except DecodeError:
         return tuple(sorted(name for name in text.strip("[]").split(", ") if name))
-
-
-def parse_major_minor(version: str) -> tuple[int, ...]:
-    """Return the major and minor number of a version such as "6.0-alpha2", or () if it has none."""
-    match = re.match(r"(\d+)\.(\d+)", version)
-    return (int(match[1]), int(match[2])) if match else ()
 
 
 class Liveness(NamedTuple):

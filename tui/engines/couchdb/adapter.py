@@ -39,7 +39,7 @@ from tui.engines.couchdb.cluster_state import ClusterState
 from tui.engines.couchdb.copies import ReplicaTracker
 from tui.engines.couchdb.copy_reader import ReplicaReader
 from tui.engines.couchdb.diagnoses import DIAGNOSES
-from tui.engines.couchdb.evidence import collect_health_evidence, find_skipped_checks
+from tui.engines.couchdb.evidence import RELEASES, collect_health_evidence, find_skipped_checks
 from tui.engines.couchdb.health import check_cluster
 from tui.engines.couchdb.phrases import first_few_databases
 from tui.engines.couchdb.recovery import CatchUpProgress, RecoveryMonitor
@@ -156,6 +156,9 @@ class CouchAdapter(PollingAdapter[NodeReply]):
         yield from check_cluster(self._state, self._differing, self._catch_ups, self.copies.faults)
         yield from self._check_unresponsive_seeds(self._state)
         yield from check_versions({name: f"CouchDB {r.version}" for name, r in replies.items()})
+        yield from map(
+            CandidateFinding, RELEASES.check_untested(r.version for r in replies.values())
+        )
         if not self.copies.passes and (total := self.copies.total):
             impact = f"Copies were compared for {self.copies.scheduled_range_count:,} of {total:,} shard ranges"
             yield CandidateFinding(

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Final
 
@@ -18,8 +17,9 @@ from tui.engines.couchdb.recovery import CatchUpProgress
 from tui.engines.couchdb.replies import MAINTENANCE, OUT_OF_SERVICE
 from tui.engines.couchdb.shard_maps import subranges_by_range, to_ring_layout
 from tui.engines.grouping import group_pairs, sort_nodes
+from tui.engines.versions import Releases
 
-KNOWN_VERSIONS: Final = re.compile(r"3\.[0-5]\.")
+RELEASES: Final = Releases("CouchDB", oldest=(3, 0), newest=(3, 5))
 _ACTIVE_JOBS: Final = ("new", "running")
 _JOB_STATES: Final = (*_ACTIVE_JOBS, "completed", "stopped", "failed")
 _UNCONFIRMED: Final = "internal replication hasn't confirmed the latest changes; `status --watch` decides within a minute"
@@ -114,8 +114,8 @@ def find_skipped_checks(state: ClusterState) -> Iterator[SkippedCheck]:
     """Yield the parts of the replies that the adapter doesn't know, or can't draw conclusions from."""
     for name, reply in state.replies.items():
         yield from reply.skipped
-        if not KNOWN_VERSIONS.match(reply.version):
-            reason = f"masterless knows CouchDB 3.0 to 3.5, but not {reply.version!r}"
+        if not RELEASES.supports(reply.version):
+            reason = f"masterless knows CouchDB 3, but not {reply.version!r}"
             yield SkippedCheck("the meaning of the replies", reason, (name,))
         if reply.status not in ("ok", MAINTENANCE, *OUT_OF_SERVICE):
             reason = f"/_up reports the unknown status {reply.status!r}"

@@ -9,9 +9,12 @@ from typing import Final, NamedTuple, TypeVar
 from msgspec import Struct, field
 from msgspec.json import Decoder
 
+from tui.engines.versions import Releases
+
 _Answer = TypeVar("_Answer")
 
 
+RELEASES: Final = Releases("etcd", oldest=(3, 4), newest=(3, 6))
 MemberId = int
 
 

@@ -9,7 +9,8 @@ from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from cluster.values.observed import SkippedCheck
 from tui.engines.redis.client import RedisServer
-from tui.engines.redis.replies import PAUSE_PROBE, InfoFields, int_or_zero
+from tui.engines.redis.replies import PAUSE_PROBE
+from tui.engines.redis.versions import unknown_version_reason
 
 _FROM_INFO: Final = "writes, keys and replication"
 _UNREAD_REASONS: Final = {
@@ -17,19 +18,6 @@ _UNREAD_REASONS: Final = {
     "login-rejected": "login rejected",
 }
 """The reason to display for each subcode of a finding about nodes that can't be polled."""
-_MAJOR_VERSIONS: Final[dict[str, tuple[int, ...]]] = {
-    "valkey": (7, 8, 9), "dragonfly": (), "kvrocks": (), "garnet": (), "redis": (6, 7, 8),
-}  # fmt: skip
-"""The known versions of each product. The other products also report a Redis version."""
-
-
-def _unknown_version_reason(info: InfoFields) -> str:
-    """Return the reason why a server's version isn't known, or an empty string if it is."""
-    for product, majors in _MAJOR_VERSIONS.items():
-        if version := info.get(f"{product}_version"):
-            is_known = int_or_zero(version.partition(".")[0]) in majors
-            return "" if is_known else f"{product.title()} {version[:20]} is an unknown version"
-    return "the server reports no version"
 
 
 def skipped_checks(
@@ -44,7 +32,7 @@ def skipped_checks(
         info = server.info
         if "run_id" not in info:
             gaps.setdefault((_FROM_INFO, "INFO is not permitted"), []).append(name)
-        elif version := _unknown_version_reason(info):
+        elif version := unknown_version_reason(info):
             gaps.setdefault(("the meaning of the replies", version), []).append(name)
         if server.unknown_entry:
             reason = f"CLUSTER NODES has an unknown entry ({server.unknown_entry})"

@@ -1380,7 +1380,20 @@ RULES: Final[tuple[Rule, ...]] = (
         "An etcd member was added to the cluster but has not started, or a Cassandra node failed "
         "to join.",
     ),
-    Rule("versions-differ", None, "info", "The members run different software versions."),
+    Rule(
+        "versions-differ",
+        None,
+        "info",
+        "The members run different software versions.",
+        shown="always",
+    ),
+    Rule(
+        "version-untested",
+        None,
+        "info",
+        "A member runs a newer minor version than masterless was tested with.",
+        shown="always",
+    ),
     Rule(
         "slots-moving",
         None,

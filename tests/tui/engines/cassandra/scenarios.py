@@ -385,7 +385,7 @@ async def login_replicas(session: Session, level: str, factor: str) -> None:
     await cluster.look()
 
 
-@scenario(**{version: (version,) for version in ("4.0.19", "4.1.10", "6.0-alpha2")})
+@scenario(**{version: (version,) for version in ("4.0.19", "4.1.10", "5.40.0", "6.0-alpha2")})
 async def version(session: Session, version: str) -> None:
     cluster = start(session, "healthy")
     for row in rows(cluster, LOCAL):

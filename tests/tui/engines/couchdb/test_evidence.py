@@ -77,6 +77,14 @@ async def test_unknown_reply_is_unverified(
     assert (alarms(seen), [check.nodes for check in seen.poll.skipped_checks]) == ([], [(C2,)])
 
 
+async def test_newer_minor_version_is_verified_and_gets_a_notice(
+    cluster: FakeCluster, inspector: Inspector
+) -> None:
+    cluster.nodes[C2].version = "3.40.0"
+    seen = await inspector.finds("members", "newer-minor")
+    assert (alarms(seen), seen.poll.skipped_checks) == ([], ())
+
+
 async def test_old_version_is_named(cluster: FakeCluster, inspector: Inspector) -> None:
     cluster.nodes[C1].version = "2.3.1"
     assert "3.0 or later" in str((await inspector.poll()).failure)

@@ -62,11 +62,20 @@ async def test_silent_address_might_be_a_moved_member(cluster: Recorded, monkeyp
     assert finding.next_step.startswith("if a member's address has changed")
 
 
-@pytest.mark.parametrize("version", ["3.40.0", "4.0.0", ""])
+@pytest.mark.parametrize("version", ["3.3.27", "4.0.0", ""])
 async def test_unknown_version_is_a_skipped_check(cluster: Recorded, version: str) -> None:
     answers = cluster.answers[AT_N2]
     answers[STATUS] = re.sub(r'"version":"[^"]*"', f'"version":"{version}"', answers[STATUS])
     assert [check.nodes for check in (await poll_of(cluster)).skipped_checks] == [("n2",)]
+
+
+async def test_newer_minor_version_is_verified_and_gets_a_notice(cluster: Recorded) -> None:
+    for answers in cluster.answers.values():
+        answers[STATUS] = re.sub(r'"version":"[^"]*"', '"version":"3.40.0"', answers[STATUS])
+    poll = await poll_of(cluster)
+    assert not poll.skipped_checks
+    assert [finding.code for finding in poll.findings] == ["version-untested"]
+    assert "etcd 3.40" in cluster.observations[-1].status.verdict
 
 
 async def test_rejected_read_is_a_skipped_check(cluster: Recorded) -> None:

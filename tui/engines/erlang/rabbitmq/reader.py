@@ -7,7 +7,6 @@ partition.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Iterator
 from typing import Final, TypeVar
 
@@ -51,10 +50,10 @@ from tui.engines.erlang.rpc.calls import (
     whereis,
 )
 from tui.engines.erlang.rpc.programs import RAFT_POSITIONS, STREAM_POSITIONS, VIRTUAL_HOSTS
+from tui.engines.versions import Releases, parse_major_minor
 
 FILE_ALARM: Final = "file_descriptor_limit"
-OLDEST: Final = (3, 10)
-NEWEST: Final = (4, 3)
+RELEASES: Final = Releases("RabbitMQ", oldest=(3, 10), newest=(4, 3))
 """The oldest and newest release series whose tables the reader knows."""
 _FIRST_WITH_KHEPRI: Final = (3, 13)
 """This series also has Raft members without a vote, and counters for the Raft indexes."""
@@ -134,7 +133,9 @@ class _BrokerReader:
             self._mark_skipped_unless("the state of RabbitMQ", False)
             return None
         broker = Broker(
-            _broker_phase(running, booting, restarter), store=await self._read_store_type(version)
+            _broker_phase(running, booting, restarter),
+            store=await self._read_store_type(version),
+            version=version,
         )
         # The table exists only while the broker runs.
         raft_rows = raft_rows if broker.phase == "running" else as_list(raft_rows)
@@ -204,11 +205,10 @@ class _BrokerReader:
         return dict(zip(names, map(parse_non_voters, responses), strict=True))
 
     async def _read_store_type(self, version: str) -> MetadataStore | None:
-        numbers = re.match(r"(\d{1,9})\.(\d{1,9})\.", version)
-        series = self._series = tuple(map(int, numbers.groups())) if numbers else ()
-        known = "masterless knows {}.{} to {}.{}".format(*OLDEST, *NEWEST)
+        series = self._series = parse_major_minor(version)
+        known = "masterless knows {}.{} to {}.x".format(*RELEASES.oldest, RELEASES.newest[0])
         self._mark_skipped_unless(
-            f"RabbitMQ {version or 'of an unknown version'}", OLDEST <= series <= NEWEST, known
+            f"RabbitMQ {version or 'of an unknown version'}", RELEASES.supports(version), known
         )
         if not series:
             return None

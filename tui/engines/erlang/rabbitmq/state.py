@@ -86,3 +86,5 @@ class Broker(NamedTuple):
     """Whether the Raft positions come from a table that is refreshed only periodically."""
     non_voters: Mapping[str, frozenset[NodeId]] = {}
     """The members without a vote, for the groups that this broker leads and that lack a member."""
+    version: str = ""
+    """The version of RabbitMQ, or an empty string if the broker doesn't report it."""

@@ -34,6 +34,7 @@ from tui.engines.etcd.health.membership import (
 )
 from tui.engines.etcd.health.poll_result import ELECTION_US, PollResult, join_with_or
 from tui.engines.etcd.health.replication import LogTracker
+from tui.engines.etcd.replies import RELEASES
 from tui.engines.findings import (
     CandidateFinding,
     FindingDebouncer,
@@ -169,5 +170,7 @@ class EtcdHealthChecker:
 
 
 def _check_versions(poll: PollResult) -> Iterator[CandidateFinding]:
-    """Report members that run different versions."""
-    return check_versions({poll.names[id_]: m.status.version for id_, m in poll.answers.items()})
+    """Report members that run different versions, or an untested one."""
+    versions = {poll.names[id_]: member.status.version for id_, member in poll.answers.items()}
+    yield from check_versions(versions)
+    yield from map(CandidateFinding, RELEASES.check_untested(versions.values()))

@@ -15,6 +15,8 @@ from tests.tui.engines.erlang.rabbitmq.recorded import (
 )
 from tests.tui.engines.erlang.scenarios import SLOW_SERVER
 from tui.engines.erlang.dist.terms import Atom, Map, Pid, encode_term
+from tui.engines.erlang.health.versions import version_notices
+from tui.engines.erlang.node_details import NodeResponses
 from tui.engines.erlang.rabbitmq.state import LogPosition
 from tui.engines.erlang.replies import UnreachableNodes
 from tui.engines.erlang.runtime_state import DistributionSettings, GlobalLock
@@ -283,12 +285,20 @@ async def test_each_missing_or_unknown_response_is_a_skipped_check(state):
         (RAFT, rows((RAFT_NAME, Atom("novel"), Atom("voter")))),
         (RAFT, rows((RAFT_NAME, Atom("follower"), Atom("novel")))),
         ("ets:select(ra_leaderboard", []),
-        ("application:get_key", (Atom("ok"), [*b"4.4.0"])),
         ("application:get_key", (Atom("ok"), [*b"5.0.1"])),
     ],
 )
 async def test_unknown_row_or_version_is_a_skipped_check(call, response):
     assert len((await replay_with("khepri_healthy", MQ1, call, response))[1]) == 1
+
+
+async def test_newer_minor_version_is_read_and_gets_a_notice():
+    response = Atom("ok"), [*b"4.40.0"]
+    newer, skipped = await replay_with("khepri_healthy", MQ1, "application:get_key", response)
+    assert not skipped
+    states = await replay("khepri_healthy") | {MQ1: newer}
+    nodes = {name: NodeResponses(broker=state.broker) for name, state in states.items()}
+    assert [each.code for each in version_notices(nodes)] == ["versions-differ", "version-untested"]
 
 
 async def test_virtual_host_that_is_down_is_reported():
