@@ -4,6 +4,7 @@
 programs=${XDG_CACHE_HOME:-$HOME/.cache}/masterless-ci
 export PATH="$PATH:$programs/couchdb/bin"
 export RABBITMQ_4="${RABBITMQ_4:-$programs/rabbitmq-4}"
+export NEW_ETCD="${NEW_ETCD:-$programs/etcd-3.7/etcd}"
 export CASSANDRA_JARS="${CASSANDRA_JARS:-$HOME/.cache/masterless/cassandra}"
 
 # Without bytecode files, every program that a test starts would compile the project again.

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import shutil
 import signal
 import subprocess
@@ -9,17 +10,38 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
+import pytest
+
 from tests.loopback import free_port
 from tests.setup_errors import SetupError, wait_until_listening
 
 SERVER: Final = shutil.which("etcd")
 MISSING: Final = "Debian's etcd-server is not installed"
+NEW_SERVER: Final = shutil.which(os.environ.get("NEW_ETCD", "/nonexistent"))
+each_server = pytest.mark.parametrize(
+    "server",
+    [
+        pytest.param(SERVER, id="debian", marks=pytest.mark.skipif(not SERVER, reason=MISSING)),
+        pytest.param(
+            NEW_SERVER,
+            id="new",
+            marks=[
+                pytest.mark.sweep,
+                pytest.mark.skipif(not NEW_SERVER, reason="NEW_ETCD names no program"),
+            ],
+        ),
+    ],
+)
+"""Runs a test with Debian's etcd, and again with a current version."""
 
 
 class Members:
     """A cluster of etcd members named n1, n2 and so on, with their data in one directory."""
 
-    def __init__(self, folder: Path, count: int, *options: str) -> None:
+    def __init__(
+        self, folder: Path, count: int, *options: str, server: str | None = SERVER
+    ) -> None:
+        self._server = server
         self.folder = folder
         self.clients = [free_port() for _ in range(count)]
         """The client port of each member. A member's peer port is 10,000 higher."""
@@ -51,7 +73,7 @@ class Members:
 
     def start(self, place: int, *options: str) -> None:
         """Start or restart a member."""
-        assert SERVER is not None
+        assert self._server is not None
         port = self.clients[place]
         peers = [f"n{n}=http://127.0.0.1:{p + 10_000}" for n, p in enumerate(self.clients, 1)]
         own = peers[place].partition("=")[2]
@@ -59,7 +81,7 @@ class Members:
             self._processes[place] = subprocess.Popen(
                 [
                     *(
-                        SERVER,
+                        self._server,
                         "--name",
                         f"n{place + 1}",
                         "--data-dir",

@@ -20,7 +20,7 @@ from cluster.values.members import Address
 from tests.loopback import TcpServer
 from tests.tui.engines.etcd.recorded import Recorded
 from tests.tui.engines.etcd.scenarios import AT_N1, AT_N2, AT_N3, id_of, kill, part, shorten
-from tests.tui.engines.etcd.servers import SERVER, Members
+from tests.tui.engines.etcd.servers import SERVER, Members, each_server
 from tests.tui.engines.scenario import Observation
 from tests.tui.engines.watcher import watching
 from tui.engines.etcd import adapter as etcd
@@ -245,9 +245,10 @@ async def test_port_without_the_gateway_is_identified(
 @pytest.mark.slow
 @pytest.mark.real
 @needs_etcdctl
+@each_server
 @pytest.mark.parametrize("alarm", ["CORRUPT", "NOSPACE", 7])
-async def test_suggested_commands_run(tmp_path: Path, alarm: str | int) -> None:
-    members = Members(tmp_path, 1)
+async def test_suggested_commands_run(tmp_path: Path, server: str, alarm: str | int) -> None:
+    members = Members(tmp_path, 1, server=server)
     session = HttpClient(client.TERMS, ["POST /v3/maintenance/alarm"])
     try:
         async with watching(f"etcd://{members.address()}") as seen:
@@ -271,8 +272,9 @@ async def test_suggested_commands_run(tmp_path: Path, alarm: str | int) -> None:
 @pytest.mark.slow
 @pytest.mark.real
 @needs_etcdctl
-async def test_cluster_is_discovered_through_a_learner(tmp_path: Path) -> None:
-    members = Members(tmp_path, 1)
+@each_server
+async def test_cluster_is_discovered_through_a_learner(tmp_path: Path, server: str) -> None:
+    members = Members(tmp_path, 1, server=server)
     try:
         async with watching(f"etcd://{members.address()}") as seen:
             await seen.until("a leader", lambda: seen.is_healthy(1))
@@ -289,8 +291,9 @@ async def test_cluster_is_discovered_through_a_learner(tmp_path: Path) -> None:
 @pytest.mark.slow
 @pytest.mark.real
 @needs_etcdctl
-async def test_compaction_advice_restores_writes(tmp_path: Path) -> None:
-    members = Members(tmp_path, 1, "--quota-backend-bytes=1000000")
+@each_server
+async def test_compaction_advice_restores_writes(tmp_path: Path, server: str) -> None:
+    members = Members(tmp_path, 1, "--quota-backend-bytes=1000000", server=server)
 
     def fill() -> None:
         for _ in range(200):

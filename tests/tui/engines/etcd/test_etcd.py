@@ -15,7 +15,7 @@ from tests.loopback import free_port
 from tests.tui.engines.etcd import scenarios
 from tests.tui.engines.etcd.recorded import START, Recorded
 from tests.tui.engines.etcd.scenarios import AT_N3, shorten
-from tests.tui.engines.etcd.servers import MISSING, SERVER, Members
+from tests.tui.engines.etcd.servers import Members, each_server
 from tests.tui.engines.watcher import now, watching
 from tui.cli.text.status_report import build_status
 from tui.engines.errors import PollError
@@ -23,6 +23,7 @@ from tui.engines.etcd import adapter as etcd
 from tui.engines.etcd import client as etcd_member
 from tui.engines.poller import Endpoint
 from tui.sources.polled import EngineError, open_adapter
+from tui.status.health.findings import assess_health
 
 N1, N2, N3 = (NodeId(f"n{number}") for number in (1, 2, 3))
 Play = Callable[..., Recorded]
@@ -353,15 +354,15 @@ async def test_masterless_node_is_distinguished_from_an_etcd_member() -> None:
 
 
 @pytest.fixture
-def three(tmp_path: Path) -> Generator[Members]:
-    begun = Members(tmp_path, 3)
+def three(tmp_path: Path, server: str) -> Generator[Members]:
+    begun = Members(tmp_path, 3, server=server)
     yield begun
     begun.end()
 
 
 @pytest.mark.slow
 @pytest.mark.real
-@pytest.mark.skipif(SERVER is None, reason=MISSING)
+@each_server
 async def test_real_cluster_recovers_from_loss_of_leader_and_majority(
     three: Members,
 ) -> None:
@@ -379,6 +380,7 @@ async def test_real_cluster_recovers_from_loss_of_leader_and_majority(
             )
 
         await seen.until("three that agree", fine)
+        await seen.until("full evidence", lambda: not assess_health(seen.view, now()).unverified)
         (first,) = leaders()
         three.kill(int(first[1]) - 1)
 
