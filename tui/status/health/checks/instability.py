@@ -13,6 +13,7 @@ from typing import Final
 from cluster.values.findings import Finding
 from tui.status.health.statements import info_finding
 from tui.status.state.assessment import Assessment
+from tui.status.state.system import is_locally_managed
 from tui.view.format import with_verb
 from tui.view.leader_history import RECENT_MINUTES, RECENT_US
 
@@ -35,13 +36,13 @@ def check_repeated_elections(assessment: Assessment) -> Iterator[Finding]:
 
 
 def check_repeated_failures(assessment: Assessment) -> Iterator[Finding]:
-    """Report the running nodes that keep failing. Injected faults don't count."""
-    if not assessment.is_external:
+    """Report the running nodes that keep failing, unless masterless runs them and injects faults."""
+    if not assessment.is_external or is_locally_managed(assessment.view):
         return
     counts = Counter(
         incident.subject
         for incident in assessment.view.incidents
-        if incident.confirmed and not incident.fault and assessment.now - incident.began < RECENT_US
+        if incident.confirmed and assessment.now - incident.began < RECENT_US
     )
     names = sorted(name for name in assessment.membership.observers if counts[name] >= FAILURES_MIN)
     if names:
