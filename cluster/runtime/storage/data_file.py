@@ -5,6 +5,7 @@ from __future__ import annotations
 import errno
 import logging
 import os
+from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
@@ -59,6 +60,21 @@ def verify_after_crash(path: Path) -> None:
         raise classify_os_error(path, error) from None
 
 
+def reject_empty_file(path: Path) -> None:
+    """Raise `StoreError` if the data file was truncated to zero bytes, which LMDB would open as a
+    new database.
+    """
+    if _is_empty(path / "data.mdb"):
+        raise _damaged_file_error(path)
+
+
+def _is_empty(file: Path) -> bool:
+    try:
+        return file.stat().st_size == 0
+    except OSError:
+        return False  # The file is missing, or opening it will report the error.
+
+
 def _find_damage(path: Path) -> str:
     """Read every page that is in use, and describe the first problem. Return "" if there is none."""
     try:
@@ -101,8 +117,8 @@ def open_lmdb_and_tables(
     path: Path,
 ) -> tuple[lmdb.Environment, lmdb._Database, lmdb._Database, lmdb._Database]:
     """Open the data file, and return it with its tables of records, hints and metadata."""
+    on_disk = path / "data.mdb"
     try:
-        on_disk = path / "data.mdb"
         used = on_disk.stat().st_size if on_disk.exists() else 0
         env = lmdb.Environment(
             str(path),
@@ -116,6 +132,10 @@ def open_lmdb_and_tables(
     except OSError as error:
         raise classify_os_error(path, error) from None
     except lmdb.Error as error:
+        if _is_empty(on_disk):
+            # LMDB couldn't write the header. The next start must not treat that as damage.
+            with suppress(OSError):
+                on_disk.unlink()
         number = errno_in_text(str(error))
         cause = OSError(number, str(error)) if number else None
         raise classify_lmdb_error(path, error) from cause

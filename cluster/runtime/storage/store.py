@@ -34,6 +34,7 @@ from cluster.runtime.storage.crash_trace import CrashTrace, has_crashed
 from cluster.runtime.storage.data_file import (
     classify_lmdb_error,
     open_lmdb_and_tables,
+    reject_empty_file,
     verify_after_crash,
 )
 from cluster.runtime.storage.datadir import (
@@ -127,6 +128,8 @@ class Store:
             self.identity = verify_owner_and_bump_epoch(
                 path, NodeIdentity(name, cluster, partitions, format=FORMAT), clock.wall_ms()
             )
+            if self.identity.last_epoch:
+                reject_empty_file(path)
             if has_crashed(path):
                 verify_after_crash(path)
             if trace_crashes:

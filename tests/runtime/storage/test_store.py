@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import errno
 import os
 import resource
 import subprocess
@@ -514,6 +515,33 @@ def test_corrupt_store_is_rejected(tmp_path: Path) -> None:
     (tmp_path / "data.mdb").write_bytes(b"junk" * 4_096)
     with raises_kind(StoreError, "store-damaged"):
         Store(tmp_path, "n1", "test", 64)
+
+
+def test_store_that_was_truncated_to_nothing_is_rejected_until_it_is_renamed(
+    tmp_path: Path,
+) -> None:
+    Store(tmp_path, "n1", "test", 64).close()
+    file = tmp_path / "data.mdb"
+    file.write_bytes(b"")
+    for _ in range(2):
+        with raises_kind(StoreError, "store-damaged"):
+            Store(tmp_path, "n1", "test", 64)
+    file.rename(tmp_path / "data.mdb.damaged")
+    Store(tmp_path, "n1", "test", 64).close()
+
+
+def test_full_disk_during_the_first_start_leaves_no_damaged_store(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def create_empty_file(*_arguments: object, **_options: object) -> None:
+        (tmp_path / "data.mdb").touch()
+        raise lmdb.DiskError(os.strerror(errno.ENOSPC))
+
+    with monkeypatch.context() as patch:
+        patch.setattr(lmdb, "Environment", create_empty_file)
+        with raises_kind(StoreError, "disk-full"):
+            Store(tmp_path, "n1", "test", 64)
+    Store(tmp_path, "n1", "test", 64).close()
 
 
 def filled(path: Path) -> bytes:
