@@ -250,3 +250,15 @@ def test_picture_matches_its_golden_frame(
     # The replayed messages depend on the simulation's timing.
     scene = replace(scene, view=replace(scene.view, trace=ClusterView().trace))
     assert_golden(f"values-{fault}-{size[0]}x{size[1]}", panel(scene, size))
+
+
+@pytest.mark.wording
+def test_legend_of_the_selected_node_does_not_continue_the_caption() -> None:
+    cluster = Cluster(5)
+    cluster.put(b"a", cluster.replicas[0])
+    selected = cluster.others[0]
+    scene = replace(cluster.scene, selected=selected)
+    border = panel(scene, (MEDIUM[0], SMALL[1])).lines()[-1]
+    assert "cart = a" in border
+    assert f"on {selected}" not in border
+    assert f"on {selected}" in panel(scene, MEDIUM).lines()[-1]

@@ -168,15 +168,20 @@ def diagram_legend(
     state, glyphs = ring_state(scene), SETS[scene.glyphs]
     inner, copies = box.inset(1, 1), pictured_copies(scene, key_location)
     marks = owner_labels_legend(scene, summary, drawing_box(scene, key_location, inner))
+    has_caption = bool(copies.nodes) and inner.height < _CAPTION_ROWS_MIN
+    styles = summary.entries
+    if has_caption:
+        # After the caption, "on n4" and "elsewhere" would seem to say where the value is.
+        styles = [e for e in styles if e.arc.role != "selection" and e.short != ELSEWHERE]
     colours = [
         [legend_swatch(entry.arc, scene.glyphs), (f" {entry.short}", "muted")]
-        for entry in summary.entries
+        for entry in styles
         if entry.partitions and not (marks and entry.short == ELSEWHERE)
     ]
     if sum(text_width(text) + 1 for entry in colours for text, _ in entry) > box.width - 3:
         colours.sort(key=lambda entry: entry[0][1] != "bad")  # Red must never be left out.
     entries = ring_disagreement_legend(scene) + colours + marks
-    if copies.nodes and inner.height < _CAPTION_ROWS_MIN:
+    if has_caption:
         variants, room = caption_variants(copies), box.width - _BORDER_COLUMNS
         caption = first_fitting(variants, room) or fit(variants[-1], room)
         entries.insert(0, [(caption, copies.caption.tone)])
