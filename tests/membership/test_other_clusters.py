@@ -13,7 +13,7 @@ from cluster.sim.cluster import SimulatedCluster
 from cluster.sim.simulator import World
 from cluster.values.members import NodeId
 from tui.fold.fold import fold
-from tui.status.health.findings import assess_health
+from tui.status.health.findings import HealthReport, assess_health
 from tui.view.model import ClusterView
 
 NAMES = ("n1", "n2", "n3", "n4")
@@ -71,12 +71,17 @@ class TwoClusters:
     def cluster_ids(self, *names: str) -> set[str]:
         return {self.cluster.node(name).identity.cluster_id for name in names}
 
-    def reported(self, *names: str) -> set[str]:
-        """Return the subcodes of the alarms about another cluster in a poll of these nodes."""
+    def health(self, *names: str) -> HealthReport:
+        """Return the diagnosis after one poll of these nodes."""
         responses = self.cluster.send_requests((name, SnapshotQuery()) for name in names)
         facts = [each.response for each in responses if isinstance(each.response, Fact)]
-        alarms = assess_health(fold(ClusterView(), facts), self.world.now).alarms
-        return {alarm.subcode for alarm in alarms if alarm.code == "other-cluster"}
+        return assess_health(fold(ClusterView(), facts), self.world.now)
+
+    def reported(self, *names: str) -> set[str]:
+        """Return the subcodes of the alarms about another cluster in a poll of these nodes."""
+        return {
+            alarm.subcode for alarm in self.health(*names).alarms if alarm.code == "other-cluster"
+        }
 
 
 @pytest.mark.parametrize("kind", [*MERGING, "majority"])
@@ -194,3 +199,42 @@ def test_second_founding_of_a_majority_cluster_is_reported_after_the_survivor_ha
     two.run(8)
     assert two.world.host(LEFTOVER).halted.kind == "other-history"
     assert two.reported(*REPLACED) == {"founded-twice"}
+
+
+def test_running_founder_of_another_cluster_is_not_reported_as_unstarted() -> None:
+    two = TwoClusters("majority")
+    two.run(8)
+    assert "founder-missing" in {alarm.subcode for alarm in two.health(*REPLACED).alarms}
+    two.write(NEW_KEYS)
+    two.resume_leftover()
+    assert {alarm.subcode for alarm in two.health(*REPLACED).alarms} == {"same-members"}
+
+
+@pytest.mark.parametrize("kind", ["masterless", "failover"])
+def test_advice_to_give_up_the_other_cluster_ends_in_one_cluster(kind) -> None:
+    two = TwoClusters(kind)
+    two.write(NEW_KEYS)
+    two.resume_leftover()
+    (alarm,) = (each for each in two.health(LEFTOVER).alarms if each.code == "other-cluster")
+    for step in ("kill -9", "--accept-loss", "new data directory and --join"):
+        assert step in alarm.next_step
+    for name in REPLACED:
+        two.world.kill(name)
+    two.cluster.send_requests([(LEFTOVER, AcceptLossCommand(()))])
+    for name in REPLACED:
+        two.world.wipe_disk(name)
+        two.world.start(name, (LEFTOVER,))
+    two.run(12)
+    assert len(two.cluster_ids(*NAMES)) == 1
+    assert two.readable(OLD_KEYS + NEW_KEYS) == two.old_keys_on_leftover
+    assert not two.reported(*NAMES)
+
+
+@pytest.mark.wording
+def test_single_poll_does_not_say_how_long_two_masters_have_existed() -> None:
+    two = TwoClusters("failover")
+    two.world.network.partition((NodeId("n1"),), (NodeId("n2"), NodeId("n3")))
+    two.run(8)
+    findings = two.health(*REPLACED).findings
+    (finding,) = (each for each in findings if each.code == "several-masters")
+    assert finding.impact == "Two masters: n1 and n2 both accept writes"

@@ -149,7 +149,9 @@ def _several_masters_finding(assessment: Assessment) -> Finding:
     view, masters = assessment.view, assessment.masters
     since = [leading_since(view, name) for name in masters]
     age = ""
-    if all(since):
+    # A term that only the latest poll has found can have begun at any earlier time.
+    latest_polls = {view.nodes[name].told_from for name in masters}
+    if all(since) and max(since) not in latest_polls:
         age = f" for {duration(assessment.now - max(since))}"
     count, quantifier = str(len(masters)), "all"
     if len(masters) == 2:

@@ -79,7 +79,14 @@ def _same_members(separation: _Separation, *, can_merge: bool) -> Finding:
         body = f'{{"command": "join", "address": "{other.gossip}"}}'
         target = separation.reporters[0].window
         step += f"To merge the data, send `{body}` to POST /command at {target}. "
-    step += f"To keep the clusters separate, stop one, and run {ACCEPT_LOSS} on the other"
+    else:
+        step += "To keep the data of both clusters, follow `help troubleshooting`. "
+    step += (
+        "To keep only one cluster's data instead, stop the other cluster with kill -9, and run "
+        f"{ACCEPT_LOSS} on the remaining one"
+    )
+    if can_merge:
+        step += ". To reuse a stopped node, give it a new data directory and --join a running node"
     return Finding(
         "other-cluster",
         impact,

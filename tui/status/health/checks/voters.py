@@ -215,9 +215,12 @@ def _voter_list_mismatch_alarm(electorate: _Electorate) -> Finding | None:
 
 def _missing_voter_alarm(view: ClusterView, electorate: _Electorate) -> Finding | None:
     """Return an alarm if a founding member is missing from the cluster's member list. Members that
-    are listed but down are covered by other checks.
+    are listed but down, and founders that are in another cluster, are covered by other checks.
     """
-    names = tuple(name for name in electorate.absent if name not in view.nodes)
+    explained = set(view.nodes)
+    for node in view.nodes.values():
+        explained.update(other.name for other in node.other_clusters if other.relation != "seed")
+    names = tuple(name for name in electorate.absent if name not in explained)
     if not names:
         return None
     return build_alarm(
