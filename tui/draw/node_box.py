@@ -222,9 +222,8 @@ def _value_text(stored: StoredValue, width: int, *, shows_role: bool) -> str:
 
 def _paint_details(frame: Frame, node: NodeBox, body: Box) -> None:
     """Fill the body of a card without a value. The share is the first detail to be left out."""
-    rows: list[tuple[str, CellStyle]] = []
-    if caption := first_fitting([node.caption], body.width):
-        rows.append((caption, CellStyle("bad" if node.condition == "down" else "", _BODY)))
+    style = CellStyle("bad" if node.condition == "down" else "", _BODY)
+    rows = [(text, style) for text in _caption_rows(node, body)]
     if node.share and len(rows) + len(node.tags) < body.height:
         rows.append((first_fitting(_share_variants(node.share), body.width), _CAPTION))
     for tag in node.tags:
@@ -235,6 +234,18 @@ def _paint_details(frame: Frame, node: NodeBox, body: Box) -> None:
     _paint_centred(frame, body, "", _CAPTION)
     for y, (text, style) in enumerate(rows, start=body.y + (body.height - len(rows)) // 2):
         _paint_centred(frame, Box(body.x, y, body.width, 1), text, style)
+
+
+def _caption_rows(node: NodeBox, body: Box) -> list[str]:
+    """Wrap or shorten a caption such as a version. Omit a long state, because it has a symbol."""
+    if text_width(node.caption) <= body.width:
+        return [node.caption] if node.caption else []
+    if node.symbol:
+        return []
+    words = node.caption.split()
+    if len(words) + len(node.tags) > body.height:
+        return [fit(node.caption, body.width)]
+    return [fit(word, body.width) for word in words]
 
 
 def _share_variants(share: str) -> list[str]:

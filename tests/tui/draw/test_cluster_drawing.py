@@ -8,8 +8,8 @@ import pytest
 
 from tui.draw.cluster_diagram import Arrow, ClusterDiagram, RingMarker
 from tui.draw.cluster_drawing import draw_cluster
-from tui.draw.frame import style_by_id
-from tui.draw.node_box import NodeBadge, NodeBox, StoredValue
+from tui.draw.frame import Frame, style_by_id
+from tui.draw.node_box import NodeBadge, NodeBox, StoredValue, paint_node
 from tui.draw.node_layout import overlaps_any
 from tui.draw.panel import Box
 from tui.draw.ring_band import Arc, RingGeometry, draw_ring
@@ -40,6 +40,16 @@ def named_boxes(drawing: ClusterDiagram, size: tuple[int, int]) -> dict[str, Box
         assert name in " ".join("".join(row[box.x : box.right]) for row in rows)
     assert not any(overlaps_any(one, [other]) for one, other in combinations(boxes.values(), 2))
     return boxes
+
+
+@pytest.mark.parametrize(
+    ("version", "rows"),
+    [("v1", ["v1", ""]), ("working tree", ["working", "tree"]), ("origin/main", ["origin/…", ""])],
+)
+def test_version_that_is_wider_than_the_card_is_still_shown(version: str, rows: list[str]) -> None:
+    frame = Frame(8, 3)
+    paint_node(frame, NodeBox("n1", "n1", caption=version), Box(0, 0, 8, 3), use_colour=True)
+    assert ["".join(row).strip() for row in frame.chars[1:]] == rows
 
 
 @pytest.mark.parametrize("size", SIZES)

@@ -19,7 +19,6 @@ from tui.screens.panels.ring_state import (
     has_masters,
     master_role_name,
     owners_on_other_netsplit_sides,
-    shorten,
 )
 from tui.status.state.agreement import is_live
 from tui.status.state.masters import master_status_of
@@ -32,7 +31,6 @@ from tui.status.state.requirements import outdated_replicas
 _ORDINALS: Final = ("1st", "2nd", "3rd")
 _OWNER_TEXTS: Final = ("owner",)
 _MESH_NODES_MAX: Final = 8
-_VERSION_WIDTH: Final = 12
 """With more peers than this, only the links of the selected node are drawn."""
 
 
@@ -108,7 +106,7 @@ def node_boxes(
             symbol = glyphs.crown if role == "acting" else glyphs.shadow
             caption = caption or master_role_name(scene)
         if node is not None:
-            caption = caption or shorten(dict(node.extras).get(VERSION_LABEL, ""), _VERSION_WIDTH)
+            caption = caption or dict(node.extras).get(VERSION_LABEL, "")
         boxes[name] = NodeBox(
             name=name,
             label=labels[name],
