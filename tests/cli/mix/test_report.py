@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections import Counter
 
 import pytest
@@ -11,11 +12,13 @@ from cluster.lab.beam.workload.invariant import Violation
 from cluster.lab.beam.workload.outcomes import WriteTally
 from cluster.values.members import NodeId
 from cluster.values.writes import FaultAudit, NodeAudit, WriteSpan
+from tui.cli.mix import data
 from tui.cli.mix.children import ChildCensus, ChildKind
 from tui.cli.mix.data import FaultResult, WorkloadResult, fault_result
 from tui.cli.mix.evidence import FailureEvidence, LoggedException
-from tui.cli.mix.report import report_lines
-from tui.cli.mix.result import EXAMPLE_WORKLOAD, CheckResult, data_gaps
+from tui.cli.mix.failures import Failure
+from tui.cli.mix.report import describe_audit, report_lines
+from tui.cli.mix.result import EXAMPLE_WORKLOAD, Alarm, CheckResult, data_gaps
 from tui.cli.mix.serving import compare
 from tui.cli.mix.summary import summary_lines
 from tui.cli.mix.timeline import MissingProcess
@@ -86,6 +89,49 @@ def test_baseline_without_any_acknowledged_write_fails() -> None:
 def test_violated_invariant_fails() -> None:
     result = replace(fault_result(AUDIT, 0), violations=[Violation(N1, "returned false")])
     assert codes(result) == ["invariant-violated"]
+
+
+@pytest.mark.wording
+@pytest.mark.parametrize("checked", [0, 9])
+def test_audit_line_names_every_kind_of_problem(checked: int) -> None:
+    sound = fault_result(replace(AUDIT, checked=checked), 0)
+    violated = replace(sound, violations=[Violation(N1, "returned false")])
+    refusing = replace(sound, serving=compare({N1: REFUSED}, baseline={N1: SERVED}))
+    assert describe_audit(violated).endswith("; the invariant did not hold.")
+    assert describe_audit(refusing).endswith("; writes still failed.")
+
+
+@pytest.mark.wording
+def test_report_begins_with_the_failure_and_states_the_baseline_once() -> None:
+    serving = compare({N1: SERVED}, baseline={N1: SERVED})
+    baseline = replace(fault_result(replace(AUDIT, fault=""), 0), serving=serving)
+    workload = replace(workload_result(AUDIT), faults=[baseline])
+    failures = [Failure("not-settled", "It did not settle.")]
+    lines = report_lines(replace(PASSED, passed=False, workload=workload, failures=failures))
+    assert lines[0] == "Failed: It did not settle."
+    assert "  Failed writes through n1: 0 of 80" in lines
+
+
+def test_summary_does_not_repeat_the_alarm_of_a_failure() -> None:
+    result = replace(
+        PASSED,
+        passed=False,
+        failures=[Failure("not-settled", "The cluster did not settle: `shop` has stopped.")],
+        alarms=[Alarm("a", "", "`shop` has stopped."), Alarm("b", "", "n2 is busy.")],
+    )
+    summary = "\n".join(summary_lines(result))
+    assert (summary.count("`shop` has stopped"), summary.count("n2 is busy")) == (1, 1)
+
+
+async def test_only_a_slow_wait_prints_its_progress(monkeypatch: pytest.MonkeyPatch) -> None:
+    printed: asyncio.Queue[str] = asyncio.Queue()
+    monkeypatch.setattr(data, "warn", printed.put_nowait)
+    monkeypatch.setattr(data, "PROGRESS_DELAY_S", 0)
+    with data.progress_if_slow("quick"):
+        pass
+    with data.progress_if_slow("slow"):
+        assert await printed.get() == "slow"
+    assert printed.empty()
 
 
 @pytest.mark.parametrize("fault_count", [9, 63])

@@ -19,7 +19,7 @@ from cluster.runtime import clock
 from cluster.values.fault_actions import toggle_if_repeated
 from cluster.values.members import MemberState, NodeId
 from tui.cli.errors import EXIT_FAILURE, EXIT_OK
-from tui.cli.mix.data import DataCheck, FaultResult, fault_result
+from tui.cli.mix.data import DataCheck, FaultResult, fault_result, progress_if_slow
 from tui.cli.mix.evidence import InjectedFault
 from tui.cli.mix.failures import ENDS_SERIES, Failure, first_of_each_code
 from tui.cli.mix.plan import FaultStep, group_by_fault
@@ -238,7 +238,9 @@ class FaultTest:
         return following.at_s - step.at_s >= SEPARATE_FAULTS_S
 
     async def _settle(self, timeout_s: float) -> ErrorText:
-        if await self._cluster_settles_within(timeout_s):
+        with progress_if_slow(f"The cluster has not settled yet. Allowing {timeout_s:g} s in all…"):
+            has_settled = await self._cluster_settles_within(timeout_s)
+        if has_settled:
             self._on_settled(clock.now())
             return ""
         limit = f"{timeout_s:g} s of `{self._current_fault[-1].command}`"
@@ -270,7 +272,7 @@ class FaultTest:
         if self._data is None:
             return []
         if not self._is_brief:
-            warn(f"Checking the writes, with {self._timeout_s:g} s for each step…")
+            warn("Checking the writes…")
         timeline = self._timeline
         began = timeline.began + round(self._current_fault[0].second * 1e6)
         result = await self._data.audit(fault, lambda: ends_since(timeline.view, began))

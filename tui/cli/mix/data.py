@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Generator, Sequence
+from contextlib import contextmanager
 from typing import Final
 
 from msgspec import Struct
@@ -30,6 +31,7 @@ from tui.status.state.process_ends import EndKind, ProcessEnd, describe_end
 from tui.view.format import counted, joined
 
 WRITING_BEFORE_FAULT_S: Final = 1.5
+PROGRESS_DELAY_S: Final = 10.0
 STATE_TEXTS: Final[dict[WriteState, str]] = {
     "lost": "lost everywhere",
     "missing": "missing on some nodes",
@@ -221,6 +223,16 @@ def fault_result(audit: FaultAudit, began: int, ends: Sequence[ProcessEnd] = ())
     return FaultResult(**(asdict(audit) | {"spans": spans, "ended_processes": ended}))
 
 
+@contextmanager
+def progress_if_slow(message: str) -> Generator[None]:
+    """Print what the check is waiting for, if the block takes longer than `PROGRESS_DELAY_S`."""
+    timer = asyncio.get_running_loop().call_later(PROGRESS_DELAY_S, warn, message)
+    try:
+        yield
+    finally:
+        timer.cancel()
+
+
 class DataCheck:
     """Suspends the writes during each audit, so that replicas can converge and no write is skipped."""
 
@@ -242,7 +254,8 @@ class DataCheck:
     async def audit(self, fault: str, find_ends: Callable[[], Sequence[ProcessEnd]]) -> FaultResult:
         serving = await self._sample_recovery()
         await self.workload.suspend_writes()
-        audit = await self.workload.audit(fault, self._timeout_s, serving.outage)
+        with progress_if_slow("Still reading the writes back…"):
+            audit = await self.workload.audit(fault, self._timeout_s, serving.outage)
         return await self._record(audit, serving, find_ends())
 
     async def _sample_baseline(self) -> Sample:
@@ -295,7 +308,10 @@ class DataCheck:
         self, audit: FaultAudit, serving: Serving, ends: Sequence[ProcessEnd] = ()
     ) -> FaultResult:
         """Run the invariant, and keep the result of a fault."""
-        violations = await find_violations(self.workload, self._timeout_s)
+        with progress_if_slow(
+            f"The invariant does not hold yet. Allowing {self._timeout_s:g} s in all…"
+        ):
+            violations = await find_violations(self.workload, self._timeout_s)
         result = fault_result(audit, self._began, ends)
         self._faults.append(replace(result, serving=serving, violations=violations))
         return self._faults[-1]

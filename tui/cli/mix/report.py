@@ -24,10 +24,17 @@ OTP_CAUSES: Final = {
 
 def describe_audit(fault: FaultResult) -> str:
     occasion = capitalized(fault.occasion)
+    problems: list[str] = []
+    if counts := fault.describe_failures():
+        problems.append(counts)
+    if fault.serving.outage:
+        problems.append("writes still failed")
+    if fault.violations:
+        problems.append("the invariant did not hold")
     if not fault.checked:
-        return f"{occasion}: no write was read back."
+        return f"{occasion}: {'; '.join(['no write was read back', *problems])}."
     writes = counted(fault.checked, "acknowledged write")
-    return f"{occasion}: read {writes}; {fault.describe_failures() or 'no new problem'}."
+    return f"{occasion}: read {writes}; {'; '.join(problems) or 'no new problem'}."
 
 
 def describe_multiplied(children: MultipliedChildren) -> str:
@@ -39,19 +46,20 @@ def describe_multiplied(children: MultipliedChildren) -> str:
 
 
 def report_lines(result: CheckResult) -> list[str]:
-    lines = [event.line for event in result.timeline]
-    if result.evidence is not None:
-        lines += exception_lines(result.evidence)
-    lines.append("")
-    if result.workload is not None:
-        for fault in result.workload.faults:
-            lines += [*_fault_lines(fault), ""]
-    lines += deploy_lines(result.deploy)
+    """List the failures, and then the timeline, the logged errors and each fault's counts."""
+    lines: list[str] = []
     for failure in result.failures:
         lines += [f"Failed: {failure.text}", *failure_excerpt_lines(failure, result.deploy)]
     lines += [f"  {line}" for line in [*detail_lines(result), *unverified_lines(result)]]
+    lines += deploy_lines(result.deploy)
     if result.evidence is not None:
         lines += location_lines(result.evidence)
+    lines += ["", *(event.line for event in result.timeline)]
+    if result.evidence is not None:
+        lines += exception_lines(result.evidence)
+    if result.workload is not None:
+        for fault in result.workload.faults:
+            lines += ["", *_fault_lines(fault)]
     return [*lines, "", *closing_lines(result.workload)]
 
 
@@ -77,7 +85,8 @@ def detail_lines(result: CheckResult) -> Iterator[str]:
     if result.otp_cause:
         yield f"Caused by OTP: {OTP_CAUSES[result.otp_cause]}"
     for alarm in result.alarms:
-        yield f"Alarm: {alarm.text}"
+        if not any(failure.text.endswith(alarm.text) for failure in result.failures):
+            yield f"Alarm: {alarm.text}"
     for step in dict.fromkeys(alarm.next_step for alarm in result.alarms if alarm.next_step):
         yield f"In a running cluster: {step}."
     for process in result.missing_processes:
@@ -109,10 +118,12 @@ def _fault_lines(fault: FaultResult) -> Iterator[str]:
             f"{each.longest_outage_s:6.1f} s{each.missing:9,}{each.unreadable:12,}"
         )
     for each in fault.serving.nodes:
-        yield (
-            f"  Failed writes through {each.node}: {each.after.failed:,} of {each.after.sent:,}, "
-            f"compared with {each.before.failed:,} of {each.before.sent:,} before the faults"
-        )
+        line = f"  Failed writes through {each.node}: {each.after.failed:,} of {each.after.sent:,}"
+        if fault.fault:
+            line += (
+                f", compared with {each.before.failed:,} of {each.before.sent:,} before the faults"
+            )
+        yield line
     yield from span_lines(fault)
     if fault.example_ids:
         yield f"  Example IDs: {', '.join(map(str, fault.example_ids))}"

@@ -87,9 +87,7 @@ def _table_lines(result: CheckResult) -> list[str]:
     if len(shown) < len(rows):
         lines.append(f"Injected {counted(len(rows), 'fault')}, of which {len(failed_rows)} failed.")
     if result.skipped_steps:
-        lines.append(
-            f"The failure ended the series, with {counted(result.skipped_steps, 'step')} left."
-        )
+        lines.append("The failure ended the series, so the rest of it was not injected.")
     return lines
 
 
