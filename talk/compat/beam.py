@@ -28,6 +28,8 @@ from talk.pictures.beam import BeamStatus, DetectionDelay
 from talk.stage.beam.cluster import UP_WITHIN_S, BeamError
 
 NAMES: Final = ("b1", "b2", "b3")
+LABEL, VALUE, CLOCK, BARS = 7, 18, 10, 9
+"""The dimensions of the bar chart that displayed the experiment's result, in cells."""
 HOST: Final = "127.0.0.1"
 KILL_WITHIN_S: Final = 30.0
 STOP_WITHIN_S: Final = 120.0
