@@ -103,6 +103,8 @@ class Checkout:
         try:
             verify = ("rev-parse", "--verify", "--end-of-options")
             found = await self.git(repository, *verify, revision)
+            # `rev-parse` also accepts an exclusion, such as `^v1`, which is not an object.
+            await self.git(repository, "cat-file", "-e", found)
             return repository, await self.git(repository, *verify, f"{found}^{{commit}}")
         except GitError:
             raise RevisionError(

@@ -121,6 +121,7 @@ async def test_revision_of_a_shallow_clone_has_its_submodule_and_tags(tmp_path: 
         ("no-such-tag", "", "bad-revision"),
         ("--help", "", "bad-revision"),
         ("", "", "bad-revision"),
+        ("^HEAD", "", "bad-revision"),  # For git, this excludes a commit from a range.
         ("HEAD~1", "", "bad-revision"),  # This revision has no mix.exs.
         ("HEAD", '{:gone, path: "../gone"}', "missing-dependency"),
         ("HEAD", '{:gone, git: "#{__DIR__}/../gone"}', "missing-dependency"),
