@@ -111,6 +111,9 @@ class BeamLab(Lab):
     def check_requirements(self) -> None:
         """Raise `LabError` if the project or Elixir is missing, or if `PORT` is invalid."""
         project = self.beam.project
+        if project.is_file():
+            message = f"{project} is a file. Specify the directory of a Mix project."
+            raise LabError(message, kind="no-project")
         if not (project / "mix.exs").is_file():
             message = f"{project} has no mix.exs. Specify the directory of a Mix project."
             raise LabError(message, kind="no-project")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from pathlib import Path
 
 import pytest
@@ -111,6 +112,11 @@ def test_every_fault_of_a_node_is_accepted_or_explained(fault: Fault) -> None:
         ("--check --inject 5 kill n4", 2, "n4"),
         ("--check --inject 5 lose 5%", 2, "lose"),
         ("--check --nodes 1", 2, "--inject"),
+        ("--check --from v1 --inject 1 pause n1 --inject 2 resume n1", 2, "working tree"),
+        ("--check --from v1 --inject 1 kill n1 --inject 2 start n1", 1, "Elixir is not installed"),
+        ("--check --from v1 --inject 1 kill n1 --inject 2 start-alone n1", 1, "Elixir is not"),
+        ("--check --from v1 --inject 1 add", 1, "Elixir is not installed"),
+        ("mix.exs", 2, "is a file"),
         ("--names a,a", 2, "a@127.0.0.1"),
         ("--names a@10.0.0.1", 2, "a@10.0.0.1"),
         ("--names a@one,b@two", 2, "b@two"),
@@ -131,3 +137,21 @@ def test_bad_input_is_rejected_before_anything_starts(
     assert main(["mix", *options.split()]) == status
     assert hint in "".join(capsys.readouterr())
     assert sorted(path.name for path in tmp_path.iterdir()) == ["lib", "mix.exs"]
+
+
+@pytest.mark.parametrize(
+    "options", ["--inject 5 kill n4", "--nodes 1", "--record mix.exs", "--workload absent.exs"]
+)
+def test_rejected_check_prints_its_error_as_json(
+    options: str,
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    monkeypatch.chdir(write_project(tmp_path))
+    assert main(["mix", "--check", "--json", *options.split()]) == 2
+    output, errors = capsys.readouterr()
+    result = json.loads(output)
+    assert not result["passed"]
+    assert result["error"]
+    assert result["error"] in errors

@@ -129,3 +129,13 @@ def parse_fault_steps(inject_args: list[list[str]], options: BeamOptions) -> lis
             names.append(options.node_name(len(names) + 1))
         steps.append(FaultStep(fault, planned.at_us / 1e6, alone=alone))
     return [*steps[:-1], steps[-1]._replace(settles=True)]
+
+
+def require_upgrade(steps: Sequence[FaultStep]) -> None:
+    """Reject the steps of a deploy if they could pass without running the new version."""
+    if not any(step.fault.order in ("start", "add") for step in steps):
+        raise CommandError(
+            "--from: no step of --inject upgrades a node, so the working tree would never run. "
+            "Add a restart, such as `--inject 5 leave n1 --inject 6 start n1`.",
+            EXIT_USAGE,
+        )

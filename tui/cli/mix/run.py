@@ -25,7 +25,7 @@ from tui.cli.mix.check import FaultTest, print_check_result
 from tui.cli.mix.deploy import Deploy
 from tui.cli.mix.deploy_report import NO_CONTROL
 from tui.cli.mix.evidence import collect_evidence, hides_values, location_lines, save_report
-from tui.cli.mix.plan import FaultStep, default_fault_steps, parse_fault_steps
+from tui.cli.mix.plan import FaultStep, default_fault_steps, parse_fault_steps, require_upgrade
 from tui.cli.mix.report import report_lines
 from tui.cli.mix.result import CheckResult
 from tui.cli.mix.session import MixSession, print_mix_output
@@ -60,17 +60,7 @@ async def run_mix_project(args: argparse.Namespace) -> ExitStatus:
         if args.workload:
             workload = WorkloadFile.read(args.workload, hides_values=hides_values(args))
         session = MixSession(options, workload, args.rate, payloads=args.payloads)
-        steps = []
-        if args.check:
-            steps = (
-                parse_fault_steps(args.inject, options)
-                if args.inject
-                else default_fault_steps(
-                    options,
-                    late_join=workload is not None or args.strict,
-                    each_node=workload is not None,
-                )
-            )
+        steps = _plan_steps(args, options) if args.check else []
         appearance = appearance_from_args(args)
         with _record_session(session, args.record):
             pass  # Reject a bad path now, but leave no empty file if the start is killed.
@@ -90,7 +80,7 @@ async def run_mix_project(args: argparse.Namespace) -> ExitStatus:
         finally:
             with listen_for_stop_signals():  # A second Ctrl-C must not interrupt the cleanup.
                 await session.stop()
-    except LabError as error:
+    except (LabError, CommandError) as error:
         if isinstance(error, StartError) and error.output:
             print_mix_output(f"{error.output}\n".encode())
         if args.json:
@@ -98,8 +88,23 @@ async def run_mix_project(args: argparse.Namespace) -> ExitStatus:
             print_result(to_json(replace(result, evidence=evidence)))
         elif evidence is not None:
             warn("\n".join(location_lines(evidence)))
+        if isinstance(error, CommandError):
+            raise
         status = EXIT_USAGE if error.kind in _USAGE_ERRORS else EXIT_FAILURE
         raise CommandError(str(error), status) from None
+
+
+def _plan_steps(args: argparse.Namespace, options: BeamOptions) -> list[FaultStep]:
+    """Return the steps of `--inject`, or those of the standard series."""
+    if not args.inject:
+        has_workload = args.workload is not None
+        return default_fault_steps(
+            options, late_join=has_workload or args.strict, each_node=has_workload
+        )
+    steps = parse_fault_steps(args.inject, options)
+    if vars(args)["from"] is not None:
+        require_upgrade(steps)
+    return steps
 
 
 def _tick_note(options: BeamOptions) -> str:
