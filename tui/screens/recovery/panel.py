@@ -31,6 +31,7 @@ from tui.draw.panel import (
 from tui.glyphs import SETS
 from tui.keys import BY_ACTION, is_available, node_to_restart
 from tui.names import ScreenName
+from tui.offers.faults import split_offers
 from tui.scene import Scene
 from tui.screens.observed.recovery import (
     MANUAL,
@@ -490,6 +491,9 @@ def _suggest_action_when_idle(scene: Scene) -> TextVariants:
         return ["Press |w| to write a key."] if can_write else []
     if scene.tutorial and not scene.view.incidents:
         return [f"{step}, or |t| for the tutorial." for step in steps]
+    if scene.view.incidents and any(split_offers(scene)):
+        with_split = [f"{step}, or |o| to split the network." for step in steps]
+        return [*with_split, *(f"{step}." for step in steps)]
     with_write = [f"{step}, or |w| to write a key." for step in steps] if can_write else []
     return [*with_write, *(f"{step}." for step in steps)]
 

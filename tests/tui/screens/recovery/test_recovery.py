@@ -311,3 +311,11 @@ def test_a_split_with_two_masters_charts_both_sides_and_the_masters() -> None:
     shown = text(paint(replace(scene, view=replace(scene.view, history=history)), 120, 36))
     assert re.findall(r"│     (\d) of 5 replicas", shown) == ["3", "2"]
     assert re.search(r"│     masters +▄+▇+ +max 2", shown)
+
+
+@pytest.mark.wording
+@pytest.mark.parametrize("size", SIZES)
+def test_after_a_recovery_a_split_is_suggested(size: tuple[int, int]) -> None:
+    suggestion = "o  to split the network"
+    assert suggestion in text(paint(scene_at(RECOVERED), *size))
+    assert suggestion not in text(paint(scene_at(RECOVERED, can_inject_faults=False), *size))
