@@ -61,6 +61,8 @@ class CopyRows:
             text = f"{row.fact.node} counts this as response {number}."
         else:
             labels = (*(f"{label}: copy {number}" for label in row.labels), f"copy {number}")
+            if row.shape == "reply":
+                labels += (f"ack {number}",)
             text = f"{row.fact.node} counts this as copy {number}."
         return replace(
             row,

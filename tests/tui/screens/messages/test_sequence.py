@@ -26,7 +26,7 @@ from tests.tui.story import DEAD, KILLED, SECOND, START, paused_story, scene_at,
 from tests.tui.traced import KEY, death, looked, missed, operations, put, text, told
 from tests.world import World
 from tui.draw.frame import Frame, style_by_id
-from tui.draw.panel import Box
+from tui.draw.panel import Box, first_fitting
 from tui.fold.fold import fold
 from tui.scene import Scene
 from tui.screens.messages.screen import paint
@@ -375,3 +375,18 @@ def test_role_at_the_edge_does_not_touch_its_neighbour(width: int) -> None:
     )
     assert set(frame.lines()[0].split()) <= {"entry", "point", "coordinator", "coord."}
     assert "coord" in frame.lines()[0]
+
+
+@pytest.mark.wording
+def test_a_counted_acknowledgement_is_named_between_neighbouring_lanes() -> None:
+    world = World(3, seed=3)
+    world.until(world.agreed, 20, "one view")
+    world.run(2)
+    world.call("n1", PutRequest(b"cart", b"milk"))
+    world.run(1)
+    view = fold(ClusterView(), sorted(world.facts, key=lambda fact: fact.at))
+    rows = sequence_diagram_of(operations(TraceIndex(view.trace), world.now)[-1], view).rows
+    counted = [row for row in rows if row.shape == "reply" and row.copy_number]
+    assert counted
+    for row in counted:
+        assert first_fitting(row.labels, len("write")) == f"ack {row.copy_number}"
