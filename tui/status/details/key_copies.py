@@ -312,11 +312,8 @@ def _lag_caption(
         return StatusLine(f"{first}, which is on {joined(_names(running))}.", "warn", f"{first}.")
     keeper_names = joined(_names(keepers))
     keeps = f"{keeper_names} {_verb(keepers, 'keeps', 'keep')}"
-    if all(copy.last_known for copy in lagging):
-        second = f"{keeps} it until {names} {_verb(lagging, 'returns', 'return')}."
-    else:
-        second = f"{keeps} it as a hint."
-    return StatusLine(f"{names} missed {write}. {second}", "warn", f"{keeps} {value} for {names}.")
+    text = f"{names} missed {write}. {keeps} it as a hint."
+    return StatusLine(text, "warn", f"{keeps} {value} for {names}.")
 
 
 def _value_phrase(copy: NodeCopy) -> str:
