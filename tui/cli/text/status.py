@@ -294,6 +294,7 @@ def _recovery_advice(report: Status) -> list[str]:
                 "If a node then reports that its data.mdb is damaged, follow the steps in that "
                 "message to rebuild the node."
             )
+            lines.append("If a node has lost its disk, start it with an empty data directory.")
         lines.append(
             f"If {names} will never return, use `forget` to remove {pronoun} from the cluster."
         )
