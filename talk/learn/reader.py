@@ -25,7 +25,7 @@ from tui.view.key_operation import KeyOperation, describe_operation
 from tui.view.model import ClusterView
 
 BUSY: Final = "the lesson is still working. Try again when it has finished"
-CHOOSE_FIRST: Final = "you haven't predicted the result yet. Choose an answer first"
+CHOOSE_FIRST: Final = "you haven't predicted the result. Choose an answer first"
 ALREADY_DONE: Final = "you have already done this step. Go on to the next one"
 _POLL_S: Final = 0.05
 
