@@ -196,8 +196,10 @@ class MemberListSync:
             self._reconnector.tick(self._unreached_seeds())
 
     def on_member_alive(self, name: NodeId) -> None:
-        """Reset the reconnection backoff of a member that is alive."""
-        self._reconnector.reset_backoff(self._members.address(name))
+        """Stop retrying the address of a member that is alive."""
+        address = self._members.address(name)
+        self._commanded.discard(address)
+        self._reconnector.reset_backoff(address)
 
     def on_push_pull(self, body: PushPull, sender: NodeId, source: Address) -> None:
         """Merge a peer's member list into this node's list. If the message is a request, first
