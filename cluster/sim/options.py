@@ -249,6 +249,14 @@ class SimOptions(Struct, frozen=True):
             observe=ObserveConfig(pulse_period_us=SECOND, traced_messages_per_s=0),
         )
 
+    def _format_load(self) -> str:
+        if self.faults == "restarts":
+            return "1 client that writes a new key each time"
+        return (
+            f"{self.clients} clients on {self.keys} keys, {self.counters} counters and "
+            f"{self.sets} sets, think time {self.think_us / MS:g} ms"
+        )
+
     def format_lines(self) -> list[str]:
         """Format all options as lines of text, which are printed before the run."""
         conditions, kind = self.conditions, self.architecture.kind
@@ -261,8 +269,7 @@ class SimOptions(Struct, frozen=True):
             f"{self.partitions} partitions, evicted after {self.evict_after_us / SECOND:g} s",
             f"at most {self.hints_max} hints per member, {self.hint_batch} per batch, pages "
             f"of {self.page_bytes} bytes",
-            f"{self.clients} clients on {self.keys} keys, {self.counters} counters and "
-            f"{self.sets} sets, think time {self.think_us / MS:g} ms",
+            self._format_load(),
             f"latency {conditions.latency_us[0] / MS:g} to "
             f"{conditions.latency_us[1] / MS:g} ms, loss {conditions.loss:.1%}, duplicated "
             f"{conditions.duplicate:.1%}, reordered {conditions.reorder:.1%}",

@@ -421,7 +421,8 @@ class WholeClusterTrial:
         )
 
 
-def _create_trial(options: SimOptions) -> Trial | WholeClusterTrial:
+def create_trial(options: SimOptions) -> Trial | WholeClusterTrial:
+    """Return the trial that runs the schedule of these options."""
     if options.faults == "restarts":
         return WholeClusterTrial(options)
     return Trial(options)
@@ -429,7 +430,7 @@ def _create_trial(options: SimOptions) -> Trial | WholeClusterTrial:
 
 def run_trial(options: SimOptions, progress: Progress | None = None) -> TrialResult:
     """Run one trial with the given options, and return its result."""
-    return _create_trial(options).run(progress)
+    return create_trial(options).run(progress)
 
 
 class TrialSpec(Struct, frozen=True):
@@ -470,7 +471,7 @@ def options_from_spec(spec: TrialSpec) -> SimOptions:
 
 
 def execute_trial_order(spec: TrialSpec) -> TracedResult:
-    trial = _create_trial(options_from_spec(spec))
+    trial = create_trial(options_from_spec(spec))
     first, last = spec.journal_range
     if last > first:
         trial.world.journal = []

@@ -7,6 +7,7 @@ import pytest
 from cluster.masters.origins import DataOrigins
 from cluster.membership.other_clusters import OtherClusters
 from cluster.sim.invariants.base import InvariantBrokenError
+from masterless import main
 from tests.sim.restart_sweep import run_seed
 
 FAILOVER_SEED, PRIMARY_SEED = 122, 21
@@ -40,3 +41,11 @@ def test_schedule_detects_an_unreported_second_cluster(monkeypatch) -> None:
     with pytest.raises(InvariantBrokenError) as caught:
         run_seed(PRIMARY_SEED)
     assert caught.value.code == "write-lost"
+
+
+@pytest.mark.slow
+def test_sim_command_checks_the_schedule(capsys) -> None:
+    arguments = ["sim", "--check", "--faults", "restarts", "--seed", "22", "--for", "10s"]
+    assert main([*arguments, "--once", "--json"]) == 0
+    assert '"kept"' in capsys.readouterr().out
+    assert main([*arguments, "--history", "unused.jsonl"]) == 2

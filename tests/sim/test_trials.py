@@ -19,7 +19,7 @@ ROOMS = 12
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("faults", [name for name in NAMES if name != "voters"])
+@pytest.mark.parametrize("faults", [name for name in NAMES if name not in ("voters", "restarts")])
 @pytest.mark.parametrize("seed", range(1, 9))
 def test_no_invariant_breaks(faults: FaultProfile, seed: int) -> None:
     rooms = ROOMS * (seed % 2)

@@ -60,9 +60,10 @@ def setup_of(seed: int) -> Setup:
     """Return the simulation settings for a seed. Any 100 consecutive seeds cover every combination
     of architecture and fault schedule.
     """
-    faults = NAMES[seed % len(NAMES)]
+    names = [name for name in NAMES if name != "restarts"]  # `draw_wipes` covers such outages.
+    faults = names[seed % len(names)]
     nodes = REPORTED_FAILURE_NODES.get(faults) or Random(seed).choice((3, 5, 5))
-    architecture = ARCHITECTURES[(seed + seed // len(NAMES)) % len(ARCHITECTURES)]
+    architecture = ARCHITECTURES[(seed + seed // len(names)) % len(ARCHITECTURES)]
     return Setup(seed, nodes, faults, FAULTS_US, 2, architecture, answers_per_s=6)
 
 

@@ -60,6 +60,7 @@ SCHEDULES: Final = (
     "hangs",
     "voters",
     "repeats",
+    "restarts",
 )
 """Copy of `cluster.sim.options.FaultProfile`, which is too slow to import for `--help`."""
 NODES: Final = (3, 1_000)
@@ -282,6 +283,9 @@ def sim_command(args: argparse.Namespace) -> ExitStatus:
     files = OutputFiles(args.history, args.elle, args.shiviz)
     if args.seeds is not None and (args.seed is not None or args.only is not None or any(files)):
         message = "--seeds cannot be used with --seed, --episodes, --history, --elle or --shiviz"
+        raise CommandError(message, EXIT_USAGE)
+    if args.faults == "restarts" and any(files):
+        message = "--faults restarts cannot be used with --history, --elle or --shiviz"
         raise CommandError(message, EXIT_USAGE)
     from tui.cli.commands.sim_check import SimResultPrinter, all_seeds_pass, seed_passes
 

@@ -31,6 +31,7 @@ from cluster.sim.trial import (
     Trial,
     TrialResult,
     TrialSpec,
+    create_trial,
     execute_trial_order,
     first_difference,
     options_from_spec,
@@ -176,7 +177,7 @@ def seed_passes(
         if worker is not None:
             worker.send(spec)
         started_at = time.monotonic()
-        simulation = Trial(options)
+        simulation = create_trial(options)
 
         def progress(done: int, total: int, messages: int) -> None:
             output.print_progress(
@@ -185,7 +186,7 @@ def seed_passes(
 
         result = simulation.run(progress)
         took_s = time.monotonic() - started_at
-        if files.history:
+        if files.history and isinstance(simulation, Trial):
             lines = (json.dumps(row) + "\n" for row in jepsen_rows(simulation.history))
             _write_text_file(Path(files.history), "".join(lines))
         local_result = TracedResult(result, tuple(simulation.world.marks))
@@ -199,7 +200,7 @@ def seed_passes(
         if worker is not None:
             worker.stop()
     output.print_lines(summary_line(result, took_s))
-    if files.elle:
+    if files.elle and isinstance(simulation, Trial):
         output.print_lines(*export_elle_and_describe(files.elle, simulation))
     if files.shiviz:
         output.print_lines(*export_shiviz_and_describe(files.shiviz, options))
@@ -280,7 +281,7 @@ def all_seeds_pass(
     seeds = f"seeds {first.seed}..{specs[-1].seed}"
     each = "each twice under different hash seeds" if check_determinism else "each once"
     size = first.nodes or REPORTED_FAILURE_NODES.get(first.faults)
-    default_size = "3 or 5" if first.faults == "voters" else "5 to 9"
+    default_size = {"voters": "3 or 5", "restarts": "3 to 5"}.get(first.faults, "5 to 9")
     nodes = f"{size or default_size} nodes"
     span = f"{first.duration_us / SECOND:g} s"
     started_at = time.monotonic()
