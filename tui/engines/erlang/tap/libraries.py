@@ -35,6 +35,8 @@ LIBRARY_TAGS: Final = {
 }
 """The tags that identify a library even if both processes are unnamed."""
 RESOLVE_FUNCTION: Final = ("global", "resolve_it")
+BOOT_PROBE_FUNCTION: Final = ("erl_eval", "expr")
+"""The function with which masterless asks a starting node for its progress, through a peer."""
 EXCHANGE_MAX_US: Final = 10 * SECOND
 AUDIT_READ_MAX_US: Final = 5 * SECOND
 """The time limit of a read. Processes can keep passing on its trace token after that."""
@@ -95,9 +97,13 @@ class LibraryLabeller:
 
 
 def _is_audits(message: Sighting) -> bool:
-    """Return whether an audit's read caused a message. The end of a process always matters."""
+    """Return whether an audit's read or a probe of masterless caused a message. The end of a
+    process always matters.
+    """
     if message.signal.kind in ("exit", "down"):
         return False
+    if message.signal.receiver == "rex" and message.signal.function == BOOT_PROBE_FUNCTION:
+        return True
     return message.at < message.signal.audit_began_at + AUDIT_READ_MAX_US
 
 

@@ -154,6 +154,16 @@ async def test_messages_with_a_recent_audit_token_are_the_audits(link: Link) -> 
     assert [message.library for message in link.messages] == ["audit", "", "", ""]
 
 
+async def test_relayed_boot_probe_is_not_application_traffic(link: Link) -> None:
+    for module in ("erl_eval", "Elixir.Shop"):
+        request = (Atom("cast"), Atom(module), Atom("expr"), [], Atom("user"))
+        link.write(
+            link.out, packet((6, CLIENT, Atom(""), Atom("rex")), (Atom("$gen_cast"), request))
+        )
+    await link.wait()
+    assert [message.is_background for message in link.messages] == [True, False]
+
+
 async def test_heartbeats_are_slow_repetitions_or_have_their_tag(link: Link) -> None:
     for number in range(4):
         link.write(link.out, send(Atom("alive")) + send((ADD, number)) + send((Atom("hb"), number)))
