@@ -243,7 +243,7 @@ WORDING: dict[str, tuple[Callable[[], list[str]], list[str]]] = {
     ),
     "status-silent": (
         lambda: status_with(QUIET, NodeId("n9")),
-        ["n9 is silent. Every key has 3 of 3 replicas."],
+        ["n9 is silent. Clients can read and write. Every key has 3 of 3 replicas."],
     ),
     "status-faults": (
         lambda: status_with(QUIET, N2, faults=("cut from n1",)),

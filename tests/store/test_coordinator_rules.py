@@ -82,7 +82,8 @@ def test_local_read_contacts_no_other_replica(name, primaries):
     node = ScriptedNode(name)
     node.store(OLD)
     node.ask(GetRequest(KEY, here=True))
-    assert node.reply() == ReadResponse(OLD, (name,), primaries)
+    hints_for = () if primaries else (A, B, C)
+    assert node.reply() == ReadResponse(OLD, (name,), primaries, hints_for=hints_for)
 
 
 def test_one_timer_serves_each_operation_at_its_own_deadlines():
