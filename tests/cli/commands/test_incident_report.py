@@ -170,3 +170,11 @@ def test_repeated_incidents_get_one_summary_unless_data_was_lost(code, summaries
     lines = incident_report(read_history(PolledTimeline(*outage * 3, None)), [])
     assert sum(line.startswith("## Summary: 3 ") for line in lines) == summaries
     assert lines.count("## Writes fail") == sections
+
+
+def test_stalls_with_different_alarms_are_one_kind_of_incident() -> None:
+    polls: list[Finding | None] = []
+    for code in ("queries-refused", "member-away", "queries-refused"):
+        polls += [None] * 5 + [replace(FULL, code=code)] * 2
+    lines = incident_report(read_history(PolledTimeline(*polls, None)), [])
+    assert sum(line.startswith("## Summary: 3 ") for line in lines) == 1

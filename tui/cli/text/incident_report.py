@@ -44,6 +44,8 @@ _HARM_RANKS: Final = {
     **dict.fromkeys(("queries-refused", "writes-refused", "data-diverges", "too-few-owners"), 1),
 }
 """The alarms that rank above mere risks. Lost data comes first, because it outlasts the incident."""
+_OUTAGE_CODES: Final = ("queries-refused", "too-few-owners", "member-away")
+"""The alarms of a node that stalls, which can end before any peer marks the node as failed."""
 _UNKNOWN_IMPACT: Final = (
     "Unknown. The nodes don't store their alarms, so this report can't show whether requests "
     "failed or data was at risk."
@@ -116,8 +118,10 @@ def _kind_of(episode: _Episode) -> str:
         return ""
     if any(each.fault or each.discarded or each.missing_partitions for each in episode.failures):
         return ""
-    if episode.failures:
-        return "network splits" if episode.failures[0].sides else "node failures"
+    if any(each.sides for each in episode.failures):
+        return "network splits"
+    if episode.failures or any(each.code in _OUTAGE_CODES for each in episode.impacts):
+        return "node failures or outages"
     return f"incidents with the code {min(episode.impacts, key=lambda each: each.rank).code}"
 
 
