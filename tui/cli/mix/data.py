@@ -249,6 +249,9 @@ class DataCheck:
         self._began = began
         audit = await try_workload(self.workload, self._timeout_s)
         self._baseline = await self._sample_baseline()
+        if not audit.missing:
+            # Without this audit, the first fault would be blamed for losses during the baseline.
+            audit = await self.workload.audit("", self._timeout_s, audit.not_serving)
         return await self._record(audit, compare(self._baseline, baseline=self._baseline))
 
     async def audit(self, fault: str, find_ends: Callable[[], Sequence[ProcessEnd]]) -> FaultResult:
