@@ -252,8 +252,10 @@ def _update_rejoin_stage(update: IncidentUpdate) -> None:
     elif missing:
         waiting = f"{format_names_with_verb(missing, 'does', 'do')} not report it as alive yet"
         update.set_wait_reason("back", waiting, code="gossip", nodes=missing)
-    elif views and update["back"].open and _is_detection_period_over(update):
-        since, last = max((o.since, n) for n, o in views.items())
+    elif not views and not _is_only_member(update):
+        return  # No other member is running, so none can confirm the return.
+    elif update["back"].open and _is_detection_period_over(update):
+        since, last = max(((o.since, n) for n, o in views.items()), default=(0, update.subject))
         at = max(update["back"].began, since)
         if restarted or update["dead"].began or not update["suspected"].began:
             for name in ("silent", "suspected", "dead"):
@@ -262,6 +264,14 @@ def _update_rejoin_stage(update: IncidentUpdate) -> None:
         update.end_stage("rebuilt", at, cut_short=True)
         update.skip_stages("suspected", "dead", "hints", "rebuilt")
         update.end_stage("back", at, last)
+
+
+def _is_only_member(update: IncidentUpdate) -> bool:
+    """Return whether the subject is the only node that hasn't left. False for an external system."""
+    cluster = update.cluster
+    if cluster.node(update.subject).external:
+        return False
+    return all(node.departed for name, node in cluster.nodes.items() if name != update.subject)
 
 
 def _is_detection_period_over(update: IncidentUpdate) -> bool:
