@@ -14,7 +14,7 @@ from tui.engines.versions import Releases
 _Answer = TypeVar("_Answer")
 
 
-RELEASES: Final = Releases("etcd", oldest=(3, 4), newest=(3, 6))
+RELEASES: Final = Releases("etcd", oldest=(3, 4), newest=(3, 7))
 MemberId = int
 
 
