@@ -350,7 +350,7 @@ defmodule Cluster do
       args:
         ~w(-setcookie #{cookie} -start_epmd false +S 1:1 +sbwt none +sbwtdcpu none +sbwtdio none)c ++
           ~w(-kernel inet_dist_use_interface {127,0,0,1})c ++
-          ~w(-kernel logger_level emergency)c ++
+          ~w(-kernel logger_level emergency -logger level emergency)c ++
           kernel ++
           [~c"-pa" | :code.get_path()]
     }
