@@ -209,7 +209,7 @@ def _value_text(stored: StoredValue, width: int, *, shows_role: bool) -> str:
     text = values[0]
     if len(values) > 1:
         count = len(values)
-        variants = [" + ".join(values), "+".join(values), f"{count} values", f"{count} vals"]
+        variants = [" / ".join(values), "/".join(values), f"{count} values", f"{count} vals"]
         text = first_fitting(variants, width)
     if shows_role and stored.kind == "hint":
         return first_fitting([f"hint {text}", f"{HINT_MARK} {text}"], width) or fit(

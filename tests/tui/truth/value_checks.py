@@ -38,7 +38,7 @@ def _shows(text: str, values: list[str]) -> bool:
     text = _ROLE_MARKS.sub("", text)
     if text.endswith("…"):
         return len(values) == 1 and values[0].startswith(text[:-1])
-    return sorted(re.split(r" ?\+ ?", text)) == values
+    return sorted(re.split(r" ?/ ?", text)) == values
 
 
 def _is_superseded(versions: Versions, disks: dict[NodeId, Versions]) -> bool:
