@@ -15,6 +15,8 @@ from msgspec.structs import replace
 from cluster.facts import (
     Fact,
     FactsLost,
+    FaultHealed,
+    FaultInjected,
     HealthChanged,
     MemberChanged,
     MemberFlapped,
@@ -383,3 +385,14 @@ def test_node_that_restarts_after_its_removal_is_not_called_cut_off() -> None:
     later = [each for each in view.disagreements if each.ended >= restarted_at]
     assert later
     assert not any(each.cut_off for each in later)
+
+
+def test_the_end_of_an_injected_split_has_one_mark() -> None:
+    """The nodes report that their links are healed before the fault injector does."""
+    reports = [
+        fact(1, FaultInjected("partition", N1, (N2,)), LAB),
+        fact(1, FaultHealed("cut", N2, (N1,)), N2, at=START + 5 * SECOND),
+        fact(2, FaultHealed("partition", N1, (N2,)), LAB, at=START + 5 * SECOND),
+    ]
+    marks = fold(ClusterView(), reports).marks
+    assert [mark.at for mark in marks if mark.kind == "heal"] == [reports[-1].at]
