@@ -13,6 +13,7 @@ import pytest
 from markdown_it import MarkdownIt
 
 from talk.site.manual import HANDOUT, SCENARIO, adapt_for_site, build_pages
+from tests.docs.code_tour import excerpts
 from tui.cli import manual_pages
 from tui.cli.errors import CommandError
 
@@ -92,7 +93,7 @@ def test_missing_generator_is_named(tmp_path: Path, monkeypatch: pytest.MonkeyPa
 def test_each_excerpt_of_the_code_tour_links_to_its_test_on_the_site() -> None:
     name = "guide/read-the-code.md"
     tour = adapt_for_site((DOCS / name).read_text("utf-8"), name)
-    links = re.findall(r"- Test: \[`(\w+)`\]\(([^#]+)#\1\)", tour)
-    assert len(links) == tour.count("- Source:") > 0
-    for test, page in links:
+    links = re.findall(r"\[its tests\]\(([^#]+)#(\w+)\)", tour)
+    assert len(links) == len(excerpts())
+    for page, test in links:
         assert f"def {test}(" in (DOCS / "guide" / page).read_text("utf-8")

@@ -110,6 +110,15 @@ def test_record_of_an_earlier_boot_is_corrected_without_a_new_incarnation(state,
     assert (node.recipients(Gossip), node.members.own_claim.incarnation) == (corrected, 0)
 
 
+def test_accused_node_gossips_a_higher_incarnation_and_raises_its_health_score():
+    node = ScriptedNode()
+    node.mark(A, SUSPECT, incarnation=4, accuser=B)
+    refutation = node.members.own_claim
+    assert (refutation.state, refutation.incarnation, node.members.health.score) == (ALIVE, 5, 1)
+    node.fire("probe")
+    assert refutation in node.sends(Ping)[0].packet.claims
+
+
 def test_record_that_does_not_accuse_this_node_is_not_refuted():
     node = ScriptedNode()
     node.receive(B, Gossip(), claims=(claim(A),))

@@ -94,6 +94,19 @@ def test_probe_is_repeated_only_if_this_node_was_paused(timer, excess_us, pinged
     assert node.recipients(Ping) == pinged
 
 
+def test_paused_node_abandons_the_final_timer_of_its_probe():
+    node, number = probing()
+    node.fire("ping", str(number), late_us=CONFIG.stall_us + 1)
+    assert node.recipients(Ping) == [B]
+    assert ("probed", str(number)) not in node.timers
+
+
+def test_every_other_member_is_asked_to_ping_a_silent_member():
+    node, number = probing(indirect_probes=4)
+    node.fire("ping", str(number))
+    assert sorted(node.recipients(PingReq)) == [C, D, E]
+
+
 def test_failed_probe_confirms_the_suspicion_of_another_member():
     node, number = probing()
     node.mark(B, SUSPECT, accuser=C)

@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+from unittest.mock import Mock
+
 import pytest
 
 from cluster.config import MS
+from cluster.effects import PutHint, PutRecord
 from cluster.facts import HintsDelivered, HintsExpired, HintsHandedOver
 from cluster.inputs import DrainCommand
 from cluster.messages import PutRequest, ReplicaWrite, ReplicaWritten
+from cluster.sim.disk import Disk
 from tests.scripted import (
     ALIVE,
     DEAD,
@@ -38,6 +42,18 @@ def holder(*keys: bytes, **limits: int) -> ScriptedNode:
 def deliver(node: ScriptedNode) -> ReplicaWrite:
     node.fire("hints", A)
     return node.expect(ReplicaWrite, A)
+
+
+def test_record_and_hint_are_one_disk_write_that_precedes_the_acknowledgement(monkeypatch):
+    node = ScriptedNode(D)
+    enqueue = Mock(wraps=node.disk.enqueue_and_check_idle)
+    monkeypatch.setattr(Disk, "enqueue_and_check_idle", enqueue)
+    with node.slow_disk():
+        node.receive(B, ReplicaWrite(7, 0, KEY, NEW, A))
+        assert node.recipients(ReplicaWritten) == []
+    batches = [{type(write) for write in call.args[0].writes} for call in enqueue.call_args_list]
+    assert {PutRecord, PutHint} in batches
+    assert node.expect(ReplicaWritten, B) == ReplicaWritten(7)
 
 
 def test_hint_is_dropped_only_after_its_acknowledgement_and_the_record_stays():

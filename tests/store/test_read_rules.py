@@ -249,6 +249,14 @@ def test_read_repairs_exactly_the_stale_owners(node):
     assert node.expect(ReplicaWrite, C).versions == node.stored() == NEW
 
 
+def test_read_repair_skips_a_fallback_node_and_expects_no_response(node):
+    node.mark(C, DEAD)
+    node.ask(GetRequest(KEY, r=3))
+    read = node.expect(ReplicaRead, B, D)
+    respond(node, read, EMPTY, B, D)
+    assert node.expect(ReplicaWrite, B).number == 0
+
+
 def test_removal_reads_every_responsive_owner_although_another_node_disconnects():
     node = ScriptedNode()
     node.ask(UpdateRequest(KEY, SetAdd(("x",))))

@@ -125,6 +125,13 @@ def test_suspect_still_gets_writes_and_a_dead_owner_is_replaced():
     assert node.expect(ReplicaWrite, B, D).hint_for == C
 
 
+def test_fallback_node_of_a_dead_owner_counts_as_reachable():
+    node = ScriptedNode()
+    node.mark(C, DEAD)
+    node.ask(replace(PUT, w=3))
+    assert node.expect(ReplicaWrite, B, D).hint_for == C
+
+
 def test_fenced_write_fails_without_a_fallback_node():
     node, number = writing()
     node.receive(B, ReplicaWritten(number, "fenced", fence=7))

@@ -95,6 +95,13 @@ def test_late_addition_does_not_hide_a_concurrent_addition_from_a_delete() -> No
     assert type_and_value(merge(a, put(b, b.context, "b", None, "", 0))) == ("set", ["new"])
 
 
+def test_write_also_replaces_another_attempt_of_the_write_that_its_client_has_read() -> None:
+    first, second = write(EMPTY, "n1", b"old", {}), write(EMPTY, "n2", b"old", {})
+    after = put(merge(first, second), first.context, "n1", b"new", "", 0)
+    assert [sibling.value for sibling in after.siblings] == [b"new"]
+    assert put(first, first.context, "n1", b"new", "", 0).receipts == first.receipts
+
+
 def test_fingerprint_is_that_of_a_release_without_receipts() -> None:
     versions = write(EMPTY, "a", b"v", {})
     old = msgspec.msgpack.encode([b"k", [{"a": 1}, [["a", 1, b"v", "", 0]]]])

@@ -130,6 +130,24 @@ def test_blind_write_keeps_unobserved_siblings() -> None:
     assert [s.value for s in after.siblings] == [b"red", b"green"]
 
 
+def test_write_replaces_the_values_that_its_client_has_read() -> None:
+    red = put(EMPTY, {}, "n1", b"red", "", 0)
+    both = put(red, {}, "n1", b"green", "", 0)
+    after = put(both, {"n1": 1, "n2": 7}, "n1", b"blue", "", 0)
+    assert [(s.value, s.counter) for s in after.siblings] == [(b"green", 2), (b"blue", 3)]
+    assert after.context == {"n1": 3, "n2": 7}
+
+
+def test_merge_drops_a_replaced_value_and_keeps_shared_and_unseen_values() -> None:
+    old = put(EMPTY, {}, "n1", b"old", "", 0)
+    common = put(old, {}, "n2", b"shared", "", 0)
+    a = put(common, {}, "n3", b"unseen", "", 0)
+    b = put(common, old.context, "n4", b"new", "", 0)
+    for merged in (merge(a, b), merge(b, a)):
+        assert [s.value for s in merged.siblings] == [b"shared", b"unseen", b"new"]
+        assert merged.context == {"n1": 1, "n2": 1, "n3": 1, "n4": 1}
+
+
 def test_actor_is_reused_only_for_the_same_stored_record_and_epoch() -> None:
     held = Record(EMPTY, "n1.5.2")
     assert actor_id_for_write(held, "n1", 5, 9) == "n1.5.2"
