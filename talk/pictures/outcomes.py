@@ -13,6 +13,8 @@ from tui.draw.panel import Box
 from tui.scene import Scene
 
 HEADER_ROWS: Final = 3
+LARGE_FIGURE_WIDTH: Final = 26
+"""Columns that two digits and the percent sign need in full blocks."""
 REFUSED_FEW_PERCENT: Final = 20
 """Percentage of refused answers up to which a design counts as available."""
 
@@ -58,7 +60,8 @@ def _paint_figure(
 ) -> None:
     text = f"{percent}%"
     # The large font uses full blocks only if they take at most half of the rows that it is given.
-    rows_offered = 2 * HEIGHT if box.height > HEIGHT + 1 else box.height - 1
+    is_roomy = box.height > HEIGHT + 1 and box.width >= LARGE_FIGURE_WIDTH
+    rows_offered = 2 * HEIGHT if is_roomy else box.height - 1
     letters = render_large_text(text, box.width, rows_offered) if scene.glyphs != "ascii" else None
     rows = [*(letters or [text]), label]
     if box.height > len(rows) + 1:
