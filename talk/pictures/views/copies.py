@@ -29,7 +29,15 @@ WALL_WIDTH: Final = 2
 def paint_copies(scene: Scene, width: int, height: int) -> Frame | None:
     """Draw every node with its copy of the followed key, or return None if the cards don't fit."""
     diagram = describe_cluster(scene)
-    return paint_cards(scene, diagram, diagram.sides, width, height)
+    sides = [[without_join_mark(node) for node in side] for side in diagram.sides]
+    return paint_cards(scene, diagram, sides, width, height)
+
+
+def without_join_mark(node: NodeBox) -> NodeBox:
+    """Remove the mark of a recent join, which all nodes of a slide's new cluster would have."""
+    if node.is_new and node.condition == "up":
+        return node._replace(is_new=False, caption="")
+    return node
 
 
 def paint_cards(

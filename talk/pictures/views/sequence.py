@@ -7,6 +7,7 @@ from typing import Final
 
 from cluster.values.members import NodeId
 from talk.pictures.tiles import paint_tile, supports_half_blocks
+from talk.pictures.views.copies import without_join_mark
 from tui.draw.frame import Frame
 from tui.draw.node_box import NodeBox, StoredValue, paint_node
 from tui.draw.panel import Box
@@ -97,5 +98,5 @@ def _cards_with_values(
             stored = StoredValue("none", notes=(role,), placeholder="no copy")
         elif stored.kind == "none":
             stored = stored._replace(notes=(role,))
-        cards[node.name] = node._replace(stored=stored)
+        cards[node.name] = without_join_mark(node)._replace(stored=stored)
     return cards
