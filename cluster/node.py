@@ -248,7 +248,7 @@ class Node:
         losses.save = self._save_state
         losses.announce = self.view_exchange.announce_to_live_members
         self.view_exchange.losses = lambda: losses.records
-        self.members.on_updated = self.transfers.on_member_updated
+        self.members.on_updated = self._on_member_updated
         if self.policy.merges:
             losses.owner_has_data = self.antientropy.owner_has_data
             self.prober.filled_ring = self.transfers.filled_ring
@@ -470,6 +470,12 @@ class Node:
             self.hints.deliver(name)
             self.transfers.run_pending()
             self.antientropy.schedule_early_round(name)
+
+    def _on_member_updated(self, claim: Claim, old: Claim | None) -> None:
+        self.transfers.on_member_updated(claim, old)
+        if claim.has_left_drained and claim.name != self.name:
+            # The ring changed when the drain began, so nothing else saves the departure.
+            self._save_state()
 
     def _on_joined_older_cluster(self) -> None:
         self.transfers.on_joined_older_cluster()

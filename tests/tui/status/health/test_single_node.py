@@ -31,3 +31,4 @@ def test_incident_does_not_wait_for_a_node_that_has_left() -> None:
     *_, scene = ScenarioRun(Scenario(steps, nodes=2, replicas=1)).scenes()
     (incident,) = (each for each in scene.view.incidents if each.subject == "n1")
     assert incident.ended
+    assert assess_health(scene.view, scene.now).state == "HEALTHY"
