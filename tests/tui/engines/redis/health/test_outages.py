@@ -366,6 +366,7 @@ async def test_replica_that_copied_a_new_node_has_no_keys_left() -> None:
 async def test_lag_of_a_replica_precedes_its_size_because_status_omits_later_details() -> None:
     seen = await outages.recording.last("linkdown")
     replicas = [list(node.says) for node in seen.status.nodes if "replica of" in node.says]
-    assert replicas
-    for labels in replicas:
+    connected = [labels for labels in replicas if "behind its master" in labels]
+    assert len(connected) == len(replicas) - 1, "a replica without a link reports no lag"
+    for labels in connected:
         assert labels.index("behind its master") < labels.index("data")
