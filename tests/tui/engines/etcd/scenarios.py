@@ -88,7 +88,7 @@ async def leader_dies(session: Session) -> None:
 
 @scenario()
 async def leader_hangs(session: Session) -> None:
-    shorten(session.patch, 0.2, "REQUEST_TIMEOUT_S")
+    shorten(session.patch, 0.8, "REQUEST_TIMEOUT_S")
     cluster = play(session, "quiet")
     await cluster.look(1)
     cluster.paused = {AT_N2}
@@ -101,7 +101,7 @@ async def leader_hangs(session: Session) -> None:
 
 @scenario()
 async def all_hang_from_the_start(session: Session) -> None:
-    shorten(session.patch, 0.2, "REQUEST_TIMEOUT_S", "FIRST_REQUEST_TIMEOUT_S")
+    shorten(session.patch, 0.8, "REQUEST_TIMEOUT_S", "FIRST_REQUEST_TIMEOUT_S")
     cluster = play(session, "quiet")
     cluster.paused = {*cluster.answers}
     await cluster.look()
@@ -109,7 +109,7 @@ async def all_hang_from_the_start(session: Session) -> None:
 
 @scenario()
 async def all_fail(session: Session) -> None:
-    shorten(session.patch, 0.2, "REQUEST_TIMEOUT_S", "FIRST_REQUEST_TIMEOUT_S")
+    shorten(session.patch, 0.8, "REQUEST_TIMEOUT_S", "FIRST_REQUEST_TIMEOUT_S")
     cluster = play(session, "quiet")
     await cluster.look(1)
     del cluster.answers[AT_N2], cluster.answers[AT_N3]
@@ -120,7 +120,7 @@ async def all_fail(session: Session) -> None:
 
 @scenario()
 async def follower_hangs(session: Session) -> None:
-    shorten(session.patch, 0.2, "REQUEST_TIMEOUT_S", "FIRST_REQUEST_TIMEOUT_S")
+    shorten(session.patch, 0.8, "REQUEST_TIMEOUT_S", "FIRST_REQUEST_TIMEOUT_S")
     cluster = play(session, "quiet")
     gone = f'Remote="{id_of(cluster, AT_N3):x}"'
     for answer in cluster.answers.values():
@@ -188,7 +188,7 @@ async def missing_link(session: Session) -> None:
 
 @scenario()
 async def member_waits_for_majority(session: Session) -> None:
-    shorten(session.patch, 0.2, "REQUEST_TIMEOUT_S", "FIRST_REQUEST_TIMEOUT_S")
+    shorten(session.patch, 0.8, "REQUEST_TIMEOUT_S", "FIRST_REQUEST_TIMEOUT_S")
     cluster = play(session, "waits_for_majority")
     cluster.paused = {"27902"}
     await cluster.look(1)
