@@ -9,19 +9,17 @@ import sys
 import time
 from hashlib import sha256
 from pathlib import Path
+from xml.etree import ElementTree
 from zipfile import ZipFile
 
 import pytest
 
 import masterless
-from cluster.sim.simulator import START
 from talk.site import build, manual, precompile, vendor
 from talk.site.output import RECORD, write_site
 from talk.site.runtime import ROOT
 from talk.site.vendor import PinnedPackage, fetch_package, read_pinned_packages
 from tui.cli.errors import CommandError
-from tui.scene import Scene, format_clock
-from tui.view.model import ClusterView
 
 
 def contents(directory: Path) -> dict[str, bytes]:
@@ -192,14 +190,10 @@ def test_truncated_bytecode_is_compiled_again(
     assert precompile.cached_bytecode("a.py", b"a = 1").stat().st_size > length
 
 
-def test_the_loading_pictures_show_the_start_of_a_simulation() -> None:
-    start = format_clock(Scene(ClusterView(), START), START, 0).encode()
-    for picture in build._render_loading_screenshots().values():
-        assert (b"SIMULATED" in picture, start in picture, b"quit" in picture) == (
-            True,
-            True,
-            False,
-        )
+def test_the_loading_picture_shows_the_value_on_its_three_replicas() -> None:
+    texts = list(ElementTree.fromstring(build._render_loading_picture()).itertext())
+    assert {"n1", "n2", "n3", "n4", "n5"} <= set(texts)
+    assert texts.count("milk") == 3
 
 
 @pytest.mark.slow
