@@ -26,6 +26,9 @@ from tests.docs.configuration_page import (
 from tests.docs.generate import GENERATORS, REFERENCE
 from tests.docs.http_errors import ERRORS
 from tests.docs.openapi import TEXT, served_operations
+from tests.docs.status_page import TABLES
+from tui.cli import manual_search
+from tui.cli.commands.guide import SEARCH_RESULTS_MAX
 from tui.cli.settings import CLUSTER_KEYS
 
 ROOT = REFERENCE.parents[1]
@@ -121,3 +124,18 @@ def test_every_setting_and_environment_variable_is_documented() -> None:
 )
 def test_parameter_is_formatted_in_an_exact_unit(name: str, value: int, expected: str) -> None:
     assert format_value(name, value) == expected
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("system", TABLES)
+def test_help_finds_every_subcode_of_an_external_system(
+    system: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    sections = list(manual_search._read_sections())
+    monkeypatch.setattr(manual_search, "_read_sections", lambda: sections)
+    rows = [row for section in TABLES[system].sections for row in section.rows]
+    subcodes = [subcode.rstrip("*-") for row in rows for subcode in row.subcodes]
+    assert subcodes
+    for subcode in subcodes:
+        shown = manual_search.search_manual(subcode)[:SEARCH_RESULTS_MAX]
+        assert "reference/subcodes" in [result.page for result in shown], subcode
