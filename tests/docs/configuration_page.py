@@ -149,7 +149,7 @@ def _parameters() -> Iterator[tuple[str, ...]]:
             yield (
                 f"`{group}.{name}`",
                 *values,
-                re.split(r"(?<=\.)\s", docs[name])[0].replace(", in microseconds", ""),
+                re.sub(r",\s+in\s+microseconds", "", re.split(r"(?<=\.)\s", docs[name])[0]),
             )
 
 

@@ -127,6 +127,7 @@ def test_parameter_is_formatted_in_an_exact_unit(name: str, value: int, expected
 
 
 @pytest.mark.slow
+@pytest.mark.sweep
 @pytest.mark.parametrize("system", TABLES)
 def test_help_finds_every_subcode_of_an_external_system(
     system: str, monkeypatch: pytest.MonkeyPatch

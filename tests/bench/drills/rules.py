@@ -1,5 +1,32 @@
 """The rules that the output of `status` must satisfy in a fault injection test. Each `judge_`
 function yields the violations that it finds.
+
+A round fails for these violations:
+
+- `missed-outage`: Requests fail or return a wrong value, and `status` exits with 0. The rule also
+  applies if requests fail through every node, and the verdict says "Still serving" without a
+  finding about them.
+- `missed-lag`: The verdict is healthy, but a replica still lacks a value that was acknowledged 10
+  seconds before `status` started, and that another replica has.
+- `missed-address`: Requests fail and `status` has read nodes at new addresses, but no finding names
+  such an address.
+- `false-outage`: A reason code claims that requests fail, but they succeed.
+- `not-healthy`: The cluster has no fault or has recovered, but the verdict isn't healthy.
+- `wrong-node`: A finding blames a working node that isn't the end of a faulty link.
+- `wrong-prediction`: Requests fail after "Safe", or nothing fails and nothing is lost after
+  "Unsafe". An unknown outcome is accepted only if the cluster already had a fault.
+- `long-failover`: After "Safe", the writes to a range or queue stop for more than 15 seconds.
+- `lost-writes`: After "Safe", the kill loses an acknowledged value. Redis replicates
+  asynchronously, so it may lose values that were less than 5 seconds old when `status` started.
+- `no-verdict`: `status` crashed, or exited with 3 although a listed node could be read.
+
+A round has the result `blind-spot` if all its violations are of the following kinds. It counts
+neither as passed nor as failed.
+
+- Cassandra: `missed-lag` without a `stall` or `slow` fault, or after the repair when no node lists
+  hints.
+- RabbitMQ: `wrong-prediction` or `long-failover` after "Safe", if a link is slow but no replica was
+  behind.
 """
 
 from __future__ import annotations
