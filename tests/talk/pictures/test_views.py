@@ -29,7 +29,7 @@ from tui.view.trace import Trace
 SEED = 7
 WRITE, PROBE, RECOVERY = "Don't say", "No reply?", "A replica that was down"
 STANDBY, MAJORITY, MASTERLESS = "Two masters", "The minority says", "CP or AP?"
-RING, MERGE = "Every node is equal", "Answers are a set"
+RING, MERGE = "Every node is equal", "Both sides take an answer"
 KEY = "your-answer"
 
 
@@ -181,7 +181,7 @@ def test_broken_link_is_marked_apart_from_the_links_that_erlang_drops() -> None:
 
 
 def test_counted_rooms_show_their_answers() -> None:
-    assert re.search(r" 0 answers +20 answers", body_text(steps_of("The process came back")[-1]))
+    assert re.search(r" 0 answers +20 answers", body_text(steps_of("A restart loses")[-1]))
 
 
 @pytest.mark.slow
