@@ -86,7 +86,7 @@ def _table_row_text(line: str) -> str:
 
 def _plain_text(markdown: str) -> str:
     text = re.sub(r"!?\[([^\]]*)\]\([^)]*\)", r"\1", markdown)
-    return " ".join(re.sub(r"<!--.*?-->|\*\*|`", "", text).split())
+    return " ".join(re.sub(r"<!--.*?-->|<a id=[^>]*></a>|\*\*|`", "", text).split())
 
 
 def _excerpt_around_match(text: str, pattern: re.Pattern[str]) -> str:
