@@ -64,7 +64,8 @@ def paint_footer(frame: Frame, stage: SlideScene) -> None:
         f"{format_slide_position(stage.slide, stage.total)}   {format_stopwatch(stage.elapsed_s)}"
     )
     urgent = stage.typed or stage.notice or stage.preparing
-    source_end = _paint_data_source_label(frame, stage, y, brief=bool(urgent))
+    label_box = Box(LEFT, y, right - len(position) - 2 - LEFT, 1)
+    source_end = _paint_data_source_label(frame, stage, label_box, brief=bool(urgent))
     middle = Box(source_end + 2, y, right - len(position) - source_end - 4, 1)
     if urgent and text_width(urgent) > middle.width:  # A long notice replaces the position.
         middle = middle._replace(width=right - middle.x)
@@ -77,17 +78,24 @@ def paint_footer(frame: Frame, stage: SlideScene) -> None:
         frame.text(x, y, fit(text, middle.width), "accent" if urgent else "muted")
 
 
-def _paint_data_source_label(frame: Frame, stage: SlideScene, y: int, *, brief: bool) -> NextColumn:
+def _paint_data_source_label(
+    frame: Frame, stage: SlideScene, box: Box, *, brief: bool
+) -> NextColumn:
     """Draw the label that names the source of the diagram's data, and return the next free column.
-    If `brief` is set, omit the details of the source unless the source is a recording.
+    Unless the source is a recording, omit its details if `brief` is set or if they don't fit.
     """
     source, _, detail = stage.label.partition(" · ")
     if not source:
-        return LEFT
+        return box.x
     fill = _SOURCE_FILLS.get(source, "muted")
-    x = frame.text(LEFT, y, f" {source} ", "badge", bg=fill, bold=True)
-    if detail and (stage.recorded or not brief):
-        x = frame.text(x + 1, y, detail, "suspect" if stage.recorded else "muted")
+    x = frame.text(box.x, box.y, f" {source} ", "badge", bg=fill, bold=True)
+    available = box.right - x - 1
+    if not detail or available <= 0:
+        return x
+    if stage.recorded:
+        return frame.text(x + 1, box.y, fit(detail, available), "suspect")
+    if not brief and text_width(detail) <= available:
+        return frame.text(x + 1, box.y, detail, "muted")
     return x
 
 
