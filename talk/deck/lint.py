@@ -63,6 +63,8 @@ A single character is a key only between sentences. Within one, `[1]` is a citat
 _DIRECTION: Final = re.compile(r"(?:^|(?<=[.!?\"”])\s+)\([A-Z][^()]*[.!?\"”]\)")
 """Pattern for a stage direction: whole sentences in parentheses."""
 AGREEMENT: Final = ("views", "rings")
+WITHOUT_CLUSTER: Final = ("play", "beam")
+"""The actions that don't use the slide's cluster."""
 
 Kind = Literal[
     "words", "overflow", "fallback", "unreachable", "plan", "undecided", "note", "empty", "alone",
@@ -94,12 +96,13 @@ def lint(deck: Deck) -> list[LintWarning]:
     ]
     actions: list[Act] = []
     need = ClusterSpec()
-    for slide in deck.slides:
+    for index, slide in enumerate(deck.slides):
         if slide.need is not None:
             actions, need = [], slide.need
         actions += slide_actions(slide)
         slide_warnings = [warning for check in CHECKS for warning in check(slide)]
         slide_warnings += _check_untriggerable_cues(slide, actions, need)
+        slide_warnings += _check_slide_has_cluster(slide, deck.cluster_spec(index))
         slide_warnings.sort(key=lambda warning: warning.line)
         warnings += [replace(warning, path=slide.path) for warning in slide_warnings]
     return warnings
@@ -218,13 +221,22 @@ def _check_talk_duration(deck: Deck) -> Iterator[LintWarning]:
         )
 
 
-def _check_optional_slide_has_cluster(slide: Slide) -> Iterator[LintWarning]:
+def _check_slide_has_cluster(slide: Slide, spec: ClusterSpec | None) -> Iterator[LintWarning]:
+    """Yield a warning if a slide's cues might run without a cluster. `spec` is the cluster that the
+    slide declares or inherits.
+    """
+    actions = [act for act in slide_actions(slide) if act.verb not in WITHOUT_CLUSTER]
     if (slide.question or slide.appendix) and slide.cues and slide.need is None:
         message = (
             "a question or appendix slide must specify its cluster; add a line such as `start "
             "nodes=5`"
         )
         yield LintWarning(slide.cues[0].line, message, "alone")
+    elif actions and spec is None:
+        message = (
+            "this action has no cluster; begin the first cue with `start nodes=5`, for example"
+        )
+        yield LintWarning(actions[0].line, message, "alone")
 
 
 # --- cues and claims -------------------------------------------------------------------------------
@@ -346,7 +358,6 @@ CHECKS: Final = (
     _check_word_count,
     _check_notes,
     _check_slide_planned_time,
-    _check_optional_slide_has_cluster,
     _check_cues,
     _check_claims,
     _check_code_languages,

@@ -82,7 +82,7 @@ def test_second_cue_that_starts_on_enter_is_unreachable() -> None:
 
 
 def test_cue_that_waits_for_an_unaffected_node_is_unreachable() -> None:
-    waits = fenced("cue", "at suspecting n4 >= 1\nhold")
+    waits = fenced("cue", "start nodes=5\nat suspecting n4 >= 1\nhold")
     assert kinds(waits) == {"unreachable"}
     assert kinds(waits + fenced("cue", "on key\npause n4")) == set()
     assert kinds(waits + fenced("cue", "on key\npartition n1,n2")) == set()
@@ -106,6 +106,13 @@ def test_question_slides_need_a_cluster_but_no_plan() -> None:
     asked = "<!--\ntalk:\n  question: 5\n-->\n<!-- speaker_note: a -->\n"
     assert kinds(fenced("cue", "start nodes=5\non key\nkill n4"), of_slide=asked) == set()
     assert kinds(fenced("cue", "on key\nkill n4"), of_slide=asked) == {"alone"}
+
+
+def test_action_without_a_cluster_gets_a_warning() -> None:
+    kill = fenced("cue", "on key\nkill n1")
+    assert kinds(kill) == {"alone"}
+    assert kinds(f"{GOOD}<!-- end_slide -->\n{OF_SLIDE}Two\n===\n{kill}") == set()
+    assert kinds(fenced("cue", "on key\nplay two-masters\nbeam defaults")) == set()
 
 
 @pytest.mark.wording
