@@ -7,7 +7,7 @@ import pytest
 from talk.check import check_deck
 from talk.deck.grammar.tokens import suggest_keyword
 from talk.deck.model import Deck, Say
-from talk.report import summary_line
+from talk.report import slide_summary_line, summary_line
 from talk.stage.simulated import SimulatedBackend
 from tests.talk.small_decks import read
 
@@ -40,3 +40,6 @@ async def test_rejected_step_is_reported_as_failed_instead_of_late() -> None:
     )
     assert report.exit_status == 2
     assert summary_line(report).endswith("simulated nodes; 1 of 1 cues failed")
+    (slide,) = report.slides
+    assert slide_summary_line(slide).endswith("  1 cue failed")
+    assert "press" not in slide.runs[0].message, "the talk doesn't have the dashboard's keys"

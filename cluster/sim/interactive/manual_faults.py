@@ -175,7 +175,7 @@ class ManualFaults:
     def _apply_process_fault(self, command: FaultCommand, name: str) -> ActionSummary:
         host = self._world.host(name)
         if host.node is None:
-            raise FaultRefusedError(f"{name} is not running; press s to start it", "not-running")
+            raise FaultRefusedError(f"{name} is not running; restart it first", "not-running")
         if host.paused and command in ("drain", "leave"):
             raise FaultRefusedError(f"{name} cannot {command} while it is paused", "paused")
         if command == "drain":
