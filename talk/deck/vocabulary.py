@@ -209,6 +209,9 @@ LIVES: Final[dict[str, DiagramKind]] = {
             "owners", "", "below", "each node's replicas, and those that moved on this slide"
         ),
         DiagramKind("copies", "", "below", "the value that each node stores for the written key"),
+        DiagramKind(
+            "refutation", "", "below", "a suspicion on this slide, and how the node refuted it"
+        ),
         DiagramKind("stages", "", "below", "the recovery stages of the latest incident"),
         DiagramKind(
             "clients", "", "below", "acknowledged, refused and lost writes by node, over time"

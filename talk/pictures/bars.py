@@ -56,6 +56,7 @@ def paint_bars(
     height: int,
     *,
     data_source: str = "",
+    beam_recorded: bool = False,
     glyphs: GlyphSet = "braille",
 ) -> Frame:
     """Draw a bar chart in the middle of a new frame, and show the source of the data below the
@@ -71,7 +72,10 @@ def paint_bars(
         paint_centred(frame, box, box.bottom + 1, f"Source: {data_source}", "muted")
     else:
         roles = [role for role in _SOURCES if any(bar.role == role for bar in bars)]
-        paint_legend(frame, box.bottom + 1, [[(f"■ {_SOURCES[role]}", role)] for role in roles])
+        entries = [[(f"■ {_SOURCES[role]}", role)] for role in roles]
+        if beam_recorded and BEAM_ROLE in roles:
+            entries[roles.index(BEAM_ROLE)].append((" (recorded)", "warn"))
+        paint_legend(frame, box.bottom + 1, entries)
     return frame
 
 

@@ -9,7 +9,7 @@ from talk.deck.grammar.live_block import OUTCOME_VALUE
 from talk.pictures.big_font import HEIGHT, render_large_text
 from talk.pictures.tiles import paint_centred, paint_tile, supports_half_blocks
 from tui.draw.frame import Frame
-from tui.draw.panel import Box
+from tui.draw.panel import Box, first_fitting
 from tui.scene import Scene
 
 HEADER_ROWS: Final = 3
@@ -46,10 +46,12 @@ def paint_outcomes(scene: Scene, options: Mapping[str, str], width: int, height:
         paint_tile(frame, header, [outcome.design], "done.bg", half_blocks=half_blocks)
         lost = header._replace(y=header.bottom, height=rows)
         role = "bad" if outcome.lost_percent else "good"
-        _paint_figure(frame, scene, lost, outcome.lost_percent, "lost after “Got it”", role)
+        label = first_fitting(("lost after “Got it”", "lost"), lost.width)
+        _paint_figure(frame, scene, lost, outcome.lost_percent, label, role)
         refused = lost._replace(y=lost.bottom)
         role = "warn" if outcome.refused_percent > REFUSED_FEW_PERCENT else "good"
-        _paint_figure(frame, scene, refused, outcome.refused_percent, "told to try again", role)
+        label = first_fitting(("told to try again", "refused"), refused.width)
+        _paint_figure(frame, scene, refused, outcome.refused_percent, label, role)
     source = f"Source: {options['source'].replace('_', ' ')}"
     paint_centred(frame, Box(0, 0, width, height), height - 1, source, "muted")
     return frame

@@ -35,9 +35,10 @@ from cluster.facts import (
     WorkloadCounted,
     WritesDiscarded,
 )
-from cluster.values.members import MemberState, NodeId
+from cluster.values.members import MemberState, NodeId, natural_sort_key
 from cluster.values.snapshot import RingTable
 from cluster.values.steps import StepState
+from talk.pictures.views.refutation import Refutation
 from tui.status.state.coverage import most_common_ring
 from tui.status.stories.sequence import SequenceDiagram
 from tui.view.key_operation import KeyOperation
@@ -91,6 +92,8 @@ class FactStatistics:
         """The first fact in which each observer declared a node dead, keyed by (observer, subject).
         """
         self.suspicions: dict[tuple[NodeId, NodeId], Fact] = {}
+        self.suspect_marks: dict[tuple[NodeId, NodeId], Fact] = {}
+        """Like `suspicions`, but includes the observers that heard of a suspicion by gossip."""
         self.refutations: dict[NodeId, Fact] = {}
         self.last: dict[str, Fact] = {}
         """The latest fact for each key in `counts`."""
@@ -125,6 +128,17 @@ class FactStatistics:
         payloads = (fact.payload for fact in self.rooms_counted.values())
         return {each.room: each for each in payloads if isinstance(each, RoomCounted)}
 
+    @property
+    def refutation(self) -> Refutation | None:
+        """The refutation of the node that the most peers suspected."""
+        found: list[Refutation] = []
+        for name, fact in self.refutations.items():
+            peers = [peer for peer, subject in self.suspect_marks if subject == name != peer]
+            if peers and isinstance(fact.payload, SuspicionRefuted):
+                peers.sort(key=natural_sort_key)
+                found.append(Refutation(name, fact.payload.incarnation, tuple(peers)))
+        return max(found, key=lambda each: len(each.peers), default=None)
+
     def observe(self, facts: Iterable[Fact]) -> None:
         for fact in facts:
             if fact.at >= self._earliest:
@@ -136,6 +150,8 @@ class FactStatistics:
             case MemberChanged(claim=claim):
                 if claim.state is MemberState.DEAD:
                     self._keep_first_fact(self.deaths, (fact.node, claim.name), fact)
+                elif claim.state is MemberState.SUSPECT:
+                    self._keep_first_fact(self.suspect_marks, (fact.node, claim.name), fact)
             case SuspicionRaised(subject=subject):
                 self._keep_first_fact(self.suspicions, (fact.node, subject), fact)
             case SuspicionRefuted():

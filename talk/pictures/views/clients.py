@@ -14,7 +14,13 @@ from talk.pictures.rooms import group_by_netsplit_side, paint_divider
 from talk.pictures.tiles import paint_legend, paint_tile, supports_half_blocks
 from tui.draw.axis import TimeAxis
 from tui.draw.frame import Frame, StyledText
-from tui.draw.outcome_strip import FaultMarker, OutcomeStrip, outcome_symbol, paint_fault_markers
+from tui.draw.outcome_strip import (
+    FaultMarker,
+    OutcomeStrip,
+    fault_symbol,
+    outcome_symbol,
+    paint_fault_markers,
+)
 from tui.draw.panel import Box
 from tui.glyphs import SETS
 from tui.scene import Scene
@@ -58,7 +64,7 @@ def paint_client_lanes(scene: Scene, width: int, height: int) -> Frame | None:
             y += pitch
     if len(sides) == 1:
         y += 1
-    paint_legend(frame, y, _legend(scene, audit, span_us))
+    paint_legend(frame, y, [*_legend(scene, audit, span_us), *_marker_legend(scene, markers)])
     if markers and not audit_gap(view):
         _paint_audit_result(frame, scene, Box(0, y + 1, width, result_rows), audit)
     return frame
@@ -126,6 +132,15 @@ def _legend(scene: Scene, audit: WritesAudited, span_us: int) -> list[StyledText
     if audit.lost:
         entries.append([outcome_symbol("lost", scene.glyphs), (" “Got it”, but lost", "muted")])
     return [*entries, [(f"{span_us // SECOND} s shown", "faint")]]
+
+
+def _marker_legend(scene: Scene, markers: list[FaultMarker]) -> list[StyledText]:
+    """Explain the markers if there are several, because some then have no room for a label."""
+    if len({marker.is_failure for marker in markers}) < 2:
+        return []
+    fault = fault_symbol(scene.glyphs, is_failure=True)
+    repair = fault_symbol(scene.glyphs, is_failure=False)
+    return [[fault, (" fault   ", "muted"), repair, (" repair", "muted")]]
 
 
 def _paint_audit_result(frame: Frame, scene: Scene, box: Box, audit: WritesAudited) -> None:

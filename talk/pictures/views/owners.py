@@ -7,16 +7,19 @@ highlighted.
 
 from __future__ import annotations
 
+from collections import Counter
 from typing import Final
 
 from cluster.values.snapshot import RingTable
+from talk.pictures.big_font import render_large_text
 from talk.pictures.nodes import paint_node_tile
 from talk.pictures.tiles import paint_centred, paint_legend, paint_tile, supports_half_blocks
 from talk.pictures.views.copies import paint_cards
+from tui.draw.cluster_diagram import ClusterDiagram
 from tui.draw.cluster_drawing import draw_cluster
 from tui.draw.frame import Frame, StyledText
 from tui.draw.panel import Box, first_fitting
-from tui.draw.ring_band import names_all_replicas
+from tui.draw.ring_band import RingSegment, names_all_replicas
 from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.panels.cluster_picture.description import build_diagram
@@ -82,23 +85,69 @@ def _paint_small_ring(frame: Frame, scene: Scene, summary: ClusterSummary) -> No
     picture = Box(0, 0, frame.width, frame.height - 1)
     location = highlighted_key_location(scene)
     if location is not None and frame.width >= BESIDE_CARDS_WIDTH_MIN:
-        picture, beside = picture.split_left(frame.width - CARDS_WIDTH)
-        _, beside = beside.split_left(CARDS_GAP)
-        diagram = build_diagram(scene, summary, location)
-        replicas = [node for side in diagram.sides for node in side if node.has_value_row]
-        cards = paint_cards(scene, diagram, [replicas], beside.width, beside.height)
-        if cards is not None:
-            frame.paste(cards, beside.x, beside.y)
-        ring = draw_cluster(diagram._replace(captions=()), picture.width, picture.height)
-        frame.paste(ring, picture.x, picture.y)
-    else:
-        paint_cluster_diagram(frame, scene, picture, summary, location)
+        _paint_ring_beside_cards(frame, scene, summary, build_diagram(scene, summary, location))
+        return
+    paint_cluster_diagram(frame, scene, picture, summary, location)
     total = sum(len(segment.replicas) for segment in summary.segments)
     headline = summary.subtitles[0]
     if summary.move is not None:
         headline = f"{summary.move.replicas} of {total} replicas moved"
     legend = [[(headline, "title")], *owner_labels_legend(scene, summary, picture)]
     paint_legend(frame, picture.bottom, legend)
+
+
+def _paint_ring_beside_cards(
+    frame: Frame, scene: Scene, summary: ClusterSummary, diagram: ClusterDiagram
+) -> None:
+    """Draw the ring with its legend inside, beside the moved replicas and the followed key."""
+    picture, beside = Box(0, 0, frame.width, frame.height).split_left(frame.width - CARDS_WIDTH)
+    _, beside = beside.split_left(CARDS_GAP)
+    segments = tuple(map(_with_full_names, summary.segments))
+    if not names_all_replicas(picture.width, picture.height, segments):
+        segments = summary.segments
+    band = diagram._replace(sides=((),), captions=(), segments=segments)
+    frame.paste(draw_cluster(band, picture.width, picture.height), picture.x, picture.y)
+    middle = picture.height // 2
+    partitions = counted(len(segments), "partition")
+    paint_centred(frame, picture, middle - 2, partitions, "title", bold=True)
+    paint_centred(frame, picture, middle - 1, "and the nodes that store them", "muted")
+    if summary.move is not None:
+        paint_centred(frame, picture, middle + 1, "+ marks a moved replica", "title")
+        rows = _paint_moved_count(frame, scene, beside, summary.move.replicas, segments)
+        beside = beside._replace(y=beside.y + rows, height=beside.height - rows)
+    replicas = [node for side in diagram.sides for node in side if node.has_value_row]
+    cards = paint_cards(scene, diagram, [replicas], beside.width, beside.height)
+    if cards is not None:
+        frame.paste(cards, beside.x, beside.y)
+
+
+def _with_full_names(segment: RingSegment) -> RingSegment:
+    replicas = tuple(replica._replace(initial=replica.label) for replica in segment.replicas)
+    return segment._replace(replicas=replicas)
+
+
+def _paint_moved_count(
+    frame: Frame, scene: Scene, box: Box, moved: int, segments: tuple[RingSegment, ...]
+) -> int:
+    """Draw how many replicas have moved at the top of `box`. Return the number of rows used."""
+    total = sum(len(segment.replicas) for segment in segments)
+    digits = None
+    if scene.glyphs != "ascii":
+        digits = render_large_text(f"{moved}/{total}", box.width, box.height // 2)
+    lines = [*digits, ""] if digits else []
+    headlines = [f"{moved} of {total} replicas moved"]
+    receivers = Counter(
+        replica.label
+        for segment in segments
+        for replica in segment.replicas
+        if replica.state == "new"
+    )
+    for name, count in receivers.most_common(1):
+        headlines.insert(0, f"{headlines[0]}, {count} to {name}")
+    lines.append(first_fitting(headlines, box.width))
+    for y, line in enumerate(lines, box.y):
+        paint_centred(frame, box, y, line, "title", bold=True)
+    return len(lines) + 1
 
 
 def _paint_replicas(

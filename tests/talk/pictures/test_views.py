@@ -99,16 +99,25 @@ def test_recovery_reveals_one_stage_at_a_time() -> None:
 def test_ring_shows_three_owners_of_each_partition_and_the_replicas_that_moved() -> None:
     first, last = steps_of(RING)[-2:]
     before, after = (
-        re.findall(r"([ +]\d) ([ +]\d) ([ +]\d)", body_text(step)) for step in (first, last)
+        re.findall(r"([ +]n\d) ([ +]n\d) ([ +]n\d)", body_text(step)) for step in (first, last)
     )
     assert len(before) == len(after) == 8
     moved = 0
     for old, new in zip(before, after, strict=True):
-        arrived = {mark[1] for mark in new} - {mark[1] for mark in old}
-        assert {mark[1] for mark in new if mark[0] == "+"} == arrived
+        arrived = {mark[1:] for mark in new} - {mark[1:] for mark in old}
+        assert {mark[1:] for mark in new if mark[0] == "+"} == arrived
         moved += len(arrived)
     assert 0 < moved <= 6
-    assert f"{moved} of 24 replicas moved" in body_text(last)
+    received = sum(marks.count("+n6") for marks in after)
+    assert f"{moved} of 24 replicas moved, {received} to n6" in body_text(last)
+
+
+@pytest.mark.parametrize("size", [(100, 30), (80, 24)])
+def test_suspicion_stays_visible_beside_its_refutation(size: tuple[int, int]) -> None:
+    text = body_text(steps_of("Suspect a silent node")[-1], *size)
+    peers = re.findall(r"(n\d): “n4 is suspect” .* \1: “n4 is alive”", text)
+    assert peers == ["n1", "n2", "n3", "n5"]
+    assert "incarnation 1" in text
 
 
 def large_values(scene: SlideScene) -> dict[str, set[str]]:
