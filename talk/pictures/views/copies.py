@@ -5,6 +5,7 @@ large letters.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from itertools import chain
 from typing import Final
 
 from talk.pictures.big_font import render_large_text
@@ -56,7 +57,7 @@ def paint_cards(
     rows = min(CARD_ROWS_MAX, height - CAPTION_ROWS - 1)
     top = (height - rows - CAPTION_ROWS + 1) // 2
     x = (width + 1 - walls_width - count * (card_width + 1)) // 2
-    for index, side in enumerate(sides):
+    for index, side in enumerate(_coloured_by_value(sides)):
         if index:
             _paint_wall(frame, scene, Box(x, top, 1, rows))
             x += WALL_WIDTH
@@ -68,6 +69,28 @@ def paint_cards(
         role = "title" if diagram.caption_role == "plain" else diagram.caption_role
         paint_centred(frame, Box(0, y, width, 1), y, line, role, bold=True)
     return frame
+
+
+def _coloured_by_value(sides: Sequence[Sequence[NodeBox]]) -> list[list[NodeBox]]:
+    """Give all copies of one value the same colour while values conflict, even if some are hints.
+
+    The alphabetically first value has the usual colour, whichever side of a split stores it.
+    """
+    newest = {
+        node.name: node.stored
+        for node in chain.from_iterable(sides)
+        if node.stored is not None and node.stored.kind in ("current", "concurrent", "hint")
+    }
+    values = sorted({stored.values for stored in newest.values()})
+
+    def coloured(node: NodeBox) -> NodeBox:
+        stored = newest.get(node.name)
+        if stored is None or len(values) == 1:
+            return node
+        kind = "current" if stored.values == values[0] else "concurrent"
+        return node._replace(stored=stored._replace(kind=kind))
+
+    return [[coloured(node) for node in side] for side in sides]
 
 
 def _paint_wall(frame: Frame, scene: Scene, box: Box) -> None:
@@ -82,7 +105,7 @@ def _paint_large_card(frame: Frame, scene: Scene, node: NodeBox, box: Box) -> No
     stored, area = node.stored, box.inset(0, 1)
     if stored is None or stored.kind == "outdated" or not supports_half_blocks(scene):
         return
-    text = "+".join(stored.values)
+    text = "/".join(stored.values)
     # The large font has only capitals, so it would misrepresent any other value.
     letters = render_large_text(text, area.width, area.height + 1) if text.isupper() else None
     if letters is None or len(letters) > area.height:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from itertools import chain
 from typing import Final
 
+from cluster.facts import MessageSent
 from cluster.values.members import NodeId
 from talk.pictures.tiles import paint_tile, supports_half_blocks
 from talk.pictures.views.copies import without_join_mark
@@ -44,10 +45,12 @@ def paint_large_sequence(
     height: int,
     *,
     shows_values: bool = False,
+    hinted_write: SequenceDiagram | None = None,
 ) -> Frame:
     """Draw one lifeline for each of the diagram's roles. Revealing an arrow moves no other row,
     unless the diagram has to scroll. With `shows_values`, each node shows its copy of the followed key
-    once the write to that node has been revealed.
+    once the write to that node has been revealed. `hinted_write` is the diagram of an earlier write
+    to a fallback node, which shows that hint until its delivery has been confirmed.
     """
     frame = Frame(width, height)
     gaps = max(1, len(diagram.rows) - 1)
@@ -60,6 +63,8 @@ def paint_large_sequence(
     tile_width = min(TILE_WIDTH_MAX, gap - 1)
     revealed = revealed_rows(diagram, arrows)
     cards = _cards_with_values(scene, diagram, revealed) if shows_values and has_tall_tiles else {}
+    if hinted_write is not None and len(revealed) < len(diagram.rows):
+        cards |= _card_with_undelivered_hint(scene, cards, diagram.rows[0], hinted_write)
     for name, x in columns.items():
         label, fill, lifeline = name, "node.bg", "│"
         if name == CLIENT:
@@ -100,3 +105,23 @@ def _cards_with_values(
             stored = stored._replace(notes=(role,))
         cards[node.name] = without_join_mark(node)._replace(stored=stored)
     return cards
+
+
+def _card_with_undelivered_hint(
+    scene: Scene, cards: dict[str, NodeBox], delivery: SequenceRow, hinted_write: SequenceDiagram
+) -> dict[str, NodeBox]:
+    """Return the card of a delivery's sender, if that node stored a hint for the followed key.
+
+    The node no longer has the hint by the time that the speaker reveals the delivery.
+    """
+    sender, receiver = cards.get(delivery.source), cards.get(delivery.target)
+    if sender is None or receiver is None or receiver.stored is None:
+        return {}
+    messages = [row.fact.payload for row in hinted_write.rows if row.target == delivery.source]
+    keys = {message.key for message in messages if isinstance(message, MessageSent)}
+    was_fallback = hinted_write.roles.get(delivery.source) == "fallback"
+    if not was_fallback or scene.view.followed.key not in keys:
+        return {}
+    notes = (f"hint for {delivery.target}", "hint")
+    hint = StoredValue("hint", receiver.stored.values, notes, note_role="warn")
+    return {sender.name: sender._replace(stored=hint)}

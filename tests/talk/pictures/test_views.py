@@ -17,6 +17,7 @@ from talk.deck.model import Deck, Diagram, Slide
 from talk.deck.parser import open_deck
 from talk.export import capture_slide_scene
 from talk.pictures.views.owners import paint_owners
+from talk.stage.claims import format_measurement
 from talk.stage.examples import SequenceExamples
 from talk.stage.measures import MEASURES
 from talk.stage.painting import SlideScene, paint_slide
@@ -122,8 +123,8 @@ def test_suspicion_stays_visible_beside_its_refutation(size: tuple[int, int]) ->
 
 def large_values(scene: SlideScene) -> dict[str, set[str]]:
     """Return the values that are drawn in large letters, by node."""
-    found = re.findall(r"(n\d) ([A-Z](?:\+[A-Z])*)\b", paint_slide(scene, 100, 30).words)
-    return {node: set(text.split("+")) for node, text in found}
+    found = re.findall(r"(n\d) ([A-Z](?:/[A-Z])*)\b", paint_slide(scene, 100, 30).words)
+    return {node: set(text.split("/")) for node, text in found}
 
 
 @pytest.mark.parametrize(
@@ -139,6 +140,37 @@ def large_values(scene: SlideScene) -> dict[str, set[str]]:
 )
 def test_nodes_show_the_answer(title: str, step: int, nodes: str, values: set[str]) -> None:
     assert large_values(steps_of(title)[step]) == dict.fromkeys(nodes.split(), values)
+
+
+def value_colours(scene: SlideScene) -> list[int]:
+    """Return the style of each large value, from left to right."""
+    frame = paint_slide(scene, 100, 30)
+    y = next(y for y, line in enumerate(frame.lines()) if "████" in line)
+    return [frame.inks[y][found.start()] for found in re.finditer("████", frame.lines()[y])]
+
+
+def test_conflicting_values_have_one_colour_each_and_the_answer_keeps_its_colour() -> None:
+    split = steps_of(MERGE)[-2]
+    values = ["".join(each) for each in large_values(split).values()]
+    assert values == ["C", "C", "B", "B", "B"]
+    usual, other = value_colours(steps_of(RECOVERY)[-1])[0], value_colours(split)[0]
+    assert usual != other
+    assert value_colours(split) == [other, other, usual, usual, usual]
+
+
+def test_fallback_shows_its_hint_until_the_replica_has_confirmed_the_delivery() -> None:
+    texts = [body_text(step) for step in steps_of(RECOVERY)]
+    sent, confirmed = (text for text in texts if "a write that n2 missed" in text)
+    assert "hint for n2" in sent
+    assert len(re.findall(r" B\b", sent)) == 2
+    assert "hint for n2" not in confirmed
+
+
+@pytest.mark.parametrize("title", [WRITE, STANDBY, MERGE, RECOVERY])
+def test_measurements_say_what_they_count(title: str) -> None:
+    texts = [format_measurement(result) for result in steps_of(title)[-1].results]
+    assert texts
+    assert [text for text in texts if re.fullmatch(r"[\d.]+( s)?|.* nodes? in .*", text)] == []
 
 
 def test_quorum_write_reaches_one_more_replica_with_each_request() -> None:

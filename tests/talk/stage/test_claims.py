@@ -312,7 +312,7 @@ def test_measured_values_have_this_wording() -> None:
     assert format_measurement(answered(95, 2.0)) == "95% of 100 operations"
     claims = slide_claims(claim(">=", 1, "within", 2 * SECOND))
     claims.evaluate_facts([fact(1, BEGAN + SECOND)], VIEW, BEGAN + SECOND, 1.0)
-    assert format_measurement(claims.judgements[0]) == "1, after 1.00 s"
+    assert format_measurement(claims.judgements[0]) == "1 crash, after 1.00 s"
     broken = slide_claims(claim("=", 0, "always"))
     broken.evaluate_facts(
         [fact(1, BEGAN, HintStored(N1, "k", 1)), fact(2, BEGAN)], VIEW, BEGAN, 1.0
