@@ -41,7 +41,7 @@ from talk.pictures.appendix import QUIZ_ANIMATION_US as QUIZ_US
 from talk.pictures.appendix import SLOW_MOTION_FACTOR
 from talk.pictures.overlay import DRAWN_US, PAUSE_US, playback_length_us
 from talk.report import summary_line
-from talk.stage.claims import format_condition, format_measurement, status_symbol
+from talk.stage.claims import PREDICTED, format_condition, format_measurement, status_symbol
 from talk.stage.painting import SlideScene, paint_slide
 from talk.stage.performance import RunningTalk
 from tui.cli.output import say
@@ -259,6 +259,9 @@ def page(
     if report.claims:
         summary = escape(f"{summary_line(report)}, seed {seed}")
         introduction += f'<p class="run">Measured when this page was exported: {summary}.</p>'
+    if any(result.is_predicted_failure for result in report.claims):
+        legend = f"A claim marked {PREDICTED} predicted a failure, and that failure occurred."
+        introduction += f'<p class="run">{legend}</p>'
     sections = [_slide_section_html(slide, shots, with_notes=with_notes) for slide in slides]
     return f"""\
 <!doctype html>
