@@ -583,7 +583,7 @@ MEASURES: Final = _index_by_name(
     Measure("lost", (), "", "acknowledged answers that the audit's reads did not return", lost_writes, noun="lost"),
     _parameterized_measure("lost-on", NODE, "", "lost answers that {} had acknowledged", lost_writes_through_node, noun="lost"),
     _parameterized_measure("outage-on", NODE, "s", "time for which the writes through {} have been failing", current_outage_of_node, noun="of outage"),
-    Measure("copies", ("KEY",), "", "nodes that store the newest version of the key", _count_up_to_date_replicas),
+    Measure("copies", ("KEY",), "", "nodes that store the newest version of the key", _count_up_to_date_replicas, noun="node(s)", preposition="among"),
     Measure("stores", ("NODE", "KEY"), "", "values of the key that the node stores", _count_key_values_on_node, noun="value(s)", preposition="in"),
     _parameterized_measure("traced", ("EXAMPLE",), "", "arrows in the slide's sequence diagram of {}", traced_arrow_count, noun="arrow(s)"),
     _parameterized_measure("finished", ("STAGE",), "", "1 if {} has finished in the latest recovery", finished_stage_count, noun="finished"),
