@@ -104,8 +104,10 @@ def _responding_copies(evidence: ClusterStats, key: str) -> list[NodeCopy]:
 
 def _count_up_to_date_replicas(evidence: ClusterStats, args: MeasureArgs) -> MeasuredValue:
     copies = _responding_copies(evidence, args[0])
+    if not copies:
+        return UNKNOWN
     newest = sum(copy.state in ("current", "siblings") for copy in copies)
-    return MeasuredValue(newest, len(evidence.view.nodes) if copies else 0, "nodes")
+    return MeasuredValue(newest, len(evidence.view.nodes), "nodes")
 
 
 def _count_key_values_on_node(evidence: ClusterStats, args: MeasureArgs) -> MeasuredValue:
