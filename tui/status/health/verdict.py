@@ -10,7 +10,7 @@ dashboard's form.
 from __future__ import annotations
 
 import re
-from collections.abc import Container, Iterable, Sequence
+from collections.abc import Container, Iterable, Iterator, Sequence
 from typing import Final, NamedTuple
 
 from cluster.values.findings import Finding
@@ -284,12 +284,21 @@ class _Layout(NamedTuple):
         causes += self._unnamed_failures(causes)
         headlines = self.report.headlines[:1]
         effect = next((entry for entry in headlines if entry in effects), effects[0])
-        for count in range(len(causes), 0, -1):
-            required = [*causes[:count], effect]
+        for shown_causes in self._selections_of_causes(causes):
+            required = [*shown_causes, effect]
             required += [entry for entry in headlines if entry not in required]
             if sentences := self._longest_wordings(required):
                 return self._with_details(sentences, entries)
         return []
+
+    def _selections_of_causes(self, causes: list[Entry]) -> Iterator[list[Entry]]:
+        """Yield ever shorter lists of causes. Those that still name every failed node come first."""
+        for count in range(len(causes), 0, -1):
+            yield causes[:count] + self._unnamed_failures(causes[:count])
+        if not self.form.is_dashboard and (failures := self._unnamed_failures([])):
+            yield failures
+        for count in range(len(causes) - 1, 0, -1):
+            yield causes[:count]
 
     def _is_symptom(self, entry: Entry, causes: Sequence[Entry]) -> bool:
         """Return whether a finding is only about running nodes, while a network fault explains it."""

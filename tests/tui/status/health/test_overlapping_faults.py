@@ -35,7 +35,7 @@ def test_a_split_after_a_kill_is_the_headline_from_its_first_second() -> None:
 
 def test_a_split_without_a_majority_is_a_total_outage() -> None:
     for scene in split_after_a_kill("majority"):
-        assert shown(brief_verdict(scene.view, scene.now, 60))[0] == "split-service/none-serves"
+        assert shown(brief_verdict(scene.view, scene.now, 60))[-1] == "split-service/none-serves"
 
 
 @pytest.mark.parametrize(
