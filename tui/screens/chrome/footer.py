@@ -38,6 +38,7 @@ class _PlacedAction(NamedTuple):
     x: int
     parts: list[FooterPart]
     is_essential: bool
+    returns_to_live: bool
 
     @property
     def end(self) -> int:
@@ -77,7 +78,8 @@ def _place_actions(
         single = action.actions[0] if len(action.actions) == 1 else None
         parts.append((f" {label}", "muted", single))
         x = entries[-1].end + _GAP if entries else 1
-        entries.append(_PlacedAction(x, parts, is_essential=single in ("help", "quit")))
+        is_essential = single in ("help", "quit")
+        entries.append(_PlacedAction(x, parts, is_essential, returns_to_live=single == "live"))
     return entries
 
 
@@ -149,7 +151,9 @@ def _paint_notice(frame: Frame, notice: str, entries: list[_PlacedAction]) -> li
     essential = [entry for entry in entries if entry.is_essential]
     if essential and essential[-1].end + _GAP + length > right:
         before_help = essential[0].x - _GAP
-        needs_whole_row = before_help <= length < right
+        # The way back to the live view matters more than help and quit.
+        start = entries[0].end + _GAP if entries[0].returns_to_live else 1
+        needs_whole_row = before_help < start + length and length < right
         if not needs_whole_row and frame.width >= _NARROW:
             right = before_help
     notice = fit_sentence(notice, right - 1)
