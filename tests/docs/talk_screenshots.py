@@ -61,7 +61,7 @@ async def lesson_frame() -> Frame:
             scene = Scene(
                 session.performance.view, backend.now, followed_key=key, simulated_nodes=True
             )
-            picture = StepDiagram(view, session.copies, DiagramData())
+            picture = StepDiagram(view, DiagramData())
             scene = conceal_predictions(scene, session.state)
             frame, _ = paint_lesson(scene, SIZE, session.state, picture)
             paint_lesson_footer(frame, scene, (*_LESSON_KEYS, *_MORE_KEYS))
