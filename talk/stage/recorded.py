@@ -37,6 +37,7 @@ from talk.stage.backend import (
     TalkBackendError,
 )
 from talk.stage.rehearsal_format import KIND, LEFT, RENEWED, experiment_results_path, slide_names
+from tui.fold.fold import fold
 from tui.recording.reader import NotARecordingError, Recording
 from tui.recording.rec_format import RecordedMark
 from tui.view.model import ClusterView
@@ -337,7 +338,12 @@ class RecordedBackend:
         return True
 
     def beginning(self) -> ClusterView:
-        return self.recording.view(self._position)
+        recording, position = self.recording, self._position
+        if self._visit.end_seq > position or position == recording.first:
+            return recording.view(position)
+        # No fact arrived during this slide. If the next slide started a new cluster, that cluster's
+        # empty snapshot has the same position.
+        return fold(recording.view(position - 1), recording.facts_between(position - 1, position))
 
     def _is_unrecorded_audit(self, action: Act) -> bool:
         """Return whether an action is an audit that wasn't recorded. An audit is read-only, so
