@@ -85,7 +85,8 @@ def _paint_small_ring(frame: Frame, scene: Scene, summary: ClusterSummary) -> No
     picture = Box(0, 0, frame.width, frame.height - 1)
     location = highlighted_key_location(scene)
     if location is not None and frame.width >= BESIDE_CARDS_WIDTH_MIN:
-        _paint_ring_beside_cards(frame, scene, summary, build_diagram(scene, summary, location))
+        diagram = build_diagram(scene, summary, location)
+        _paint_ring_beside_cards(frame, scene, summary, diagram, location.partition)
         return
     paint_cluster_diagram(frame, scene, picture, summary, location)
     total = sum(len(segment.replicas) for segment in summary.segments)
@@ -97,9 +98,11 @@ def _paint_small_ring(frame: Frame, scene: Scene, summary: ClusterSummary) -> No
 
 
 def _paint_ring_beside_cards(
-    frame: Frame, scene: Scene, summary: ClusterSummary, diagram: ClusterDiagram
+    frame: Frame, scene: Scene, summary: ClusterSummary, diagram: ClusterDiagram, partition: int
 ) -> None:
-    """Draw the ring with its legend inside, beside the moved replicas and the followed key."""
+    """Draw the ring with its legend inside, beside the moved replicas and the followed key. If the
+    key's partition has moved, only its new replicas get a card.
+    """
     picture, beside = Box(0, 0, frame.width, frame.height).split_left(frame.width - CARDS_WIDTH)
     _, beside = beside.split_left(CARDS_GAP)
     segments = tuple(map(_with_full_names, summary.segments))
@@ -109,13 +112,19 @@ def _paint_ring_beside_cards(
     frame.paste(draw_cluster(band, picture.width, picture.height), picture.x, picture.y)
     middle = picture.height // 2
     partitions = counted(len(segments), "partition")
-    paint_centred(frame, picture, middle - 2, partitions, "title", bold=True)
-    paint_centred(frame, picture, middle - 1, "and the nodes that store them", "muted")
-    if summary.move is not None:
-        paint_centred(frame, picture, middle + 1, "+ marks a moved replica", "title")
+    replicas = [node for side in diagram.sides for node in side if node.has_value_row]
+    if summary.move is None:
+        paint_centred(frame, picture, middle - 2, partitions, "title", bold=True)
+        paint_centred(frame, picture, middle - 1, "and the nodes that store them", "muted")
+    else:
+        paint_centred(
+            frame, picture, middle - 1, "+ marks a replica that moved.", "title", bold=True
+        )
+        paint_centred(frame, picture, middle, "All other replicas stayed.", "muted")
+        arrived = {each.node for each in segments[partition].replicas if each.state == "new"}
+        replicas = [node for node in replicas if node.name in arrived] or replicas
         rows = _paint_moved_count(frame, scene, beside, summary.move.replicas, segments)
         beside = beside._replace(y=beside.y + rows, height=beside.height - rows)
-    replicas = [node for side in diagram.sides for node in side if node.has_value_row]
     cards = paint_cards(scene, diagram, [replicas], beside.width, beside.height)
     if cards is not None:
         frame.paste(cards, beside.x, beside.y)
