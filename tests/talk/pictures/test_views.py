@@ -133,7 +133,7 @@ def large_values(scene: SlideScene) -> dict[str, set[str]]:
         (STANDBY, 2, "n3 n4 n5", {"B"}),
         (STANDBY, 3, "", {"B"}),
         (RING, -2, "n2 n4 n5", {"B"}),
-        (RING, -1, "n2 n4 n6", {"B"}),
+        (RING, -1, "n6", {"B"}),
         (MERGE, -1, "n2 n4 n5", {"B", "C"}),
         (RECOVERY, -1, "n2 n4 n5", {"B"}),
     ],
