@@ -348,10 +348,12 @@ async def test_node_of_another_cluster_has_not_left() -> None:
 
 
 async def test_versions_are_supported_unverified_or_rejected() -> None:
-    old, known, new = [await scenarios.version.last(v) for v in scenarios.version.variants]
+    seen = [await scenarios.version.last(v) for v in scenarios.version.variants]
+    old, known, newer_minor, new = seen
     assert old.failure is not None
     assert "4.1" in old.failure.detail
     assert (known.failure, known.poll.skipped_checks) == (None, ())
+    assert (newer_minor.failure, newer_minor.poll.skipped_checks) == (None, ())
     assert new.poll.skipped_checks
     assert new.poll.evidence is not None
     assert not new.poll.evidence.members
