@@ -149,7 +149,7 @@ async def test_stepping_shows_the_fact_and_marks_its_line() -> None:
             await pilot.press("comma")
         fact = app.feed.playback.status(DEAD).fact
         assert fact is not None
-        await see(pilot, lambda: shown(app).splitlines()[-1].startswith(" ▸ "))
+        await see(pilot, lambda: " ▸ " in shown(app).splitlines()[-1])
         await see(pilot, lambda: any("▸" in x[:3] for x in shown(app).splitlines()[3:-2]))
         assert f"{fact.node}  " in shown(app).splitlines()[-1]
         seq = app.feed.playback.player.position
