@@ -127,6 +127,7 @@ async def test_simulation_survives_hundreds_of_random_inputs(
 
 
 @pytest.mark.slow
+@pytest.mark.sweep
 @pytest.mark.timeout(900)
 async def test_replay_survives_thousands_of_random_inputs(
     incident: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
@@ -136,6 +137,7 @@ async def test_replay_survives_thousands_of_random_inputs(
 
 
 @pytest.mark.slow
+@pytest.mark.sweep
 @pytest.mark.timeout(900)
 async def test_simulation_survives_thousands_of_random_inputs(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
