@@ -1,4 +1,26 @@
-"""Chooses the layout of the cluster and the faults of one test round from the round's seed."""
+"""Chooses the layout of the cluster and the faults of one test round from the round's seed.
+
+- `load`: Nothing fails. The clients write batches of 25 values almost without a pause, except while
+  the drill reads the replicas.
+- `stall`: A replica answers heartbeats, but stores no writes. Redis loses the packets of the
+  replication link, and etcd and Cassandra lose all large packets. On CouchDB and RabbitMQ, the
+  processes that write to disk are suspended.
+- `slow`: A replica's link carries 512 kbit/s, and each write grows to 60 kB. On RabbitMQ, that
+  replica can be the leader.
+- `restore`: A node restarts from an older copy of its disk. All etcd members are restored from
+  snapshots, and one snapshot is older.
+- `new-address`, `new-addresses`: The nodes of one host, or of all hosts, restart with their data at
+  other IP addresses.
+- `kill`, `kill-host`, `pause`: One node or all nodes of a host are killed, or one node is paused.
+- `link`, `split`: All packets between two hosts, or between two groups of hosts, are dropped.
+- `empty-disk`, `full-disk`: A node restarts without its data, or its disk fills up.
+- `switch`: One of the system's own settings or commands, such as maintenance mode, takes a node out
+  of service.
+
+The layout changes every five seeds. In `plain`, each node has its own host. In `shared`, two nodes
+share each IP address. `tls` and `shared-tls` add TLS for `status`. Redis, etcd and RabbitMQ then
+also use TLS between their nodes.
+"""
 
 from __future__ import annotations
 

@@ -1,5 +1,16 @@
 """One round of a fault injection test: inject faults, check the output of `status`, repair the
 cluster, and check the output again.
+
+1. Clients start to write distinct values, about seven per second, and record each acknowledgement.
+2. The drill injects up to two faults. Before a kill, it runs `status --without` for the node or
+   host.
+3. After the detection time, `status` runs with one address and with all addresses. Before and after
+   that, a client reads and writes every range through every running node.
+4. The drill reads the values from each replica separately. For RabbitMQ, it searches each broker's
+   log segments, because AMQP can't read a follower. After a kill, the drill also reads the values
+   back through the cluster.
+5. The drill stops the writes, repairs the cluster, waits until the replicas are equal, and runs
+   `status` again.
 """
 
 from __future__ import annotations

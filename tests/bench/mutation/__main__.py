@@ -3,7 +3,7 @@
     python -m tests.bench.mutation [--seed 1] [--count 100] [--kinds KIND ...]
                                    [--source PATH ...] [--tests PATH ...]
 
-The changes exist only in memory. docs/contributing/testing.md describes the method.
+The changes exist only in memory. `changes.py` and `runner.py` describe the method.
 """
 
 from __future__ import annotations

@@ -1,4 +1,8 @@
-"""Finds the possible changes to a source file, and compiles them as switches."""
+"""Finds the possible changes to a source file, and compiles them as switches.
+
+`true`, `false` and `negated` make a condition always true, always false or negated. `boundary`
+moves the boundary of a comparison, as from `<` to `<=`. `deleted` skips a statement.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""A pytest plugin that collects the tests once, and forks a process for each change."""
+"""A pytest plugin that collects the tests once, and forks a process for each change.
+
+The plugin runs the tests once, and records the tests that each change would affect. For each
+change, a forked process then runs those tests, fastest first, until one fails or hangs.
+"""
 
 from __future__ import annotations
 

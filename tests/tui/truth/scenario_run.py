@@ -1,4 +1,14 @@
-"""Plays a scenario, and records each frame together with the state of the data."""
+"""Plays a scenario, and records each frame together with the state of the data.
+
+Each seed draws 3 to 12 nodes, 1 to 5 replicas, an architecture, and two or three overlapping
+faults. The test writes one key to every partition before the first fault, and looks for those keys
+on the simulated disks once per second. After the nodes have detected a fault, it also reads and
+writes every partition through each side.
+
+A warning that requests can time out is accepted only if the simulator has a faulty link or an
+absent worker. After the last fault has ended, the badge must be healthy within 30 seconds, unless
+enough disks were erased to lose a write.
+"""
 
 from __future__ import annotations
 
