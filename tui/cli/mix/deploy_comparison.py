@@ -29,7 +29,9 @@ NEW_STEADY_MIN: Final[dict[Source, int]] = {"log": 1, "write": 5}
 background of rare failed writes by chance.
 """
 STEADY_FACTOR: Final = 2
+"""Multiple of the control's rate in steady periods that a kind must clearly exceed to fail."""
 OVERALL_FACTOR: Final = 3
+"""Multiple of the control's overall rate that is tolerated, in addition to `OUTAGE_TOLERANCE_S`."""
 OUTAGE_TOLERANCE_S: Final = 3.0
 """Seconds of the whole cluster's writes by which the restarts may exceed the control's."""
 SYMPTOM_TOLERANCE_MIN: Final = 10
