@@ -6,6 +6,9 @@ a link count its bytes. A restart leaves the two totals different, so their grow
 The two ends are never read at the same instant. The receiver's period therefore starts before the
 sender's period, and ends a replication window after it. If the receiver has still processed less
 than the sender submitted, some messages are late or lost, at any rate of writes.
+
+Gossip uses the same counters, so it hides a stall while clients write less than gossip sends. Only
+the hints show such a stall.
 """
 
 from __future__ import annotations

@@ -1,4 +1,9 @@
-"""States what one poll has verified, and what it hasn't. This module does no I/O."""
+"""States what one poll has verified, and what it hasn't. This module does no I/O.
+
+A replica is behind if it hasn't processed its peers' messages (see `delivery`), or if another node
+lists hints for it. If only hints show the lag, the replica counts as catching up. The hints that a
+stalled node stores for its peers prove nothing, so the state of those peers is unknown.
+"""
 
 from __future__ import annotations
 

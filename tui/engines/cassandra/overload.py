@@ -3,6 +3,8 @@
 A replica counts each message whose timeout has passed before it could be processed. The counter is
 cumulative, so it takes several readings. It also rises once at the end of a pause, which is no
 longer a fault by then.
+
+A slow link loses messages in bursts, so a replica with pending hints is watched for longer.
 """
 
 from __future__ import annotations

@@ -1,4 +1,8 @@
-"""The limit on the age of a replica's data, as Redis applies it in `clusterHandleSlaveFailover`."""
+"""The limit on the age of a replica's data, as Redis applies it in `clusterHandleSlaveFailover`.
+
+The age restarts when a silent link closes, so Redis can still elect a stalled replica after
+`repl-timeout`.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,14 @@
-"""States what each part of a RabbitMQ cluster needs in order to work."""
+"""States what each part of a RabbitMQ cluster needs in order to work.
+
+A quorum queue, a stream, Khepri and the stream coordinator each need a majority of their voting
+replicas. A stream's consumer also needs a replica on its own broker. A classic queue needs its
+broker, and a mirrored queue needs its leader or one synchronized mirror.
+
+Mnesia with `pause_minority` needs a majority of the Erlang nodes, and with `pause_if_all_down` one
+of the listed nodes. A node counts even after `stop_app`. Clients need one broker that isn't in
+maintenance mode and whose listeners are open. The recovery of a replica and the migration to Khepri
+need all brokers that take part.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,9 @@
-"""Determines whether each replica of a queue has its messages, from the positions in their logs."""
+"""Determines whether each replica of a queue has its messages, from the positions in their logs.
+
+A replica is behind if its Raft index or stream offset is below the highest one of a replication
+window earlier. Before version 3.13, the Raft indexes include entries that aren't on disk yet, so a
+replica is also behind if messages are stuck in the mailbox of its log writer.
+"""
 
 from __future__ import annotations
 
