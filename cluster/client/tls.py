@@ -6,10 +6,13 @@ import errno
 import os
 import ssl
 import time
+from contextlib import suppress
+from pathlib import Path
 from typing import Any
 
 from cluster.client.connection_log import ConnectionLog, current_connection_log
 from cluster.input_limits import PEM_FILE_BYTES_MAX, check_regular_file
+from cluster.text_files import SecretFile
 
 
 class _LoggingSslObject(ssl.SSLObject):
@@ -50,11 +53,58 @@ def certificate_reading_context() -> ssl.SSLContext:
     return context
 
 
+class _RenewingContext(ssl.SSLContext):
+    """A client context that uses the current content of its files for each new connection.
+
+    OpenSSL can't remove a CA or a certificate from a context, so changed files are loaded into a new
+    context. The files are rarely replaced at the same instant. The previous context therefore stays
+    in use until all of them are valid.
+    """
+
+    def load(self, ca_file: str, cert_file: str, key_file: str) -> None:
+        """Load the files for the first time. Raises `OSError`."""
+        self._names = ca_file, cert_file, key_file
+        watched = (ca_file or os.environ.get("SSL_CERT_FILE"), cert_file, key_file)
+        self._files = [SecretFile(Path(name)) for name in watched if name]
+        self._renewed: ssl.SSLContext | None = None
+        _load_files(self, *self._names)
+
+    def _renewed_context(self) -> ssl.SSLContext | None:
+        """Return the context of the latest valid files, or None if they haven't changed."""
+        changes = [file.poll_for_change() for file in self._files]
+        if any(changes):
+            context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+            context.check_hostname = self.check_hostname
+            context.verify_mode = self.verify_mode
+            with suppress(OSError):
+                _load_files(context, *self._names, pass_phrase="")  # A prompt would block polling.
+                self._renewed = context
+        return self._renewed
+
+    def wrap_bio(self, *args: Any, **kwargs: Any) -> ssl.SSLObject:
+        return (self._renewed_context() or super()).wrap_bio(*args, **kwargs)
+
+    def wrap_socket(self, *args: Any, **kwargs: Any) -> ssl.SSLSocket:
+        return (self._renewed_context() or super()).wrap_socket(*args, **kwargs)
+
+
 def client_context(ca_file: str = "", cert_file: str = "", key_file: str = "") -> ssl.SSLContext:
     """Return a context that verifies the server's certificate chain and host name. Raises `OSError`.
 
     Without `ca_file`, the context trusts the system's CAs, or those in `$SSL_CERT_FILE`.
     """
+    context = _RenewingContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.load(ca_file, cert_file, key_file)
+    return context
+
+
+def _load_files(
+    context: ssl.SSLContext,
+    ca_file: str,
+    cert_file: str,
+    key_file: str,
+    pass_phrase: str | None = None,
+) -> None:
     default_ca_file = "" if ca_file else os.environ.get("SSL_CERT_FILE", "")
     if not os.path.exists(default_ca_file) or default_ca_file == os.devnull:
         default_ca_file = ""  # OpenSSL finds no CAs there, and continues.
@@ -62,22 +112,29 @@ def client_context(ca_file: str = "", cert_file: str = "", key_file: str = "") -
         if file:
             check_regular_file(file, PEM_FILE_BYTES_MAX)
     try:
-        context = ssl.create_default_context(cafile=ca_file or None)
+        if ca_file:
+            context.load_verify_locations(ca_file)
+        else:
+            context.load_default_certs()
     except ssl.SSLError as error:
         reason = "the file contains no CA certificate in PEM format"
         raise ssl.SSLError(error.errno, reason, ca_file) from None
-    # Python 3.13 and later set this flag. It rejects a CA without the key usage extension, which
-    # `openssl req -x509` omits by default, and which curl, redis-cli and etcdctl don't require.
-    context.verify_flags &= ~ssl.VERIFY_X509_STRICT
+    # An intermediate CA can be trusted alone, as in the default context of Python 3.13. That context
+    # also sets VERIFY_X509_STRICT, which rejects a CA without the key usage extension. However,
+    # `openssl req -x509` omits the extension, and curl, redis-cli and etcdctl don't require it.
+    context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
+    if key_log := os.environ.get("SSLKEYLOGFILE"):
+        context.keylog_filename = key_log
     context.sslobject_class = _LoggingSslObject
     if cert_file:
-        _load_client_certificate(context, cert_file, key_file)
-    return context
+        _load_client_certificate(context, cert_file, key_file, pass_phrase)
 
 
-def _load_client_certificate(context: ssl.SSLContext, cert_file: str, key_file: str) -> None:
+def _load_client_certificate(
+    context: ssl.SSLContext, cert_file: str, key_file: str, pass_phrase: str | None
+) -> None:
     try:
-        context.load_cert_chain(cert_file, key_file or None)
+        context.load_cert_chain(cert_file, key_file or None, pass_phrase)
     except ssl.SSLError as error:
         if error.reason == "KEY_VALUES_MISMATCH":
             reason = "the key doesn't belong to the certificate"

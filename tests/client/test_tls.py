@@ -94,3 +94,34 @@ def test_error_names_the_unusable_file(
         client_context(*(name and str(tmp_path / name) for name in files))
     assert raised.value.filename == str(tmp_path / culprit)
     assert "_ssl.c" not in str(raised.value)
+
+
+def test_renewed_ca_file_replaces_the_trusted_ca(tmp_path: Path) -> None:
+    ca_file, old_server = issue(tmp_path / "a")
+    new_ca_file, new_server = issue(tmp_path / "b")
+    client = client_context(ca_file)
+    Path(ca_file).write_text("")
+    assert handshake(client, old_server, "node")
+    Path(new_ca_file).replace(ca_file)
+    assert handshake(client, new_server, "node")
+    for server, host in ((old_server, "node"), (new_server, "other")):
+        with pytest.raises(ssl.SSLCertVerificationError):
+            handshake(client, server, host)
+
+
+def test_renewed_client_certificate_is_used_once_its_key_matches(tmp_path: Path) -> None:
+    ca_file, server = issue(tmp_path / "a")
+    issue(tmp_path / "b")
+    server.verify_mode = ssl.CERT_REQUIRED
+    server.load_verify_locations(ca_file)
+    cert, key = tmp_path / "cert", tmp_path / "key"
+    for file in (cert, key):
+        file.symlink_to(tmp_path / "b" / "node.pem")
+    client = client_context(ca_file, str(cert), str(key))
+    client.check_hostname = False
+    for file in (cert, key):
+        with pytest.raises(ssl.SSLCertVerificationError):
+            handshake(client, server, "other")
+        file.unlink()
+        file.symlink_to(tmp_path / "a" / "node.pem")
+    assert handshake(client, server, "other")
