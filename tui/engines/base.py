@@ -33,6 +33,7 @@ from tui.engines.findings import (
     unknown_address_finding,
 )
 from tui.engines.locations import with_ip_aliases
+from tui.engines.passwords import Password
 from tui.engines.poll import Poll, PolledNode
 from tui.engines.poller import Endpoint, NodeClient, Peer, Poller, Reply, Schedule
 
@@ -49,7 +50,8 @@ class PollingAdapter(ABC, Generic[Reply]):
     every_s = schedule.fast_s
     """Seconds between two polls after a change."""
 
-    def __init__(self, addresses: Iterable[Address]) -> None:
+    def __init__(self, addresses: Iterable[Address], password: Password | None = None) -> None:
+        self._password = password or Password()
         self.poller: Poller[Reply] = Poller(self, addresses, self.schedule)
         self.every_s = self.schedule.fast_s
         self._tracker = FindingDebouncer()
@@ -153,6 +155,7 @@ class PollingAdapter(ABC, Generic[Reply]):
 
     async def look(self, every_us: int) -> Poll:
         """Poll the cluster once."""
+        self._retry_with_renewed_password()
         poll = await self.report(await self.poller.poll_due_endpoints(), every_us)
         logs = {
             self.name_of(e): e.connection_log
@@ -169,6 +172,14 @@ class PollingAdapter(ABC, Generic[Reply]):
         elif poll.unsettled:
             self.poller.extend_fast_polling(self.schedule.slow_s)
         return replace(poll, diagnoses=self.diagnoses)
+
+    def _retry_with_renewed_password(self) -> None:
+        rejected = [e for e in self.poller.endpoints if e.error is not None and not e.error.retry]
+        if rejected:
+            self._password.reload()
+        for endpoint in rejected:
+            if self._password.is_untried(endpoint.address):
+                endpoint.discard_client()
 
     async def wait(self) -> None:
         """Wait until the next poll is due."""

@@ -86,14 +86,20 @@ class HttpClient:
         self._terms = terms._replace(tls=tls is not None)
         self._allowed = re.compile("|".join(f"(?:{pattern})" for pattern in allowed))
         self._tls = tls
-        self._authorization = (
-            f"Basic {b64encode(':'.join(basic_auth).encode()).decode()}" if basic_auth else ""
-        )
+        self._basic_auth = basic_auth
+        self._passwords: dict[Address, str] = {}
+        """The passwords that replace the one in `basic_auth` for single nodes."""
         self._response_bytes_max = response_bytes_max
         self._session: ClientSession | None = None
         self._accepted: dict[Address, bool] = {}
         """Whether each node accepted the password in the last request that contained it."""
         self._login_locks: defaultdict[Address, asyncio.Lock] = defaultdict(asyncio.Lock)
+
+    def use_password(self, address: Address, password: str) -> None:
+        """Set the password for one node. If it has changed, an earlier rejection no longer counts."""
+        if self._passwords.get(address) != password:
+            self._passwords[address] = password
+            self._accepted.pop(address, None)
 
     async def get_json(self, address: Address, path: str, kind: type[Decoded]) -> Decoded:
         """Send a GET request, and decode the response. Raises PollError unless the status is 200."""
@@ -136,9 +142,14 @@ class HttpClient:
         if not self._allowed.fullmatch(f"{method} {path}"):
             raise ForbiddenRequestError(f"{method} {path} is not on the allow-list")
         self.request_counts[address] += 1
-        if anonymous or not self._authorization:
+        if anonymous or self._basic_auth is None:
             return await self._send(method, address, path, body, headers or {})
-        headers = {**(headers or {}), "Authorization": self._authorization}
+        user, password = self._basic_auth
+        login = f"{user}:{self._passwords.get(address, password)}"
+        headers = {
+            **(headers or {}),
+            "Authorization": f"Basic {b64encode(login.encode()).decode()}",
+        }
         # Until a node has accepted the password, only one request at a time may try it.
         async with self._login_locks[address]:
             if address not in self._accepted:

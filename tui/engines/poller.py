@@ -164,6 +164,13 @@ class Endpoint(Generic[Reply]):
             self._started_at = inf
             self._timeout.reschedule(asyncio.get_running_loop().time() + seconds)
 
+    def discard_client(self) -> None:
+        """Poll a failed node again with a new client, even if its error forbids a retry. The old
+        client was closed when its request failed.
+        """
+        if not self.has_pending_request:
+            self._client = None
+
     def move_to_queue_front(self) -> None:
         """Move the endpoint to the front of the round-robin polling queue."""
         self._polled_at = -inf
@@ -295,7 +302,8 @@ class Poller(Generic[Reply]):
         if _now_s() < self._fast_until:
             endpoint._backoff = min(endpoint._backoff, 1.0)
         delay_s = min(self.schedule.retry_s * endpoint._backoff, self.schedule.retry_max_s)
-        return endpoint.error.retry and _now_s() >= endpoint._failed_at + delay_s
+        may_retry = endpoint.error.retry or endpoint._client is None
+        return may_retry and _now_s() >= endpoint._failed_at + delay_s
 
     def _select_slow_poll_endpoints(self) -> list[Endpoint[Reply]]:
         """Select the nodes for a poll at the slow interval.

@@ -242,4 +242,4 @@ def test_password_file_is_passed_in_the_form_that_each_engine_accepts(
     at = "etcd://root@10.0.0.1:2379"
     assert with_secret_file(at, str(file)).startswith(f"{at}?password-file=")
     assert without_secrets(with_secret_file(at, str(file))) == at
-    assert ":secret@" in with_secret_file("rediss://ann@10.0.0.1:6379", str(file))
+    assert f"?password-file={file}" in with_secret_file("rediss://ann@10.0.0.1:6379", str(file))

@@ -40,6 +40,7 @@ from tui.engines.cassandra.replies import DEPARTED, RELEASES, Liveness, NodeRepo
 from tui.engines.cassandra.state import ClusterState
 from tui.engines.errors import PollError
 from tui.engines.findings import CandidateFinding
+from tui.engines.passwords import Password
 from tui.engines.poll import NO_ADDRESS, DetailRow, Poll, PolledNode, PolledState
 from tui.engines.poller import Endpoint, Peer, Schedule
 from tui.view.format import format_bytes, joined
@@ -76,8 +77,10 @@ class CassandraAdapter(PollingAdapter[NodeReport]):
         view_entries_max=32**2, secondaries_per_poll=2, concurrency=32,
     )  # fmt: skip
 
-    def __init__(self, addresses: list[Address], access: Credentials) -> None:
-        super().__init__(addresses)
+    def __init__(
+        self, addresses: list[Address], access: Credentials, password_file: str = ""
+    ) -> None:
+        super().__init__(addresses, Password(access.password, password_file))
         self.terms = TERMS._replace(tls=access.tls is not None)
         if access.user and (traits := self.info.traits):
             # The tables are local, but a node reads the role's permissions from their replicas.
@@ -95,7 +98,8 @@ class CassandraAdapter(PollingAdapter[NodeReport]):
         """
 
     def connect(self, endpoint: Endpoint[NodeReport]) -> CassandraClient:
-        return CassandraClient(endpoint, self._access, self._names)
+        access = self._access._replace(password=self._password.issue(endpoint.address))
+        return CassandraClient(endpoint, access, self._names)
 
     def identify(self, reply: NodeReport) -> str:
         return reply.name
@@ -294,6 +298,5 @@ def _node_detail_rows(reply: NodeReport) -> Iterator[DetailRow]:
 def open_engine(scheme: str, location: str, _on_fact: object) -> CassandraAdapter:
     """Create an adapter for [USER@]HOST:PORT,...[?OPTION=...]. Raises ValueError or EngineError."""
     options = parse_connect_options(scheme, location, PORT, "CASSANDRA", tls=scheme == "cassandras")
-    return CassandraAdapter(
-        options.addresses, Credentials(options.user, options.password, options.tls)
-    )
+    access = Credentials(options.user, options.password, options.tls)
+    return CassandraAdapter(options.addresses, access, options.password_file)

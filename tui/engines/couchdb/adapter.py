@@ -50,6 +50,7 @@ from tui.engines.findings import CandidateFinding, unknown_address_finding
 from tui.engines.grouping import sort_nodes
 from tui.engines.http import HttpClient
 from tui.engines.moved import MovedMember, reached_ip
+from tui.engines.passwords import Password
 from tui.engines.poll import DetailRow, Poll, PolledNode, PolledState
 from tui.engines.poller import Endpoint, Peer, Schedule
 from tui.view.format import joined
@@ -87,7 +88,7 @@ class CouchAdapter(PollingAdapter[NodeReply]):
     )
 
     def __init__(self, options: ConnectOptions, database: str = "") -> None:
-        super().__init__(options.addresses)
+        super().__init__(options.addresses, Password(options.password, options.password_file))
         self.terms = TERMS._replace(tls=options.tls is not None)
         login = (options.user, options.password) if options.user and options.password else None
         self._http = HttpClient(TERMS, ALLOWED, options.tls, login, RESPONSE_BYTES_MAX)
@@ -105,6 +106,7 @@ class CouchAdapter(PollingAdapter[NodeReply]):
         self._unknown_database: PollError | None = None
 
     def connect(self, endpoint: Endpoint[NodeReply]) -> CouchClient:
+        self._http.use_password(endpoint.address, self._password.issue(endpoint.address))
         return CouchClient(endpoint, self._http)
 
     def identify(self, reply: NodeReply) -> str:

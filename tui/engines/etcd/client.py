@@ -125,6 +125,14 @@ class EtcdSession:
         """The error with which a member rejected the password. All members share their users."""
         self._login_lock = asyncio.Lock()
 
+    def use_password(self, password: str) -> None:
+        """Set the password for the next login. If it has changed, an earlier rejection no longer
+        counts.
+        """
+        if password != self._password:
+            self._password = password
+            self._rejection = None
+
     async def request(self, address: Address, path: str, body: bytes | None = None) -> bytes:
         """Send a request and return the response body, logging in first if the member requires it.
 

@@ -513,3 +513,13 @@ async def test_other_server_is_recognized() -> None:
         result = await read_cluster(f"cassandra://{server.address}", 0)
     assert result.failure is not None
     assert result.failure.kind == "wrong-protocol"
+
+
+async def test_renewed_password_file_ends_a_rejection(cluster: Recorded, tmp_path: Path) -> None:
+    file = tmp_path / "password"
+    file.write_text("old")
+    cluster.options = f"?password-file={file}"
+    assert (await cluster.look(3)).failure
+    assert [opcode for opcode, _ in cluster.requests].count(AUTH_RESPONSE) == 1
+    file.write_text("secret")
+    assert (await cluster.look(3)).failure is None

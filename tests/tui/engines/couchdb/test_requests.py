@@ -193,3 +193,21 @@ async def test_password_is_sent_only_to_nodes_with_a_trusted_certificate(tmp_pat
             seen = await inspector.settled()
         assert seen.poll.failures == dict.fromkeys((C2, C3, C4), "tls")
         assert [name for name, node in cluster.nodes.items() if node.requests] == [C1]
+
+
+async def test_each_password_in_the_file_is_tried_once(
+    cluster: FakeCluster, tmp_path: Path
+) -> None:
+    file = tmp_path / "password"
+    file.write_text("old")
+    async with inspecting(with_secret_file(cluster.address(), str(file))) as inspector:
+        for content, logins in (("old", 1), ("", 1), ("old\r\n", 1), ("mistyped", 2)):
+            file.write_text(content)
+            for _ in range(5):
+                assert (await inspector.poll()).failure
+            assert sum(len(node.requests) for node in cluster.nodes.values()) == logins
+        file.write_text(PASSWORD)
+        await inspector.until(lambda seen: seen.status.fine)
+        file.write_text("not yet valid")
+        for _ in range(5):
+            assert not (await inspector.poll()).poll.failures

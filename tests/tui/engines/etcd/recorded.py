@@ -67,6 +67,7 @@ class Recorded:
         self._differ = PollDiffer(1)
         self.named = [next(iter(self.answers))]
         """The ports of the members that the adapter gets as seeds."""
+        self.options = ""
         self.adapter: etcd.EtcdAdapter | None = None
         patch.setattr(etcd.clock, "now", lambda: self.at)
         # Fetch the metrics in every poll, because this interval runs on the real clock.
@@ -125,7 +126,7 @@ class Recorded:
         if self.adapter is None:
             await self.play()
             places = ",".join(f"127.0.0.1:{self.port(port)}" for port in self.named)
-            self.adapter = etcd.open_engine("etcd", places, None)
+            self.adapter = etcd.open_engine("etcd", places + self.options, None)
         for _ in range(max(1, round(seconds / every))):
             self.at += round(every * 1e6)
             self._poll = await self.adapter.look(250_000)

@@ -396,3 +396,19 @@ async def test_real_cluster_recovers_from_loss_of_leader_and_majority(
         for name in (first, second):
             three.start(int(name[1]) - 1)
         await seen.until("all is well", fine)
+
+
+async def test_renewed_password_file_ends_the_rejection_for_all_members(
+    play: Play, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    monkeypatch.setenv("ETCDCTL_USER", "root")
+    file = tmp_path / "password"
+    file.write_text("wrong")
+    cluster = play("quiet")
+    cluster.token, cluster.named = "one", [*cluster.answers]
+    cluster.options = f"?password-file={file}"
+    assert not (await cluster.look(3)).fine
+    file.write_text("right")
+    assert (await cluster.look(3)).fine
+    assert not cluster.observations[-1].poll.failures
+    assert cluster.asked.count(etcd_member.LOGIN) == 2

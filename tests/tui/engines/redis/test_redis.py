@@ -384,3 +384,23 @@ async def test_discovered_node_lists_the_shards_only_if_it_redirects_by_name(six
         )
     asked = [p for p in six.ports if "cluster|shards" in six.say(p, "INFO", "commandstats")]
     assert asked == [seed, by_name]
+
+
+@real
+@needs_redis
+async def test_watch_logs_in_again_with_a_renewed_password(
+    servers: Servers, tmp_path: Path
+) -> None:
+    port = servers.begin("user monitor on >old +@all")
+    file = tmp_path / "password"
+    file.write_text("old")
+    async with watching(f"redis://monitor@127.0.0.1:{port}?password-file={file}") as watcher:
+        source = watcher.source
+        await watcher.until("a reply", lambda: bool(source.last_poll.rows))
+        file.unlink()
+        servers.say(port, "ACL", "SETUSER", "monitor", "resetpass", ">new")
+        servers.say(port, "CLIENT", "KILL", "USER", "monitor")
+        await watcher.until("the rejection", lambda: "auth" in source.last_poll.failures.values())
+        file.write_text("new")
+        await watcher.until("a new login", lambda: source.failure is None, within_s=15)
+    assert servers.say(port, "ACL", "LOG").split()[:4] == ["count", "1", "reason", "auth"]
