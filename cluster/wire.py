@@ -124,11 +124,6 @@ def recover_valid_calls(data: bytes | memoryview) -> list[ClientCall]:
     return calls
 
 
-def add_length_prefix(body: bytes) -> bytes:
-    """Add the length prefix to an encoded packet."""
-    return _pack_length(len(body)) + body
-
-
 def decode(data: bytes | memoryview) -> Packet:
     """Decode and validate a packet. Raise `MalformedMessageError` if it is invalid."""
     try:

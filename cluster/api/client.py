@@ -1,5 +1,4 @@
-"""Clients for the nodes' TCP ports: `PeerClient` calls one node, and `RingClient` calls a key's
-owners.
+"""`PeerClient`, which calls one node through its TCP port.
 
 One connection carries many concurrent calls, whose responses can arrive in any order. A failure is
 returned as a value that indicates whether the outcome is known. A call that was never sent is "not
@@ -28,10 +27,8 @@ from cluster.messages import (
     UpdateRequest,
     WriteResponse,
 )
-from cluster.store.ring import partition_of
 from cluster.values.crdt import Update
-from cluster.values.members import Address, NodeId
-from cluster.values.snapshot import RingTable
+from cluster.values.members import Address
 from cluster.values.versions import Context
 from cluster.wire import Deframer, MalformedMessageError, decode, encode_call, frame_client_calls
 
@@ -282,54 +279,6 @@ class PeerClient:
                 if connection is not None and connection is not self._connection:
                     connection.close()
             return connection if connection is self._connection else None
-
-
-class RingClient:
-    """A client that sends each request to an owner of its key, and fails over to the other owners."""
-
-    def __init__(
-        self,
-        table: RingTable,
-        addresses: dict[NodeId, Address],
-        *,
-        cluster: str = "",
-        ring: Keyring | None = None,
-    ) -> None:
-        self._clients = {
-            name: PeerClient(address, cluster=cluster, ring=ring)
-            for name, address in addresses.items()
-        }
-        self._partitions = table.partitions
-        members = table.members
-        self._owners = [
-            [self._clients[members[i]] for i in owners if members[i] in self._clients]
-            for owners in table.owners
-        ]
-
-    async def call(self, request: KeyRequest) -> CallResponse:
-        """Send the request to each owner of its key in turn, until one of them is available."""
-        owners = self._owners[partition_of(request.key, self._partitions)]
-        response: CallResponse = Refusal(503, "unreachable", "no owner of this key is known")
-        for client in owners or self._clients.values():
-            response = await client.call(request)
-            if type(response) is not Refusal or response.status != 503:
-                return response
-        return response
-
-    async def put(
-        self, key: bytes, value: bytes, *, context: Context | None = None, w: int = 0
-    ) -> WriteResponse | Refusal:
-        return _expect_write(await self.call(PutRequest(key, value, context=context or {}, w=w)))
-
-    async def update(self, key: bytes, update: Update, *, w: int = 0) -> WriteResponse | Refusal:
-        return _expect_write(await self.call(UpdateRequest(key, update, w)))
-
-    async def get(self, key: bytes, *, r: int = 0) -> ReadResponse | Refusal:
-        return _expect_read(await self.call(GetRequest(key, r)))
-
-    async def close(self) -> None:
-        for client in self._clients.values():
-            await client.close()
 
 
 _UNEXPECTED_RESPONSE: Final = Refusal(

@@ -153,7 +153,6 @@ FaultProfile = Literal[
     "repeats",
     "restarts",
 ]
-NAMES: Final[tuple[FaultProfile, ...]] = get_args(FaultProfile)
 REPORTED_FAILURE_NODES: Final[dict[FaultProfile, int]] = {
     "vanish": 4,
     "multiply": 5,

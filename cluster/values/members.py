@@ -121,8 +121,3 @@ class Claim(Struct, frozen=True, array_like=True):
         ring if it has left, was removed or is being drained.
         """
         return self.state <= DEAD and not self.draining
-
-
-def supersedes(new: Claim, old: Claim | None) -> bool:
-    """Return whether the membership record `new` is newer than `old`, or `old` is None."""
-    return old is None or new.precedence_key > old.precedence_key

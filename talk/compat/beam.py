@@ -175,3 +175,6 @@ async def _wait_until(condition: Callable[[], bool], within_s: float, problem: s
         if monotonic() >= deadline:
             raise BeamError(f"{problem} within {within_s:g} s")
         await asyncio.sleep(POLL_INTERVAL_S)
+
+
+LINE_MAX: Final = 65_536

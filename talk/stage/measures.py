@@ -622,8 +622,3 @@ MEASURES: Final = _index_by_name(
     Measure("handover", (), "ms", "longest downtime of a room during a handover", longest_room_migration),
     Measure("merged", (), "", "duplicate rooms that were merged", rooms_merged, noun="merged", preposition="in"),
 )  # fmt: skip
-
-
-def evaluate_measure(name: str, evidence: ClusterStats, args: tuple[str, ...]) -> MeasuredValue:
-    """Return the current value of a measure. Raise `KeyError` if the name is unknown."""
-    return MEASURES[name].read(evidence, args)

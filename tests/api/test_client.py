@@ -11,7 +11,8 @@ from pathlib import Path
 import pytest
 
 from cluster.api import client as client_module
-from cluster.api.client import PeerClient, RingClient
+from cluster.api.client import PeerClient
+from cluster.compat.adapters.ring_client import RingClient
 from cluster.encryption import Keyring
 from cluster.messages import (
     ClientAnswer,

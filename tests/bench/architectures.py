@@ -16,7 +16,7 @@ import argparse
 import sys
 import time
 
-from cluster.experiments.compare.expectations import (
+from cluster.compat.adapters.expectations import (
     EXPECTATIONS,
     KEPT_PROMISES,
     Expectation,

@@ -34,8 +34,8 @@ from typing import Any
 
 import msgspec
 
-from cluster.api.client import RingClient
 from cluster.api.http_client import HttpApiClient
+from cluster.compat.adapters.ring_client import RingClient
 from cluster.encryption import Keyring
 from cluster.facts import SnapshotTaken
 from cluster.messages import ReadResponse, WriteResponse

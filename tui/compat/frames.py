@@ -2,7 +2,17 @@
 
 from __future__ import annotations
 
-from tui.draw.frame import CONTROL_REPLACEMENTS, CellStyle, Frame, OverlayCells, intern_style
+from tui.draw.frame import (
+    _BITS,
+    CONTROL_REPLACEMENTS,
+    CellStyle,
+    DotRaster,
+    Frame,
+    OverlayCells,
+    Point,
+    StyleId,
+    intern_style,
+)
 from tui.view.text_width import is_narrow, to_cells
 
 
@@ -68,3 +78,32 @@ class PixelRaster:
                     frame.set_cell(x0 + x, y0 + row, "▄", intern_style(CellStyle(lower)))
                 else:
                     frame.set_cell(x0 + x, y0 + row, "▀", intern_style(CellStyle(upper, lower)))
+
+
+def draw_trail(
+    self: DotRaster,
+    head: Point,
+    back: Point,
+    steps: tuple[int, ...],
+    ink: StyleId,
+    rank: int = 0,
+    *,
+    broad: bool = False,
+) -> None:
+    """Draw a trail of dots behind a moving point.
+
+    Each step puts a dot at `head + step * back`, or two adjacent dots if `broad` is set. All
+    dots must be inside the raster, because clipping would double the cost of an animation.
+    """
+    width, traced = self.width, dict[int, int]()
+    (x, y), (dx, dy) = head, back
+    for step in steps:
+        column, row = int(x + step * dx), int(y + step * dy)
+        above = (row >> 2) * width
+        cell = above + (column >> 1)
+        traced[cell] = traced.get(cell, 0) | _BITS[column & 1][row & 3]
+        if broad:
+            column += 1
+            cell = above + (column >> 1)
+            traced[cell] = traced.get(cell, 0) | _BITS[column & 1][row & 3]
+    self.draw_pattern(traced.items(), ink, rank)

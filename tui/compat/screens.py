@@ -17,12 +17,13 @@ from tui.draw.panel import fit
 from tui.glyphs import SETS
 from tui.keys import Key, footer_label
 from tui.scene import Scene, format_clock, node_colour_index
+from tui.screens.chrome.layout import HEADER_ROWS, body_box
 from tui.screens.panels.parts import TONE_ROLE, filtered_lines, link_for_event_line, matches_filter
 from tui.status.state.coverage import most_common_ring
 from tui.status.stories.trace_index import TraceIndex
 from tui.view.format import abbreviate_name, abbreviate_names, joined, log_source_label
 from tui.view.model import LAB, OBSERVER, ClusterSample, ClusterView, EventLine, Sample
-from tui.view.series import Series, bucket_points, per_second
+from tui.view.series import Series, per_second
 from tui.view.text_width import text_width
 
 Shape = tuple[str, int]
@@ -243,3 +244,43 @@ def cluster_series(
     its time slot.
     """
     return bucket_points(((m.at, value(m)) for m in history), now, span_us, columns, use_max=True)
+
+
+TOP: Final = HEADER_ROWS
+
+
+FOOT: Final = 2
+"""The most rows that the frame takes below the body."""
+
+
+def body_row_range(screen_height: int) -> tuple[int, int]:
+    """Return the range of rows that a screen's panels can use, as the first row and the row after
+    the last.
+    """
+    box = body_box(0, screen_height)
+    return box.y, box.bottom
+
+
+def bucket_points(
+    points: Iterable[tuple[int, float]], now: int, span_us: int, columns: int, use_max: bool = False
+) -> Series:
+    """Group (time, value) points into `columns` equal slots, and return the mean or the maximum of
+    each.
+
+    The last slot contains `now`. Slots end on multiples of their width, so that a chart doesn't
+    flicker as time passes.
+    """
+    if columns <= 0:
+        return []
+    width = max(1, span_us // columns)
+    last = now // width
+    sums = [0.0] * columns
+    counts = [0] * columns
+    for at, value in points:
+        column = columns - 1 - (last - at // width)
+        if 0 <= column < columns:
+            sums[column] = max(sums[column], value) if use_max else sums[column] + value
+            counts[column] += 1
+    if use_max:
+        return [s if n else None for s, n in zip(sums, counts, strict=True)]
+    return [s / n if n else None for s, n in zip(sums, counts, strict=True)]

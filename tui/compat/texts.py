@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from typing import Final
 
+from cluster.values.findings import Finding
 from cluster.values.snapshot import EngineInfo, ReportedFigure
 from cluster.values.versions import Context, ReplicaJson
 from tui.status.details.next_steps import required_action_texts
+from tui.status.text.finding_text import describe_finding
 from tui.view.model import ClusterView
 
 
@@ -59,3 +61,10 @@ def polling_precision_text(engine: EngineInfo) -> str:
     """Describe the polling interval, which limits the precision of timestamps."""
     interval = f"{engine.every_us / 1e6:g} s"
     return f"polled every {interval}: times ± {interval}"
+
+
+def problem_text(finding: Finding, age: str = "") -> str:
+    """Describe a finding without a final period, such as "Every query is refused (12 s): slot 7 has
+    no owner".
+    """
+    return describe_finding(finding, age)

@@ -9,6 +9,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from cluster.compat.adapters.operations import record_of
+from cluster.node import Node
 from cluster.sim.clients.keys import KeyOperationLog
 from cluster.sim.invariants import base as invariants
 from cluster.sim.invariants.durability import (
@@ -24,6 +25,7 @@ from cluster.sim.invariants.nodes import (
     QueueLimitInvariant,
 )
 from cluster.sim.invariants.responses import ResponseInvariant
+from cluster.sim.invariants.rooms import RoomPlacementInvariant
 from cluster.sim.invariants.typed_values import CrdtValueInvariant
 from cluster.sim.simulator import World
 from cluster.values.members import NodeId
@@ -155,3 +157,10 @@ class Words(FactConsistencyInvariant):
         return self._own(name, epoch)
 
     hear = FactConsistencyInvariant.on_fact
+
+
+def rooms_run_on_assigned_nodes(self: RoomPlacementInvariant, nodes: list[Node]) -> bool:
+    """Return whether all open rooms are running in the right place. Each room must have exactly
+    one process, which serves requests on the node to which the room is assigned.
+    """
+    return not self.describe_problem(nodes)

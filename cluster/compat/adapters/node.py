@@ -10,7 +10,9 @@ from cluster.inputs import PacketReceived, RequestReceived
 from cluster.membership.identity import ClusterIdentity
 from cluster.messages import Refusal, RoomAsk
 from cluster.outbox import Outbox
+from cluster.values.members import Claim
 from cluster.values.rooms import format_fence_error
+from cluster.wire import _pack_length
 
 
 def node_options(current: type) -> Any:
@@ -84,3 +86,13 @@ def frame(self: Any, stream: object, data: memoryview) -> None:
 
 RESTARTS_WINDOW_US: Final = RoomsConfig().restarts_window_us
 """Microseconds within which the crashes of a room are counted together, by default."""
+
+
+def add_length_prefix(body: bytes) -> bytes:
+    """Add the length prefix to an encoded packet."""
+    return _pack_length(len(body)) + body
+
+
+def supersedes(new: Claim, old: Claim | None) -> bool:
+    """Return whether the membership record `new` is newer than `old`, or `old` is None."""
+    return old is None or new.precedence_key > old.precedence_key

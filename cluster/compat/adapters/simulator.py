@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from inspect import signature
 from random import Random
-from typing import Any
+from typing import Any, Final, get_args
 
 from cluster.compat.adapters.operations import record_of, views
 from cluster.compat.signatures import accepts, stand_in
@@ -16,6 +16,7 @@ from cluster.messages import Refusal, WriteResponse
 from cluster.sim.clients.keys import KeyOperationLog, MixedWorkloadClients
 from cluster.sim.cluster import SimulatedCluster
 from cluster.sim.invariants.base import SimConfig
+from cluster.sim.options import FaultProfile
 from cluster.sim.simulator import PacketWatcher, World
 
 
@@ -129,3 +130,6 @@ class Errand:
             self._is_over = True
             is_unknown = isinstance(response, WriteResponse) and response.outcome != "ok"
             self._then(response, self._is_certain and not is_unknown)
+
+
+NAMES: Final[tuple[FaultProfile, ...]] = get_args(FaultProfile)

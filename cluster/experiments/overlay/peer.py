@@ -25,8 +25,6 @@ from cluster.experiments.overlay.messages import (
     ViewEffect,
 )
 
-TIMERS: Final = frozenset((SHUFFLE, PROMOTE))
-
 
 class OverlayPeer:
     """One peer of the overlay. It routes messages and timers to its view, tree and flooding

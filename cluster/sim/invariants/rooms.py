@@ -269,12 +269,6 @@ class RoomPlacementInvariant:
             if not rooms[room].closes and room not in self._tokens.given_up
         ]
 
-    def rooms_run_on_assigned_nodes(self, nodes: list[Node]) -> bool:
-        """Return whether all open rooms are running in the right place. Each room must have exactly
-        one process, which serves requests on the node to which the room is assigned.
-        """
-        return not self.describe_problem(nodes)
-
     def describe_problem(self, nodes: list[Node]) -> str:
         """Return a description of the first room that is missing, duplicated or on the wrong node.
         Return "" if every room runs in the right place.

@@ -24,7 +24,6 @@ from talk.stage.beam.players import Players
 from tui.sources.beam import MessageTap
 
 PROJECT: Final = Path(__file__).resolve().parents[2] / "elixir"
-LINE_MAX: Final = 65_536
 ENDED: Final = "ended"
 """Synthetic output line that signals the exit of the controller process."""
 KERNEL_FLAGS: Final = {

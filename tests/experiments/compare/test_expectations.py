@@ -9,7 +9,7 @@ from functools import cache
 
 import pytest
 
-from cluster.experiments.compare.expectations import (
+from cluster.compat.adapters.expectations import (
     EXPECTATIONS,
     KEPT_PROMISES,
     Expectation,

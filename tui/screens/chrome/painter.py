@@ -11,14 +11,12 @@ fills `layout.body_box`, and the frame draws only outside it.
 
 from __future__ import annotations
 
-from typing import Final
-
 from tui.draw.frame import Frame
 from tui.names import ScreenName
 from tui.scene import Scene
 from tui.screens.chrome.footer import paint_footer
 from tui.screens.chrome.indicator import paint_indicator_and_get_left_x, playback_indicator
-from tui.screens.chrome.layout import HEADER_ROWS, TIMELINE_MIN_HEIGHT, body_box
+from tui.screens.chrome.layout import TIMELINE_MIN_HEIGHT
 from tui.screens.chrome.prompt import paint_input
 from tui.screens.chrome.source_labels import (
     DataSourceLabel,
@@ -31,18 +29,6 @@ from tui.screens.chrome.tabs import BAR, choose_tabs, paint_tabs, rooms_tab_titl
 from tui.screens.chrome.timeline import paint_recent_timeline, paint_timeline_row
 from tui.screens.chrome.verdict_bar import paint_health_summary
 from tui.view.format import StatusLine
-
-TOP: Final = HEADER_ROWS
-FOOT: Final = 2
-"""The most rows that the frame takes below the body."""
-
-
-def body_row_range(screen_height: int) -> tuple[int, int]:
-    """Return the range of rows that a screen's panels can use, as the first row and the row after
-    the last.
-    """
-    box = body_box(0, screen_height)
-    return box.y, box.bottom
 
 
 def paint_chrome(

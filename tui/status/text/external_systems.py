@@ -17,7 +17,6 @@ from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from cluster.values.snapshot import ReportedFigure
 from tui.status.state.system import engine_info, is_locally_managed, traits_of
-from tui.status.text.finding_text import describe_finding
 from tui.view.format import joined, with_verb
 from tui.view.model import ClusterView
 
@@ -53,13 +52,6 @@ def unavailable_reason(view: ClusterView, metric: ReportedFigure) -> str:
     if metric == "messages" and view.observed.links:
         return f"{engine.engine} reports only totals per link."
     return UNAVAILABLE_REASONS[metric].format(engine.engine)
-
-
-def problem_text(finding: Finding, age: str = "") -> str:
-    """Describe a finding without a final period, such as "Every query is refused (12 s): slot 7 has
-    no owner".
-    """
-    return describe_finding(finding, age)
 
 
 JOIN_DATA: Final = "to join the data"

@@ -1,4 +1,7 @@
-"""The results that a given fraction of seeds must show for each architecture and schedule."""
+"""The results that a given fraction of seeds must show for each architecture and schedule.
+
+No command uses this table. Old programs import it, and the tests and a benchmark check it.
+"""
 
 from __future__ import annotations
 
