@@ -1,9 +1,10 @@
-"""Searches the full text of the manual, for a `help` topic that is not a page, a command or a term."""
+"""Searches the manual for `help`: its full text, and the generated tables of codes."""
 
 from __future__ import annotations
 
 import re
 from collections.abc import Iterator
+from fnmatch import fnmatchcase
 from typing import Final, NamedTuple
 
 from tui.cli.manual_pages import page_files
@@ -12,6 +13,8 @@ _EXCERPT_CHARACTERS: Final = 70
 """The length of an excerpt on each side of the match."""
 _HEADING_WEIGHT: Final = 10
 """The number of matches in the text that a match in the heading or the page's name is worth."""
+_CODE_PAGES: Final = ("reference/status", "reference/subcodes", "reference/http-api")
+"""The generated pages that have tables of codes."""
 _PageHeadingText = tuple[str, str, str]
 
 
@@ -29,6 +32,39 @@ def search_manual(query: str) -> list[SearchResult]:
     sections = list(_read_sections())
     words = query.split()
     return _search(sections, [" ".join(words)]) or _search(sections, words) if words else []
+
+
+def look_up_code(code: str) -> list[SearchResult]:
+    """Return the table rows that define a reason code, a subcode or an HTTP error code. The excerpt
+    of each result is the whole row.
+    """
+    results = []
+    for page, heading, row in _read_code_rows():
+        declared = re.findall(r"`([^`]+)`", row.get("Subcode", row["Code"]))
+        if any(fnmatchcase(code, pattern.lower()) for pattern in declared):
+            fields = [f"{column}: {cell}." for column, cell in row.items() if column != "Meaning"]
+            text = _plain_text(" ".join((row["Meaning"], *fields)))
+            results.append(SearchResult(page, heading, text, score=0))
+    return results
+
+
+def _read_code_rows() -> Iterator[tuple[str, str, dict[str, str]]]:
+    """Yield the page name, the heading and the cells by column, for each row of a table of codes."""
+    for page, path in page_files().items():
+        if page not in _CODE_PAGES:
+            continue
+        heading = ""
+        columns: list[str] = []
+        for line in path.read_text(encoding="utf-8").splitlines():
+            cells = line.strip("| ").split(" | ")
+            if line.startswith("#"):
+                heading = line.lstrip("# ")
+            elif not line.startswith("|"):
+                columns = []
+            elif cells[0] == "Code":
+                columns = cells
+            elif len(cells) == len(columns):
+                yield page, heading, dict(zip(columns, cells, strict=True))
 
 
 def _search(sections: list[_PageHeadingText], phrases: list[str]) -> list[SearchResult]:

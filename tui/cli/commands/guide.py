@@ -24,7 +24,7 @@ from tui.cli.manual_pages import (
     resolve_page_link,
 )
 from tui.cli.manual_pages import PACKAGES as PACKAGES
-from tui.cli.manual_search import search_manual
+from tui.cli.manual_search import SearchResult, look_up_code, search_manual
 from tui.cli.output import say
 from tui.cli.parser import Commands, suggest_closest
 from tui.cli.text.help_layout import format_entry, wrap_to_terminal
@@ -111,6 +111,7 @@ def show_help(args: argparse.Namespace) -> ExitStatus:
     If the name matches several topics, use the first match in this order: the full name or alias of
     a manual page, a command, the exact name of a glossary term, the last part of a manual page's
     name, and any other spelling of a glossary term. If no topic matches, search the manual.
+    If the name is also a code, its entries follow the topic, or precede the search results.
     """
     from tui.terms import TERM_NAMES, look_up
 
@@ -122,6 +123,7 @@ def show_help(args: argparse.Namespace) -> ExitStatus:
     name = topic.lower()
     path = page_files_with_aliases().get(name.removeprefix("docs/").removesuffix(".md"))
     stems = full_names_by_short_name()
+    code_entries = look_up_code(name)
     if path is not None:
         note = f"\nRun `{args.prog} {name} --help` for the options of the command.\n"
         _show_manual_file(path, args.prog, note if name in commands.parsers else "")
@@ -138,15 +140,18 @@ def show_help(args: argparse.Namespace) -> ExitStatus:
     elif (
         name not in GLOSSARY
         and (name.startswith("-") or look_up(name) is None)
-        and (found := _format_search_results(topic, args.prog))
+        and (found := _format_search_results(topic, args.prog, code_entries))
     ):
         say(found)
+        return EXIT_OK
     else:
         say(
             _glossary_text(
                 topic, args.prog, (*page_files_with_aliases(), *stems, *commands.parsers)
             )
         )
+    for entry in code_entries:
+        say(f"\n{_format_result(entry, args.prog)}")
     return EXIT_OK
 
 
@@ -175,14 +180,19 @@ def _show_manual_file(path: Path, prog: str, footer: str = "") -> None:
     show_page(path.read_text(encoding="utf-8") + footer, prog, name)
 
 
-def _format_search_results(query: str, prog: str) -> str:
-    """Return the list of the sections that mention `query`, or an empty string if there are none."""
-    results = search_manual(query)
-    entries = [
-        f"{wrap_to_terminal(f'{each.heading} ({prog} help {each.page})')}\n"
-        + format_entry("", each.excerpt, 2)
-        for each in results[:SEARCH_RESULTS_MAX]
-    ]
+def _format_result(result: SearchResult, prog: str) -> str:
+    title = wrap_to_terminal(f"{result.heading} ({prog} help {result.page})")
+    return f"{title}\n{format_entry('', result.excerpt, 2)}"
+
+
+def _format_search_results(query: str, prog: str, code_entries: list[SearchResult]) -> str:
+    """List `code_entries`, and then the other sections that mention `query`. Return an empty string
+    if there is nothing to list.
+    """
+    listed = {(entry.page, entry.heading) for entry in code_entries}
+    results = [each for each in search_manual(query) if (each.page, each.heading) not in listed]
+    shown = code_entries + results[:SEARCH_RESULTS_MAX]
+    entries = [_format_result(each, prog) for each in shown]
     if len(results) > SEARCH_RESULTS_MAX:
         more = f"Showing {SEARCH_RESULTS_MAX} of {len(results)} sections. Add a word to narrow the search."
         entries.append(wrap_to_terminal(more))
