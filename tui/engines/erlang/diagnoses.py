@@ -428,7 +428,7 @@ _RABBITMQ: Final = Section(
         Diagnosis(
             "copies-missing",
             ("rabbitmq-replica-removed",),
-            "affected",
+            "at-risk",
             "Some queues count a replica on a broker that has left the cluster.",
         ),
     ),

@@ -14,6 +14,7 @@ from tests.tui.engines.erlang.rabbitmq.recorded import (
     replay_node,
 )
 from tests.tui.engines.erlang.scenarios import SLOW_SERVER
+from tui.engines.erlang.diagnoses import DIAGNOSES
 from tui.engines.erlang.dist.terms import Atom, Map, Pid, encode_term
 from tui.engines.erlang.health.versions import version_notices
 from tui.engines.erlang.node_details import NodeResponses
@@ -368,4 +369,5 @@ async def test_queue_that_lists_a_removed_broker_is_reported():
     answers = {n: with_broker(s, members=members) for n, s in (await replay("one_down")).items()}
     (finding,) = [each for each in findings_for(answers) if each.code == "copies-missing"]
     assert finding.subcode == "rabbitmq-replica-removed"
+    assert DIAGNOSES.effect_of(finding) == "at-risk"
     assert MQ3 in finding.next_step
