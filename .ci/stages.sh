@@ -1,4 +1,4 @@
-# The stages of .ci/run and .ci/full. docs/contributing/testing.md describes them.
+# The stages of .ci/run and .ci/full.
 . .ci/common.sh
 . .ci/runner.sh
 
