@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from random import Random
-from typing import Final
 
 from cluster.config import HyParViewConfig, PlumtreeConfig
 from cluster.experiments.overlay.broadcast import Flooding, Plumtree
