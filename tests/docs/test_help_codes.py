@@ -56,6 +56,7 @@ def test_help_prints_the_meaning_of_every_code(
     for row in rows:
         cells = row.split(" | ")
         for code in re.findall(r"`([^`]+)`", cells[column]):
-            if letters(cells[-1]) not in help_output(code.replace("*", "-start"), capsys):
+            output = help_output(code.replace("*", "-start"), capsys)
+            if letters(cells[-1]) not in output:
                 missing.append(code)
     assert missing == []
