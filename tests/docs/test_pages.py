@@ -35,6 +35,14 @@ def test_index_lists_every_page() -> None:
     assert pages - {"README.md", *listed} == set()
 
 
+def test_architecture_tables_name_every_package() -> None:
+    rows = re.findall(r"(?m)^\|.*", (ROOT / "ARCHITECTURE.md").read_text("utf-8"))
+    named = set(re.findall(r"(\w+)/", "".join(rows)))
+    for folder in ("cluster", "tui", "talk"):
+        packages = {file.parent.name for file in (ROOT / folder).rglob("__init__.py")}
+        assert packages - named == set()
+
+
 def test_every_alias_names_a_page() -> None:
     assert set(ALIASES.values()) - set(page_files()) == set()
 
