@@ -14,6 +14,7 @@ from typing import Final
 
 import pytest
 
+from tests.docs.printed_commands import DOCS, shell_commands
 from tests.tui.engines.cassandra.recorded import Recorded
 from tests.tui.engines.couchdb.fake import C4, PASSWORD, fake_cluster
 from tests.tui.engines.couchdb.inspector import alarms, inspecting
@@ -22,10 +23,13 @@ from tui.recording.rec_format import TimelineStatus
 from tui.scene import Scene
 
 ROOT: Final = Path(__file__).parents[2]
-MIX_CHECK: Final = (
-    "mix tests/cli/mix/shop --workload tests/cli/mix/shop/workload.exs --check --timeout 8 "
-    "--inject 3 partition n3 --inject 13 heal"
-)
+MIX_PAGE: Final = "guide/test-an-elixir-app.md"
+
+
+def mix_check_command() -> list[str]:
+    """Return the arguments of the guide's command that injects its faults without a keyboard."""
+    commands = shell_commands((DOCS / MIX_PAGE).read_text("utf-8"))
+    return next(command for command in commands if "--inject" in command)
 
 
 def final_scene(path: Path) -> Scene:
@@ -41,7 +45,7 @@ def mix_scene() -> Scene:
     print("Running `mix --check`, which is expected to report lost writes", flush=True)
     with tempfile.TemporaryDirectory() as directory:
         path = Path(directory, "shop.rec")
-        command = [sys.executable, "masterless.py", *MIX_CHECK.split(), "--record", str(path)]
+        command = [sys.executable, "masterless.py", *mix_check_command(), "--record", str(path)]
         # The failed check keeps its logs in TMPDIR.
         environment = {**os.environ, "TMPDIR": directory}
         subprocess.run(command, cwd=ROOT, env=environment, check=False)

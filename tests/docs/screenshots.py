@@ -1,13 +1,14 @@
 """Generates the screenshots in docs/images: `python -m tests.docs.screenshots`.
 
 The product's own painters draw each screen. Most screens show a seeded simulation, which follows the
-steps of docs/getting-started.md or the scenario of a concept page. The README's animation, the slide
+steps of a guide page or the scenario of a concept page. The README's animation, the slide
 and `elixir.svg` show recordings of real nodes. The picture of `mix` runs real nodes, so it needs Elixir.
 """
 
 from __future__ import annotations
 
 import asyncio
+import re
 import shutil
 from collections.abc import Iterator
 from pathlib import Path
@@ -35,6 +36,7 @@ from cluster.values.members import NodeId
 from cluster.values.steps import StepState, parse_step
 from talk.site.manual import SCENARIO
 from tests.docs.external_screenshots import cassandra_scene, couchdb_scene, final_scene, mix_scene
+from tests.docs.printed_commands import command_above, option_value, text_above, typed_commands
 from tests.docs.talk_screenshots import talk_frames
 from tests.tui.export.readme_animation import PICTURE, readme_animation
 from tui.dashboard.key_operations import choose_coordinator
@@ -94,14 +96,22 @@ class Tutorial:
     def inject(self, fault: FaultCommand, node: NodeId) -> None:
         self._send(parse_fault(f"{fault} {node}"))
 
+    def enter(self, command: str, selected: NodeId | None = None) -> None:
+        """Run a `put` or a fault, as typed at the dashboard's prompt."""
+        if command.startswith("put "):
+            _, key, value = command.split(maxsplit=2)
+            self.put(key, value, selected)
+        else:
+            self._send(parse_fault(command))
+
     def follow(self, key: str) -> None:
         self._send(ObserveKey(key))
 
-    def put(self, key: str, value: str) -> str:
+    def put(self, key: str, value: str, selected: NodeId | None = None) -> str:
         """Store a key-value pair as the dashboard's `w` shortcut does, and return the message that
         the dashboard displays.
         """
-        node = choose_coordinator(self.view, self.now, key, None)
+        node = choose_coordinator(self.view, self.now, key, selected)
         assert node is not None
         self._operation = KeyOperation("put", key, value, node, self.now)
         self.follow(key)
@@ -165,6 +175,59 @@ def comparison() -> CompareState:
     return CompareState(found={schedule: compare.build_comparison(schedule, SEED, 0, rows)})
 
 
+def split_scenes() -> Iterator[tuple[str, ScreenName, Scene]]:
+    """Enter the commands of "Split the network"."""
+    text = text_above("guide/split-the-network.md", "siblings")
+    split, first_put, second_put, heal = typed_commands(text)
+    first_node, second_node = map(NodeId, re.findall(r"until (n\d) is selected", text))
+    cluster = Tutorial()
+    cluster.run(16 * SECOND)
+    cluster.enter(split)
+    cluster.run(6 * SECOND)
+    yield "split", "home", cluster.scene()
+
+    cluster.enter(first_put, first_node)
+    cluster.enter(second_put, second_node)
+    cluster.enter(heal)
+    cluster.run(8 * SECOND)
+    yield "siblings", "key", replace(cluster.scene(second_node), inspection=cluster.inspect("cart"))
+
+
+def design_scene(picture: str) -> Scene:
+    """Start the demo above a picture of "Compare five designs", and enter the page's faults."""
+    page = "guide/compare-designs.md"
+    architecture = option_value(command_above(page, picture), "--architecture")
+    cluster = Tutorial(replace(DEMO, architecture=architecture))
+    cluster.run(16 * SECOND)
+    _, _, steps = text_above(page, picture).rpartition("./demo.sh")
+    for command in typed_commands(steps):
+        cluster.enter(command)
+        cluster.run(8 * SECOND)
+    return cluster.scene()
+
+
+def stored_key_scene() -> Scene:
+    """Make the first write of "Store your own data", on nodes without a workload."""
+    text = text_above("guide/store-data.md", "keys")
+    (nodes,) = re.findall(r"demo\.sh up (\d+)", text)
+    ((value, key),) = re.findall(r"PUT -d (\w+) \S+/kv/(\w+)", text)
+    cluster = Tutorial(Setup(SEED, nodes=int(nodes), rooms=0, answers_per_s=0))
+    cluster.run(16 * SECOND)
+    cluster.put(key, value, NodeId("n1"))
+    return replace(cluster.scene(), inspection=cluster.inspect(key), operation=None)
+
+
+def gossip_scene() -> Scene:
+    """Pause a node until it is declared dead. A kill would show no gossip, because all simulated
+    peers then time out at the same moment.
+    """
+    cluster = Tutorial()
+    cluster.run(8 * SECOND)
+    cluster.inject("pause", VICTIM)
+    cluster.run(6 * SECOND)
+    return cluster.scene()
+
+
 def scenes() -> Iterator[tuple[str, ScreenName, Scene]]:
     """Yield the file name, the screen name and the dashboard state of each screenshot."""
     cluster = Tutorial()
@@ -174,7 +237,7 @@ def scenes() -> Iterator[tuple[str, ScreenName, Scene]]:
     cluster.inject("kill", VICTIM)
     cluster.run(6 * SECOND)
     yield "kill", "home", cluster.scene(VICTIM)
-    yield "members", "matrix", cluster.scene()
+    yield "members", "matrix", gossip_scene()
     yield "rooms", "rooms", cluster.scene()
 
     cluster.run(6 * SECOND)
@@ -190,10 +253,10 @@ def scenes() -> Iterator[tuple[str, ScreenName, Scene]]:
     yield "write", "home", replace(cluster.scene(), notice=notice)
     yield "ring", "ring", cluster.scene()
     yield "messages", "flow", cluster.scene()
-    yield "keys", "key", replace(cluster.scene(), inspection=cluster.inspect(KEY))
+    yield "keys", "key", stored_key_scene()
     yield "metrics", "plots", cluster.scene()
     yield "node", "node", cluster.scene(VICTIM)
-    yield "compare", "compare", replace(cluster.scene(), compare=comparison())
+    yield "compare", "compare", replace(design_scene("compare"), compare=comparison())
     yield "elixir", "home", final_scene(ELIXIR_RECORDING)
     yield "cassandra", "home", asyncio.run(cassandra_scene())
     yield "couchdb", "home", asyncio.run(couchdb_scene())
@@ -205,15 +268,8 @@ def scenes() -> Iterator[tuple[str, ScreenName, Scene]]:
     cluster.step_through_write(deliveries=2)
     yield "step", "flow", cluster.scene()
 
-    cluster = concept_scenario("conflicts", until_s=14)
-    yield "split", "home", cluster.scene()
-    cluster.run(10 * SECOND)
-    yield (
-        "siblings",
-        "key",
-        replace(cluster.scene(), inspection=cluster.inspect("cart"), followed_key="cart"),
-    )
-    yield "split-brain", "home", concept_scenario("architectures", until_s=16).scene()
+    yield from split_scenes()
+    yield "split-brain", "home", design_scene("split-brain")
     yield "majority", "home", concept_scenario("majority", until_s=16).scene()
 
 

@@ -26,6 +26,7 @@ from talk.stage.measures import MEASURES
 from talk.stage.painting import paint_slide
 from talk.stage.performance import RunningTalk
 from talk.stage.recorded import open_recording
+from tests.docs.printed_commands import command_above, option_value
 from tui.draw.frame import Frame
 from tui.scene import Scene
 
@@ -38,7 +39,8 @@ SIZE: Final = (100, 30)
 async def slide_frames() -> list[Frame]:
     """Play one slide from the bundled rehearsal, and return a frame for each of its steps."""
     deck = open_deck(str(SLIDES / "road.md"), measures=MEASURES, experiment_names=frozenset(PAIRS))
-    index = [slide.title for slide in deck.slides].index(SLIDE_TITLE)
+    index = int(option_value(command_above("guide/give-the-talk.md", "slide"), "--slide")) - 1
+    assert deck.slides[index].title == SLIDE_TITLE, "update --slide in the guide and the README"
     backend = open_recording(SLIDES / deck.fallback, deck, real_time=False)
     frames: list[Frame] = []
 
@@ -73,5 +75,4 @@ async def lesson_frame() -> Frame:
 
 async def talk_frames() -> dict[str, Frame]:
     steps = await slide_frames()
-    during_split = [frame for frame in steps if "SPLIT" in "".join(frame.lines())]
-    return {"slide": during_split[-1], "lesson": await lesson_frame()}
+    return {"slide": steps[-1], "lesson": await lesson_frame()}

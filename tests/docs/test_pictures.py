@@ -1,0 +1,42 @@
+"""The pictures show what their pages promise, and come from the commands on those pages."""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+
+from tests.docs.external_screenshots import MIX_PAGE, mix_check_command
+from tests.docs.printed_commands import DOCS, command_above
+
+
+@pytest.mark.parametrize(
+    ("page", "picture"), [("guide/give-the-talk.md", "slide"), (MIX_PAGE, "mix")]
+)
+def test_readme_prints_the_same_command_as_the_guide(page: str, picture: str) -> None:
+    assert command_above("../README.md", picture) == command_above(page, picture)
+
+
+def test_picture_of_mix_runs_the_project_and_workload_that_are_printed_above_it() -> None:
+    check = mix_check_command()
+    assert check[: check.index("--check")] == command_above(MIX_PAGE, "mix")
+
+
+@pytest.mark.wording
+@pytest.mark.parametrize(
+    ("picture", "pattern"),
+    [
+        ("mix", "DATA LOSS.*a second :cart starts"),
+        ("messages", "ack: copy 2.*quorum: 2 of 3.*ack, after the result"),
+        ("write", "ack: copy 2.*quorum: 2 of 3.*late"),
+        ("members", "n4 is dead.*gossip from"),
+        ("slide", r"\d+ lost, of \d+ answers"),
+        ("split", "NETWORK SPLIT"),
+        ("siblings", "eggs.*tea"),
+        ("split-brain", "(?i)two masters"),
+    ],
+)
+def test_picture_shows_what_its_caption_promises(picture: str, pattern: str) -> None:
+    svg = (DOCS / "images" / f"{picture}.svg").read_text("utf-8")
+    words = re.sub(r"<[^>]*>", " ", svg).split()
+    assert re.search(pattern, " ".join(words))
