@@ -20,7 +20,7 @@ from cluster.store.hints import Hints
 from cluster.store.operations import Operation, WriteRequest
 from cluster.store.transfer import Transfers
 from cluster.store.writes import Writes
-from cluster.values.members import MemberState, NodeId, supersedes
+from cluster.values.members import MemberState, NodeId
 
 
 @contextmanager
@@ -61,7 +61,8 @@ def dead_accepted_from_push_pull() -> Generator[None]:
 
     def credulous(self: Membership, claim: Any, via: Any, teller: Any) -> None:
         dead = via == "pushpull" and claim.state is MemberState.DEAD and claim.name != self.me
-        if dead and supersedes(claim, self.claims.get(claim.name)):
+        known = self.claims.get(claim.name)
+        if dead and (known is None or claim.precedence_key > known.precedence_key):
             getattr(self, "_apply_update")(claim, via, teller)  # noqa: B009
         else:
             honest(self, claim, via, teller)

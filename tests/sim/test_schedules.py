@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from typing import get_args
+
 import pytest
 from msgspec.structs import replace
 
 from cluster.config import DEMO, SECOND
 from cluster.sim.faults import FaultEpisodeInjector, TimedFault, nodes_allowed_to_lose_data
-from cluster.sim.options import NAMES, FaultProfile, options_from_seed
+from cluster.sim.options import FaultProfile, options_from_seed
 from cluster.sim.schedules import fault_rates, generate_faults
 from cluster.sim.simulator import World
 from cluster.values.faults import FAULTS, LastingFault
@@ -15,7 +17,7 @@ from cluster.values.faults import FAULTS, LastingFault
 MINUTE = 60 * SECOND
 
 
-@pytest.mark.parametrize("name", NAMES)
+@pytest.mark.parametrize("name", get_args(FaultProfile))
 def test_equal_seeds_draw_equal_options_and_schedules(name: FaultProfile) -> None:
     options = options_from_seed(7, name, MINUTE)
     assert options == options_from_seed(7, name, MINUTE)
@@ -24,13 +26,13 @@ def test_equal_seeds_draw_equal_options_and_schedules(name: FaultProfile) -> Non
 
 
 def test_every_schedule_except_calm_injects_faults() -> None:
-    for name in NAMES:
+    for name in get_args(FaultProfile):
         hurt = sum(len(generate_faults(options_from_seed(seed, name, MINUTE))) for seed in range(5))
         assert bool(hurt) == (name != "calm"), name
 
 
 def test_hell_includes_every_fault_kind() -> None:
-    everything = {family.kind for name in NAMES for family in fault_rates(name)}
+    everything = {family.kind for name in get_args(FaultProfile) for family in fault_rates(name)}
     assert {family.kind for family in fault_rates("hell")} == everything
     drawn = {
         e.kind

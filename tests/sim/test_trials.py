@@ -5,12 +5,14 @@ For a longer run, use `test_sweep.py` or `masterless sim --check --seeds 1..2000
 
 from __future__ import annotations
 
+from typing import get_args
+
 import pytest
 
 from cluster.config import SECOND
 from cluster.facts import Fact, RoomStarted
 from cluster.sim.invariants.rooms import room_processes
-from cluster.sim.options import NAMES, REPORTED_FAILURE_NODES, FaultProfile, options_from_seed
+from cluster.sim.options import REPORTED_FAILURE_NODES, FaultProfile, options_from_seed
 from cluster.sim.schedules import REPORTED_FAILURES, generate_faults
 from cluster.sim.trial import Trial
 
@@ -19,7 +21,9 @@ ROOMS = 12
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("faults", [name for name in NAMES if name not in ("voters", "restarts")])
+@pytest.mark.parametrize(
+    "faults", [name for name in get_args(FaultProfile) if name not in ("voters", "restarts")]
+)
 @pytest.mark.parametrize("seed", range(1, 9))
 def test_no_invariant_breaks(faults: FaultProfile, seed: int) -> None:
     rooms = ROOMS * (seed % 2)

@@ -10,12 +10,13 @@ import sys
 from errno import ENOSPC
 from functools import cache
 from pathlib import Path
+from typing import get_args
 
 import pytest
 from msgspec.structs import replace
 
 from cluster.config import SECOND
-from cluster.sim.options import NAMES
+from cluster.sim.options import FaultProfile
 from cluster.sim.trial import (
     FailureShrinker,
     InvariantViolation,
@@ -42,7 +43,7 @@ def run(*words: str) -> subprocess.CompletedProcess[str]:
 
 
 def test_command_accepts_every_named_schedule() -> None:
-    assert SCHEDULES == NAMES
+    assert get_args(FaultProfile) == SCHEDULES
 
 
 def test_full_disk_leaves_existing_history_files_intact(

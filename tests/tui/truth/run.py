@@ -14,7 +14,7 @@ from cluster.facts import MessageReceived, MessageSent
 from cluster.sim.faults import TimedFault
 from cluster.sim.interactive.commands import Setup
 from cluster.sim.interactive.session import HARMLESS, InteractiveSim
-from cluster.sim.options import LOSSY_SCHEDULES, NAMES, REPORTED_FAILURE_NODES
+from cluster.sim.options import LOSSY_SCHEDULES, REPORTED_FAILURE_NODES, FaultProfile
 from cluster.sim.simulator import START
 from cluster.store.ring import Ring, partition_of
 from cluster.values.members import NodeId
@@ -60,7 +60,9 @@ def setup_of(seed: int) -> Setup:
     """Return the simulation settings for a seed. Any 100 consecutive seeds cover every combination
     of architecture and fault schedule.
     """
-    names = [name for name in NAMES if name != "restarts"]  # `draw_wipes` covers such outages.
+    names = [
+        name for name in get_args(FaultProfile) if name != "restarts"
+    ]  # `draw_wipes` covers such outages.
     faults = names[seed % len(names)]
     nodes = REPORTED_FAILURE_NODES.get(faults) or Random(seed).choice((3, 5, 5))
     architecture = ARCHITECTURES[(seed + seed // len(names)) % len(ARCHITECTURES)]
