@@ -11,9 +11,10 @@ from __future__ import annotations
 import argparse
 import time
 from itertools import product
+from typing import get_args
 
 from cluster.config import SECOND
-from cluster.sim.options import NAMES, options_from_seed
+from cluster.sim.options import FaultProfile, options_from_seed
 from cluster.sim.trial import run_trial
 
 ARCHITECTURES = ("masterless", "majority")
@@ -24,7 +25,10 @@ def main() -> int:
     parser.add_argument("first", type=int)
     parser.add_argument("last", type=int)
     parser.add_argument(
-        "--faults", nargs="+", choices=NAMES, default=("pauses", "hangs", "hell", "repeats")
+        "--faults",
+        nargs="+",
+        choices=get_args(FaultProfile),
+        default=("pauses", "hangs", "hell", "repeats"),
     )
     parser.add_argument("--architecture", nargs="+", choices=ARCHITECTURES, default=ARCHITECTURES)
     parser.add_argument("--seconds", type=int, default=30, help="duration of the faults")
