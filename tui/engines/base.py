@@ -155,8 +155,9 @@ class PollingAdapter(ABC, Generic[Reply]):
 
     async def look(self, every_us: int) -> Poll:
         """Poll the cluster once."""
+        responded = await self.poller.poll_due_endpoints()
         self._retry_with_renewed_password()
-        poll = await self.report(await self.poller.poll_due_endpoints(), every_us)
+        poll = await self.report(responded, every_us)
         logs = {
             self.name_of(e): e.connection_log
             for e in self.poller.endpoints

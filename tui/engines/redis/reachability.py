@@ -15,6 +15,7 @@ from msgspec.structs import replace
 from cluster.client.connections import connects_without_remapping, open_streams
 from cluster.values.findings import OUT_OF_REACH, Finding
 from cluster.values.members import Address, MemberState, NodeId
+from cluster.values.observed import SkippedCheck
 from tui.engines.addresses import format_address
 from tui.engines.checks import unreachable_members_finding
 from tui.engines.errors import PollError
@@ -212,6 +213,19 @@ def check_passwords(
         subcode = "password-not-set"
     finding = rejected_queries_finding(subcode, f"{short}, {others}", short, step)
     return (replace(finding, impact=impact, nodes=tuple(minority)),)
+
+
+def untried_password_checks(
+    endpoints: Mapping[NodeId, RedisEndpoint], options: Mapping[str, Any]
+) -> tuple[SkippedCheck, ...]:
+    """Report the working nodes among `endpoints`, which were logged in with an earlier password. A
+    connection outlives a change of the password, so these nodes might now require either password.
+    """
+    names = sorted(name for name, e in endpoints.items() if e.reply and e.error is None)
+    if not names or "username" in options:
+        return ()
+    reason = "the open connections use the old password; restart masterless to log in again"
+    return (SkippedCheck("the new password", reason, tuple(names)),)
 
 
 def announced_addresses(node: NodeEntry, *, prefer_hostname: bool) -> tuple[Address, ...]:

@@ -404,3 +404,39 @@ async def test_watch_logs_in_again_with_a_renewed_password(
         file.write_text("new")
         await watcher.until("a new login", lambda: source.failure is None, within_s=15)
     assert servers.say(port, "ACL", "LOG").split()[:4] == ["count", "1", "reason", "auth"]
+
+
+@real
+@needs_redis
+async def test_half_finished_password_rotation_is_unverified(
+    servers: Servers, tmp_path: Path
+) -> None:
+    ports = [
+        servers.begin("user admin on >admin +@all", "repl-diskless-sync-delay 0") for _ in range(6)
+    ]
+    servers.found()
+
+    def require(password: str, port: int) -> None:
+        login = "--user", "admin", "--pass", "admin"
+        servers.say(port, *login, "CONFIG", "SET", "requirepass", password)
+        servers.say(port, *login, "CLIENT", "KILL", "TYPE", "normal")
+
+    file = tmp_path / "password"
+    file.write_text("old")
+    for port in ports:
+        require("old", port)
+    async with watching(f"redis://127.0.0.1:{ports[0]}?password-file={file}") as watcher:
+
+        def unverified_nodes() -> set[str]:
+            return {
+                n for check in build_status(watcher.view, now()).unverified for n in check.nodes
+            }
+
+        await watcher.until("health", lambda: watcher.is_healthy(6))
+        file.write_text("new")
+        require("new", ports[0])
+        remaining = {f"r{port}" for port in ports[1:]}
+        await watcher.until("the old logins", lambda: unverified_nodes() == remaining, within_s=30)
+        for port in ports[1:]:
+            require("new", port)
+        await watcher.until("health", lambda: watcher.is_healthy(6) and not unverified_nodes())
