@@ -96,7 +96,7 @@ class PolledNodeBuilder:
             else (),
             keys=keys,
             operations_per_s=server.rates.get("commands" if own.slots else "lookups", 0.0),
-            extras=tuple(self._detail_rows(server, own)),
+            extras=tuple(self._detail_rows(server, own, unresponsive_ids)),
             resident_bytes=int_or_zero(info.get("used_memory_rss", "")),
             last_contact={
                 names[line.id]: line.last_pong_us for line in server.lines if line.last_pong_us
@@ -129,11 +129,16 @@ class PolledNodeBuilder:
             self._tables[key] = build_ring_table(server.lines, self.names.by_id, self.last_masters)
         return self._tables[key]
 
-    def _detail_rows(self, server: RedisServer, own: NodeEntry) -> list[DetailRow]:
+    def _detail_rows(
+        self, server: RedisServer, own: NodeEntry, unresponsive_ids: Collection[str]
+    ) -> list[DetailRow]:
         """Return the Redis-specific rows of a node's details."""
         names, info, rates = self.names.by_id, server.info, server.rates
         slot_count = sum(last - first + 1 for first, last in own.slots)
-        role = "copying from" if server.syncing else "replica of"
+        is_copying = (
+            info.get("master_sync_in_progress") == "1" and own.master not in unresponsive_ids
+        )
+        role = "copying from" if is_copying else "replica of"
         master = names.get(own.master, own.master[:8])
         details = [(role, master) if own.master else ("master of", counted(slot_count, "slot"))]
         for direction, peer, _ in own.moving:
@@ -148,6 +153,12 @@ class PolledNodeBuilder:
             details.append(("its master's link", info["master_link_status"]))
         backlog = int_or_zero(info.get("repl_backlog_size", "")) or BACKLOG
         shard = [line for line in server.lines if line.master == own.id]
+        # The offset of a replica that is silent or hasn't synchronized doesn't show its lag.
+        shard = [
+            line
+            for line in shard
+            if line.id not in unresponsive_ids and not self._is_syncing(line.id)
+        ]
         ids = (own.id, own.master, *(line.id for line in shard))
         offsets = {id_: self._replication_offset_of(id_, server) for id_ in ids}
         lag_rows = replication_rows(own, shard, offsets, names, backlog)
@@ -164,6 +175,9 @@ class PolledNodeBuilder:
         if "messages" in rates:
             details.append(("bus messages", f"{rates['messages']:,.0f}/s"))
         return details + bus_queue_rows(server.bus_queues, names)
+
+    def _is_syncing(self, node_id: str) -> bool:
+        return node_id in self._servers and self._servers[node_id].syncing
 
     def _replication_offset_of(
         self, node_id: str, observer: RedisServer

@@ -223,7 +223,7 @@ def _failover_forecasts(scene: Scene) -> list[TimedForecast]:
     start = {name: finding.code for finding in view.adapter_findings for name in finding.must_start}
     table = most_common_ring(view.nodes, now)
     result = "its slots are served again, from" if table and table.slots else "it rejoins with"
-    outcome = f"{result} the data on its disk"
+    outcome = f"{result} any data on its disk"
     due = [
         (now + _UNSCHEDULED_US, EventForecast(f"once {name} is back", _BACK.get(code, outcome)))
         for name, code in sorted(start.items())

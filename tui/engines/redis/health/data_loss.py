@@ -18,7 +18,7 @@ from cluster.values.findings import Finding
 from tui.engines.findings import CandidateFinding
 from tui.engines.redis.replies import InfoFields, int_or_zero, keyspace_lines, parse_call_count
 from tui.engines.redis.slots import FEW_KEYS, PollResult, format_slots_with_verb, merge_slot_ranges
-from tui.view.format import counted, format_bytes, joined
+from tui.view.format import counted, format_bytes, joined, with_verb
 
 YOUNG_S: Final = 3_600
 """Only a process that is younger than this is reported as having restarted without its keys."""
@@ -333,6 +333,9 @@ def _empty_restart_finding(
     names = tuple(poll.names_of(ids))
     since = min(keys[id_].started_at for id_ in ids)
     short = f"{joined(names)} restarted without data"
+    if any("cmdstat_cluster|failover" in poll.info_of(id_) for id_ in ids):
+        short = f"{with_verb(names, 'was', 'were')} promoted without data"
+        since = 0  # Redis doesn't report the time of a failover.
     cause = f"{short}, {evidence_text}"
     # This advice is more useful than the comparison with other masters.
     if step := rdb_backup_advice(poll, ids):

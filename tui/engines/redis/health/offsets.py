@@ -102,6 +102,15 @@ class OffsetTracker:
 def _as_incomplete(poll: PollResult, line: NodeEntry, replica: Replica) -> Replica | None:
     """Return the state of a replica that hasn't completed a sync, or None for any other replica."""
     own = poll.answers.get(line.id)
+    is_master_down = line.master in poll.outages or poll.is_dead(line.master)
+    if (
+        own is not None
+        and is_master_down
+        and (is_syncing(poll, own) or data_age_s(own.info) == inf)
+    ):
+        # The master's own finding explains the outage, so this state raises no further alarm.
+        reason = "its master became unavailable before a sync finished"
+        return replace(replica, state="behind", reason=reason, is_recovering=True, is_idle=True)
     if is_loading_sync(poll, line) or (own is not None and is_syncing(poll, own)):
         reason = "it hasn't finished its sync"
         return replace(replica, state="behind", reason=reason, is_recovering=True)

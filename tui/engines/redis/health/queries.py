@@ -159,7 +159,9 @@ def check_unresponsive_masters(poll: PollResult) -> Iterator[CandidateFinding]:
         )
         unnoticed = unnoticed and outage in SILENT_OUTAGES
         short = f"{joined(names)} {OUTAGE_TEXT[outage][len(ids) > 1]}"
-        cause = f"{short}, but no peer has detected it yet" if unnoticed else short
+        cause = short
+        if unnoticed and not any(map(poll.is_suspected_by_any_peer, ids)):
+            cause = f"{short}, but no peer has detected it yet"
         ranges = poll.slots_of(ids)
         impact = f"{format_slots_with_verb(ranges, 'is', 'are')} not served"
         certain = outage in ("refused", "wrong-address", *BUSY_OUTAGES)

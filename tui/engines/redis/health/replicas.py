@@ -77,7 +77,7 @@ def check_storage(poll: PollResult) -> Iterator[CandidateFinding]:
         if answer.own_entry.master and is_replica_paused(info):
             finding = Finding(
                 "copies-missing", f"{name} doesn't apply its master's writes", "its clients are paused",
-                (name,), next_step="run CLIENT UNPAUSE there", subcode="replica-client-pause",
+                (name,), next_step=f"run CLIENT UNPAUSE on {name}", subcode="replica-client-pause",
             )  # fmt: skip
             yield CandidateFinding(finding, LASTS_US // 2)
 

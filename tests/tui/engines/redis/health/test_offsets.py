@@ -131,3 +131,15 @@ async def test_prediction_limits_the_loss_only_with_a_current_replica(cluster, o
     lines = status_text(replace(cluster.observations[-1].status, without=without))
     assert sum(line.startswith("  Warning: Persistence") for line in lines) == 1
     assert sum("assum" in line for line in lines) == is_bounded
+
+
+@pytest.mark.parametrize("in_progress", ["0", "1"])
+async def test_replica_is_not_syncing_from_a_master_that_is_down(cluster, in_progress) -> None:
+    never_synced = {"master_sync_in_progress": in_progress, "master_link_down_since_seconds": "-1"}
+    cluster.answers[REPLICA].info |= SYNCING | never_synced
+    await cluster.look()
+    del cluster.answers[MASTER]
+    await diagnose(cluster)
+    (replica,) = [node for node in (await cluster.look()).nodes if node.name == "r7804"]
+    assert replica.says.get("replica state") == "outdated"
+    assert "copying from" not in replica.says
