@@ -29,6 +29,7 @@ from tui.cli.text.status_report import (
     RuleStatus,
     Status,
 )
+from tui.status.details.detail_labels import display_label
 from tui.status.health.checks.members import member_state_text
 from tui.status.health.checks.replication import REPLICA_ALARMS
 from tui.status.health.findings import assess_health
@@ -228,7 +229,9 @@ def _node_rows(report: Status) -> list[list[str]]:
         for row, node in zip(rows[1:], report.nodes, strict=True):
             tags = [f"{key}={value}" for key, value in node.tags.items()]
             metrics = [
-                f"{label} {value}" for label, value in node.says.items() if label != REPLICA_STATE
+                f"{display_label(label)} {value}"
+                for label, value in node.says.items()
+                if label != REPLICA_STATE
             ]
             row.append(", ".join([*tags[:DETAILS_MAX], *metrics[:DETAILS_MAX]]))
     return rows

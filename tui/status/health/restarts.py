@@ -100,10 +100,14 @@ def failure_notes(requirement: Requirement) -> list[str]:
 
 
 def serves_despite_failures(view: ClusterView, now: int) -> bool:
-    """Return whether absent nodes are the only problem of a masterless cluster, and the reporting
-    nodes are enough for all reads and writes.
+    """Return whether absent nodes are the only problem of a cluster, and the reporting nodes are
+    enough for all reads and writes. An adapter's alarms make that claim themselves.
     """
-    if engine_info(view) is not None or architecture_of(view) != "masterless":
+    if engine_info(view) is None and architecture_of(view) != "masterless":
+        return False
+    if any(finding.alarm for finding in view.adapter_findings):
+        return False
+    if not assess_health(view, now).evidence.service:
         return False
     problems = alarms(view, now)
     if not problems or not all(map(is_member_state, problems)):

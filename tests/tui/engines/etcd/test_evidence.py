@@ -11,6 +11,7 @@ import pytest
 
 from tests.tui.engines.etcd.recorded import Recorded
 from tests.tui.engines.etcd.scenarios import AT_N1, AT_N2, AT_N3, kill, part, shorten
+from tui.cli.text.status import summary_lines
 from tui.cli.text.status_report import predict_outage
 from tui.engines.etcd.client import MEMBERS, RANGE, STATUS
 from tui.engines.poll import Poll
@@ -137,3 +138,18 @@ async def test_token_is_renewed_after_a_change_of_roles(cluster: Recorded, monke
     assert (await cluster.look(1)).verified
     cluster.token, cluster.token_error = "second", "revision of auth store is old"
     assert (await cluster.look(1)).verified
+
+
+@pytest.mark.wording
+async def test_dead_learner_neither_stops_service_nor_helps_an_election(cluster: Recorded) -> None:
+    for answers in cluster.answers.values():
+        answers[MEMBERS] = answers[MEMBERS].replace('"name":"n3"', '"name":"n3","isLearner":true')
+    kill(cluster, AT_N3)
+    await cluster.look(4)
+    seen = cluster.observations[-1]
+    assert summary_lines(seen.view, seen.poll.at)[0].startswith("Still serving")
+    for answers in cluster.answers.values():
+        answers[STATUS] = re.sub(r'"leader":"\d+",', "", answers[STATUS])
+    reason = (await cluster.look(4)).reasons[0]
+    assert reason.subcode == "no-leader"
+    assert "n3" not in reason.next_step

@@ -49,7 +49,8 @@ def check_quorum(poll: PollResult) -> Iterator[CandidateFinding]:
         finding = Finding(
             "queries-refused", REFUSED_ALL, cause, names, short_cause=short, subcode="no-leader"
         )
-        if stopped := poll.names_of(poll.down - poll.hung - poll.replaced):
+        stopped_voters = poll.down.intersection(poll.voters) - poll.hung - poll.replaced
+        if stopped := poll.names_of(stopped_voters):
             finding = replace(finding, next_step=f"if this lasts, start {join_with_or(stopped)}")
         yield CandidateFinding(finding, ELECTION_US, report_at_once=True)
 

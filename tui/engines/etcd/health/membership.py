@@ -101,7 +101,7 @@ def check_past_leader_changes(poll: PollResult) -> Iterator[CandidateFinding]:
         impact = f"{name} has seen {changes:,} leader changes since it started"
         finding = Finding(
             "leader-changed", impact, nodes=(name,), since=started_at, alarm=False, subcode="since-start",
-            next_step="run status --watch to see whether they continue",
+            next_step="look up the times of the elections in its log",
         )  # fmt: skip
         yield CandidateFinding(finding)
 
