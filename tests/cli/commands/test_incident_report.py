@@ -178,3 +178,10 @@ def test_stalls_with_different_alarms_are_one_kind_of_incident() -> None:
         polls += [None] * 5 + [replace(FULL, code=code)] * 2
     lines = incident_report(read_history(PolledTimeline(*polls, None)), [])
     assert sum(line.startswith("## Summary: 3 ") for line in lines) == 1
+
+
+@pytest.mark.wording
+def test_open_incident_names_what_remains_after_its_worst_impact() -> None:
+    lasting = Finding("copies-missing", "One copy is left")
+    lines = incident_report(read_history(PolledTimeline(None, FULL, FULL, lasting, lasting)), [])
+    assert "- **Still open:** One copy is left. The worst impact has ended." in lines

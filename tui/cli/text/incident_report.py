@@ -176,6 +176,9 @@ def _section(history: RecordedHistory, episode: _Episode) -> Iterator[str]:
         _, start, end, length = _impact_row(worst, history.end_us)
         period = f"{start} until {end}" if worst[-1].ended else f"since {start}"
         yield f"- **Worst impact:** {period} ({length})"
+        remaining = [each for each in impacts if not each.ended]
+        if remaining and worst[-1].ended:
+            yield f"- **Still open:** {_escape(remaining[0].impact)}. The worst impact has ended."
 
     alike: dict[str, list[Impact]] = {}
     for impact in impacts:
