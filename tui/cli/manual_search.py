@@ -15,6 +15,8 @@ _HEADING_WEIGHT: Final = 10
 """The number of matches in the text that a match in the heading or the page's name is worth."""
 _CODE_PAGES: Final = ("reference/status", "reference/subcodes", "reference/http-api")
 """The generated pages that have tables of codes."""
+_SOURCE_PAGE: Final = "reference/rule-tests"
+"""The page that only quotes tests. Its results come last, because its headings are long names."""
 _PageHeadingText = tuple[str, str, str]
 
 
@@ -80,7 +82,7 @@ def _search(sections: list[_PageHeadingText], phrases: list[str]) -> list[Search
             results.append(
                 SearchResult(page, heading, _excerpt_around_match(text, patterns[0]), score)
             )
-    return sorted(results, key=lambda result: -result.score)
+    return sorted(results, key=lambda result: (result.page == _SOURCE_PAGE, -result.score))
 
 
 def _phrase_pattern(phrase: str) -> re.Pattern[str]:
