@@ -8,8 +8,9 @@ from contextlib import suppress
 
 from cluster.errors import ExitStatus
 from cluster.runtime.exhaustion import ADVICE, find_exhaustion
-from tui.cli.errors import EXIT_FAILURE, EXIT_OK, CommandError
+from tui.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_USAGE, CommandError
 from tui.cli.output import redirect_to_devnull, warn
+from tui.engines.registry import EngineError
 
 
 def report_failure(error: Exception, prog: str) -> ExitStatus:
@@ -20,6 +21,10 @@ def report_failure(error: Exception, prog: str) -> ExitStatus:
         if shortage is not None:
             warn(ADVICE[shortage.kind])
         return error.code
+    if isinstance(error, EngineError):
+        # A credential file can become invalid after the command's first poll has read it.
+        warn(f"{prog}: {error}")
+        return EXIT_USAGE
     if isinstance(error, BrokenPipeError) and _has_reader_left():
         # The reader closed the pipe, as `| head` does. Commands whose exit status is a result
         # handle this case themselves, with `ignore_broken_pipe`.
