@@ -57,11 +57,16 @@ class Replica(Struct, frozen=True, array_like=True):
     """Whether nothing is known to be copying the missing data to a recovering replica."""
 
     @property
+    def is_catching_up(self) -> bool:
+        """Whether the replica is receiving its missing data for an ordinary reason."""
+        return self.is_recovering and not self.is_idle
+
+    @property
     def label(self) -> str:
         """The word with which every screen and command marks a replica that is behind or diverged."""
         if self.state == "diverged":
             return "diverged"
-        return "catching up" if self.is_recovering and not self.is_idle else "outdated"
+        return "catching up" if self.is_catching_up else "outdated"
 
 
 class Caveat(Struct, frozen=True, array_like=True):

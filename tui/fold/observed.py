@@ -105,7 +105,7 @@ def _describe_replica_change(old: Evidence | None, new: Evidence | None) -> Phra
 def _stalled_replicas(evidence: Evidence) -> dict[NodeId, str]:
     """Return the label of each node that lacks data for another reason than an ordinary catch-up."""
     replicas = (*replicas_in_state(evidence, "behind"), *replicas_in_state(evidence, "diverged"))
-    return {each.node: each.label for each in replicas if not each.is_recovering}
+    return {each.node: each.label for each in replicas if not each.is_catching_up}
 
 
 def _describe_group_change(

@@ -194,7 +194,8 @@ def _paint_unhealthy_list_and_node_grid(
     listed = problems[: box.height // 2]
     for y, name in enumerate(listed, box.y):
         x = _paint_name_and_state(frame, members, name, box.x, y)
-        replicas = members.replicas.get(name, 0)
+        # The partitions of an external system are only a unit for drawing.
+        replicas = 0 if engine_info(members.scene.view) else members.replicas.get(name, 0)
         for detail in (
             _peer_agreement_text(members, name),
             counted(replicas, "replica") if replicas else "",

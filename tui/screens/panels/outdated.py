@@ -25,7 +25,7 @@ def drawn_condition(scene: Scene, name: NodeId) -> Condition:
     replica = outdated_replicas(scene.view).get(name)
     if condition != "up" or replica is None:
         return condition
-    return "joining" if replica.is_recovering else "doubtful"
+    return "joining" if replica.is_catching_up else "doubtful"
 
 
 def outdated_status(scene: Scene, nodes: Collection[NodeId]) -> StyledVariants | None:
@@ -34,7 +34,7 @@ def outdated_status(scene: Scene, nodes: Collection[NodeId]) -> StyledVariants |
     """
     replicas = [each for name, each in outdated_replicas(scene.view).items() if name in nodes]
     diverged = [each for each in replicas if each.state == "diverged"]
-    stalled = [each for each in replicas if not each.is_recovering]
+    stalled = [each for each in replicas if not each.is_catching_up]
     worst = diverged or stalled or replicas
     if not worst:
         return None

@@ -112,6 +112,8 @@ def serves_despite_failures(view: ClusterView, now: int) -> bool:
     problems = alarms(view, now)
     if not problems or not all(map(is_member_state, problems)):
         return False
+    if engine_info(view) is not None and not all(each.clients_served for each in problems):
+        return False
     absent = view.nodes.keys() - member_agreement(view, now).observers
     are_absent = all(absent.issuperset(problem.nodes) for problem in problems)
     return are_absent and predict_stop_impact(view, now, absent).outcome == "safe"
