@@ -21,9 +21,12 @@ ANSWERED_BRIEF: Final = "Serving; "
 
 def uncapitalize(text: str, proper_names: Container[str]) -> str:
     """Lowercase the first letter of `text`, so that it can continue a sentence. Text that starts
-    with a node name is left unchanged.
+    with a node name, or with a name such as RabbitMQ, is left unchanged.
     """
-    return text if text.partition(" ")[0] in proper_names else text[:1].lower() + text[1:]
+    word = text.partition(" ")[0]
+    if word in proper_names or word[1:] != word[1:].lower():
+        return text
+    return text[:1].lower() + text[1:]
 
 
 def as_listed(finding: Finding, findings: Sequence[Finding]) -> Finding:

@@ -22,7 +22,7 @@ from tui.engines.erlang.rabbitmq.state import LogPosition
 from tui.engines.erlang.replies import UnreachableNodes
 from tui.engines.erlang.runtime_state import DistributionSettings, GlobalLock
 from tui.status.state.requirements import replicas_in_state, unmet_requirements
-from tui.status.text.finding_text import describe_finding
+from tui.status.text.finding_text import describe_finding, headline
 
 NO_MAJORITY = [("no-queue-majority", MQ2, MQ3), ("no-metadata-majority", MQ2, MQ3)]
 EXPECTED = {
@@ -364,10 +364,12 @@ async def test_replica_with_a_hung_log_writer_is_behind(process, behind):
     assert [each.node for each in replicas_in_state(evidence_for(answers), "behind")] == behind
 
 
+@pytest.mark.wording
 async def test_queue_that_lists_a_removed_broker_is_reported():
     members = frozenset({MQ1, MQ2})
     answers = {n: with_broker(s, members=members) for n, s in (await replay("one_down")).items()}
     (finding,) = [each for each in findings_for(answers) if each.code == "copies-missing"]
     assert finding.subcode == "rabbitmq-replica-removed"
     assert DIAGNOSES.effect_of(finding) == "at-risk"
+    assert headline(replace(finding, clients_served=True)).endswith(finding.impact)
     assert MQ3 in finding.next_step
