@@ -23,12 +23,12 @@ _TIMED_STATUS: Final = """
 import sys, time, masterless
 import tui.sources.polled, tui.engines.redis.adapter, tui.cli.text.status
 from tui.cli.commands import inspection
-status = inspection.status
+status = inspection.status_command
 def timed(args):
     global started_at
     started_at = time.monotonic()
     return status(args)
-inspection.status = timed
+inspection.status_command = timed
 code = masterless.main(["status", "--json", "redis://10.0.0.11:6379", *sys.argv[1:]])
 print(time.monotonic() - started_at)
 sys.exit(code)
