@@ -34,7 +34,7 @@ def _pair(*others, **attributes):
 
 async def _poll(*agents, closed_ports=0, query=""):
     within_s = (
-        0.2 if any(isinstance(agent, Deaf) for agent in agents) else client.RESPONSE_TIMEOUT_S
+        1.0 if any(isinstance(agent, Deaf) for agent in agents) else client.RESPONSE_TIMEOUT_S
     )
     async with AsyncExitStack() as stack:
         stack.enter_context(patch.object(client, "RESPONSE_TIMEOUT_S", within_s))
