@@ -2,7 +2,9 @@
 
 The way in which a connection fails is evidence for the failure detector: "refused" (nothing listens
 on the port), "timeout" or "closed". A connection that closes unexpectedly is redialled immediately,
-because a refused connection is the fastest reliable sign that a process was killed.
+because a refused connection is the fastest reliable sign that a process was killed. The kernel closes
+the sockets of a killed process one by one, so that attempt can still reach the listening socket. The
+node therefore dials once more if the new connection closes too.
 
 On an encrypted connection, the handshake ends with a `Hello` in each direction, which authenticates
 the names of both nodes. A packet is then sent only if it is meant for the node at the other end.
@@ -68,7 +70,9 @@ IDENTIFY_TIMEOUT_S: Final = 10.0
 STREAMS_MAX: Final = 1_024
 PEERS_MAX: Final = 4_096
 PROVEN_US: Final = SECOND
-"""Minimum lifetime of a connection that is redialled on closing even though it received nothing."""
+"""Lifetime after which a connection counts as working even though it received nothing."""
+REDIALS_MAX: Final = 2
+"""Maximum number of connection attempts that follow the loss of a working connection."""
 
 LossReason = Literal["closed", "refused", "timeout"]
 _DIAL_ERRORS: Final[dict[int | None, str]] = {
@@ -310,6 +314,15 @@ class PeerLinks:
             peer.answers = False  # The peer may restart with an older release.
         if dropped or not is_probe:
             self._events.link_lost(peer.address, reason)
+        if (error or reason) == "closed":
+            self._redial(peer)
+        else:
+            peer.redials_left = 0
+
+    def _redial(self, peer: PeerLink) -> None:
+        if peer.redials_left and not peer.dialling:
+            peer.redials_left -= 1
+            self._dial(peer)
 
     def _record_tcp_failure(self, peer: PeerLink, error: str) -> None:
         peer.heard = False
@@ -358,8 +371,9 @@ class PeerLinks:
         if not stream.heard and not stream.stalled:
             self._record_tcp_failure(peer, reason)
         self._events.link_lost(peer.address, reason)
-        if not peer.dialling and (stream.heard or clock.now() - stream.opened > PROVEN_US):
-            self._dial(peer)
+        if stream.heard or clock.now() - stream.opened > PROVEN_US:
+            peer.redials_left = REDIALS_MAX
+        self._redial(peer)
 
     # --- identifying incoming connections ------------------------------------------------------
 

@@ -33,6 +33,7 @@ class PeerLink:
         "name",
         "not_before",
         "queue",
+        "redials_left",
         "stream",
     )
 
@@ -51,6 +52,8 @@ class PeerLink:
         """Whether a frame has arrived since the last periodic check."""
         self.not_before = 0
         """Earliest time for the next connection attempt after a failure."""
+        self.redials_left = 0
+        """Number of connection attempts that may still follow the loss of a working connection."""
         self.queue: list[tuple[bytes, NodeId]] = []
         """Frames that wait for a connection, each with the only node that may receive it."""
         self._queued_bytes = 0
