@@ -339,7 +339,7 @@ class _Layout(NamedTuple):
         texts = [short_text(entry.finding), self._shortest_cause(entry)]
         if entry.rule.part == "effect":
             texts.append(min(texts[0], entry.finding.impact, key=len))
-        if entry.finding.code == "split-service" and entry.finding.nodes:
+        if entry.finding.code in ("split-service", "client-effect") and entry.finding.nodes:
             texts.append("Some requests fail")  # The names of the rejecting nodes don't fit.
         if not self.form.brief or (self.form.is_dashboard and entry.rule.dashboard == "long"):
             texts.insert(0, long_text(entry.finding))
