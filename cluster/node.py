@@ -236,11 +236,11 @@ class Node:
         self.members.on_alive = self._on_member_alive
         self.members.on_removed = self._mark_partitions_incomplete
         self.members.on_forgotten = self._save_state
+        self.members.send_push_pull = self.view_exchange.push_pull_with_member
         self.view_exchange.on_all_whole = self._save_state
         self.view_exchange.whole = self.transfers.is_complete
         self.view_exchange.has_data = lambda: self.identity.has_data
         self.identity.joining = self.view_exchange.is_joining
-        self.identity.request_member_list = self.view_exchange.push_pull_with_member
         self.identity.on_returned = self.view_exchange.stop_joining
 
     def _connect_loss_callbacks(self) -> None:

@@ -616,6 +616,8 @@ class Majority(ForwardingPolicy):
         self._copy.store_replicated_write(body, election.unsaved_vote_disk_writes(), on_stored)
 
     def _halt_on_divergent_history(self, master: NodeId) -> None:
+        # The push/pull carries this node's origin, so the master can report the missing data.
+        self._members.send_push_pull(master)
         name = self._out.name
         self._out.halt(
             f"{master} leads a cluster that was founded again with empty data directories, and following it "

@@ -98,8 +98,6 @@ class ClusterIdentity:
         self._started_to_join = False
         self._booted_at = 0
         self._pending_return: _PendingReturn | None = None
-        self.request_member_list: Callable[[NodeId], None] = lambda _name: None
-        """Callback that sends a push/pull to a peer."""
         self.on_returned: Callable[[], None] = lambda: None
         """Callback for when this node returns to a cluster that knew its earlier disk."""
         self.joining: Callable[[], bool] = lambda: False
@@ -265,7 +263,7 @@ class ClusterIdentity:
         peers = self._members.claims.keys() - {self._out.name}
         self._pending_return = _PendingReturn(event, self._out.now + CONFIRMATION_TIMEOUT_US, peers)
         for name in sorted(peers):
-            self.request_member_list(name)
+            self._members.send_push_pull(name)
         return earlier is None
 
     def on_push_pull(self, packet: Packet, view: PushPull) -> PacketReceived | None:

@@ -109,6 +109,8 @@ class Membership:
         """Callback that receives the name of a peer that sent an incorrect or outdated membership
         record for this node.
         """
+        self.send_push_pull: Callable[[NodeId], None] = lambda _name: None
+        """Callback that sends a push/pull to a member."""
 
     # --- queries ------------------------------------------------------------------------------
 

@@ -143,6 +143,14 @@ def test_history_that_never_served_is_replaced_but_one_that_served_is_kept():
     assert node.halts == ["other-history"]
 
 
+def test_node_sends_its_origin_to_the_master_before_it_halts_for_another_history():
+    node = follower()
+    node.sends(PushPull)
+    heartbeat(node, C, term=2, origin=ORIGIN + 1)
+    assert node.expect(PushPull, C).origin == ORIGIN
+    assert node.halts == ["other-history"]
+
+
 @pytest.mark.parametrize(
     ("voter", "fields"),
     [

@@ -12,9 +12,11 @@ from tests.sim.restart_sweep import run_seed
 
 FAILOVER_SEED, PRIMARY_SEED = 122, 21
 """Seeds in which an empty master meets followers with data, and in which two clusters form."""
+MAJORITY_SEED = 863
+"""A seed in which a survivor is running while the other founders create a second cluster."""
 
 
-@pytest.mark.parametrize("number", [FAILOVER_SEED, PRIMARY_SEED, 3, 4, 5])
+@pytest.mark.parametrize("number", [FAILOVER_SEED, PRIMARY_SEED, MAJORITY_SEED, 3, 4, 5])
 def test_surviving_writes_are_kept_or_their_loss_is_reported(number: int) -> None:
     results = run_seed(number).results
     assert results["kept"] + results["reported"] + results["unavailable"] > 0
