@@ -89,6 +89,13 @@ def test_fallback_node_does_not_count_towards_the_primary_quorum():
     assert node.reply().replicas == (A, D, B)
 
 
+def test_write_is_not_stored_if_too_few_replicas_are_reachable_for_the_primary_quorum():
+    node = ScriptedNode(members=(A, B, C))
+    node.mark(C, DEAD)
+    node.ask(replace(PUT, pw=3))
+    assert (node.reply().error, node.stored()) == ("no quorum", EMPTY)
+
+
 def test_slow_replica_gets_a_fallback_node_even_after_the_response():
     node, number = writing()
     node.receive(B, ReplicaWritten(number))
