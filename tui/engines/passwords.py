@@ -26,19 +26,20 @@ class Password:
         self._issued_to.add(address)
         return self._text
 
-    def reload(self) -> None:
-        """Read the file again. Keep the password if the file is missing or empty, as it can be
-        while it is replaced.
+    def reload(self) -> str:
+        """Read the file again, and return the password. Keep the password if the file is missing or
+        empty, as it can be while it is replaced.
         """
         if not self._file:
-            return
+            return self._text
         try:
             text = read_password_file(self._file)
         except EngineError:
-            return
+            return self._text
         if text != self._text:
             self._text = text
             self._issued_to.clear()
+        return text
 
     def is_untried(self, address: Address) -> bool:
         """Return whether the file has supplied a password that the node's client doesn't have."""

@@ -121,8 +121,8 @@ class EtcdSession:
         self.has_user = bool(user)
         self._user, self._password = user, password
         self._token = ""
-        self._rejection: EtcdError | None = None
-        """The error with which a member rejected the password. All members share their users."""
+        self.is_password_rejected = False
+        """Whether a member has rejected the password. All members share their users."""
         self._login_lock = asyncio.Lock()
 
     def use_password(self, password: str) -> None:
@@ -131,7 +131,7 @@ class EtcdSession:
         """
         if password != self._password:
             self._password = password
-            self._rejection = None
+            self.is_password_rejected = False
 
     async def request(self, address: Address, path: str, body: bytes | None = None) -> bytes:
         """Send a request and return the response body, logging in first if the member requires it.
@@ -150,13 +150,13 @@ class EtcdSession:
         return response
 
     async def _fetch_auth_token(self, address: Address) -> str:
-        if self._rejection is not None:
-            raise self._rejection.with_traceback(None)
+        if self.is_password_rejected:
+            raise _wrong_password_error(address)
         login = encode({"name": self._user, "password": self._password})
         code, response = await self._http.request(address, LOGIN, login, _REQUIRE_LEADER)
         if code != 200:
             error = self._error_from_response(address, code, response)
-            self._rejection = None if error.retry else error
+            self.is_password_rejected = not error.retry
             raise error
         return decode_json(response, AuthToken).token
 
@@ -186,9 +186,7 @@ class EtcdSession:
                 return EtcdError(detail, "wrong-protocol", "masterless-node")
             return EtcdError(detail, "wrong-protocol")
         if "invalid user ID or password" in text:
-            return EtcdError(
-                f"{address} rejected the user name or password", "auth", "wrong-password"
-            )
+            return _wrong_password_error(address)
         if "authentication is not enabled" in text:
             detail = (
                 f"{address} has authentication disabled, but a user was given; omit the user (check "
@@ -276,6 +274,10 @@ class EtcdSession:
 
     async def close(self) -> None:
         await self._http.close()
+
+
+def _wrong_password_error(address: Address) -> EtcdError:
+    return EtcdError(f"{address} rejected the user name or password", "auth", "wrong-password")
 
 
 def learner_error(address: Address, status: Status | None = None) -> EtcdError:

@@ -47,6 +47,8 @@ class Recorded:
         """The path of every request."""
         self.token = ""
         """The token that requests must carry, or empty if none is required."""
+        self.public_paths = {etcd_member.METRICS}
+        """The paths that need no token. In etcd 3.4, they include the status and the member list."""
         self.token_error = "invalid auth token"
         """The error for a request with any other token."""
         self.slow: dict[str, float] = {}
@@ -103,7 +105,7 @@ class Recorded:
                     return web.json_response({"message": message}, status=400)
                 return web.json_response({"token": self.token})
             if (
-                request.path != etcd_member.METRICS
+                request.path not in self.public_paths
                 and request.headers.get("Authorization", "") != self.token
             ):
                 return web.json_response({"message": f"etcdserver: {self.token_error}"}, status=401)
