@@ -104,6 +104,12 @@ _ETCD: Final = Section(
             "A member has seen many leader changes since it started. They might be long ago.",
         ),
         Diagnosis("not-started", ("learner",), "none", "A learner was added, but has not started."),
+        Diagnosis(
+            "member-away",
+            ("learner-hung",),
+            "at-risk",
+            "A learner accepts connections but doesn't respond. The voting members aren't affected.",
+        ),
         Diagnosis("out-of-reach", ("not-polled",), "none", "Some members were not polled."),
         Diagnosis(
             "member-away",

@@ -146,7 +146,8 @@ def describe_slot_change(before: RingTable | None, after: RingTable, node: NodeI
         return Phrase(", ".join(clauses), "good")
     added = sorted(_replica_pairs(after) - _replica_pairs(before)) if before is not None else []
     if len(added) != 1:
-        return Phrase(f"updated its {after.range_noun} table")
+        table = "member list" if after.partitions == 1 else f"{after.range_noun} table"
+        return Phrase(f"updated its {table}")
     replica, master = added[0]
     action = "became" if replica == node else f"saw {replica} become"
     return Phrase(f"{action} a replica of {master}")

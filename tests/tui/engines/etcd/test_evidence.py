@@ -10,10 +10,10 @@ from collections.abc import AsyncIterator
 import pytest
 
 from tests.tui.engines.etcd.recorded import Recorded
-from tests.tui.engines.etcd.scenarios import AT_N1, AT_N2, AT_N3, kill, part, shorten
+from tests.tui.engines.etcd.scenarios import AT_N1, AT_N2, AT_N3, elect, kill, part, shorten
 from tui.cli.text.status import summary_lines
 from tui.cli.text.status_report import predict_outage
-from tui.engines.etcd.client import MEMBERS, RANGE, STATUS
+from tui.engines.etcd.client import LOGIN, MEMBERS, RANGE, STATUS
 from tui.engines.poll import Poll
 from tui.status.state.requirements import replicas_in_state
 
@@ -153,3 +153,43 @@ async def test_dead_learner_neither_stops_service_nor_helps_an_election(cluster:
     reason = (await cluster.look(4)).reasons[0]
     assert reason.subcode == "no-leader"
     assert "n3" not in reason.next_step
+
+
+@pytest.mark.parametrize(
+    ("role", "subcode", "severity"),
+    [("true", "learner-hung", "warning"), ("false", "member-hung", "critical")],
+)
+async def test_hung_member_affects_clients_only_if_it_is_a_voter(
+    cluster: Recorded, monkeypatch, role: str, subcode: str, severity: str
+) -> None:
+    shorten(monkeypatch, 0.5, "REQUEST_TIMEOUT_S")
+    for answers in cluster.answers.values():
+        listed = f'"name":"n3","isLearner":{role}'
+        answers[MEMBERS] = answers[MEMBERS].replace('"name":"n3"', listed)
+    await cluster.look(1)
+    cluster.paused = {AT_N3}
+    reason = (await cluster.look(2, every=1)).reasons[0]
+    assert (reason.subcode, reason.severity) == (subcode, severity)
+
+
+async def test_earlier_election_does_not_explain_the_failure_of_a_follower(cluster) -> None:
+    await cluster.look(1)
+    elect(cluster, AT_N3, 9)
+    await cluster.look(1)
+    kill(cluster, AT_N2)
+    await cluster.play()
+    assert (await cluster.look(2)).reasons[0].subcode == "member-down"
+
+
+async def test_password_is_renewed_if_only_reads_need_a_login(cluster, monkeypatch, tmp_path):
+    monkeypatch.setenv("ETCDCTL_USER", "root")
+    monkeypatch.setattr("tui.engines.etcd.client.READ_RETRY_S", 0)
+    file = tmp_path / "password"
+    file.write_text("wrong")
+    cluster.token, cluster.options = "one", f"?password-file={file}"
+    cluster.public_paths |= {STATUS, MEMBERS}
+    assert not (await cluster.look(3)).verified
+    assert len(cluster.observations[-1].poll.skipped_checks) == 1
+    file.write_text("right")
+    assert (await cluster.look(3)).verified
+    assert cluster.asked.count(LOGIN) == 2

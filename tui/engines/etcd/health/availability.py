@@ -15,7 +15,7 @@ from tui.engines.errors import UNRESPONSIVE
 from tui.engines.etcd.client import SETTLES_US, SLOW_S
 from tui.engines.etcd.health.poll_result import ELECTION_US, PollResult, join_with_or
 from tui.engines.findings import CandidateFinding
-from tui.view.format import duration, joined, with_verb
+from tui.view.format import duration, joined, singular_or_plural, with_verb
 
 SLOW_US: Final = 3_000_000
 """How long reads must be slow before that is reported."""
@@ -134,6 +134,10 @@ def check_hung_members(poll: PollResult) -> Iterator[CandidateFinding]:
             short_step="check the host and the log",
             subcode="member-hung",
         )
+        if poll.hung.isdisjoint(poll.voters):
+            learners = singular_or_plural(names, "The learner", "The learners")
+            impact = f"{learners} {with_verb(names, 'does', 'do')} not respond"
+            finding = replace(finding, impact=impact, subcode="learner-hung")
         yield CandidateFinding(finding, SETTLES_US, report_at_once=True)
     # Otherwise, `check_quorum` reports the outage.
     elif len(set(poll.voters) - poll.down) >= poll.quorum_size:

@@ -61,6 +61,8 @@ class EtcdHealthChecker:
         self._last_leader: tuple[int, int, int] = (0, 0, 0)
         """The last leader, its term, and the time at which it was last seen."""
         self._change: Finding | None = None
+        self._failed_leader = 0
+        """The ID of the leader that the last change replaced, or 0 once it follows a leader again."""
         self.log = LogTracker()
 
     def check(self, poll: PollResult) -> tuple[tuple[Finding, ...], IsUnsettled]:
@@ -102,6 +104,9 @@ class EtcdHealthChecker:
             self._change = Finding(
                 "leader-changed", impact, "", (name,), poll.at, alarm=False, subcode=subcode
             )
+            self._failed_leader = old
+        if self._failed_leader in poll.answers.keys() - poll.partitioned:
+            self._failed_leader = 0
         own = poll.answers.get(leader)
         last = seen if (old, leader in poll.hung) == (leader, True) else poll.at
         self._last_leader = leader, term, own.responded_at if own is not None else last
@@ -136,7 +141,7 @@ class EtcdHealthChecker:
                 poll.down <= poll.hung and not poll.partitioned
             ):  # `check_hung_members` reports the cause.
                 finding = replace(finding, cause="", subcode="member-hung")
-            elif change := self._recent_leader_change(poll.at):
+            elif self._failed_leader and (change := self._recent_leader_change(poll.at)):
                 cause = f"{poll.outage_text}; {change.impact}"
                 finding = replace(
                     finding, cause=cause, short_cause=poll.outage_text, subcode="leader-replaced"
