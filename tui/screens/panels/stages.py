@@ -554,7 +554,9 @@ def _responded_after_marked_dead(node: NodeView, incident: Incident) -> bool:
     """Return whether a polled node still responded after its peers had marked it as dead."""
     dead_at = incident.stage("dead").began
     is_unbroken = not node.silent_at or node.silent_at < node.told_from <= incident.began
-    return is_unbroken and node.epoch == incident.epoch and 0 < dead_at < node.reported_at
+    # A node that was down at the first poll keeps its epoch when it starts.
+    is_same_process = node.epoch == incident.epoch and node.started_at <= dead_at
+    return is_unbroken and is_same_process and 0 < dead_at < node.reported_at
 
 
 def fault_label(scene: Scene, incident: Incident) -> str:

@@ -7,7 +7,10 @@ import re
 import pytest
 
 from tests.tui.engines.etcd import scenarios
+from tests.tui.engines.etcd.recorded import Recorded
+from tui.engines.etcd.client import METRICS
 from tui.screens.observed.picture import is_diagram_worth_showing
+from tui.screens.panels.stages import fault_label
 from tui.screens.registry import paint_screen
 
 
@@ -31,3 +34,21 @@ async def test_keys_tab_does_not_offer_traces():
 async def test_picture_yields_its_space_without_a_quorum(case):
     seen = await scenarios.recording.last(case)
     assert is_diagram_worth_showing(seen.scene) == (case == "dead")
+
+
+@pytest.mark.wording
+async def test_member_that_starts_after_the_first_poll_was_not_cut_off(monkeypatch):
+    cluster = Recorded(monkeypatch, "dead")
+    try:
+        await cluster.look(2)
+        await cluster.play("quiet")
+        started = f"process_start_time_seconds {cluster.at // 1_000_000}"
+        for answers in cluster.answers.values():
+            answers[METRICS] = re.sub(
+                r"(?m)^process_start_time_seconds .*", started, answers[METRICS]
+            )
+        await cluster.look(2)
+    finally:
+        await cluster.close()
+    scene = cluster.observations[-1].scene
+    assert "cut off" not in fault_label(scene, scene.view.incidents[0])
