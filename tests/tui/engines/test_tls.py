@@ -80,3 +80,14 @@ def test_certificate_that_might_have_been_renewed_since_the_handshake_is_no_alar
     log = ConnectionLog()
     log.certificate_expires_s = clock.now() / 1e6 - 60
     assert results(log) == ["certificate-expiring"]
+
+
+async def test_unusable_tls_file_of_redis_is_named(tmp_path) -> None:
+    empty = tmp_path / "ca.pem"
+    empty.touch()
+    async with TcpServer(never_respond) as server:
+        adapter = open_adapter(f"rediss://{server.address}?cacert={empty}", print)
+        await adapter.look(100_000)
+        await adapter.close()
+    error = adapter.poller.endpoints[0].error
+    assert (error.kind, str(empty) in error.detail) == ("tls", True)

@@ -200,6 +200,9 @@ def classify_error(
     if isinstance(error, FileNotFoundError):
         summary = f"cannot connect to {address} because a TLS file does not exist"
         return RedisError(summary, "tls", "tls-file-missing")
+    if isinstance(error, OSError) and error.filename:
+        summary = f"cannot use a TLS file: {error.strerror} ({error.filename})"
+        return RedisError(summary, "tls", "tls-file-missing")
     if isinstance(error, ssl.SSLError):
         return _classify_tls_error(address, error)
     if isinstance(error, TimeoutError):
