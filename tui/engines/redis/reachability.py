@@ -195,6 +195,7 @@ def check_passwords(
     if rejecting and protected:
         nodes = tuple(sorted(rejecting))
         impact = f"{with_verb(nodes, 'rejects', 'reject')} clients with this password"
+        step += ", and then run masterless again, because it doesn't repeat a rejected login"
         finding = rejected_queries_finding(
             "password-differs", "the other nodes accept it", next_step=step
         )

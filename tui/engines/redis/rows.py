@@ -10,7 +10,7 @@ from cluster.values.snapshot import MOVES_PREFIX, FollowedMaster, RingTable
 from tui.engines.poll import DetailRow, PolledNode, PolledState
 from tui.engines.redis.client import RedisServer
 from tui.engines.redis.elections import is_link_up
-from tui.engines.redis.health.replicas import is_link_down
+from tui.engines.redis.health.replicas import is_link_down, is_receiving_snapshot
 from tui.engines.redis.reachability import announced_addresses
 from tui.engines.redis.replies import (
     BACKLOG,
@@ -135,9 +135,7 @@ class PolledNodeBuilder:
         """Return the Redis-specific rows of a node's details."""
         names, info, rates = self.names.by_id, server.info, server.rates
         slot_count = sum(last - first + 1 for first, last in own.slots)
-        is_copying = (
-            info.get("master_sync_in_progress") == "1" and own.master not in unresponsive_ids
-        )
+        is_copying = is_receiving_snapshot(info) and own.master not in unresponsive_ids
         role = "copying from" if is_copying else "replica of"
         master = names.get(own.master, own.master[:8])
         details = [(role, master) if own.master else ("master of", counted(slot_count, "slot"))]

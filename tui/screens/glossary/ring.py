@@ -21,7 +21,7 @@ ENTRIES: Final = (
       master_definition="The band's colour shows whether the master and the replicas of each range of slots are up."),
     E(("lack data", "lack their data"), "These partitions started empty because no replica was reachable, or too few of their replicas are up.",
       screens=_PICTURE),
-    E(("replica down", "no master"), "Slots are served while their master is up. A replica can take over if the master fails.",
+    E(("fewer copies", "no master"), "Slots are served while their master is up. A replica can take over if the master fails.",
       screens=_PICTURE),
     E(("outdated", "catching up", "diverged"), "The node's copy lacks writes that another node has, or has different data.",
       screens=_PICTURE),

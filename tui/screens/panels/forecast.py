@@ -179,6 +179,8 @@ def _transfer_forecasts(assessment: Assessment) -> list[TimedForecast]:
         amount = counted(
             counts.total(), singular_or_plural(names, "more partition", "more replica")
         )
+        if assessment.ring is not None and assessment.ring.slots:
+            amount = singular_or_plural(names, "its master's data", "their masters' data")
         event = f"{with_verb(names, 'copies', 'copy')} {amount}"
         if is_refused:
             due.append((assessment.now + _UNSCHEDULED_US, EventForecast(WRITABLE, event)))

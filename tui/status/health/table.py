@@ -1580,7 +1580,7 @@ RULES: Final[tuple[Rule, ...]] = (
         "replica-recovering",
         replication.check_replica_states,
         "info",
-        "A replica of an external system is catching up or is an unsynchronized mirror, and doesn't count as a copy yet.",
+        "A replica of an external system is catching up, is waiting for a sync or is an unsynchronized mirror, and doesn't count as a copy yet.",
         supersedes=("replicas-available",),
         state="RECOVERING",
         tone="warn",

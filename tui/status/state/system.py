@@ -132,4 +132,9 @@ def nodes_reported_by_adapter(view: ClusterView, code: str) -> set[NodeId]:
 
 def nodes_not_replicating(view: ClusterView) -> frozenset[NodeId]:
     """Return the nodes that are missing data and are not replicating it."""
-    return frozenset(nodes_reported_by_adapter(view, "copies-missing"))
+    names = nodes_reported_by_adapter(view, "copies-missing")
+    evidence = view.observed.evidence
+    for requirement in evidence.requirements if evidence is not None else ():
+        behind = (each for each in requirement.replicas if each.state == "behind")
+        names.update(each.node for each in behind if not each.is_catching_up)
+    return frozenset(names)

@@ -13,7 +13,13 @@ from msgspec.structs import replace
 
 from cluster.values.evidence import Replica
 from tui.engines.redis.elections import data_age_s
-from tui.engines.redis.health.replicas import is_loading_sync, is_syncing
+from tui.engines.redis.health.replicas import (
+    is_link_down,
+    is_loading_sync,
+    is_receiving_snapshot,
+    is_sync_stalled,
+    is_syncing,
+)
 from tui.engines.redis.replies import (
     InfoFields,
     NodeEntry,
@@ -100,22 +106,33 @@ class OffsetTracker:
 
 
 def _as_incomplete(poll: PollResult, line: NodeEntry, replica: Replica) -> Replica | None:
-    """Return the state of a replica that hasn't completed a sync, or None for any other replica."""
-    own = poll.answers.get(line.id)
+    """Return the state of a replica that doesn't receive its master's writes, or None for any other
+    replica.
+    """
+    own, master = poll.answers.get(line.id), poll.name_of(line.master)
+    behind = replace(replica, state="behind", reason="it hasn't finished its sync")
+    if own is None:
+        return replace(behind, is_recovering=True) if is_loading_sync(poll, line) else None
+    has_synced = data_age_s(own.info) != inf
     is_master_down = line.master in poll.outages or poll.is_dead(line.master)
-    if (
-        own is not None
-        and is_master_down
-        and (is_syncing(poll, own) or data_age_s(own.info) == inf)
-    ):
+    if is_master_down and (is_syncing(poll, own) or not has_synced):
         # The master's own finding explains the outage, so this state raises no further alarm.
         reason = "its master became unavailable before a sync finished"
-        return replace(replica, state="behind", reason=reason, is_recovering=True, is_idle=True)
-    if is_loading_sync(poll, line) or (own is not None and is_syncing(poll, own)):
-        reason = "it hasn't finished its sync"
-        return replace(replica, state="behind", reason=reason, is_recovering=True)
-    if own is not None and line.master in poll.answers and data_age_s(own.info) == inf:
-        return replace(replica, state="behind", reason="it has never synchronized with its master")
+        return replace(behind, reason=reason, is_recovering=True, is_idle=True)
+    if is_loading_sync(poll, line) or is_receiving_snapshot(own.info):
+        return replace(behind, is_recovering=True)
+    if is_sync_stalled(own.info):
+        step = f"keep {master} running, and check its snapshot process and the network"
+        return replace(behind, reason=f"its sync from {master} has stalled", next_step=step)
+    if is_syncing(poll, own):
+        reason = f"it is waiting for a sync from {master}"
+        return replace(behind, reason=reason, is_recovering=True, is_idle=True)
+    if is_master_down or line.master not in poll.answers:
+        return None
+    if not has_synced:
+        return replace(behind, reason="it has never synchronized with its master")
+    if is_link_down(own):
+        return replace(behind, reason=f"it is disconnected from {master}")
     return None
 
 

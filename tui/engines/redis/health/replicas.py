@@ -22,6 +22,10 @@ from tui.view.format import joined, singular_or_plural, with_verb
 
 LINK_DOWN_S: Final = 5
 """A replica that has been disconnected for longer than this no longer counts as a copy."""
+SYNC_STALLED_S: Final = 10
+"""Seconds of silence after which a full sync counts as stalled. A master that is still preparing
+its snapshot sends a newline every second.
+"""
 _DISK_ERRORS: Final = {
     "aof_last_write_status": ("write its append-only file", "BGREWRITEAOF"),
     "aof_last_bgrewrite_status": ("rewrite its append-only file", "BGREWRITEAOF"),
@@ -46,6 +50,18 @@ def is_link_down(node: NodeReplies) -> bool | None:
     if since.isdigit():
         return int_or_zero(since) >= LINK_DOWN_S or None
     return True if int_or_zero(info.get("uptime_in_seconds", "")) >= 2 * LINK_DOWN_S else None
+
+
+def is_sync_stalled(info: InfoFields) -> bool:
+    """Return whether a replica's master has stopped sending in the middle of a full sync."""
+    return int_or_zero(info.get("master_sync_last_io_seconds_ago", "")) >= SYNC_STALLED_S
+
+
+def is_receiving_snapshot(info: InfoFields) -> bool:
+    """Return whether the data of a full sync is arriving at a replica."""
+    if info.get("master_sync_in_progress") != "1" or is_sync_stalled(info):
+        return False
+    return info.get("master_sync_read_bytes") != "0"
 
 
 def is_replica_paused(info: InfoFields) -> bool:

@@ -349,7 +349,7 @@ def health_legend_entries(
     if ring.led:
         texts = [
             ("all up", "have their master and replicas up"),
-            ("replica down", "lack a replica"),
+            ("fewer copies", "lack a replica"),
             ("no master", "have no master up"),
         ]
     else:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from cluster.values.evidence import Evidence
+from cluster.values.evidence import Evidence, Replica
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from tui.status.health.statements import info_finding
@@ -38,13 +38,14 @@ def check_replica_states(assessment: Assessment) -> Iterator[Finding]:
         if finding.alarm and finding.code != "answers-slow":
             explained.update(finding.nodes)
     recovering: list[NodeId] = []
+    idle: list[Replica] = []
     for replica in replicas_in_state(evidence, "behind"):
         name = replica.node
-        if name in explained or (name in view.nodes and view.nodes[name].filling):
+        is_filling = name in view.nodes and view.nodes[name].filling > 0
+        if name in explained or (is_filling and replica.is_catching_up):
             continue
         if replica.is_recovering and replica.is_idle:
-            text = f"{name} has an incomplete copy of {replica.subject}, because {replica.reason}"
-            yield info_finding("replica-recovering", text, f"{name} lacks older data", nodes=[name])
+            idle.append(replica)
             continue
         if replica.is_recovering:
             recovering.append(name)
@@ -59,6 +60,11 @@ def check_replica_states(assessment: Assessment) -> Iterator[Finding]:
             first_step=f"check {name}",
             subcode="replica-behind",
         )
+    if idle:
+        names = [replica.node for replica in idle]
+        short = f"{with_verb(names, 'is', 'are')} not synchronized"
+        text = f"{short}, because {idle[0].reason}" if len(idle) == 1 else short
+        yield info_finding("replica-recovering", text, short, nodes=names)
     if recovering:
         text = f"{with_verb(recovering, 'is', 'are')} still catching up"
         yield info_finding("replica-recovering", text, nodes=recovering)

@@ -9,6 +9,7 @@ from tui.cli.text.status_report import predict_outage
 from tui.screens.panels.outdated import drawn_condition
 from tui.screens.registry import paint_screen
 from tui.status.state.requirements import outdated_replicas
+from tui.status.state.system import nodes_not_replicating
 
 MASTER, REPLICA = "127.0.0.1:7801", "127.0.0.1:7804"
 SYNCING = {"master_link_status": "down", "master_sync_in_progress": "1", "uptime_in_seconds": "15"}
@@ -145,3 +146,32 @@ async def test_replica_is_not_syncing_from_a_master_that_is_down(cluster, in_pro
     assert replica.says.get("replica state") == "outdated"
     assert "copying from" not in replica.says
     assert drawn_condition(cluster.observations[-1].scene, "r7804") == "doubtful"
+
+
+@pytest.mark.parametrize(
+    ("transfer", "label", "alarms"),
+    [
+        ({"master_sync_read_bytes": "900"}, "catching up", []),
+        ({"master_sync_read_bytes": "0"}, "outdated", []),
+        ({"master_sync_in_progress": "0"}, "outdated", []),
+        ({"master_sync_last_io_seconds_ago": "30"}, "outdated", ["replica-behind"]),
+    ],
+    ids=["receiving", "snapshot-pending", "sync-delayed", "stalled"],
+)
+async def test_replica_is_catching_up_only_while_it_receives_data(cluster, transfer, label, alarms):
+    cluster.answers[MASTER].info["slave0"] = "ip=127.0.0.1,port=7804,state=wait_bgsave,offset=0"
+    cluster.answers[REPLICA].info |= SYNCING | {"master_link_down_since_seconds": "-1"} | transfer
+    assert await diagnose(cluster) == (alarms, "fails")
+    (replica,) = [node for node in (await cluster.look()).nodes if node.name == "r7804"]
+    assert replica.says["replica state"] == label
+    assert ("copying from" in replica.says) == (label == "catching up")
+    assert ("r7804" in nodes_not_replicating(cluster.view)) == (label == "outdated")
+
+
+async def test_disconnected_replica_is_outdated_even_if_no_client_writes(cluster: Recorded) -> None:
+    cluster.answers[MASTER].info |= {"master_repl_offset": "1000", "slave0": ""}
+    cluster.answers[REPLICA].info.update(
+        master_link_status="down", master_link_down_since_seconds="8"
+    )
+    assert await diagnose(cluster) == (["replica-link-down"], "unknown")
+    assert outdated_replicas(cluster.view)["r7804"].label == "outdated"
