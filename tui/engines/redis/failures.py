@@ -197,9 +197,6 @@ def classify_error(
         return RedisError(summary.format(at=address), kind, subcode, advice.format(form=form))
     if isinstance(error, InputLimitError):
         return RedisError(f"cannot use the TLS file {error}", "tls", "tls-file-missing")
-    if isinstance(error, FileNotFoundError):
-        summary = f"cannot connect to {address} because a TLS file does not exist"
-        return RedisError(summary, "tls", "tls-file-missing")
     if isinstance(error, OSError) and error.filename:
         summary = f"cannot use a TLS file: {error.strerror} ({error.filename})"
         return RedisError(summary, "tls", "tls-file-missing")
