@@ -139,7 +139,8 @@ async def test_exit_is_reported_as_refused_if_the_listening_socket_closes_last(s
     # The kernel closes the sockets of a killed process one by one, so a redial can still connect.
     async with exchanges("n1") as (a,):
         with addresses.bind_listener("127.0.0.1:0") as listener:
-            address = await connect_and_greet(a, listener)
+            address = addresses.bound_address(listener)
+            await connect_and_greet(a, address)
             await soon(lambda: a.lost)
             await turns(steps)
         await soon(lambda: (address, "refused") in a.lost, "the refused connection")
@@ -148,28 +149,24 @@ async def test_exit_is_reported_as_refused_if_the_listening_socket_closes_last(s
 async def test_peer_that_closes_every_connection_gets_a_limited_number_of_redials() -> None:
     accepted: list[asyncio.StreamWriter] = []
 
-    def close_at_once(_reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def close_at_once(_reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         accepted.append(writer)
-        writer.close()
 
-    async with exchanges("n1") as (a,):
-        listener = addresses.bind_listener("127.0.0.1:0")
-        address = await connect_and_greet(a, listener)
-        async with await asyncio.start_server(close_at_once, sock=listener):
-            await soon(lambda: len(a.lost) > links.REDIALS_MAX)
-            assert not a.links._peers[address].dialling
-            assert len(accepted) == links.REDIALS_MAX
+    async with exchanges("n1") as (a,), TcpServer(close_at_once) as server:
+        address = Address(server.address)
+        await connect_and_greet(a, address)
+        await soon(lambda: len(a.lost) > links.REDIALS_MAX)
+        assert not a.links._peers[address].dialling
+        assert len(accepted) == links.REDIALS_MAX
 
 
-async def connect_and_greet(node: Exchange, listener: socket.socket) -> Address:
-    """Open a connection to the node as the peer that owns the listener, and close it again."""
-    address = addresses.bound_address(listener)
+async def connect_and_greet(node: Exchange, address: Address) -> None:
+    """Open a connection to the node as the peer that listens at `address`, and close it again."""
     _, writer = await raw(node.address)
     hello = Packet("test", NodeId("n2"), 1, 0, 0, False, Hello(address))
     writer.write(encode_frame(hello) + encode_frame(ping(NodeId("n2"), 1)))
     await soon(lambda: node.numbers == [1])
     writer.close()
-    return address
 
 
 async def test_close_includes_a_newly_established_link() -> None:
