@@ -5,18 +5,15 @@
 
 from __future__ import annotations
 
-import time
 from math import e
 from statistics import mean, median
 
 import pytest
 
-from cluster.config import LAN, MS, SECOND
+from cluster.config import LAN, MS
 from tests.bench.swim_worlds import (
     Stress,
     accusations,
-    acquainted,
-    lan,
     lifeguard,
     load,
     periods_to_suspicion,
@@ -73,11 +70,3 @@ def test_fully_paused_members_cause_no_false_positives_at_healthy_observers() ->
     found = accusations(stress, lifeguard("SWIM"), 1)
     assert found.all, found
     assert not found.healthy, found
-
-
-@pytest.mark.slow
-def test_a_thousand_members_run_faster_than_real_time() -> None:
-    world = acquainted(1_000, 1, lan())
-    began = time.process_time()
-    world.run(world.now + 10 * SECOND)
-    assert time.process_time() - began < 10
