@@ -28,6 +28,7 @@ from tui.screens.panels.parts import filtered_nodes
 from tui.screens.panels.ring_state import short_node_labels
 from tui.screens.panels.wrapping import wrap
 from tui.status.health.alarms import is_member_state
+from tui.status.health.cluster_state import cluster_state
 from tui.status.health.findings import health_findings
 from tui.status.state.agreement import member_agreement
 from tui.status.state.observed import (
@@ -111,6 +112,8 @@ def paint_diagnosis_panel(frame: Frame, scene: Scene, box: Box) -> None:
         status, role = f"{glyphs.no} {counted(len(alarms), 'problem')}", "bad"
     elif skipped := scene.view.observed.skipped_checks:
         status, role = f"{glyphs.silent} {counted(len(skipped), 'check')} skipped", "warn"
+    elif cluster_state(scene.view, scene.now) != "HEALTHY":
+        status, role = "no alarms", "muted"
     width = max(10, box.width - 4)
     rows = list(_problem_rows(scene, alarms, width))
     hidden = len(rows) - (box.height - 2)

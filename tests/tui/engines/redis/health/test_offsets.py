@@ -175,3 +175,17 @@ async def test_disconnected_replica_is_outdated_even_if_no_client_writes(cluster
     )
     assert await diagnose(cluster) == (["replica-link-down"], "unknown")
     assert outdated_replicas(cluster.view)["r7804"].label == "outdated"
+
+
+async def test_diagnosis_has_a_green_mark_only_while_the_cluster_is_healthy(cluster):
+    def heading() -> str:
+        lines = paint_screen("home", cluster.observations[-1].scene, 120, 36).lines()
+        return next(line for line in lines if "╭ Diagnosis" in line).partition("Diagnosis")[2]
+
+    cluster.answers[MASTER].info["master_repl_offset"] = "1000"
+    assert await diagnose(cluster) == ([], "safe")
+    assert "✓" in heading()
+    cluster.answers[MASTER].info["slave0"] = "ip=127.0.0.1,port=7804,state=wait_bgsave,offset=0"
+    cluster.answers[REPLICA].info |= SYNCING | {"master_link_down_since_seconds": "-1"}
+    assert await diagnose(cluster) == ([], "fails")
+    assert "✓" not in heading()
