@@ -84,7 +84,7 @@ If no node responds, `status` exits with 3. In the JSON output, `nodes` is empty
 """
 SUBCODES = """
 A subcode distinguishes the findings that share a [reason code](status.md#reason-codes). It is the `subcode` field in JSON
-and `Finding.subcode` in Python. `./demo.sh help SUBCODE` prints its entry.
+and `Finding.subcode` in Python. `./demo.sh help SUBCODE` prints its entry, and `./demo.sh help CODE` lists the subcodes of a code.
 A release can add new subcodes. The first two sections list the findings of the checks
 that apply to any cluster, and the remaining sections list the findings for external systems.
 For an external system, a warning is reported as critical while any other alarm is critical, or while the replicas that remain are outdated.

@@ -60,3 +60,21 @@ def test_help_prints_the_meaning_of_every_code(
             if letters(cells[-1]) not in output:
                 missing.append(code)
     assert missing == []
+
+
+def test_help_lists_the_subcodes_of_a_code(capsys: pytest.CaptureFixture[str]) -> None:
+    rows = (REFERENCE / "subcodes.md").read_text("utf-8")
+    subcodes = re.findall(r"(?m)^\| `data-lost` \| `([^`]+)`", rows)
+    assert subcodes
+    output = help_output("data-lost", capsys)
+    assert [subcode for subcode in subcodes if letters(subcode) not in output] == []
+
+
+@pytest.mark.parametrize(
+    ("misspelt", "code"), [("data-lots", "data-lost"), ("learner-hnug", "learner-hung")]
+)
+def test_help_corrects_a_misspelt_code(
+    misspelt: str, code: str, capsys: pytest.CaptureFixture[str]
+) -> None:
+    assert masterless.main(["help", misspelt]) == 2
+    assert code in capsys.readouterr().err

@@ -38,16 +38,36 @@ def search_manual(query: str) -> list[SearchResult]:
 
 def look_up_code(code: str) -> list[SearchResult]:
     """Return the table rows that define a reason code, a subcode or an HTTP error code. The excerpt
-    of each result is the whole row.
+    of each result is the whole row. A reason code also gets one result for each section that has
+    subcodes for it.
     """
     results = []
+    subcodes: dict[tuple[str, str], list[str]] = {}
     for page, heading, row in _read_code_rows():
-        declared = re.findall(r"`([^`]+)`", row.get("Subcode", row["Code"]))
+        declared = _declared_codes(row)
+        if "Subcode" in row and row["Code"] == f"`{code}`":
+            subcodes.setdefault((page, heading), []).extend(declared)
         if any(fnmatchcase(code, pattern.lower()) for pattern in declared):
             fields = [f"{column}: {cell}." for column, cell in row.items() if column != "Meaning"]
             text = _plain_text(" ".join((row["Meaning"], *fields)))
             results.append(SearchResult(page, heading, text, score=0))
+    for (page, heading), names in subcodes.items():
+        if names:
+            text = f"Subcodes of {code}: {', '.join(dict.fromkeys(names))}."
+            results.append(SearchResult(page, heading, text, score=0))
     return results
+
+
+def code_names() -> Iterator[str]:
+    """Yield the codes that `look_up_code` finds. A pattern contributes its fixed part."""
+    for _page, _heading, row in _read_code_rows():
+        for pattern in _declared_codes(row):
+            yield pattern.removesuffix("*")
+
+
+def _declared_codes(row: dict[str, str]) -> list[str]:
+    """Return the codes that a row defines. A code that ends with * is a pattern."""
+    return re.findall(r"`([^`]+)`", row.get("Subcode", row["Code"]))
 
 
 def _read_code_rows() -> Iterator[tuple[str, str, dict[str, str]]]:

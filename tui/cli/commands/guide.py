@@ -24,7 +24,7 @@ from tui.cli.manual_pages import (
     resolve_page_link,
 )
 from tui.cli.manual_pages import PACKAGES as PACKAGES
-from tui.cli.manual_search import SearchResult, look_up_code, search_manual
+from tui.cli.manual_search import SearchResult, code_names, look_up_code, search_manual
 from tui.cli.output import say
 from tui.cli.parser import Commands, suggest_closest
 from tui.cli.text.help_layout import format_entry, wrap_to_terminal
@@ -145,11 +145,8 @@ def show_help(args: argparse.Namespace) -> ExitStatus:
         say(found)
         return EXIT_OK
     else:
-        say(
-            _glossary_text(
-                topic, args.prog, (*page_files_with_aliases(), *stems, *commands.parsers)
-            )
-        )
+        other_topics = (*page_files_with_aliases(), *stems, *commands.parsers, *code_names())
+        say(_glossary_text(topic, args.prog, other_topics))
     for entry in code_entries:
         say(f"\n{_format_result(entry, args.prog)}")
     return EXIT_OK
