@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Coroutine
+from functools import partial
 
 from textual.app import App
+from textual.timer import Timer, TimerCallback
 
 from cluster.errors import ExitStatus
 
@@ -39,6 +41,26 @@ class FullScreenApp(App[int]):
         task = asyncio.create_task(work, name=name)
         task.add_done_callback(check_result)
         return task
+
+    def set_timer(
+        self,
+        delay: float,
+        callback: TimerCallback | None = None,
+        *,
+        name: str | None = None,
+        pause: bool = False,
+    ) -> Timer:
+        """Start a one-shot timer that fires even if it is overdue.
+
+        Textual skips its own timer if the process stalls for `delay` seconds while the timer starts.
+        It applies a resize from such a timer, and ignores all later resizes if that timer is skipped.
+        """
+        if callback is not None:
+            callback = partial(self.call_next, callback)
+        timer = Timer(self, delay, name=name, callback=callback, repeat=0, skip=False, pause=pause)
+        timer._start()
+        self._timers.add(timer)
+        return timer
 
     def exit_status(self) -> ExitStatus:
         """Return the status of an app that has finished, or raise the error that ended it."""
