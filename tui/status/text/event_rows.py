@@ -280,7 +280,7 @@ def most_informative_rows(rows: Sequence[EventRow], count: int) -> list[EventRow
         row = rows[index]
         if row.at < since:
             return 0, index
-        if row.kind == "rooms.recovered" and row.tone != "good":
+        if row.kind in ("rooms.recovered", "slots") and row.tone != "good":
             return 2, index
         if row.kind in _IMPORTANT or row.kind.startswith("fault.") or row.tone == "bad":
             return 3, index
