@@ -174,6 +174,10 @@ def _summarise_ring(
         entries = (entries[0], degraded, *entries[2:])
     status, role = _ring_status_label(scene, ring, health)
     shares = {name: share_text(ring, len(own)) for name, own in by_node.items()}
+    if ring.led and ring.slots:  # A replica or a former master owns none of its shard's slots.
+        masters = {ring.members[owners[0]] for owners in ring.owners if owners}
+        for name in shares.keys() - masters:
+            shares[name] = "" if name in failed_nodes(scene) else "replica"
     if move is not None:
         arcs, _ = ring_arcs_and_has_highlight(health.partitions, move.partitions, shaped, "accent")
         shares = {name: _change_text(change) for name, change in move.changes.items()}
