@@ -31,6 +31,7 @@ from tui.view.format import (
     NAME,
     FindingSpan,
     StatusLine,
+    counted,
     duration,
     join_spaced,
     joined,
@@ -257,7 +258,29 @@ class _Layout(NamedTuple):
     """A word that precedes the first sentence."""
 
     def arrange(self, entries: Sequence[Entry]) -> list[_Sentence]:
-        """Return the sentences that fit. They always include the worst alarm."""
+        """Return the sentences that fit. They always include the worst alarm. The dashboard counts
+        the adapter's alarms that don't fit, unless the count would displace a failed node.
+        """
+        sentences = self._select(entries)
+        if not self.form.is_dashboard or not (count := self._omitted_alarms(sentences)):
+            return sentences
+        room = self.form.width - text_width(count[0].text) - len(self.form.separator)
+        shorter = self._replace(form=self.form._replace(width=room))._select(entries)
+        shorter += self._omitted_alarms(shorter)
+        failed, _ = self._failed_nodes_and_state(sentences[0].entry)
+        if self.form.fits_in_line(shorter) and failed & _words(sentences) <= _words(shorter):
+            return shorter
+        return sentences
+
+    def _omitted_alarms(self, sentences: list[_Sentence]) -> list[_Sentence]:
+        """Return a sentence that counts the adapter's other alarms, or [] if there are none."""
+        reported = [entry for entry in self.report.headlines if entry.is_reported]
+        omitted = [entry for entry in reported if not _is_said(entry, sentences)]
+        if not omitted:
+            return []
+        return [_Sentence(omitted[0], counted(len(omitted), "more problem") + self.form.end)]
+
+    def _select(self, entries: Sequence[Entry]) -> list[_Sentence]:
         if sentences := self.cause_and_effect(entries):
             return sentences
         sentences = self.fill(entries, self.form)
@@ -395,10 +418,15 @@ class _Layout(NamedTuple):
             extended = [*kept, self.sentence(reminder, self.form)]
             if text_width(self.form.join(extended)) <= self.form.width:
                 return extended
-            if len(kept) == 1 and kept[0].entry.is_reported and failed & _words(kept):
+            is_only_alarm = kept[0].entry.is_reported and not self._omitted_alarms(kept)
+            if len(kept) == 1 and is_only_alarm and failed & _words(kept):
                 break  # The adapter has named the node that matters most.
             if len(kept) == 1:
-                return self._shorten_for(kept[0].entry, reminder) or sentences
+                shortened = self._shorten_for(kept[0].entry, reminder)
+                if shortened and failed - _words(shortened):  # The omitted cause named a node.
+                    reminder = self._reminder(sorted_nodes(failed), state)
+                    shortened = self._shorten_for(kept[0].entry, reminder) or shortened
+                return shortened or sentences
             optional = [each for each in kept if not self._is_essential(each, sentences[0])]
             if not optional:
                 break
