@@ -36,7 +36,7 @@ from tui.status.health.findings import assess_health
 from tui.status.health.restarts import serves_despite_failures
 from tui.status.health.statements import ACCEPT_LOSS
 from tui.status.health.verdict import finding_age_text, verdict
-from tui.status.state.coverage import NO_REPLY
+from tui.status.state.coverage import NO_REPLY, NOT_READY
 from tui.status.state.observed import skipped_text
 from tui.status.text.finding_text import as_listed, describe_finding, uncapitalize
 from tui.view.format import counted, joined
@@ -213,7 +213,7 @@ def _node_rows(report: Status) -> list[list[str]]:
     unchecked = {name for check in report.skipped_checks for name in check.nodes}
     for node in report.nodes:
         state = "cut off" if node.cut_off else NO_REPLY if node.stuck else node.state
-        if state == "alive":
+        if state == "alive" or node.says.get(REPLICA_STATE) == NOT_READY:
             state = node.says.get(REPLICA_STATE, state)
         share = None if node.share is None else format_percent(node.share, 1)
         role = _format_master(node.rule) if has_master else share

@@ -38,6 +38,7 @@ from tui.status.health.restarts import failure_notes, predict_stop_impact, stop_
 from tui.status.health.verdict import verdict
 from tui.status.state.agreement import MemberViews, member_agreement
 from tui.status.state.coverage import (
+    NOT_READY,
     NodeState,
     most_common_ring,
     refuses_writes,
@@ -50,7 +51,7 @@ from tui.status.state.masters import architecture_of
 from tui.status.state.placement import owned_partitions
 from tui.status.state.pods import terminating_nodes
 from tui.status.state.requirements import fault_tolerance, outdated_replicas, unmet_requirements
-from tui.status.state.system import engine_info, reports_metric, traits_of
+from tui.status.state.system import engine_info, reports_metric, traits_of, unready_nodes
 from tui.status.text.external_systems import with_operator_advice
 from tui.view.format import abbreviate_names, joined
 from tui.view.model import ClusterView, NodeView
@@ -220,7 +221,7 @@ class Reason(Struct, frozen=True):
 
 
 REPLICA_STATE: Final = "replica state"
-"""The entry of `NodeStatus.says` that exists only while the node's data isn't current."""
+"""The entry of `NodeStatus.says` that exists only while the node can't serve current data."""
 
 
 class FailureStatus(Struct, frozen=True):
@@ -593,7 +594,9 @@ def _node_status(
 
 def _node_details(view: ClusterView, node: NodeView, *, is_reporting: bool) -> dict[str, str]:
     details = dict(node.extras) if is_reporting else {}
-    if replica := outdated_replicas(view).get(node.name):
+    if node.name in unready_nodes(view):
+        details[REPLICA_STATE] = NOT_READY
+    elif replica := outdated_replicas(view).get(node.name):
         details[REPLICA_STATE] = replica.label
     return details
 

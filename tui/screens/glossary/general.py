@@ -64,6 +64,8 @@ ENTRIES: Final = (
       external_definition="A dead node no longer responds to its peers. It might still run behind a broken link."),
     E(("no reply",),
       "The port accepts connections, but the node doesn't respond. It is paused, hung, or down behind a forwarded port."),
+    E(("not ready",),
+      "The node is running, but it rejects requests, for example because it is loading its data or running a script."),
     E(("removed",),
       "The node was dead for so long that its partitions were re-replicated on other nodes.",
       make_nodes_in_state_describer("removed")),

@@ -96,14 +96,19 @@ def _compute_ring_state(scene: Scene, side: tuple[NodeId, ...]) -> RingState:
     }
     states |= {name: _UNKNOWN for name in members if name not in states}
     conditions: dict[NodeId, Condition] = {
-        name: "doubtful" if state.cut_off else _CONDITIONS[state.word]
-        for name, state in states.items()
+        name: _condition_of(state) for name, state in states.items()
     }
     has_ring = table is not None and (table.led or architecture_of(view) == "masterless")
     owned = owned_partitions(view, table, membership) if table is not None else {}
     return RingState(
         table, has_ring, membership, states, conditions, owned, _place_on_sides(scene, states)
     )
+
+
+def _condition_of(state: NodeState) -> Condition:
+    if state.cut_off or (state.unready and state.word == "alive"):
+        return "doubtful"
+    return _CONDITIONS[state.word]
 
 
 def _place_on_sides(scene: Scene, names: Collection[NodeId]) -> list[list[NodeId]]:

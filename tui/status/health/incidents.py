@@ -30,6 +30,7 @@ from tui.status.health.statements import (
 )
 from tui.status.state.agreement import MemberViews, is_live
 from tui.status.state.assessment import assess
+from tui.status.state.coverage import NOT_READY
 from tui.status.state.losses import write_audit_ran_before_recovery
 from tui.status.state.requirements import outdated_replicas
 from tui.status.state.system import (
@@ -39,6 +40,7 @@ from tui.status.state.system import (
     first_poll_at,
     has_suspect_state,
     never_responded,
+    unready_nodes,
 )
 from tui.status.text.external_systems import replication_role_suffix
 from tui.status.text.incident_summary import (
@@ -220,6 +222,8 @@ def node_failure_finding(view: ClusterView, now: int, incident: Incident) -> Fin
         subcode, text, short = "found-silent", f"{name} is silent", "is silent"
     else:
         subcode, text, short = "silent", f"{name} has been silent for {age}", "is silent"
+    if name in unready_nodes(view):
+        text, short = f"{name} is {NOT_READY}", f"is {NOT_READY}"
     return info_finding("node-failed", text, f"{name} {short}", subcode=subcode, nodes=[name])
 
 

@@ -13,6 +13,7 @@ from cluster.values.members import NodeId
 from tui.status.health.incidents import refuses_connections, undetected_failure_text
 from tui.status.health.statements import info_finding
 from tui.status.state.agreement import MemberViews
+from tui.status.state.coverage import NOT_READY
 from tui.status.state.system import engine_info, nodes_reported_by_adapter
 from tui.view.format import counted, duration, joined, singular_or_plural, with_verb
 from tui.view.model import ClusterView
@@ -99,6 +100,8 @@ def _failed_poll_warning(view: ClusterView, silent: list[NodeId]) -> Finding | N
         subcode, text = "stopped-answering", f"{joined(names)} stopped responding"
     else:
         subcode, text = "never-answered", f"{with_verb(names, 'is', 'are')} not responding"
+    if all(view.nodes[name].poll_failure == "not-ready" for name in names):
+        text = f"{with_verb(names, 'is', 'are')} {NOT_READY}"
     return _silence_warning(subcode, names, text)
 
 

@@ -257,6 +257,8 @@ _ROLE: Final[dict[StateName, str]] = {
 }
 NO_REPLY: Final = "no reply"
 """The label of a node whose port accepts connections. It names no cause, because several fit."""
+NOT_READY: Final = "not ready"
+"""The label of a node that responds only with an error, for example while it loads its data."""
 
 
 class NodeState(Struct, frozen=True):
@@ -275,10 +277,14 @@ class NodeState(Struct, frozen=True):
     """Whether a node of an external system is marked as dead, but still accepts connections."""
     replica: str = ""
     """The `Replica.label` of an otherwise healthy node whose data isn't current."""
+    unready: bool = False
+    """Whether the node is running, but responds that it can't serve requests."""
 
     @property
     def label(self) -> str:
         """The label that the dashboard shows for this state."""
+        if self.unready:
+            return NOT_READY
         return "cut off" if self.cut_off else NO_REPLY if self.hung else self.replica or self.word
 
     @property
@@ -293,7 +299,7 @@ class NodeState(Struct, frozen=True):
 
     @property
     def _drawn_as(self) -> StateName:
-        is_impaired = self.cut_off or bool(self.replica)
+        is_impaired = self.cut_off or self.unready or bool(self.replica)
         return "suspect" if is_impaired and self.word == "alive" else self.word
 
     def glyph(self, name: GlyphSet) -> str:

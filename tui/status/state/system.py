@@ -138,3 +138,13 @@ def nodes_not_replicating(view: ClusterView) -> frozenset[NodeId]:
         behind = (each for each in requirement.replicas if each.state == "behind")
         names.update(each.node for each in behind if not each.is_catching_up)
     return frozenset(names)
+
+
+def unready_nodes(view: ClusterView) -> set[NodeId]:
+    """Return the nodes that respond to polls that they aren't ready, and that an alarm is about."""
+    named = {name for finding in view.adapter_findings if finding.alarm for name in finding.nodes}
+    return {
+        name
+        for name in named & view.nodes.keys()
+        if view.nodes[name].poll_failure == "not-ready" and not view.nodes[name].connected
+    }

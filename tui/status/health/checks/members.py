@@ -17,8 +17,13 @@ from tui.status.health.silent_nodes import silent_nodes_finding
 from tui.status.health.statements import info_finding
 from tui.status.state.agreement import MemberViews, is_live, is_node_monitored, member_agreement
 from tui.status.state.assessment import Assessment
-from tui.status.state.coverage import node_state, node_states
-from tui.status.state.system import LINKS_MISSING, is_locally_managed, nodes_reported_by_adapter
+from tui.status.state.coverage import NOT_READY, node_state, node_states
+from tui.status.state.system import (
+    LINKS_MISSING,
+    is_locally_managed,
+    nodes_reported_by_adapter,
+    unready_nodes,
+)
 from tui.status.text.event_log import clock_skew_text
 from tui.view.format import joined, singular_or_plural, with_verb
 from tui.view.model import ClusterView
@@ -41,6 +46,8 @@ def check_member_states(assessment: Assessment) -> Iterator[Finding]:
             label = silence_causes()
         elif any(hung):
             label = "dead or hung"
+        elif unready := unready_nodes(view).intersection(names):
+            label = NOT_READY if len(unready) == len(names) else f"{state} or {NOT_READY}"
         summary = short = member_state_text(label, names, max_names=5)
         if state == "cut-off":
             short = f"{with_verb(names, 'is', 'are')} cut off"
