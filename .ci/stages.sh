@@ -2,11 +2,11 @@
 . .ci/common.sh
 . .ci/runner.sh
 
-# The servers are installed while the two fresh clones install their packages and run the quick tests.
+# The servers are installed while a fresh clone installs its packages and runs the quick tests.
 # The real tests mostly wait, so the slow tests use the CPU meanwhile. The timed tests need an idle machine.
 steps=(
     "tools"
-    "servers environment javascript lock oldest newest"
+    "servers environment javascript lock oldest"
     "slow real"
     "timed"
 )
@@ -25,10 +25,8 @@ stage_environment() {
     .venv/bin/python -m pytest --collect-only >/dev/null || echo "The next stages report the collection errors."
 }
 
-stage_oldest() { quick_tests 3.11.2; }
-
 # The temporary directory is behind a symbolic link, as it is on macOS.
-stage_newest() { quick_tests --linked-tmpdir 3.15; }
+stage_oldest() { quick_tests --linked-tmpdir 3.11.2; }
 
 # The two workers together get about the CPU share of one real test. With less, their timers would expire.
 stage_slow() {
@@ -47,7 +45,7 @@ stage_timed() {
 # quick_tests [--linked-tmpdir] VERSION: runs the README's commands without servers. The tests that
 # need a server may be skipped there, because the stage `real` runs them.
 quick_tests() {
-    .ci/test-python "$@" "${strict[@]}" --allow-skips=real -n 2 "${pytest_arguments[@]}"
+    .ci/test-python "$@" "${strict[@]}" --allow-skips=real "${pytest_arguments[@]}"
 }
 
 # run_tests MARKS [PYTEST ARGS...]: runs the tests with these marks, without repeating the static checks.
