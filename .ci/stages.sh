@@ -21,7 +21,7 @@ stage_lock() { .ci/check-lock; }
 
 # Collecting compiles the tests. Otherwise, all workers of the next stages would do that at the same time.
 stage_environment() {
-    retry ./demo.sh test --install || return
+    install_environment || return
     .venv/bin/python -m pytest --collect-only >/dev/null || echo "The next stages report the collection errors."
 }
 
@@ -42,6 +42,11 @@ stage_timed() {
     run_tests "timed and not sweep" -n 3 --hypothesis-profile quick
 }
 
+# Installs the packages into .venv. If .venv doesn't exist, it gets the Python of `.ci/install tools`.
+install_environment() {
+    PATH=$programs/python3.13/bin:$PATH retry ./demo.sh test --install
+}
+
 # quick_tests [--linked-tmpdir] VERSION: runs the README's commands without servers. The tests that
 # need a server may be skipped there, because the stage `real` runs them.
 quick_tests() {
@@ -50,6 +55,6 @@ quick_tests() {
 
 # run_tests MARKS [PYTEST ARGS...]: runs the tests with these marks, without repeating the static checks.
 run_tests() {
-    retry ./demo.sh test --install || return
+    install_environment || return
     .venv/bin/python -m pytest --dist loadgroup -m "$@" "${strict[@]}" --allow-skips=listed "${pytest_arguments[@]}"
 }
