@@ -274,8 +274,9 @@ class _Layout(NamedTuple):
 
     def _omitted_alarms(self, sentences: list[_Sentence]) -> list[_Sentence]:
         """Return a sentence that counts the adapter's other alarms, or [] if there are none."""
-        reported = [entry for entry in self.report.headlines if entry.is_reported]
-        omitted = [entry for entry in reported if not _is_said(entry, sentences)]
+        reported = [entry for entry in self.report.entries if entry.is_reported]
+        alarms = [entry for entry in reported if entry.finding.alarm]
+        omitted = [entry for entry in alarms if not _is_said(entry, sentences)]
         if not omitted:
             return []
         return [_Sentence(omitted[0], counted(len(omitted), "more problem") + self.form.end)]

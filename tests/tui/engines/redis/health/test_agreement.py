@@ -71,3 +71,13 @@ async def test_verdict_names_both_failed_replicas_and_accounts_for_both_alarms(
     assert "r7804" in line.text
     assert "r7805" in line.text
     assert sum(span.finding.code == "copies-missing" for span in line.spans) == alarms
+
+
+async def test_verdict_counts_each_omitted_alarm_once(cluster) -> None:
+    stop_replica(cluster, 7804)
+    stop_replica(cluster, 7805)
+    await cluster.look(3)
+    cluster.failing[7805] = LOADING
+    await cluster.look(3)
+    line = brief_verdict(cluster.view, cluster.at, 106)
+    assert line.text[line.spans[-1].start :].split()[0] == "1"
