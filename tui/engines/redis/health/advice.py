@@ -200,7 +200,11 @@ def describe_expected_recovery(poll: PollResult, masters: list[NodeEntry]) -> st
         return SCRIPT_ENDS
     if masters and all(poll.is_loading(m.id) for m in masters):
         return "Clients are served once the data is loaded"
-    hung = poll.names_of(_hung_nodes_with_data(poll, masters))
+    hung_ids = _hung_nodes_with_data(poll, masters)
+    have_replicas = all(any(r.id in poll.answers for r in poll.replicas(id_)) for id_ in hung_ids)
+    if hung_ids and have_replicas and any(m.id not in hung_ids for m in masters):
+        return "No recovery until a master returns"  # Any master's vote might allow a failover.
+    hung = poll.names_of(hung_ids)
     return f"No recovery until {with_verb(hung, 'resumes', 'resume')}" if hung else ""
 
 

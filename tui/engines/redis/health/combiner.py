@@ -101,8 +101,12 @@ class ReplyCombiner:
         `poll.outages`, in which "hung" becomes "paused" for nodes that are only paused.
         """
         hanging = [id_ for id_, outage in poll.outages.items() if outage == "hung"]
+        # A suspected node doesn't respond to its peers, although a restarted peer dates its last
+        # contact to its own start.
         self._last_pong_us = {
-            id_: self._last_pong_us.get(id_) or poll.last_pong_us(id_) for id_ in hanging
+            id_: self._last_pong_us.get(id_) or poll.last_pong_us(id_)
+            for id_ in hanging
+            if not poll.is_suspected_by_any_peer(id_)
         }
         paused = [n for n, at in self._last_pong_us.items() if poll.last_pong_us(n) > at + HEARD_US]
         return {id_: "paused" if id_ in paused else kind for id_, kind in poll.outages.items()}

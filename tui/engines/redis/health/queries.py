@@ -94,6 +94,9 @@ def check_rejected_queries(poll: PollResult) -> Iterator[CandidateFinding]:
         else:
             finding = _diagnose_cluster_down(poll, unowned)
         subcode = f"cluster-down-{finding.subcode}"
+        if since:  # The other masters keep serving for at least one node timeout.
+            timeout_us = 1_000 * int_or_zero(poll.reference.info.get(NODE_TIMEOUT, ""))
+            since = min(poll.at, since + timeout_us)
         since = poll.down_since or since
         finding = replace(finding, impact=impact, nodes=names, since=since, subcode=subcode)
         yield CandidateFinding(replace(finding, short="All queries fail (CLUSTERDOWN)"))
