@@ -442,6 +442,7 @@ def predict_outage(view: ClusterView, now: int, stopped_nodes: Iterable[str]) ->
 
 
 def _finding_to_reason(view: ClusterView, finding: Finding) -> Reason:
+    running = unready_nodes(view)
     return Reason(
         word=finding.code,
         text=full_finding_text(view, finding),
@@ -452,7 +453,7 @@ def _finding_to_reason(view: ClusterView, finding: Finding) -> Reason:
         cause=finding.cause,
         next_step=finding.next_step,
         outlook=finding.outlook,
-        must_start=list(finding.must_start),
+        must_start=[name for name in finding.must_start if name not in running],
         since=finding.since,
     )
 

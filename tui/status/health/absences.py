@@ -10,12 +10,18 @@ from collections.abc import Iterable, Mapping
 
 from cluster.values.members import NodeId
 from tui.status.health.statements import sorted_nodes
+from tui.status.state.coverage import NOT_READY
+from tui.status.state.system import unready_nodes
 from tui.view.format import with_verb
 from tui.view.model import ClusterView
 
 
 def known_absence(view: ClusterView, name: NodeId) -> str:
-    """Return "paused" or "wiped" if the fault injector has reported that, or else an empty string."""
+    """Return "paused" or "wiped" if the fault injector has reported that, "not ready" if the node
+    itself has, or else an empty string.
+    """
+    if name in unready_nodes(view):
+        return NOT_READY
     node = view.nodes.get(name)
     if node is not None and node.process == "paused":
         return "paused"

@@ -184,7 +184,10 @@ def refuses_connections(view: ClusterView, name: NodeId) -> bool:
     Such a node is recorded as having exited, but the refused connection is the only evidence for
     that.
     """
-    return view.nodes[name].process == "gone" and engine_info(view) is not None
+    node = view.nodes[name]
+    if node.poll_failure == "not-ready":  # A new process has responded since.
+        return False
+    return node.process == "gone" and engine_info(view) is not None
 
 
 SEEN_NOW_US: Final = 1_000_000

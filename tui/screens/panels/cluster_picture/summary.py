@@ -44,7 +44,7 @@ from tui.status.state.placement import (
     ring_difference,
 )
 from tui.status.state.requirements import outdated_replicas
-from tui.status.state.system import engine_info
+from tui.status.state.system import engine_info, unready_nodes
 from tui.view.format import (
     counted,
     format_ring_share,
@@ -133,7 +133,7 @@ def summarise_cluster(scene: Scene, earlier_ring: RingTable | None = None) -> Cl
         move = recent_ring_change(scene.view, ring, scene.now)
     status, _ = _ring_status_label(scene, ring, health)
     choices = scene.selected, scene.colour, scene.glyphs, tuple(state.owned.items()), status[0]
-    outdated = tuple(outdated_replicas(scene.view))
+    outdated = tuple(outdated_replicas(scene.view)), frozenset(unready_nodes(scene.view))
     failed = failed_nodes(scene)
     summary = _SUMMARIES.get_for_all(
         (ring, health, move),
@@ -168,8 +168,9 @@ def _summarise_ring(
     empty = bool(assess(scene.view, scene.now).started_empty)
     entries = health_legend_entries(ring, drawn, shaped, highlighted=lit, started_empty=empty)
     if drawn != health:
-        is_down = Health.DEGRADED in health.partitions
-        label = degraded_label("replica", is_down=is_down, is_outdated=True)
+        is_down = Health.DEGRADED in health.partitions or bool(unready_nodes(scene.view))
+        is_outdated = bool(outdated_replicas(scene.view))
+        label = degraded_label("replica", is_down=is_down, is_outdated=is_outdated)
         degraded = entries[1]._replace(short=label, long="lack a current replica")
         entries = (entries[0], degraded, *entries[2:])
     status, role = _ring_status_label(scene, ring, health)
@@ -227,9 +228,9 @@ def _change_text(change: int) -> str:
 
 
 def _with_outdated_partitions(scene: Scene, health: RingHealth) -> RingHealth:
-    """Rate the partitions of each outdated node as degraded, unless they are already worse."""
+    """Rate the partitions of each outdated or unready node as degraded, unless they are worse."""
     levels = list(health.partitions)
-    for name in outdated_replicas(scene.view):
+    for name in outdated_replicas(scene.view).keys() | unready_nodes(scene.view):
         for partition in ring_state(scene).owned.get(name, ()):
             levels[partition] = max(levels[partition], Health.DEGRADED)
     return health._replace(partitions=tuple(levels))
@@ -408,7 +409,7 @@ def _ring_status_label(scene: Scene, ring: RingTable, health: RingHealth) -> Sty
         led_word = "lack a master" if ring.slots else "unavailable"
         word = led_word if ring.led else "below quorum"
         count, symbol, role = critical, glyphs.dead, "bad"
-    elif degraded:
+    elif degraded or unready_nodes(scene.view).intersection(ring.members):
         count = _with_outdated_partitions(scene, health).partitions.count(Health.DEGRADED)
         symbol, word, role = glyphs.suspect, "degraded", "warn"
     elif assessment.is_split and not assessment.is_external:

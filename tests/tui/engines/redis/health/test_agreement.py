@@ -1,5 +1,7 @@
 """Tests that the node rows, the ring and the verdict describe a Redis cluster alike."""
 
+import re
+
 import pytest
 
 from tests.tui.engines.redis.recorded import Recorded
@@ -23,13 +25,21 @@ async def cluster(monkeypatch: pytest.MonkeyPatch) -> Recorded:
     return cluster
 
 
-def stop_replica(cluster: Recorded, port: int) -> None:
-    """Stop a replica, and let its peers mark it as failed."""
-    del cluster.answers[f"127.0.0.1:{port}"]
+def set_flag(cluster: Recorded, port: int, flag: str) -> None:
+    """Add a flag to the entry that the peers have for a node."""
     for node in cluster.answers.values():
-        for index, line in enumerate(node.nodes):
-            if f":{port}@" in line:
-                node.nodes[index] = line.replace(" slave ", " slave,fail ")
+        pattern = rf"(:{port}@\d+ (?:master|slave)) "
+        node.nodes = [re.sub(pattern, rf"\1,{flag} ", line) for line in node.nodes]
+
+
+def stop_replica(cluster: Recorded, port: int) -> None:
+    del cluster.answers[f"127.0.0.1:{port}"]
+    set_flag(cluster, port, "fail")
+
+
+def reject_all_queries(cluster: Recorded) -> None:
+    for node in cluster.answers.values():
+        node.info["cluster_state"] = "fail"
 
 
 async def test_row_follows_a_replica_that_stops_loads_its_data_and_stops_again(cluster) -> None:
@@ -41,7 +51,7 @@ async def test_row_follows_a_replica_that_stops_loads_its_data_and_stops_again(c
         row = next(line for line in status_text(status) if line.startswith("r7804 "))
         assert label == (NOT_READY if is_loading else "dead")
         assert label in row
-        assert (cluster.view.nodes["r7804"].process == "gone") != is_loading
+    assert len(cluster.view.incidents) == 1
 
 
 async def test_loading_replica_is_not_healthy_although_its_peers_consider_it_alive(cluster) -> None:
@@ -49,6 +59,7 @@ async def test_loading_replica_is_not_healthy_although_its_peers_consider_it_ali
     await cluster.look(3)
     state = displayed_node_states(cluster.view, cluster.at)["r7804"]
     assert (state.word, state.label, state.healthy) == ("alive", NOT_READY, False)
+    assert summarise_cluster(cluster.observations[-1].scene).status_role == "warn"
 
 
 async def test_only_masters_have_a_share_of_the_slots(cluster) -> None:
@@ -81,3 +92,52 @@ async def test_verdict_counts_each_omitted_alarm_once(cluster) -> None:
     await cluster.look(3)
     line = brief_verdict(cluster.view, cluster.at, 106)
     assert line.text[line.spans[-1].start :].split()[0] == "1"
+
+
+async def test_outage_continues_when_a_killed_master_starts_loading(cluster) -> None:
+    del cluster.answers["127.0.0.1:7803"]
+    await cluster.look(0.3)
+    cluster.failing[7803] = LOADING
+    for _ in range(20):
+        status = await cluster.look()
+        assert status.reasons[0].word == "queries-refused"
+    set_flag(cluster, 7803, "fail")
+    reject_all_queries(cluster)
+    await cluster.look(2)
+    assert NOT_READY in brief_verdict(cluster.view, cluster.at, 66).text
+
+
+async def test_hung_master_stays_hung_when_a_restarted_peer_reports_a_recent_contact(
+    cluster,
+) -> None:
+    cluster.failing[7803] = TimeoutError()
+    await cluster.look(4)
+    set_flag(cluster, 7803, "fail?")
+    cluster.paused.add(7803)  # From now on, the views have a current time for its last reply.
+    status = await cluster.look(2)
+    assert status.reasons[0].subcode == "master-hung"
+
+
+async def test_loading_masters_need_no_start(cluster) -> None:
+    for port in (7802, 7803):
+        cluster.failing[port] = LOADING
+        set_flag(cluster, port, "fail?")
+    reject_all_queries(cluster)
+    status = await cluster.look(3)
+    assert status.reasons[0].subcode.startswith("cluster-down")
+    assert status.reasons[0].must_start == []
+    assert cluster.view.adapter_findings[0].outlook
+
+
+async def test_recovery_does_not_depend_on_a_hung_master_that_a_replica_can_replace(
+    cluster,
+) -> None:
+    cluster.failing[7802] = TimeoutError()
+    del cluster.answers["127.0.0.1:7803"]
+    for port in (7802, 7803):
+        set_flag(cluster, port, "fail?")
+    reject_all_queries(cluster)
+    await cluster.look(3)
+    outlook = cluster.view.adapter_findings[0].outlook
+    assert outlook
+    assert "r7802" not in outlook
