@@ -162,6 +162,11 @@ class ObservedNode(Struct, frozen=True):
     """Whether the node requested pages of a full copy of the data in its last reporting interval."""
 
     @property
+    def fails_polls(self) -> bool:
+        """Whether a node of an external system has responded before, but doesn't now."""
+        return self.external and not self.reachable
+
+    @property
     def is_merging(self) -> bool:
         """Whether data is being copied from a new master, or from a replica that has returned."""
         if self.copies_master:

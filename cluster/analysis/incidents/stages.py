@@ -291,6 +291,8 @@ def _member_return_time(update: IncidentUpdate, restarted: bool) -> TimeUs:
     """Return the time at which the failed member came back, or 0 if it is still down."""
     cluster, incident = update.cluster, update.incident
     node = cluster.node(update.subject)
+    if node.fails_polls:
+        return 0
     alive_opinions = [
         opinion
         for name, opinion in update.views.items()
@@ -307,7 +309,9 @@ def _member_return_time(update: IncidentUpdate, restarted: bool) -> TimeUs:
     if update["suspected"].began:
         alive_times += [o.since for o in alive_opinions if o.since > update["suspected"].began]
     return_times = [at for at in alive_times if at > incident.began]
-    if restarted:
+    if restarted and node.external and node.started_at < update["dead"].began:
+        return_times.append(update.fact.at)  # It was declared dead while it was still starting.
+    elif restarted:
         return_times.append(node.started_at)
     if node.present and node.present_since > incident.began:
         return_times.append(node.present_since)
@@ -357,6 +361,7 @@ def _try_close_as_false_alarm(update: IncidentUpdate) -> bool:
         or update.accusing
         or not update.views
         or not node.present
+        or node.fails_polls
         or node.epoch > update.incident.epoch
         or (update.incident.fault and not update["back"].began)
     ):
@@ -370,6 +375,8 @@ def _try_close_as_false_alarm(update: IncidentUpdate) -> bool:
     last = max(update.views, key=lambda n: (update.views[n].since, n))
     at = max(update.views[last].since, update["suspected"].began)
     update.end_stage("suspected", at, last)
+    if node.external and update.fact.node == update.subject:
+        at = max(at, update.fact.at)  # The node responded to its peers before it served clients.
     if update["hints"].began:
         update.begin_stage("back", at, last)
     update.end_stage("back", at, last)

@@ -141,3 +141,21 @@ async def test_recovery_does_not_depend_on_a_hung_master_that_a_replica_can_repl
     outlook = cluster.view.adapter_findings[0].outlook
     assert outlook
     assert "r7802" not in outlook
+
+
+async def test_incident_lasts_while_a_master_is_busy_although_its_peers_stop_suspecting_it(
+    cluster,
+) -> None:
+    cluster.failing[7803] = ErrorReply("BUSY Redis is busy running a script.")
+    set_flag(cluster, 7803, "fail?")
+    await cluster.look(2)
+    cluster.play("filled")
+    await cluster.look(5)
+    (incident,) = cluster.view.incidents
+    assert not incident.ended
+    assert not incident.stage("back").began
+    cluster.failing.clear()
+    responds_at = cluster.at
+    await cluster.look(2)
+    (incident,) = cluster.view.incidents
+    assert incident.ended > responds_at
