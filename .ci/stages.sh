@@ -42,9 +42,10 @@ stage_timed() {
     run_tests "timed and not sweep" -n 3 --hypothesis-profile quick
 }
 
-# Installs the packages into .venv. If .venv doesn't exist, it gets the Python of `.ci/install tools`.
+# Installs the packages into .venv. If .venv doesn't exist, it gets Debian's Python. A build of
+# pyenv is slower, and one of conda-forge lacks os.pidfd_open, which the fork server needs.
 install_environment() {
-    PATH=$programs/python3.13/bin:$PATH retry ./demo.sh test --install
+    PATH=/usr/bin:$PATH retry ./demo.sh test --install
 }
 
 # quick_tests [--linked-tmpdir] VERSION: runs the README's commands without servers. The tests that
