@@ -42,8 +42,8 @@ stage_timed() {
     run_tests "timed and not sweep" -n 3 --hypothesis-profile quick
 }
 
-# Installs the packages into .venv. If .venv doesn't exist, it gets Debian's Python. A build of
-# pyenv is slower, and one of conda-forge lacks os.pidfd_open, which the fork server needs.
+# Installs the packages into .venv. A missing .venv is created with Debian's Python, because pyenv's
+# build is slower. conda-forge's build lacks os.pidfd_open, which the fork server needs.
 install_environment() {
     PATH=/usr/bin:$PATH retry ./demo.sh test --install
 }

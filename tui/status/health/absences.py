@@ -17,8 +17,9 @@ from tui.view.model import ClusterView
 
 
 def known_absence(view: ClusterView, name: NodeId) -> str:
-    """Return "paused" or "wiped" if the fault injector has reported that, "not ready" if the node
-    itself has, or else an empty string.
+    """Return the reason for a node's absence, or an empty string if the reason is unknown.
+
+    The fault injector reports "paused" and "wiped", and the node itself reports "not ready".
     """
     if name in unready_nodes(view):
         return NOT_READY

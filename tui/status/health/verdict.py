@@ -282,6 +282,7 @@ class _Layout(NamedTuple):
         return [_Sentence(omitted[0], counted(len(omitted), "more problem") + self.form.end)]
 
     def _select(self, entries: Sequence[Entry]) -> list[_Sentence]:
+        """Return the findings that fit in the line, without a count of the omitted alarms."""
         if sentences := self.cause_and_effect(entries):
             return sentences
         sentences = self.fill(entries, self.form)

@@ -141,7 +141,7 @@ def nodes_not_replicating(view: ClusterView) -> frozenset[NodeId]:
 
 
 def unready_nodes(view: ClusterView) -> set[NodeId]:
-    """Return the nodes that respond to polls that they aren't ready, and that an alarm is about."""
+    """Return the nodes that an alarm names, and whose last poll failed with a `not-ready` error."""
     named = {name for finding in view.adapter_findings if finding.alarm for name in finding.nodes}
     return {
         name
