@@ -54,6 +54,15 @@ def free_ports(count: int) -> list[int]:
     return [free_port() for _ in range(count)]
 
 
+def free_address() -> str:
+    """Return an address for a server that restarts or is replaced during a test.
+
+    Port 0 is unsuitable for such a server. While the server is down, the kernel can assign its port
+    to another process's connection, and the next start then fails.
+    """
+    return f"{HOST}:{free_port()}"
+
+
 class TcpServer:
     """A server that closes each connection when its handler ends or when the server stops.
 

@@ -18,6 +18,7 @@ import pytest
 
 from cluster.values.members import Address
 from tests.compat.support import extract_all
+from tests.loopback import free_address
 from tests.real.hosts import STARTED_WITHIN_S, Clients, until_whole
 
 ROOT = Path(__file__).parents[2]
@@ -51,7 +52,7 @@ class Nodes:
         self.places: dict[str, dict[str, Any]] = {}
 
     def start(self, name: str, program: Path, *options: str) -> None:
-        place = self.places.get(name, {"gossip": "127.0.0.1:0", "window": "127.0.0.1:0"})
+        place = self.places.get(name) or {"gossip": free_address(), "window": free_address()}
         others = [known["gossip"] for other, known in self.places.items() if other != name]
         command = [sys.executable, "-m", "cluster", "--stdin-guard", "--name", name, *options]
         command += ["--data", str(self._path / name), "--gossip", place["gossip"]]

@@ -14,6 +14,7 @@ import pytest
 
 from masterless import Client
 from tests.client.support import ROOT
+from tests.loopback import free_address
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 NAMES = ("n1", "n2", "n3", "n4", "n5")
@@ -38,8 +39,8 @@ class Deployment:
     def start(self, name: str, *options: str) -> None:
         command = [sys.executable, "masterless.py", "node", *self._options, *options]
         command += ["--name", name, "--data", str(self._path / "data" / name)]
-        for port in ("gossip", "window"):
-            command += [f"--{port}", self._ready.get(name, {}).get(port, "127.0.0.1:0")]
+        addresses = self._ready.get(name) or {"gossip": free_address(), "window": free_address()}
+        command += ["--gossip", addresses["gossip"], "--window", addresses["window"]]
         for peer in self._ready.keys() - {name}:
             command += ["--join", self._ready[peer]["gossip"]]
         pipe = subprocess.PIPE

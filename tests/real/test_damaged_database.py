@@ -16,6 +16,7 @@ from cluster.lab.processes import node_environment
 from cluster.runtime.storage.crash_trace import has_crashed
 from cluster.runtime.storage.store import Store
 from tests.compat.support import Node, masterless, wait_until
+from tests.loopback import free_address
 
 pytestmark = [pytest.mark.slow, pytest.mark.real]
 
@@ -41,6 +42,8 @@ class Nodes:
         command += ["--name", name, "--data", str(self._path / name), *self.options, *options]
         if known := self.nodes.get(name):
             command += ["--gossip", known.gossip, "--http", known.http]
+        else:
+            command += ["--gossip", free_address(), "--http", free_address()]
         pipe = subprocess.PIPE
         process = subprocess.Popen(
             command, cwd=self._path, env=node_environment(), stdin=pipe, stdout=pipe

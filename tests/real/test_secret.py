@@ -17,6 +17,8 @@ from typing import Any
 
 import pytest
 
+from tests.loopback import free_address
+
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
 OLD, NEW, OTHER = ("old " * 8, "new " * 8, "another " * 4)
@@ -33,7 +35,7 @@ class RunningNode:
         name: str,
         secret: str,
         seeds: tuple[str, ...],
-        gossip: str = "127.0.0.1:0",
+        gossip: str | None = None,
         program: Path = ROOT,
     ) -> None:
         self.name = name
@@ -41,7 +43,8 @@ class RunningNode:
         self.secret.write_text(secret)
         self.said = path / f"{name}.err"
         command = [sys.executable, "-m", "cluster", "--name", name, "--data", str(path / name)]
-        command += ["--stdin-guard", "--secret-file", str(self.secret), "--gossip", gossip]
+        command += ["--stdin-guard", "--secret-file", str(self.secret)]
+        command += ["--gossip", gossip or free_address()]
         for seed in seeds:
             command += ["--join", seed]
         with self.said.open("wb") as errors:

@@ -27,6 +27,7 @@ from cluster.runtime.option_checks import warn_if_unauthenticated
 from cluster.runtime.options import NodeOptions
 from cluster.runtime.process import NodeFailure, run
 from tests.compat.support import Node
+from tests.loopback import free_address
 from tests.runtime.failures import INVALID_OPTIONS
 
 ENDS_S = 5.0
@@ -145,13 +146,13 @@ def test_second_process_in_a_directory_is_rejected_with_the_pid_of_the_owner(
 @pytest.mark.slow
 @pytest.mark.real
 def test_sigterm_exits_with_0_and_frees_the_ports(tmp_path: Path) -> None:
-    with node(tmp_path) as (process, ready):
+    ports = ["--gossip", free_address(), "--window", free_address()]
+    with node(tmp_path, *ports) as (process, ready):
         assert ready["pid"] == process.pid
         process.send_signal(signal.SIGTERM)
         assert process.wait(ENDS_S) == 0
         assert process.stderr is not None
         assert process.stderr.read() == b""
-    ports = ["--gossip", ready["gossip"], "--window", ready["window"]]
     with node(tmp_path, *ports) as (process, again):
         assert {k: again[k] for k in ("gossip", "window")} == {
             k: ready[k] for k in ("gossip", "window")
