@@ -185,3 +185,14 @@ def test_open_incident_names_what_remains_after_its_worst_impact() -> None:
     lasting = Finding("copies-missing", "One copy is left")
     lines = incident_report(read_history(PolledTimeline(None, FULL, FULL, lasting, lasting)), [])
     assert "- **Still open:** One copy is left. The worst impact has ended." in lines
+
+
+def test_summary_keeps_the_longest_outage_and_the_open_incident() -> None:
+    def outage(impact: str, polls: int) -> list[Finding | None]:
+        return [None] * 5 + [Finding("queries-refused", impact)] * polls
+
+    recovery = [Finding("copies-missing", "One copy is left")] * 10
+    polls = [*outage("Brief", 2), *recovery, *outage("Long", 6), *outage("Open", 2)]
+    lines = incident_report(read_history(PolledTimeline(*polls)), [])
+    sections = [line for line in lines if line.startswith("## ")]
+    assert sections[1:] == ["## Long", "## Open"]

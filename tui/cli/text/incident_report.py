@@ -82,9 +82,9 @@ def incident_report(history: RecordedHistory, notes: Sequence[str]) -> list[str]
     omitted: list[_Episode] = []
     for kind, alike in group_pairs((_kind_of(each), each) for each in episodes).items():
         if kind and len(alike) >= REPEATS_MIN:
-            worst = min(alike, key=_worst_episode_first)
+            worst = min(alike, key=partial(_worst_episode_first, history.end_us))
             lines += _summary(history, kind, alike)
-            omitted += [each for each in alike if each is not worst]
+            omitted += [each for each in alike if each is not worst and not each.is_open]
     for episode in episodes:
         if episode not in omitted:
             lines += _section(history, episode)
@@ -129,9 +129,12 @@ def _harm_rank(impact: Impact) -> int:
     return _HARM_RANKS.get(impact.code, len(_HARM_RANKS))
 
 
-def _worst_episode_first(episode: _Episode) -> tuple[bool, int, int]:
+def _worst_episode_first(end_us: int, episode: _Episode) -> tuple[int, int, int]:
+    """Order incidents by their worst harm, then by its duration, and then by their own duration."""
     harm = min(map(_harm_rank, episode.impacts), default=len(_HARM_RANKS))
-    return not episode.is_open, harm, episode.began - episode.ended
+    periods = joined_periods([each for each in episode.impacts if _harm_rank(each) == harm])
+    harm_us = sum((each.ended or end_us) - each.began for each in periods)
+    return harm, -harm_us, episode.began - episode.ended
 
 
 def _worst_impact_first(end_us: int, impact: Impact) -> tuple[int, int, int]:
@@ -149,7 +152,7 @@ def _summary(history: RecordedHistory, kind: str, episodes: Sequence[_Episode]) 
     span = duration(episodes[-1].ended - episodes[0].began)
     total = duration(sum(each.ended - each.began for each in episodes))
     yield from ("", f"## Summary: {len(episodes)} {kind} in {span}", "")
-    yield f"They lasted {total} in total. Only the worst or still open one has a section below."
+    yield f"They lasted {total} in total. Only the worst one and any open one have a section below."
     rows: list[Row] = []
     for each in episodes:
         nodes = list(dict.fromkeys(name for failure in each.failures for name in failure.subjects))
