@@ -75,7 +75,7 @@ VERDICTS = {
     "refuses": "s3 refuses connections (1.0 s); no peer reports it yet.",
     "refuses in the first poll": "s3 refuses connections; no peer reports it yet.",
     "refuses for long": "s3 refuses connections; its peers consider it alive.",
-    "refused briefly": "Healthy: 3 nodes are running and connected. No alarm: s3 was silent for 0.75 s, and no peer suspected it.",
+    "refused briefly": "Healthy: 3 nodes are running and connected. s3 was silent for 0.75 s, and no peer suspected it.",
     "left": "Healthy: 2 nodes are running and connected. s3 has left.",
     "port mapper refuses": "Unverified: could not check health on s3: no response. s3 stopped responding; its peers consider it alive.",
     "lone node": "Healthy: 1 node is running. s1 is not connected to any node; its earlier peers, if any, are unknown.",

@@ -584,9 +584,13 @@ def _false_alarm_finding(view: ClusterView, incident: Incident) -> Finding:
         label, subcode, detail = "No alarm", "unnoticed", "and no peer suspected it"
     else:
         label, subcode, detail = "No alarm", "unnoticed", "and no peer noticed it"
+    text = f"{name} {event} for {took}"
+    # An external system's clients can have an outage although its peers declare no node dead.
+    if engine_info(view) is None:
+        text = f"{label}: {text}"
     return info_finding(
         "false-alarm",
-        f"{label}: {name} {event} for {took}",
+        text,
         f"{name} is responding again",
         subcode=subcode,
         nodes=[name],

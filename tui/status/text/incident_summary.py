@@ -132,7 +132,7 @@ def summary(incident: Incident, now: int) -> str:
     total = duration(incident.ended - incident.began)
     if incident.false_alarm:
         noticed = incident.stage("suspected").began
-        return f"{'false alarm' if noticed else 'undetected'}, over after {total}"
+        return f"{'not declared dead' if noticed else 'undetected'}, over after {total}"
     missing = incident.discarded or incident.missing_partitions
     parts = [missing_data_text(incident)]  # A narrow list drops the last parts.
     if declared := time_to_declare_dead_us(incident):

@@ -260,7 +260,7 @@ def test_summary_describes_the_outcome_of_the_incident() -> None:
         == "declared dead after 1.0 s, returned after 6.1 s, 126 hints delivered, recovered after another 1.9 s"
     )
     paused = scene_at(KILLED + 5 * SECOND, paused_story)
-    assert summary(paused.view.incidents[0], paused.now) == "false alarm, over after 2.1 s"
+    assert summary(paused.view.incidents[0], paused.now) == "not declared dead, over after 2.1 s"
     gone = scene_at(KILLED + 14 * SECOND, removed_story)
     assert "38 replicas rebuilt, removed from the ring after" in summary(
         gone.view.incidents[0], gone.now

@@ -236,7 +236,7 @@ def recovery_steps(poll: PollResult, masters: list[NodeEntry]) -> list[RepairSte
             steps.append(
                 RepairStep(
                     "resume-first",
-                    f"{short} if paused, or {whose} keys will be lost",
+                    f"{short} if paused, or {whose} keys might be lost",
                     short,
                 )
             )
