@@ -81,7 +81,7 @@ def _panel_status_label(members: MemberRows) -> StyledVariants:
     if len(membership.network_groups) > 1:
         return (f"{glyphs.no} {len(membership.network_groups)} sides",), "bad"
     states = [state for state in members.states.values() if state.word != "left"]
-    alive = sum(state.word in _RUNNING for state in states)
+    alive = sum(state.word in _RUNNING and not state.unready for state in states)
     roles = {state.theme_role for state in states if not state.healthy}
     if not states or (roles and roles <= {"joining"}):
         mark, role = glyphs.joining, "muted"

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection
+from typing import Final
 
 from cluster.values.evidence import Replica
 from cluster.values.members import NodeId
@@ -12,6 +13,14 @@ from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.panels.ring_state import ring_state
 from tui.status.state.requirements import outdated_replicas
+
+OWNERSHIP_ROLES: Final[dict[Condition, str]] = {
+    "up": "band",
+    "joining": "joining",
+    "doubtful": "warn",
+    "down": "bad",
+}
+"""The colour role of the data that a node owns, by the node's condition."""
 
 
 def replica_state_label(replica: Replica) -> str:

@@ -20,7 +20,7 @@ from tui.draw.panel import Box, TextVariants, first_fitting, paint_panel
 from tui.glyphs import SETS, GlyphSet
 from tui.scene import Scene
 from tui.screens.panels.node_roles import paint_roles_panel
-from tui.screens.panels.outdated import drawn_condition
+from tui.screens.panels.outdated import OWNERSHIP_ROLES, drawn_condition
 from tui.screens.panels.ring_state import (
     RingState,
     choose_visible_nodes,
@@ -36,12 +36,6 @@ from tui.status.state.placement import (
 from tui.view.format import counted
 from tui.view.text_width import text_width
 
-_ROLES: Final[dict[Condition, str]] = {
-    "up": "band",
-    "joining": "joining",
-    "doubtful": "warn",
-    "down": "bad",
-}
 _LABEL_MAX: Final = 10
 _PARTIAL: Final = "▒"
 _HALVES: Final = {(True, False): "▖", (False, True): "▗", (True, True): "▄"}
@@ -190,7 +184,7 @@ def _ownership_symbol(row: _Row, partitions: Collection[int], glyphs: GlyphSet) 
     owned = row.owned.intersection(partitions)
     if not owned:
         return "." if glyphs == "ascii" else "·", "border"
-    role = "selection" if row.selected and row.condition == "up" else _ROLES[row.condition]
+    role = "selection" if row.selected and row.condition == "up" else OWNERSHIP_ROLES[row.condition]
     if len(owned) < len(partitions) or 0 < len(owned & row.copied) < len(owned):
         return _PARTIAL, role
     if row.condition == "down":
@@ -209,7 +203,7 @@ def _draw_ownership_cells(
         if row.selected:
             frame.text(0, y, row.label, "badge", bg="selection", bold=True)
         else:
-            role = "title" if row.condition == "up" else _ROLES[row.condition]
+            role = "title" if row.condition == "up" else OWNERSHIP_ROLES[row.condition]
             frame.text(0, y, row.label, role, bold=True)
         for start in range(0, grid.partitions, grid.per_column):
             run = range(start, min(grid.partitions, start + grid.per_column))
