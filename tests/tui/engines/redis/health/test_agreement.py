@@ -7,14 +7,18 @@ import pytest
 from tests.tui.engines.redis.recorded import Recorded
 from tests.tui.engines.scenario import reschedule
 from tui.cli.text.status import status_text
+from tui.draw.frame import style_by_id
 from tui.engines.redis.adapter import RedisAdapter
 from tui.engines.redis.connection import ErrorReply
 from tui.screens.panels.cluster_picture.summary import summarise_cluster
+from tui.screens.ring import screen as ring_tab
 from tui.status.health.verdict import brief_verdict
 from tui.status.state.coverage import NOT_READY
 from tui.status.state.node_rows import displayed_node_states
+from tui.status.text.incident_summary import summary
 
 LOADING = ErrorReply("LOADING Redis is loading the dataset in memory")
+BUSY = ErrorReply("BUSY Redis is busy running a script.")
 
 
 @pytest.fixture
@@ -60,6 +64,39 @@ async def test_loading_replica_is_not_healthy_although_its_peers_consider_it_ali
     state = displayed_node_states(cluster.view, cluster.at)["r7804"]
     assert (state.word, state.label, state.healthy) == ("alive", NOT_READY, False)
     assert summarise_cluster(cluster.observations[-1].scene).status_role == "warn"
+
+
+async def test_membership_does_not_count_a_loading_replica_as_alive(cluster) -> None:
+    cluster.failing[7804] = LOADING
+    await cluster.look(3)
+    assert " 5 of 6 " in cluster.observations[-1].home()[2]
+
+
+@pytest.mark.parametrize(("port", "error"), [(7803, BUSY), (7804, LOADING)])
+async def test_slot_bar_of_an_unready_node_has_the_warning_colour(cluster, port, error) -> None:
+    cluster.failing[port] = error
+    await cluster.look(3)
+    frame = ring_tab.paint(cluster.observations[-1].scene, 120, 36)
+    roles = {}
+    for y, line in enumerate(frame.lines()):
+        if bar := re.search(r"(r\d+) ▇", line):
+            roles[bar[1]] = style_by_id(frame.inks[y][bar.end()]).fg
+    assert roles.pop(f"r{port}") == "warn"
+    assert set(roles.values()) == {"band"}
+
+
+async def test_outage_of_one_master_keeps_its_start_while_another_fails_and_returns(
+    cluster,
+) -> None:
+    cluster.failing[7803] = BUSY
+    began = (await cluster.look(3)).reasons[0].since
+    cluster.failing[7802] = BUSY
+    both = (await cluster.look(3)).reasons[0]
+    assert both.nodes == ["r7802", "r7803"]
+    assert both.since > began
+    del cluster.failing[7802]
+    remaining = (await cluster.look(3)).reasons[0]
+    assert (remaining.nodes, remaining.since) == (["r7803"], began)
 
 
 async def test_only_masters_have_a_share_of_the_slots(cluster) -> None:
@@ -146,7 +183,7 @@ async def test_recovery_does_not_depend_on_a_hung_master_that_a_replica_can_repl
 async def test_incident_lasts_while_a_master_is_busy_although_its_peers_stop_suspecting_it(
     cluster,
 ) -> None:
-    cluster.failing[7803] = ErrorReply("BUSY Redis is busy running a script.")
+    cluster.failing[7803] = BUSY
     set_flag(cluster, 7803, "fail?")
     await cluster.look(2)
     cluster.play("filled")
@@ -159,3 +196,4 @@ async def test_incident_lasts_while_a_master_is_busy_although_its_peers_stop_sus
     await cluster.look(2)
     (incident,) = cluster.view.incidents
     assert incident.ended > responds_at
+    assert "false alarm" not in summary(incident, cluster.at)
