@@ -280,6 +280,7 @@ async def test_two_lessons_are_finished_by_touch_and_remembered(host: Host) -> N
     await wait_for(page, LIVE)
     await assert_fits_a_phone(page)
     await tap(page, "kill")
+    await wait_for(page, enabled_button("continue"))
     while "has arrived" not in await page.evaluate(TEXT):
         await tap_and_read(page, "continue")
         await wait_for(page, enabled_button("continue"))
