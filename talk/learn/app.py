@@ -7,7 +7,6 @@ backspace and escape, and also the digits and the up and down arrows while a que
 from __future__ import annotations
 
 import asyncio
-import sys
 from collections.abc import Callable, Sequence
 from time import monotonic
 from typing import ClassVar, Final
@@ -194,7 +193,7 @@ class TutorialApp(MasterlessApp):
         if position == self._position:
             return
         self._position, self.state.dirty = position, True
-        self.feed.apply_facts_until(sys.maxsize)  # A simulation starts faster than a frame folds.
+        self.feed.apply_all_facts()  # A simulation starts faster than a frame folds.
         if state.phase != "running":
             self._page = 0
         if state.is_complete:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import sys
 from functools import cached_property
 from typing import TYPE_CHECKING, Final
 
@@ -188,7 +187,7 @@ class PageClusterApp(PageApp):
         self.shows_diagram = is_shown
 
     def _can_play_story(self) -> bool:
-        self.feed.apply_facts_until(sys.maxsize)
+        self.feed.apply_all_facts()
         scene = self.displayed_scene()
         is_idle = not (self.faults.is_injecting or self.keys.operations.busy or scene.frozen)
         setup = self.source.setup

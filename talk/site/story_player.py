@@ -7,7 +7,6 @@ runs only while the story waits, so a caption stays true until the reader contin
 from __future__ import annotations
 
 import asyncio
-import sys
 from collections.abc import Awaitable, Callable
 from typing import Final
 
@@ -85,7 +84,7 @@ class StoryPlayer:
     @property
     def scene(self) -> Scene:
         """The present of the cluster, including the facts that no frame has shown yet."""
-        self._app.feed.apply_facts_until(sys.maxsize)
+        self._app.feed.apply_all_facts()
         return self._app.displayed_scene()
 
     @property

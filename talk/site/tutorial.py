@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import pickle
-import sys
 from collections.abc import Iterator, Sequence
 from functools import cache
 from itertools import chain
@@ -57,7 +56,7 @@ def load_lessons() -> tuple[Sequence[Lesson], BroadcastTraces]:
 class PageTutorial(PageApp, TutorialApp):
     def paint(self, now: int) -> None:
         # On a slow device, unread facts would make every node look silent.
-        self.feed.apply_facts_until(sys.maxsize)
+        self.feed.apply_all_facts()
         super().paint(now)
 
     def fragment(self) -> str:

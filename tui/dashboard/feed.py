@@ -109,9 +109,17 @@ class FactFeed:
     def apply_facts_until(self, deadline_us: int) -> None:
         """Apply queued facts to the live view until the queue is empty or the deadline passes."""
         while self.facts and clock.now() < deadline_us:
-            batch = [self.facts.popleft() for _ in range(min(len(self.facts), FACTS_AT_ONCE))]
-            self.view = fold(self.view, batch)
-            self.playback.append_facts(batch, self.view, self.live_time())
+            self._apply_batch()
+
+    def apply_all_facts(self) -> None:
+        """Apply every queued fact to the live view."""
+        while self.facts:
+            self._apply_batch()
+
+    def _apply_batch(self) -> None:
+        batch = [self.facts.popleft() for _ in range(min(len(self.facts), FACTS_AT_ONCE))]
+        self.view = fold(self.view, batch)
+        self.playback.append_facts(batch, self.view, self.live_time())
 
     def reset(self, view: ClusterView, keep_marks_until: TimeUs) -> None:
         """Start a new timeline at `view`. Marks of the user's reads and writes up to the time `keep_marks_until`

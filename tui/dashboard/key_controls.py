@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Callable
 from typing import Final, Literal
 
@@ -127,7 +126,7 @@ class KeyValueControls:
 
     def record_simulated_operation(self, operation: KeyOperation) -> KeyOperation:
         """Record a simulation's read or write. In a replay, its facts haven't been folded yet."""
-        self._feed.apply_facts_until(sys.maxsize)
+        self._feed.apply_all_facts()
         return self.operations.add_to_history(operation, self._feed.view)
 
     def mark_operation(self, operation: KeyOperation) -> None:

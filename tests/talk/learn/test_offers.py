@@ -63,7 +63,7 @@ class Visitor:
         async with asyncio.timeout(120):
             while not condition():
                 await asyncio.sleep(0)
-                self.app.feed.apply_facts_until(2**63)
+                self.app.feed.apply_all_facts()
                 self.app.steps.sync_with_simulator()
 
     async def tap(self, offer_id: str) -> None:

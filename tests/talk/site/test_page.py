@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 import re
+import sys
 from collections.abc import AsyncGenerator, Callable
 from contextlib import asynccontextmanager
 from functools import partial
@@ -16,6 +17,7 @@ import pytest
 from cluster.config import SECOND
 from cluster.sim.interactive.manual_requests import ReplicaQuery, stored_versions
 from cluster.sim.simulator import START
+from cluster.values.fault_actions import FaultAction
 from cluster.values.members import NodeId
 from talk.learn.lesson import open_lessons
 from talk.site import browser, cluster_app, tutorial
@@ -174,6 +176,17 @@ async def test_the_kill_story_shows_a_stale_value_a_hint_and_its_arrival() -> No
         assert hinted == restarted == {"n1": "tea", "n2": "tea", "n4": "tea", "n5": "milk"}
         assert arrived == {"n1": "tea", "n2": "tea", "n5": "tea"}
         assert (visit.cluster.source.paused, visit.cluster.source.speed) == (False, 1)
+
+
+async def test_a_story_sees_its_kill_before_the_next_frame_with_32_bit_sizes(monkeypatch) -> None:
+    async with visiting() as visit:
+        await visit.press("kill")
+        await visit.until(lambda: visit.offers("continue"))
+        story = visit.cluster.story
+        with monkeypatch.context() as patch:
+            patch.setattr(sys, "maxsize", 2**31 - 1)  # Pyodide has this value.
+            await story.inject(FaultAction("kill", (NodeId("n3"),)))
+            assert story.scene.view.nodes["n3"].process == "gone"
 
 
 async def test_the_split_story_shows_two_values_and_then_siblings() -> None:

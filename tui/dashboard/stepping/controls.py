@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import sys
 from collections.abc import Callable
 from typing import Final
 
@@ -79,7 +78,7 @@ class StepModeControls:
             kept = tuple(each for each in operations.finished if (each.step or 0) <= new.serial)
             self.on_undo(self._views[new.steps])
             operations.finished = kept
-        self._feed.apply_facts_until(sys.maxsize)
+        self._feed.apply_all_facts()
         self._views[new.steps] = self._feed.view
 
     def try_handle_action(self, action: Action) -> bool:
