@@ -148,7 +148,7 @@ async def test_wait_that_times_out_does_not_block_the_lesson() -> None:
     assert state.outcomes[1].error
 
 
-@pytest.mark.slow
+@pytest.mark.sweep
 @pytest.mark.parametrize("number", [3, 6])
 async def test_no_timer_overtakes_a_reader_who_leaves_a_fault_for_eleven_minutes(
     number: int,

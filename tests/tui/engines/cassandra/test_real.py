@@ -17,6 +17,7 @@ from tests.tui.engines.cassandra.servers import MISSING, MISSING_REASON, Servers
 pytestmark = [
     pytest.mark.real,
     pytest.mark.slow,
+    pytest.mark.sweep,
     pytest.mark.skipif(MISSING, reason=MISSING_REASON),
 ]
 

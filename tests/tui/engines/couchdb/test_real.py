@@ -18,6 +18,7 @@ from tui.status.state.observed import place_key, range_bounds
 pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.skipif(not SERVER, reason=MISSING)]
 
 
+@pytest.mark.sweep
 async def test_advice_repairs_each_fault_and_loses_no_document(tmp_path: Path) -> None:
     async with real_cluster(tmp_path) as cluster, inspecting(cluster.address(), 0.4) as inspector:
         drill = Drill(cluster, inspector)

@@ -157,6 +157,7 @@ async def test_members_and_failures_are_found_with_khepri(brokers):
         await expect_alarms(brokers, adapter, *subcodes, state="khepri_two_down")
 
 
+@pytest.mark.sweep
 @pytest.mark.skipif(not HAS_RABBITMQ, reason="Debian's rabbitmq-server is not installed")
 @pytest.mark.parametrize("uses_khepri", [False])
 async def test_each_failure_is_reported_and_the_suggested_commands_work(brokers):
