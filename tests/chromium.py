@@ -58,6 +58,10 @@ class ChromiumError(Exception):
     """The browser reported an error or did not respond in time."""
 
 
+class CommandRejectedError(ChromiumError):
+    """The browser responded to a DevTools command with an error."""
+
+
 class Page:
     """A browser tab."""
 
@@ -81,13 +85,19 @@ class Page:
 
     async def until(self, expression: str, within: float = 60.0) -> Any:
         """Poll an expression until it is truthy, and return it. Raise `ChromiumError` on timeout."""
+        rejection = ""
         try:
             async with asyncio.timeout(within):
-                while not (value := await self.evaluate(expression)):  # noqa: ASYNC110
+                while True:
+                    try:
+                        if value := await self.evaluate(expression):
+                            return value
+                    except CommandRejectedError as error:
+                        rejection = f"\n{error}"  # A navigation cancels the poll that is in flight.
                     await asyncio.sleep(POLL_S)
-                return value
         except TimeoutError:
-            raise ChromiumError(f"not within {within:g} s: {expression}\n{self.errors}") from None
+            details = f"{expression}\n{self.errors}{rejection}"
+            raise ChromiumError(f"not within {within:g} s: {details}") from None
 
     async def press(self, *keys: str) -> None:
         """Press the keys in order. Each key is a character or a name in `KEYS`."""
@@ -210,7 +220,7 @@ class Browser:
             page = self._pages.get(message.get("sessionId", ""))
             if future is not None and not future.done():
                 if "error" in message:
-                    future.set_exception(ChromiumError(str(message["error"].get("message"))))
+                    future.set_exception(CommandRejectedError(str(message["error"].get("message"))))
                 else:
                     future.set_result(message["result"])
             elif page is not None and "method" in message:
