@@ -130,7 +130,10 @@ def _harm_rank(impact: Impact) -> int:
 
 
 def _worst_episode_first(end_us: int, episode: _Episode) -> tuple[int, int, int]:
-    """Order incidents by their worst harm, then by its duration, and then by their own duration."""
+    """Return a sort key that puts the incident with the most severe impact first.
+
+    Ties are decided by the duration of that impact, and then by the duration of the incident.
+    """
     harm = min(map(_harm_rank, episode.impacts), default=len(_HARM_RANKS))
     periods = joined_periods([each for each in episode.impacts if _harm_rank(each) == harm])
     harm_us = sum((each.ended or end_us) - each.began for each in periods)

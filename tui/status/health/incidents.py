@@ -1,4 +1,4 @@
-"""The findings about an incident: what failed, its detection, what is pending and how it ended.
+"""The findings about an incident: the failure, its detection, the pending stages and the outcome.
 
 The findings follow the stages of `cluster.analysis.incidents.stages`. Each statement has a long
 and a short form. "Peers" are the live observers other than the failed node.
