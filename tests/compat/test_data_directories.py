@@ -200,6 +200,55 @@ def test_wiped_master_merges_the_saved_data_with_its_own(release: Path, tmp_path
         assert wiped.get("/kv/new") == (200, b"new")
 
 
+@each_release_with("disks-merge.tar.gz")
+def test_merge_of_three_origins_counts_each_update_once(release: Path, tmp_path: Path) -> None:
+    """In the saved data, n1 was wiped twice, and updated the typed values each time. n2 and n3 have
+    only the first of those updates.
+    """
+    data = unpack(release / "disks-merge.tar.gz", tmp_path)
+
+    def check_and_increment(count: int) -> None:
+        expected = [count, [3, "b", "by 100", "by 1000"], {"score": 1105, "tags": ["x"]}]
+        with ExitStack() as stack:
+            first = start_failover_node(stack, data, "n1")
+            for name in ("n2", "n3"):
+                start_failover_node(stack, data, name, first.gossip)
+
+            def values() -> list[object]:
+                keys = ("count", "set", "map")
+                return [first.json(f"/kv/compat/{key}").get("value") for key in keys]
+
+            wait_until(lambda: values() == expected, 60)
+            masterless("status", first.http, "--wait", 60, "--strict")
+            assert values() == expected
+            assert first.send("POST", "/kv/compat/count?type=counter", {"add": 1})[0] == 200
+
+    check_and_increment(1112)
+    check_and_increment(1113)
+
+
+@each_release_with("network.rec")
+def test_fault_commands_affect_the_right_nodes(release: Path, tmp_path: Path) -> None:
+    options = ("--profile", "interactive", "--allow-faults")
+    with ExitStack() as stack:
+        first = start_saved_node(stack, tmp_path, "n1", *options)
+        nodes = {"n1": first}
+        for name in ("n2", "n3"):
+            nodes[name] = start_saved_node(stack, tmp_path, name, *options, "--join", first.gossip)
+        checked_json(release, "status --wait, interactive", "status", first.http, "--wait", 60)
+
+        def nodes_with_faults_after(command: str) -> list[str]:
+            masterless("fault", *command.split(), "--at", first.http)
+            return [name for name in nodes if nodes[name].json("/snapshot")["payload"]["faults"]]
+
+        assert nodes_with_faults_after("lose 1%") == ["n1", "n2", "n3"]
+        assert nodes_with_faults_after("lose nothing") == []
+        assert nodes_with_faults_after("slow n2 5ms") == ["n2"]
+        assert nodes_with_faults_after("slow n2 nothing") == []
+        assert nodes_with_faults_after("split n3") == ["n1", "n2", "n3"]
+        assert nodes_with_faults_after("heal --everywhere") == []
+
+
 @each_release_with("disks-other.tar.gz")
 def test_other_cluster_is_reported_and_stays_separate(release: Path, tmp_path: Path) -> None:
     """In the saved data, n1 lost its disk and accepted a write. It has met n2 of the old cluster."""

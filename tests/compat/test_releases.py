@@ -103,6 +103,11 @@ def test_recording_keeps_the_values_of_the_followed_key(release: Path, tmp_path:
     assert [value for value in ("eggs", "tea") if value not in frame] == []
 
 
+@each_release_with("program_network.py")
+def test_program_reads_a_recording_of_packet_loss(release: Path) -> None:
+    run_python(release / "program_network.py", release / "network.rec")
+
+
 @each_release_with("program_mix.py")
 def test_program_reads_a_recording_of_mix(release: Path, tmp_path: Path) -> None:
     run_python(release / "program_mix.py", release / "mix.rec")
@@ -164,6 +169,21 @@ def test_deploy_fails_for_a_renamed_message_and_for_a_false_invariant(
     from_directory = ("--from", old, "--env", "INVARIANT=false")
     report = checked_json(release, "mix, invariant", *command, *from_directory, status=1)
     assert {failure["code"] for failure in report["failures"]} == {"invariant-violated"}
+
+
+@each_release_with("rollback.exs")
+def test_rollback_of_a_harmless_change_passes(release: Path, tmp_path: Path) -> None:
+    if not shutil.which("mix"):
+        pytest.skip("NOT TESTED: Elixir is not installed")
+    old = shutil.copytree(release / "mix", tmp_path / "old")
+    project = shutil.copytree(release / "mix", tmp_path / "ledger")
+    source = project / "lib/ledger.ex"
+    source.write_text(source.read_text("utf-8").replace(":enter", ":insert"), "utf-8")
+    command = ["mix", project, "--from", old, "--nodes", 2, "--check"]
+    command += ["--workload", release / "rollback.exs", "--rate", 5, "--timeout", 15]
+
+    report = checked_json(release, "mix --from, rolled back", *command)
+    assert report["rollback"]["outcome"] == "passed"
 
 
 @each_release_with("program_simulator.py")

@@ -23,7 +23,7 @@ from tests.real.hosts import STARTED_WITHIN_S, Clients, until_whole
 
 ROOT = Path(__file__).parents[2]
 RELEASES = sorted(path.parent.name for path in Path(__file__).parent.glob("*/disks.tar.gz"))
-LATEST_RELEASE = "3a8bb7d1"
+LATEST_RELEASE = "05f5b099"
 OLDER_RELEASES = [release for release in RELEASES if release != LATEST_RELEASE]
 NAMES = ("n1", "n2", "n3")
 WRITES_MIN = 100
@@ -137,6 +137,8 @@ async def incidents_of(name: str, address: str) -> list[dict[str, Any]]:
         pytest.param("90ce9053", MAJORITY, marks=pytest.mark.sweep),
         pytest.param("10ed8c7e", MAJORITY, marks=pytest.mark.sweep),
         pytest.param("10ed8c7e", FAILOVER, marks=pytest.mark.sweep),
+        pytest.param("3a8bb7d1", MAJORITY, marks=pytest.mark.sweep),
+        pytest.param("3a8bb7d1", FAILOVER, marks=pytest.mark.sweep),
     ],
 )
 async def test_rolling_upgrade_and_partial_rollback_lose_no_writes(
