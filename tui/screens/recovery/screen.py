@@ -36,7 +36,8 @@ from tui.screens.panels.stages import (
     stage_titles,
 )
 from tui.screens.panels.wrapping import wrap
-from tui.screens.recovery.chart import describe_stage_status, paint_chart, truncate_at_comma
+from tui.screens.recovery.chart import paint_chart
+from tui.screens.recovery.details import describe_stage_status, truncate_at_comma
 from tui.screens.recovery.panel import (
     next_step_lines,
     paint_forecasts,

@@ -39,7 +39,8 @@ from tui.screens.chrome.painter import paint_chrome
 from tui.screens.panels.claims import check_guarantees
 from tui.screens.panels.forecast import upcoming_events
 from tui.screens.panels.stages import displayed_incident
-from tui.screens.recovery.chart import incident_time_axis, stage_time_limits_us, truncate_at_comma
+from tui.screens.recovery.details import truncate_at_comma
+from tui.screens.recovery.figures import incident_time_axis, stage_time_limits_us
 from tui.screens.recovery.screen import paint
 from tui.status.health.verdict import brief_verdict
 from tui.status.state.agreement import member_agreement
