@@ -14,6 +14,7 @@ from msgspec.structs import replace
 
 from cluster.values.members import NodeId
 from cluster.values.snapshot import SHELL_LABEL
+from tui.dashboard.key_operations import choose_coordinator
 from tui.draw.frame import APPLICATION, ROOM
 from tui.keys import SCREENS
 from tui.names import TAB_DIGITS, Action, ScreenName
@@ -108,9 +109,7 @@ def _apply_general_shortcut(
             index = (tabs.index(here) + step) % len(tabs)
             return apply_shortcut(selection, tabs[index], view, now)
         case "next_node" | "previous_node":
-            adjacent = adjacent_item(
-                list(view.nodes), selection.selected, 1 if action == "next_node" else -1
-            )
+            adjacent = _adjacent_node(selection, view, now, 1 if action == "next_node" else -1)
             return replace(selection, selected=adjacent, room="")
         case "right" | "left":
             return _select_left_or_right(selection, view, now, 1 if action == "right" else -1)
@@ -128,6 +127,16 @@ def _apply_general_shortcut(
             return _selection_after_escape(selection)
         case _:
             return selection
+
+
+def _adjacent_node(selection: Selection, view: ClusterView, now: int, step: int) -> NodeId | None:
+    """Return the next or previous node. The first step down selects a replica of the followed key,
+    because a fault of another node would make the demo follow another key.
+    """
+    is_first_step = selection.selected is None and step > 0 and bool(view.followed.key)
+    if is_first_step and (replica := choose_coordinator(view, now, view.followed.key, None)):
+        return replica
+    return adjacent_item(list(view.nodes), selection.selected, step)
 
 
 def _apply_application_shortcut(

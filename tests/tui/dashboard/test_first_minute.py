@@ -14,6 +14,7 @@ from cluster.sim.interactive.commands import Setup
 from cluster.sim.interactive.links import format_link, parse_link
 from cluster.sim.interactive.session import InteractiveSim, config_for_cluster
 from cluster.sim.simulator import START
+from cluster.store.ring import partition_of
 from cluster.values.fault_actions import FaultRequest, parse_fault
 from talk.site.cluster_app import FRONT_PAGE
 from tests.tui.headless import COLOUR, letters, see, see_notice
@@ -22,6 +23,7 @@ from tui.dashboard.actions import FaultInjector
 from tui.dashboard.app import MasterlessApp
 from tui.dashboard.feed import FactSink, FactSource, RecordedFacts
 from tui.dashboard.options import DashboardOptions
+from tui.dashboard.selection import Selection, apply_shortcut
 from tui.offers.data import data_offers
 from tui.status.health.cluster_state import cluster_state
 from tui.status.health.formation import FORMING_MAX_US, is_forming
@@ -154,3 +156,19 @@ def test_default_profile_of_each_command(
     monkeypatch.chdir(tmp_path)
     masterless.main(command.split())
     assert start.call_args.args[0].profile == profile
+
+
+def test_the_first_step_down_selects_a_replica_of_the_followed_key() -> None:
+    cluster = NewCluster()
+    cluster.run(2)
+    view, world = cluster.app.feed.view, cluster.simulation.world
+    view = replace(view, followed=replace(view.followed, key="demo/cart"))
+    node = next(iter(world.hosts.values())).node
+    assert node is not None
+    holders = node.placement.ring.owners[partition_of(b"demo/cart", world.config.ring.partitions)]
+    assert next(iter(view.nodes)) not in holders
+    selections = [Selection()]
+    for _ in view.nodes:
+        selections.append(apply_shortcut(selections[-1], "next_node", view, world.now))
+    assert selections[1].selected in holders
+    assert {each.selected for each in selections[1:]} == set(view.nodes)

@@ -52,7 +52,7 @@ ENTRIES: Final = (
     E(("replicas moved", "moved", "moved to", "joined", "gets", "gives"), "Blue partitions have a new replica. Most go to a new node, and a few move only to balance the load.",
       screens=_PICTURE),
     E(("being set up",), "The cluster has just started, and the replicas of these partitions aren't ready yet.", screens=_PICTURE),
-    E(("a replica on", "are on"), "White marks the selected node's partitions: in the band, or beside it if the band shows a problem.", screens=_PICTURE),
+    E(("a replica on", "are on", "shows a node's"), "White marks the selected node's partitions: in the band, or beside it if the band shows a problem.", screens=_PICTURE),
     E(("another ring",), "These nodes have a different member list, so they compute other owners. The most common ring is drawn.",
       screens=_PICTURE, master_definition="These nodes report a different slot table. The most common table is drawn."),
     E(("another key", "find a key"), "Press / on the Ring tab to follow another key. Grey arrows belong to a key other than the followed one.",

@@ -132,8 +132,8 @@ def _check_durability(scene: Scene) -> GuaranteeResult | None:
         if _is_data_missing(scene):
             return None  # The sample doesn't cover the data that is known to be missing.
         if any(i.confirmed and i.began > scene.view.audited_at for i in scene.view.incidents):
-            outdated = "no audit since the fault"
-            return GuaranteeResult("pending", NO_WRITE_LOST, outdated, outdated)
+            outdated = "not rechecked yet"
+            return GuaranteeResult("pending", NO_WRITE_LOST, outdated, f"lost writes: {outdated}")
         return GuaranteeResult("yes", NO_WRITE_LOST, figure, f"0 of {load.audited:,} writes lost")
     mark: ClaimMark = "no"
     count, state = assessment.lost_writes, "lost"
@@ -153,10 +153,16 @@ def _check_writes_acknowledged(scene: Scene) -> GuaranteeResult | None:
     if load is None or not load.acknowledged:
         return None
     missed = load.failed + load.maybe
+    text = f"{counted(load.acknowledged, 'write')} acknowledged"
+    if not missed:  # The client lanes can show failed attempts beside this check.
+        mark: ClaimMark = "open" if _is_data_missing(scene) else "yes"
+        return GuaranteeResult(
+            mark, text, "0 failed after retries", "0 writes failed after retries"
+        )
     result = "unacked" if load.maybe else "failed"
     return GuaranteeResult(
-        "open" if missed or _is_data_missing(scene) else "yes",
-        f"{counted(load.acknowledged, 'write')} acknowledged",
+        "open",
+        text,
         f"{missed:,} {result} since start",
         f"{counted(missed, 'write')} {result} since start",
     )

@@ -50,15 +50,20 @@ OUTAGE_MIN_US: Final = SECOND // 5
 """A shorter wait for an acknowledgement is latency, and not an outage."""
 _LABEL_WIDTH: Final = 12
 _STRIP_MIN_WIDTH: Final = 30
+_NARROW_STRIP_MIN_WIDTH: Final = 20
+"""Columns that the lanes keep beside the last column of figures."""
 _COLUMNS: Final = {"acknowledged": 14, "lost": 7, "outage": 9}
 """The width of each column. A narrow panel omits the first ones."""
-_LEGEND: Final[dict[Outcome, tuple[str, str]]] = {
-    "succeeded": ("acknowledged", "acknowledged"),
-    "failed": ("refused or timed out", "refused"),
-    "lost": ("acknowledged, and later lost", "later lost"),
-    "missing": ("missing on some nodes", "missing"),
-    "unreadable": ("unreadable", "unreadable"),
+_LEGEND: Final[dict[Outcome, tuple[str, str, str]]] = {
+    "succeeded": ("acknowledged", "acknowledged", "saved"),
+    "failed": ("refused or timed out", "refused", "refused"),
+    "lost": ("acknowledged, and later lost", "later lost", "lost"),
+    "missing": ("missing on some nodes", "missing", "missing"),
+    "unreadable": ("unreadable", "unreadable", "unreadable"),
 }
+"""The labels of each outcome, longest first."""
+_RETRIED: Final = ("failed, and retried by the client", "failed and retried", "retried")
+"""The labels of a failed attempt as long as no write has failed after its retries."""
 
 
 class _Row(NamedTuple):
@@ -90,8 +95,10 @@ def paint_clients_panel(frame: Frame, scene: Scene, box: Box) -> None:
     rows = _rows(scene.view, audit, body.height)
     _, plot = body.split_left(max(text_width(row.label) for row in rows) + 2)
     columns = dict(_COLUMNS)
-    while columns and plot.width - sum(columns.values()) < _STRIP_MIN_WIDTH:
+    while len(columns) > 1 and plot.width - sum(columns.values()) < _STRIP_MIN_WIDTH:
         del columns[next(iter(columns))]
+    if plot.width - sum(columns.values()) < _NARROW_STRIP_MIN_WIDTH:
+        columns.clear()
     axis = TimeAxis(plot.x, plot.width - sum(columns.values()), began, span_us)
     if axis.width < _LABEL_WIDTH:
         return
@@ -153,10 +160,20 @@ def _status(scene: Scene, audit: WritesAudited) -> tuple[TextVariants, ColourRol
 
 def _legend(scene: Scene, audit: WritesAudited, span_us: int, width: int) -> list[StyledText]:
     outcomes: list[Outcome] = ["succeeded", "failed", "lost", *failed_write_counts(audit)]
+    load, variants = scene.view.load, dict(_LEGEND)
+    if load is not None and not load.failed and not load.maybe:
+        variants["failed"] = _RETRIED
     axis_note = f"{span_us // SECOND} s shown"
-    labels: dict[Outcome, str] = {outcome: _LEGEND[outcome][0] for outcome in outcomes}
-    if sum(len(label) + 4 for label in (*labels.values(), axis_note)) >= width:
-        labels = {outcome: _LEGEND[outcome][1] for outcome in outcomes}
+
+    def fits(labels: dict[Outcome, str]) -> bool:
+        return sum(len(label) + 4 for label in (*labels.values(), axis_note)) < width
+
+    choices = [{each: variants[each][length] for each in outcomes} for length in range(3)]
+    if not audit.lost:
+        choices.append({each: label for each, label in choices[-1].items() if each != "lost"})
+    labels = next(filter(fits, choices), choices[-1])
+    if not fits(labels):
+        axis_note = f"{span_us // SECOND} s"
     return [*outcome_legend(labels, scene.glyphs), [(axis_note, "faint")]]
 
 

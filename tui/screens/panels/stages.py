@@ -50,6 +50,10 @@ from tui.view.model import NodeView
 RECENT_US: Final = 20_000_000
 """Time for which the Overview keeps showing an incident after its end."""
 
+REPLACED: Final = "skipped"
+"""The `waiting_on` of the stages that didn't happen because the ring replaced the failed node."""
+_RETURN_STAGES: Final[tuple[StageName, ...]] = ("back", "returned", "trees clean")
+
 StageState = Literal["finished", "failed", "running", "later", "skipped"]
 DeclaredTitles = Sequence[tuple[str, str]]
 
@@ -250,6 +254,7 @@ def incident_stages(scene: Scene, incident: Incident | None) -> list[IncidentSta
     corrected = _unobserved_failover_stages(scene, incident, stages)
     if _too_few_nodes_to_rebuild(scene, incident):
         corrected["rebuilt"] = IncidentStage("rebuilt", skipped=True, waiting_on="too few nodes")
+    corrected |= _stages_skipped_by_replacement(scene, incident)
     for name in ("rebuilt", "one view"):
         stage = incident.stage(name)
         if stage.ended and stage.missing is None:  # Earlier releases didn't assess the stages.
@@ -264,6 +269,18 @@ def incident_stages(scene: Scene, incident: Incident | None) -> list[IncidentSta
     ):
         corrected["one view"] = IncidentStage("one view")
     return [corrected.get(stage.name, stage) for stage in stages]
+
+
+def _stages_skipped_by_replacement(
+    scene: Scene, incident: Incident
+) -> dict[StageName, IncidentStage]:
+    """Mark the stages of a return as skipped if the cluster converges without the failed node. The
+    record keeps those stages pending, because a return reopens the incident.
+    """
+    is_replaced = incident.removed and incident.stage("one view").began
+    if not is_replaced or incident.stage("back").began or engine_info(scene.view) is not None:
+        return {}
+    return {name: IncidentStage(name, skipped=True, waiting_on=REPLACED) for name in _RETURN_STAGES}
 
 
 def _unobserved_failover_stages(
@@ -528,13 +545,13 @@ def suggest_remedy(scene: Scene, incident: Incident) -> Remedy | None:
     if not scene.takes_keys or not is_available(BY_ACTION[action], replace(scene, selected=node)):
         return None
     if action == "undo":
-        heal = Remedy(key, "heal the network", ("u heals the network", "u heals"))
+        heal = Remedy(key, "heal the network", ("press u to heal", "press u"))
         return heal if undo_fault_command(scene) == "reconnect" else None
     if node != (
         node_to_restart(scene.view, scene.selected) if action == "start" else scene.selected
     ):
         return Remedy("", f"{verb} {node}", (f"select {node}, then {key}", f"select {node}"))
-    return Remedy(key, f"{verb} {node}", (f"{key} {verb}s {node}", f"{key} {verb}s"))
+    return Remedy(key, f"{verb} {node}", (f"press {key} to {verb} {node}", f"press {key}"))
 
 
 _FAULT_LABELS: Final = {**FAULT_PARTICIPLES, "cut": "lost a link", "wipe": "wiped"}

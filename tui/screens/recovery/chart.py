@@ -63,6 +63,8 @@ STAGE_ROWS_MIN: Final = 6
 EARLIER_COLUMNS: Final = 22
 NOTE_COLUMNS: Final = 38
 NOTE_MIN: Final = 30
+GRAPH_ROLE: Final = "joining"
+"""The colour of a graph that isn't a warning."""
 
 
 class _Columns(NamedTuple):
@@ -200,12 +202,18 @@ def paint_chart(
 def _paint_impact_metrics(
     frame: Frame, scene: Scene, box: Box, columns: _Columns, metrics: list[ImpactMetric]
 ) -> None:
+    """Draw the graphs in another colour than the bars, with labels that aren't aligned with the
+    names of the stages.
+    """
     for row, cost in enumerate(metrics, start=box.y):
-        frame.text(box.x + 4, row, cost.label, "muted")
+        frame.text_right(columns.axis - 1, row, cost.label, cost.role or GRAPH_ROLE)
         line = sparkline_text(cost.series, max(max_across_series([cost.series]), 1.0), scene.glyphs)
-        frame.text(columns.axis, row, line, cost.role or "faint")
+        frame.text(columns.axis, row, line, cost.role or GRAPH_ROLE)
+        if columns.notes:
+            meaning = first_fitting([cost.meaning], box.right - columns.notes)
+            frame.text(columns.notes, row, meaning, "faint")
         figure = first_fitting([cost.figure, cost.brief], columns.figures_end - columns.figures - 1)
-        frame.text_right(columns.figures_end, row, figure, cost.role or "muted")
+        frame.text_right(columns.figures_end, row, figure, cost.role or GRAPH_ROLE)
 
 
 def _paint_external_stage(
@@ -233,7 +241,7 @@ def _paint_headings(
     frame.text(box.x, box.y, "stage", "muted")
     frame.text_right(columns.figures + 9, box.y, "took" if has_notes else "", "muted")
     frame.text_right(
-        columns.figures + FIGURE_COLUMNS, box.y, "bound" if has_time_limits else "", "muted"
+        columns.figures + FIGURE_COLUMNS, box.y, "allowed" if has_time_limits else "", "muted"
     )
     if columns.earlier:
         frame.text_right(columns.earlier + EARLIER_COLUMNS, box.y, "earlier (range)", "muted")
@@ -267,6 +275,8 @@ def _paint_stage_bar(
     first, last = axis.column(stage.began), axis.column(stage.ended or scene.now)
     solid, growing = "#+" if scene.glyphs == "ascii" else "▇▒" if rows == 1 else "█▒"
     cell, role = (solid, "muted") if stage.ended else (growing, "warn")
+    if stage.ended and 2 * (stage.ended - stage.began) * axis.width < axis.span_us:
+        cell, last = "┃", first  # A bar would overstate a stage of less than half a column.
     for row in range(y, y + rows):
         frame.text(axis.x + first, row, cell * (last + 1 - first), role)
     if not stage.ended:

@@ -5,12 +5,13 @@ from __future__ import annotations
 import re
 from typing import Final
 
-from cluster.analysis.incidents.model import Incident, IncidentStage
+from cluster.analysis.incidents.model import Incident, IncidentStage, StageName
 from tui.draw.frame import StyledVariants
 from tui.draw.panel import first_fitting, fit
 from tui.scene import Scene
 from tui.screens.panels.ring_state import master_role_name
 from tui.screens.panels.stages import (
+    REPLACED,
     describe_stage_blocker,
     suggest_remedy,
 )
@@ -18,7 +19,8 @@ from tui.status.details.stage_durations import (
     StageDurations,
 )
 from tui.status.state.agreement import DEAD, REMOVED, member_agreement
-from tui.status.state.system import has_suspect_state
+from tui.status.state.masters import architecture_of
+from tui.status.state.system import engine_info, has_suspect_state
 from tui.status.text.incident_summary import stage_count_text_and_verb
 from tui.view.format import duration, with_verb
 from tui.view.text_width import text_width
@@ -31,6 +33,29 @@ _BRIEF_WAITS: Final = {
     "gossip": "waiting for the other nodes",
     "ring-removal": "waiting for a new ring",
     "election": "waiting for an election",
+}
+_ACHIEVEMENTS: Final[dict[StageName, str]] = {
+    "silent": "a peer began to suspect {node}",
+    "suspected": "{node} didn't respond in time",
+    "dead": "every peer marked {node} as dead",
+    "hints": "no hint was needed",
+    "rebuilt": "no replica had to be copied",
+    "back": "every peer marked {node} as alive",
+    "returned": "{node} has its partitions again",
+    "trees clean": "{node} matches the other replicas",
+    "one view": "all agree on members and ring",
+}
+_SPLIT_ACHIEVEMENTS: Final[dict[StageName, str]] = {
+    "silent": "a node noticed the split",
+    "suspected": "no response across the split",
+    "dead": "each side marked the rest as dead",
+    "back": "the sides see each other as alive",
+    "returned": "the sides use one ring again",
+    "trees clean": "the replicas of all sides match",
+}
+_NETWORK_ACHIEVEMENTS: Final[dict[StageName, str]] = {
+    "suspected": "running nodes were suspected",
+    "back": "all see each other as alive",
 }
 _PART_END: Final = re.compile(r", (?!\S+(?:,| and) )")
 """A comma that isn't inside a list of names."""
@@ -76,10 +101,10 @@ def describe_stage_status(scene: Scene, incident: Incident, stage: IncidentStage
         and member_agreement(scene.view, scene.now).network_groups
     ):
         return ["blocked by the split"], "muted"
-    if stage.name == "back" and (action := suggest_remedy(scene, incident)):
+    if stage.name == "back" and not stage.skipped and (action := suggest_remedy(scene, incident)):
         return [f"waiting for you: {label}" for label in action.labels], "accent"
     if stage.skipped:
-        return [stage.waiting_on or "not needed"], "faint"
+        return _skipped_stage_texts(scene, incident, stage), "faint"
     amount, verb = stage_count_text_and_verb(stage)
     if incident.sides and stage.name == "hints":  # A side can hand hints to its own new replicas.
         verb = "for the other side" if stage.ended else "held"
@@ -97,35 +122,78 @@ def describe_stage_status(scene: Scene, incident: Incident, stage: IncidentStage
         elif amount:
             variants = [f"{amount}, {variants[0]}", *variants, amount]
         return variants, "" if stage.began else "faint"
-    parts = (
-        amount or _stage_milestone_text(stage, incident),
-        _stage_ending_text(stage, incident, master_role_name(scene)),
-    )
-    return [", ".join(filter(None, parts))], "muted"
+    return _finished_stage_texts(scene, incident, stage, amount), "muted"
 
 
-def _stage_ending_text(stage: IncidentStage, incident: Incident, role: str) -> str:
-    if stage.overtaken and incident.interrupted and stage.ended == incident.ended:
-        return "until it failed again"
-    if stage.overtaken and not incident.stage("back").began:
-        return "cut short"
+def _finished_stage_texts(
+    scene: Scene, incident: Incident, stage: IncidentStage, amount: str
+) -> list[str]:
     if stage.overtaken:
-        return "until the heal" if incident.sides else "until it returned"
+        return [", ".join(filter(None, (amount, _interruption_text(stage, incident))))]
     if stage.name == "promoted":
-        return f"{stage.witness} became {role}"
-    if stage.name == "hints":
-        has_new_replicas = incident.stage("rebuilt").count and not incident.sides
-        return "sent to new replicas" if has_new_replicas else ""
-    return f"seen by {stage.witness}" if stage.witness else ""
+        return [f"{stage.witness} became {master_role_name(scene)}"]
+    if engine_info(scene.view) is not None:
+        return [_polled_stage_text(stage, incident, amount)]
+    return _achievement_texts(scene, stage, incident, amount)
 
 
-def _stage_milestone_text(stage: IncidentStage, incident: Incident) -> str:
-    missed, confirmed = incident.milestone("missed probe"), incident.milestone("confirmed")
-    if stage.name == "silent" and 0 < missed.at <= stage.ended:
-        return f"probe missed at {duration(missed.at - incident.began)}"
-    if stage.name == "suspected" and confirmed.count:
-        return f"confirmed by {confirmed.count}"
-    return ""
+def _skipped_stage_texts(scene: Scene, incident: Incident, stage: IncidentStage) -> list[str]:
+    """Say why a stage didn't happen. A failed node either returns or is replaced."""
+    if stage.waiting_on == REPLACED:
+        return [f"skipped: {incident.subject} was replaced instead", "skipped: it was replaced"]
+    if stage.name == "rebuilt" and incident.returned and not stage.waiting_on:
+        if incident.sides:
+            return ["not needed: the split healed first", "not needed"]
+        if engine_info(scene.view) is None:
+            return [f"not needed: {incident.subject} returned first", "not needed"]
+    return [stage.waiting_on or "not needed"]
+
+
+def _interruption_text(stage: IncidentStage, incident: Incident) -> str:
+    if incident.interrupted and stage.ended == incident.ended:
+        return "until it failed again"
+    if not incident.stage("back").began:
+        return "cut short"
+    return "until the heal" if incident.sides else "until it returned"
+
+
+def _polled_stage_text(stage: IncidentStage, incident: Incident, amount: str) -> str:
+    """Describe a finished stage of an external system, whose polls show only who reported it."""
+    if missed_at := _missed_probe_time(stage, incident):
+        amount = f"probe missed at {missed_at}"
+    witness = f"seen by {stage.witness}" if stage.witness and stage.name != "hints" else ""
+    return ", ".join(filter(None, (amount, witness)))
+
+
+def _missed_probe_time(stage: IncidentStage, incident: Incident) -> str:
+    missed_at = incident.milestone("missed probe").at
+    if stage.name != "silent" or not 0 < missed_at <= stage.ended:
+        return ""
+    return duration(missed_at - incident.began)
+
+
+def _achievement_texts(
+    scene: Scene, stage: IncidentStage, incident: Incident, amount: str
+) -> list[str]:
+    """Describe what a finished stage of a masterless cluster achieved, in several lengths."""
+    if stage.name == "hints" and amount and incident.removed and not incident.sides:
+        return [f"{amount}, then passed on", amount]
+    if amount:
+        return [amount]
+    if stage.name == "one view" and architecture_of(scene.view) != "masterless":
+        return ["all agree on members and master", "all nodes agree"]
+    if incident.is_network_wide and stage.name in _NETWORK_ACHIEVEMENTS:
+        return [_NETWORK_ACHIEVEMENTS[stage.name]]
+    if incident.sides and stage.name in _SPLIT_ACHIEVEMENTS:
+        return [_SPLIT_ACHIEVEMENTS[stage.name]]
+    text = _ACHIEVEMENTS.get(stage.name, "")
+    if missed_at := _missed_probe_time(stage, incident):
+        text = "{node} missed a probe at " + missed_at
+    elif stage.name == "suspected" and incident.false_alarm:
+        text = "{node} responded in time"
+    elif stage.name == "returned" and not incident.removed:
+        text = "no hints remain for {node}"
+    return [text.format(node=incident.subject), text.format(node="it")]
 
 
 def format_past_durations(past_durations: StageDurations, width: int) -> str:

@@ -20,11 +20,10 @@ from tui.scene import Scene
 from tui.screens.panels.forecast import reported_config
 from tui.screens.recovery.details import netsplit_side_note
 from tui.status.details.metrics import max_gossip_spread_us
-from tui.status.state.agreement import member_agreement
 from tui.status.state.coverage import most_common_ring
 from tui.status.state.masters import architecture_of
 from tui.status.state.system import engine_info, reports_metric
-from tui.view.format import format_partitions
+from tui.view.format import counted, format_partitions
 from tui.view.model import MOMENT_US, ClusterSample
 from tui.view.series import Series
 
@@ -110,6 +109,8 @@ class ImpactMetric(NamedTuple):
     """Empty unless the figure is a warning."""
     brief: str = ""
     """A shorter form of the figure, for a narrow chart."""
+    meaning: str = ""
+    """What the graph counts."""
 
 
 def impact_metrics(
@@ -137,31 +138,52 @@ def impact_metrics(
             return float(sample.served[up]) if up < len(sample.served) else 0.0
 
         worst = int(max(map(count_partitions, samples)))
-        if worst or (up >= replicas - 2 and not split and architecture != "primary"):
+        if worst or (up == replicas - 1 and not split and architecture != "primary"):
             role = "" if not worst else "warn" if 0 < up == replicas - 1 else "bad"
             amount = f"max {format_partitions(ring, worst)}"
             short = " ".join(amount.split()[:2])
             series = _worst_value_series(axis, samples, count_partitions)
-            rows.append(ImpactMetric(f"{up} of {replicas} replicas", series, amount, role, short))
+            label = f"{up} of {replicas} replicas"
+            meaning = f"partitions with {counted(up, 'replica')} up"
+            rows.append(ImpactMetric(label, series, amount, role, short, meaning))
     rows += split
     if reports_metric(scene.view, "hints") and architecture == "masterless":
-        live = member_agreement(scene.view, scene.now).observers if end == scene.now else ()
-        stored = sum(depth.count for name in live for depth in scene.view.nodes[name].hints)
-        most = max(stored, *(sample.hints for sample in samples))
-        series = _worst_value_series(axis, samples, lambda sample: float(sample.hints))
-        rows.append(
-            ImpactMetric("all hints" if has_two_rings else "hints", series, f"max {most:,}", "")
-        )
+        rows.append(_hints_metric(axis, samples, incident))
     if measured := [sample for sample in samples if sample.answers_per_s >= 0]:
         # Consecutive samples can repeat one report, so their failures can't be added up.
         failed = any(sample.failed for sample in measured)
         lowest = min(sample.answers_per_s for sample in measured)
         figure = f"min {lowest:.0f}{', failures' if failed else ''}"
         series = _worst_value_series(axis, measured, lambda sample: sample.answers_per_s, min)
-        rows.append(
-            ImpactMetric("writes/s", series, figure, "warn" if failed else "", f"min {lowest:.0f}")
-        )
+        role, meaning = "warn" if failed else "", "writes that clients saved"
+        rows.append(ImpactMetric("writes/s", series, figure, role, f"min {lowest:.0f}", meaning))
     return rows
+
+
+def _hints_metric(
+    axis: TimeAxis, samples: list[ClusterSample], incident: Incident | None
+) -> ImpactMetric:
+    """Return the graph of the hints for the failed node, with the count of its stage.
+
+    The cluster's total would contradict that count. It includes the hints for other nodes, and a
+    removal turns each hint into one for every new owner. A split has no single failed node.
+    """
+    if incident is None or incident.sides or incident.is_network_wide:
+        series = _worst_value_series(axis, samples, lambda sample: float(sample.hints))
+        most = max(sample.hints for sample in samples)
+        if incident is not None:
+            most = max(most, incident.stage("hints").count)
+        meaning = "also those within one side" if incident and incident.sides else "for all nodes"
+        return ImpactMetric("all hints", series, f"max {most:,}", "", meaning=meaning)
+
+    def count_hints(sample: ClusterSample) -> float:
+        if not sample.hints_by_target:
+            return float(sample.hints)
+        return float(sample.hints_by_target.get(incident.subject, 0))
+
+    series = _worst_value_series(axis, samples, count_hints)
+    figure = f"{incident.stage('hints').count:,} stored"
+    return ImpactMetric("hints", series, figure, "", meaning=f"writes kept for {incident.subject}")
 
 
 def _netsplit_metrics(
@@ -189,10 +211,12 @@ def _netsplit_metrics(
 
     if 2 * cut_off < replicas:
         series = _worst_value_series(axis, samples, split_indicator)
-        rows.append(ImpactMetric(f"{cut_off} of {replicas} replicas", series, "cut off", "bad"))
+        label, meaning = f"{cut_off} of {replicas} replicas", "on the smaller side"
+        rows.append(ImpactMetric(label, series, "cut off", "bad", meaning=meaning))
     if most := int(max(map(count_masters, samples))):
         series = _worst_value_series(axis, samples, count_masters)
-        rows.append(ImpactMetric("masters", series, f"max {most}", "bad" if most > 1 else ""))
+        role, meaning = "bad" if most > 1 else "", "nodes that act as master"
+        rows.append(ImpactMetric("masters", series, f"max {most}", role, meaning=meaning))
     return rows
 
 

@@ -214,7 +214,7 @@ def _paint_chart_panel(
     if interval_us := max(poll_interval_us(scene.view, end) for end in ends):
         legend.insert(0, f"Times are accurate to the poll interval of {duration(interval_us)}")
     elif incident is None or not incident.is_network_wide:
-        legend.append("bound: the longest time that the settings allow")
+        legend.append("allowed: the longest time that the nodes' settings permit")
     recovery = find_recovery(scene, incident, recent_only=False)
     if omitted := paint_chart(frame, scene, box.inset(2, 1), incident, stages, recovery):
         legend.insert(0, f"{counted(omitted, 'stage')} not in view")
@@ -322,8 +322,9 @@ def _paint_guarantee_checks(frame: Frame, scene: Scene, box: Box) -> None:
         assessment.has_lost_data or assessment.unreachable
     )
     if awaits_audit and all(claim.text != NO_WRITE_LOST for claim in measured):
+        figure = "not checked yet"
         measured.insert(
-            0, GuaranteeResult("pending", NO_WRITE_LOST, "not audited yet", "no audit yet")
+            0, GuaranteeResult("pending", NO_WRITE_LOST, figure, f"lost writes: {figure}")
         )
     violated = sum(claim.mark == "no" for claim in measured)
     status = [f"{violated} failing"] if violated else []

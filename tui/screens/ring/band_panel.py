@@ -21,6 +21,7 @@ from tui.draw.ring_band import (
     replica_label_boxes,
     with_full_names,
 )
+from tui.glyphs import SETS
 from tui.names import ScreenName
 from tui.scene import Scene
 from tui.screens.panels.cluster_picture.panel import (
@@ -35,6 +36,7 @@ from tui.screens.panels.cluster_picture.summary import (
     summarise_cluster,
 )
 from tui.screens.panels.ring_state import highlighted_key_location, ring_state, shorten
+from tui.screens.panels.wrapping import wrap
 from tui.screens.ring.partition_list import ListedRing, paint_partition_list
 from tui.status.state.placement import PartitionLocation, locate_key
 from tui.view.memo import IdentityCache
@@ -87,7 +89,9 @@ def paint_band_panel(
     in_border = [_short_entry(scene, entry) for entry in reversed(entries[legend.height :])]
     paint_border(frame, box, summary, ring_disagreement_legend(scene) + in_border, tab)
     if picture.width >= _BAND_MIN.width and picture.height >= _BAND_MIN.height:
-        _paint_legend(frame, scene, legend, entries, followed[0] if followed else None)
+        is_uniform = summary.status_role == "good" and len(entries) == 1
+        place = followed[0] if followed else None
+        _paint_legend(frame, scene, legend, entries, place, suggests_selection=is_uniform)
         ring = ListedRing(table, followed, summary.move)
         _paint_band(frame, scene, picture, summary, ring, has_labels=labels_segments)
 
@@ -195,8 +199,12 @@ def _paint_legend(
     box: Box,
     entries: list[LegendEntry],
     location: PartitionLocation | None,
+    *,
+    suggests_selection: bool,
 ) -> None:
-    """Draw one row for each style of the band, with its number of partitions, and one for the key."""
+    """Draw one row for each style of the band, with its number of partitions, and one for the key.
+    A band in one colour shows no owners, so a further row says how to see them.
+    """
     room = box.width - 4
     digits = max((len(str(entry.partitions)) for entry in entries), default=0)
     lines: list[StyledText] = []
@@ -209,6 +217,11 @@ def _paint_legend(
     if location is not None and location.key:
         variants = [f"the partition of “{location.key}”", shorten(location.key, room)]
         lines.append([(f" {KEY_MARK}", "accent"), (f" {first_fitting(variants, room)}", "muted")])
+    if suggests_selection and scene.takes_keys and scene.selected is None:
+        advice = wrap("shows a node's partitions", max(1, room))
+        if len(lines) + len(advice) <= box.height:
+            lines.append([(f" {SETS[scene.glyphs].down}", "key"), (f" {advice[0]}", "muted")])
+            lines += [[(f"   {rest}", "muted")] for rest in advice[1:]]
     width = max((sum(text_width(text) for text, _ in line) for line in lines), default=0)
     for y, line in zip(range(box.y, box.bottom), lines, strict=False):
         frame.write_spans(box.x + max(1, (box.width - width) // 2), y, line)

@@ -31,6 +31,7 @@ from tests.tui.story import (
     scene_at,
     split_story,
 )
+from tui.draw.axis import TimeAxis
 from tui.draw.frame import Frame
 from tui.fold.fold import fold
 from tui.scene import Scene
@@ -38,9 +39,9 @@ from tui.screens.chrome.layout import body_box
 from tui.screens.chrome.painter import paint_chrome
 from tui.screens.panels.claims import check_guarantees
 from tui.screens.panels.forecast import upcoming_events
-from tui.screens.panels.stages import displayed_incident
+from tui.screens.panels.stages import displayed_incident, incident_stages
 from tui.screens.recovery.details import truncate_at_comma
-from tui.screens.recovery.figures import incident_time_axis, stage_time_limits_us
+from tui.screens.recovery.figures import impact_metrics, incident_time_axis, stage_time_limits_us
 from tui.screens.recovery.screen import paint
 from tui.status.health.verdict import brief_verdict
 from tui.status.state.agreement import member_agreement
@@ -97,15 +98,44 @@ def test_extreme_sizes_do_not_raise(size: tuple[int, int]) -> None:
 
 
 @pytest.mark.wording
-def test_a_stage_has_its_time_its_bound_and_its_witness() -> None:
-    assert "0.12 s    0.4 s  seen by n5" in row(paint(scene_at(DEAD), 120, 36), 3)
-
-
-@pytest.mark.wording
-def test_stages_show_the_first_missed_probe_and_the_confirmations() -> None:
+def test_a_stage_has_its_time_its_bound_and_its_result() -> None:
     shown = paint(scene_at(DEAD), 120, 36)
-    assert "probe missed at 0.28 s, seen by n2" in row(shown, 1)
-    assert "confirmed by 1, seen by n2" in row(shown, 2)
+    assert "n4 missed a probe at 0.28 s" in row(shown, 1)
+    assert "0.12 s    0.4 s  every peer marked n4 as dead" in row(shown, 3)
+
+
+def test_an_instant_stage_has_a_tick_instead_of_a_bar() -> None:
+    shown = paint(scene_at(RECOVERED), 120, 36)
+    assert "┃" in row(shown, 9)
+    assert "▇" not in row(shown, 9)
+    assert "┃" not in row(shown, 4)
+
+
+def test_the_stages_of_a_return_are_skipped_only_after_a_replacement() -> None:
+    def skipped(scene: Scene) -> list[str]:
+        stages = incident_stages(scene, displayed_incident(scene))
+        return [stage.name for stage in stages if stage.skipped]
+
+    assert skipped(scene_at(DEAD, removed_story)) == []
+    replaced = scene_at(KILLED + 14 * SECOND, removed_story)
+    assert skipped(replaced) == ["back", "returned", "trees clean"]
+    assert skipped(scene_at(RECOVERED)) == ["rebuilt"]
+
+
+def test_the_graph_of_hints_agrees_with_their_stage() -> None:
+    scene = scene_at(KILLED + 14 * SECOND, removed_story)
+    (incident,) = scene.view.incidents
+    stored = incident.stage("hints").count
+    # A removal turns each hint into one for every new owner.
+    passed_on = replace(
+        scene.view.history[-9], hints=3 * stored, hints_by_target={NodeId("n1"): 3 * stored}
+    )
+    history = (*scene.view.history[:-9], passed_on, *scene.view.history[-8:])
+    scene = replace(scene, view=replace(scene.view, history=history))
+    axis = TimeAxis(0, 200, incident.began, scene.now - incident.began)
+    (hints,) = [each for each in impact_metrics(scene, axis, incident) if each.label == "hints"]
+    assert 0 < max(filter(None, hints.series)) <= stored
+    assert re.findall(r"\d+", hints.figure) == [str(stored)]
 
 
 @pytest.mark.wording
@@ -211,7 +241,7 @@ def test_stages_that_finish_out_of_order_keep_their_measured_times() -> None:
     view = replace(scene.view, incidents=(replace(incident, stages=stages),))
     frame = paint(replace(scene, view=view), 120, 36)
     assert " 2.0 s " in row(frame, 8)
-    assert row(frame, 8).rindex("▇") > row(frame, 9).rindex("▇")
+    assert row(frame, 8).rindex("▇") > row(frame, 9).rindex("┃")
     assert "Converged finished before Anti-entropy" in text(frame)
 
 
@@ -248,9 +278,9 @@ def test_a_split_never_counts_as_agreement() -> None:
 def test_degraded_partitions_and_hints_share_the_time_axis() -> None:
     shown = paint(scene_at(RECOVERED), 120, 36).lines()
     (short,) = [line for line in shown if "│     2 of 3 replicas" in line]
-    (hints,) = [line for line in shown if "│     hints" in line]
+    (hints,) = [line for line in shown if "   hints ▁" in line]
     assert "max 41 partitions" in short
-    assert "max 126" in hints
+    assert "126 stored" in hints
     assert short.index("▇") < hints.index("▇")
 
 
@@ -294,8 +324,8 @@ def test_a_small_terminal_keeps_the_costs() -> None:
     for scene, cost in ((scene_at(DEAD), "2 of 3 replicas"), (split, "all hints")):
         frame = paint(scene, 80, 24)
         for label in (cost, "writes/s"):
-            assert f"│     {label} " in text(frame)
-        assert all("▇" in row(frame, number) for number in (1, 2, 3))
+            assert f"   {label} " in text(frame)
+        assert all({"▇", "┃"} & set(row(frame, number)) for number in (1, 2, 3))
 
 
 @pytest.mark.wording
@@ -311,7 +341,7 @@ def test_a_split_with_two_masters_charts_both_sides_and_the_masters() -> None:
     history = tuple(replace(each, served=(0, 0, 0, 64, 0, 0)) for each in scene.view.history)
     shown = text(paint(replace(scene, view=replace(scene.view, history=history)), 120, 36))
     assert re.findall(r"│     (\d) of 5 replicas", shown) == ["3", "2"]
-    assert re.search(r"│     masters +▄+▇+ +max 2", shown)
+    assert re.search(r"│ +masters +▄+▇+ +max 2", shown)
 
 
 @pytest.mark.wording

@@ -7,7 +7,7 @@ from typing import Final
 
 from cluster.values.findings import Finding
 from cluster.values.members import MemberState, NodeId
-from tui.status.health.absences import absences_text, known_absence
+from tui.status.health.absences import absences_text, known_absence, still_degraded_text
 from tui.status.health.incidents import suspicions_text
 from tui.status.health.silent_nodes import peerless_node_finding
 from tui.status.health.statements import info_finding
@@ -89,8 +89,9 @@ def _agreement_finding(assessment: Assessment) -> Finding:
         if any(known_absence(view, name) for name in removed):
             text = absences_text(view, dict.fromkeys(removed, "down"))
         detail = f"and {_agreement_text(assessment)}"
+        short = still_degraded_text(view, assessment.now, removed)
         return info_finding(
-            "nodes-agree", text, detail=detail, subcode="node-removed", nodes=removed
+            "nodes-agree", text, short, detail=detail, subcode="node-removed", nodes=removed
         )
     if started := _recently_started_nodes(assessment):
         text = f"{with_verb(started, 'has', 'have')} just started"
