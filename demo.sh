@@ -3,7 +3,7 @@
 #
 #   ./demo.sh                 run the live demo (same as ./demo.sh demo)
 #   ./demo.sh learn           take the tutorial
-#   ./demo.sh ARGS...         run a masterless command, such as ./demo.sh status 127.0.0.1:7500
+#   ./demo.sh ARGS...         run a masterless command, such as ./demo.sh status
 #   ./demo.sh test [--slow] [PYTEST ARGS...]
 #   ./demo.sh test --install  install the test dependencies without running anything
 #

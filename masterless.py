@@ -62,7 +62,7 @@ if TYPE_CHECKING:
     from tui.api.status import Status
     from tui.cli.parser import Parser
     from tui.cli.text.status_report import PredictionStatus
-    from tui.dashboard.options import LessonList
+    from tui.dashboard.options import ListFactory
     from tui.draw.themes import AppearanceOptions
     from tui.view.model import ClusterView, NodeView
 
@@ -276,14 +276,16 @@ DESCRIPTION = """\
 Run, inspect and simulate masterless clusters.
 
 examples:
-  %(prog)s demo                    Run a five-node demo in the dashboard
-  %(prog)s talk                    Present the talk (Space advances, q quits)
-  %(prog)s inspect 127.0.0.1:7500  Open the dashboard for a running cluster
-  %(prog)s mix my_app              Run an Elixir project as a cluster
+  %(prog)s demo     Run a five-node demo in the dashboard
+  %(prog)s talk     Present the talk (Space advances, q quits)
+  %(prog)s inspect  Inspect the running demo from another terminal
+  %(prog)s status   Print the health of the running demo
 
 The default command is demo. Run '%(prog)s COMMAND --help' for the options of
 a command, or '%(prog)s help' to list the pages of the manual.
 """
+TEST_DESCRIPTION = "Run '%(prog)s test' to run the linters and the quick tests."
+"""The help for the command that only `demo.sh` has."""
 
 
 def main(argv: list[str] | None = None) -> int:
@@ -357,19 +359,28 @@ def _run_command(argv: list[str] | None) -> int:
 
 
 def _run_with_tutorial(
-    appearance: AppearanceOptions, run_demo: Callable[[Callable[[], LessonList]], int]
+    appearance: AppearanceOptions, run_demo: Callable[[ListFactory, ListFactory], int]
 ) -> int:
-    """Run the demo with the tutorial, which the `demo` command's package can't import."""
-    from functools import cache
+    """Run the demo with the tutorial and the talk, which the `demo` command's package can't import.
+    `run_demo` receives the list of lessons and the outline of the talk.
+    """
+    from functools import cache, partial
 
     from talk.learn.cli import create_menu, run_tutorial
     from tui.dashboard.app import SWITCH
 
     get_menu = cache(create_menu)
-    if (status := run_demo(get_menu)) != SWITCH:
+    run_demo_and_talk = partial(_run_with_talk, appearance, partial(run_demo, get_menu))
+    if (status := run_demo_and_talk()) != SWITCH:
         return status
     menu = get_menu()
-    return run_tutorial(appearance, lambda: run_demo(get_menu), (*menu.lessons,), menu.lesson, menu)
+    return run_tutorial(appearance, run_demo_and_talk, (*menu.lessons,), menu.lesson, menu)
+
+
+def _run_with_talk(appearance: AppearanceOptions, run_demo: Callable[[ListFactory], int]) -> int:
+    from talk.cli import alternate_demo_and_talk
+
+    return alternate_demo_and_talk(appearance, run_demo)
 
 
 def parser(called: list[str], prog: str) -> Parser:
@@ -384,10 +395,10 @@ def parser(called: list[str], prog: str) -> Parser:
 
     top = Parser(
         prog=prog,
-        description=DESCRIPTION,
+        description=DESCRIPTION + TEST_DESCRIPTION if prog.endswith("demo.sh") else DESCRIPTION,
         formatter_class=OverviewFormatter,
     )
-    top.set_defaults(prog=prog, tutorial=_run_with_tutorial)
+    top.set_defaults(prog=prog, tutorial=_run_with_tutorial, with_talk=_run_with_talk)
     version = f"masterless {VERSION}"  # verbatim
     top.add_argument(
         "-V", "--version", action="version", version=version, help="Print the version and exit"

@@ -5,7 +5,9 @@ from __future__ import annotations
 import argparse
 import json
 import sys
+from collections.abc import Callable
 from contextlib import ExitStack, suppress
+from functools import cache
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
@@ -19,11 +21,15 @@ from tui.cli.parser import Commands, run_async
 if TYPE_CHECKING:
     from talk.check import SlideReport
     from talk.deck.model import Deck
+    from talk.outline import TalkOutline
     from talk.presenter.audience_page import AudiencePage
     from talk.presenter.server import PresenterViewServer
     from talk.stage.app import StageApp
     from talk.stage.backend import TalkBackend
+    from talk.stage.pair_worker import ExperimentWorkers
     from talk.stage.performance import TalkListener
+    from tui.dashboard.options import ListFactory
+    from tui.draw.themes import AppearanceOptions
 
 
 # --- notes: the presenter view ---------------------------------------------------------------------
@@ -166,6 +172,9 @@ async def serve_audience_page(app: StageApp, args: argparse.Namespace) -> Audien
 BUNDLED_DECK: Final = Path(__file__).resolve().parent / "slides" / "road.md"
 SIZE: Final = (120, 36)
 """Size of exported slides and of a talk without a terminal, in columns and rows."""
+DEFAULT_SEED: Final = 1
+TITLE_KEY_HINT: Final = "Space advances, q quits"
+DEMO_KEY_HINT: Final = "Space advances, q returns to the demo"
 NO_TERMINAL_MESSAGE: Final = (
     "presenting requires a terminal. To run without one, use --check, or use both --serve PORT "
     "and --notes PORT."
@@ -280,9 +289,9 @@ def add_talk_command(commands: Commands) -> None:
     add(
         "--seed",
         type=int,
-        default=1,
+        default=DEFAULT_SEED,
         metavar="SEED",
-        help="Random seed for simulations (default: 1)",
+        help=f"Random seed for simulations (default: {DEFAULT_SEED})",
     )
     add(
         "--simulated",
@@ -412,16 +421,23 @@ def _first_slide_index(deck: Deck, args: argparse.Namespace) -> int:
 def _stage_backend(deck: Deck, args: argparse.Namespace) -> TalkBackend:
     from talk import cli_files
     from talk.stage.live import LiveBackend
-    from talk.stage.pair_worker import ExperimentWorkers
     from talk.stage.simulated import RealTimeSimBackend, SimulatedBackend
 
     if args.recorded is not None:
         return cli_files.open_recorded_backend(deck, args.recorded, real_time=True)
-    workers = ExperimentWorkers(args.seed)
-    workers.preload_results(cli_files.saved_experiment_results(deck))
+    workers = _workers_with_saved_results(deck, args.seed)
     if args.simulated:
         return RealTimeSimBackend(SimulatedBackend(args.seed, workers))
     return LiveBackend(args.seed, workers)
+
+
+def _workers_with_saved_results(deck: Deck, seed: int) -> ExperimentWorkers:
+    from talk import cli_files
+    from talk.stage.pair_worker import ExperimentWorkers
+
+    workers = ExperimentWorkers(seed)
+    workers.preload_results(cli_files.saved_experiment_results(deck))
+    return workers
 
 
 async def _present_deck(deck: Deck, args: argparse.Namespace) -> ExitStatus:
@@ -445,7 +461,13 @@ async def _present_deck(deck: Deck, args: argparse.Namespace) -> ExitStatus:
     performance = RunningTalk(deck, _stage_backend(deck, args))
     cli_files.attach_fallback_recording(deck, performance)
     bookmark = Bookmark(deck)
-    options = StageOptions(appearance_from_args(args), start, args.seed, bookmark.resume_point)
+    options = StageOptions(
+        appearance=appearance_from_args(args),
+        start=start,
+        seed=args.seed,
+        resume_point=bookmark.resume_point,
+        key_hint=TITLE_KEY_HINT if start == 0 else "",
+    )
     app = StageApp(performance, options)
     notes = await serve_presenter_view(app, args, bookmark.token)
     bookmark.token = notes.token if notes is not None else ""
@@ -567,6 +589,59 @@ def _format_rerun_command(args: argparse.Namespace) -> str:
     pace = ["--paced"] if args.paced else []
     pace += ["--interruption", f"{args.interruption:g}"] if args.interruption else []
     return " ".join([args.prog, "talk", *deck, "--check", *real, *pace, "--seed", str(args.seed)])
+
+
+# --- The talk that the demo opens ------------------------------------------------------------------
+
+_BACK_TO_DEMO: Final = -3
+
+
+def alternate_demo_and_talk(
+    appearance: AppearanceOptions, run_demo: Callable[[ListFactory], int]
+) -> ExitStatus:
+    """Run the demo, and present the bundled talk whenever the user chooses one of its parts.
+    `run_demo` receives the talk's outline. Return the status with which the demo or the talk ended.
+    """
+    from tui.dashboard.app import PRESENT
+
+    get_outline = cache(_bundled_outline)
+    while (status := run_demo(get_outline)) == PRESENT:
+        status = run_async(_present_part(get_outline(), appearance))
+        if status != _BACK_TO_DEMO:
+            break
+    return status
+
+
+def _bundled_outline() -> TalkOutline:
+    from talk.outline import TalkOutline
+
+    return TalkOutline(_load_deck(BUNDLED_DECK))
+
+
+async def _present_part(outline: TalkOutline, appearance: AppearanceOptions) -> ExitStatus:
+    """Present the talk from the highlighted part. Return `_BACK_TO_DEMO` if the user leaves it, and
+    the exit status if a signal or a closed terminal ends it.
+    """
+    from talk import cli_files
+    from talk.stage.app import StageApp, StageOptions
+    from talk.stage.live import LiveBackend
+    from talk.stage.performance import RunningTalk
+    from tui.fullscreen.runner import run_full_screen
+
+    deck = outline.deck
+    backend = LiveBackend(DEFAULT_SEED, _workers_with_saved_results(deck, DEFAULT_SEED))
+    performance = RunningTalk(deck, backend)
+    cli_files.attach_fallback_recording(deck, performance)
+    start = outline.part.first_slide_index
+    app = StageApp(
+        performance, StageOptions(appearance, start, DEFAULT_SEED, key_hint=DEMO_KEY_HINT)
+    )
+    try:
+        status = await run_full_screen(app)
+    finally:
+        await app.films.stop()
+        await performance.stop()
+    return _BACK_TO_DEMO if app.has_quit and status == 0 else status
 
 
 # --- The overlay command ---------------------------------------------------------------------------

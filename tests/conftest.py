@@ -7,8 +7,11 @@
 
 from __future__ import annotations
 
+import atexit
 import gc
+import os
 import signal
+import tempfile
 from collections import defaultdict
 from collections.abc import Iterator
 from itertools import count
@@ -58,10 +61,16 @@ gc.set_threshold(100_000, 20, 20)
 if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
     signal.signal(signal.SIGINT, signal.default_int_handler)
 
+# Shared fixtures, and modules that copy the environment on import, run before any test has its own
+# state directory. They must not see or change the user's list of running clusters either.
+SHARED_STATE_DIRECTORY = tempfile.TemporaryDirectory(prefix="test-state-")
+atexit.register(SHARED_STATE_DIRECTORY.cleanup)
+os.environ["XDG_STATE_HOME"] = SHARED_STATE_DIRECTORY.name
+
 
 @pytest.fixture(autouse=True)
 def private_state_directory(tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
-    """Keep the files that interrupted programs save out of the user's state directory."""
+    """Give each test its own state directory, which holds bookmarks and lists running clusters."""
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv(
             "XDG_STATE_HOME", str(tmp_path_factory.getbasetemp() / f"state-{next(TEST_NUMBERS)}")

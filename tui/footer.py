@@ -56,6 +56,7 @@ _PAIRS: Final[dict[Action, Action]] = {
 }  # fmt: skip
 _TRAILING: Final[dict[Action, int]] = {
     "tutorial": 1,
+    "talk": 1,
     "explain": 1,
     "command": OPTIONAL,
     "help": 0,

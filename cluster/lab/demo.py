@@ -296,8 +296,13 @@ PROGRESS_DELAY_S: Final = 1.0
 
 class UpCommand:
     def __init__(
-        self, options: UpOptions, print_line: Callable[[str], None], warn: Callable[[str], None]
+        self,
+        options: UpOptions,
+        print_line: Callable[[str], None],
+        warn: Callable[[str], None],
+        on_fact: OnFact = lambda _fact: None,
     ) -> None:
+        self._forward_fact = on_fact
         self._options = options
         self._print = print_line
         self._warn = warn
@@ -377,6 +382,7 @@ class UpCommand:
             timer.cancel()
 
     def _on_fact(self, fact: Fact) -> None:
+        self._forward_fact(fact)
         payload = fact.payload
         stopping = self._stopping
         if stopping is None or stopping.is_set() or not self._ready:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import os
 from collections.abc import Callable, Iterable
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
@@ -19,6 +20,7 @@ if TYPE_CHECKING:
     from talk.learn.backends import LessonBackend
     from talk.learn.lesson import Lesson
     from talk.learn.menu import LessonMenu
+    from tui.dashboard.options import ListFactory
     from tui.draw.themes import AppearanceOptions
 
 SEED: Final = 1
@@ -79,9 +81,8 @@ def run_learn_command(args: argparse.Namespace) -> ExitStatus:
         raise CommandError(message, EXIT_USAGE)
     appearance = appearance_from_args(args)
     menu = create_menu(lessons)
-    return run_tutorial(
-        appearance, lambda: _run_demo(appearance, menu), lessons, chosen, menu, simulated=args.sim
-    )
+    run_demo = partial(args.with_talk, appearance, partial(_run_demo, appearance, menu))
+    return run_tutorial(appearance, run_demo, lessons, chosen, menu, simulated=args.sim)
 
 
 def create_menu(lessons: tuple[Lesson, ...] = ()) -> LessonMenu:
@@ -122,7 +123,9 @@ def run_tutorial(
     return status
 
 
-def _run_demo(appearance: AppearanceOptions, menu: LessonMenu) -> ExitStatus:
+def _run_demo(
+    appearance: AppearanceOptions, menu: LessonMenu, talk_outline: ListFactory
+) -> ExitStatus:
     from cluster.lab.lab_facts import LabError
     from cluster.lab.options import DemoOptions
     from tui.app import run_demo
@@ -133,6 +136,7 @@ def _run_demo(appearance: AppearanceOptions, menu: LessonMenu) -> ExitStatus:
             appearance=appearance,
             offer_tutorial=True,
             lesson_list=lambda: menu,
+            talk_outline=talk_outline,
         )
     except LabError as error:
         raise CommandError(str(error), EXIT_FAILURE) from None

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import re
+import shlex
 import signal
 import subprocess
 import sys
@@ -36,6 +37,39 @@ def test_a_plain_demo_prints_dated_lines_and_ends_with_an_audit(tmp_path: Path) 
     assert any("3 nodes serve reads and writes" in line for line in lines)
     assert "acknowledged answers that were checked are readable" in lines[-1]
     assert list(tmp_path.iterdir()) == []
+
+
+@pytest.mark.slow
+def test_the_commands_that_a_piped_demo_prints_work(tmp_path: Path) -> None:
+    program = tmp_path / "masterless"
+    program.write_text(f'#!/bin/sh\nexec {shlex.join(COMMAND)} "$@"\n')
+    program.chmod(0o755)
+    environment = {**os.environ, "TMPDIR": str(tmp_path), "MASTERLESS_PROG": str(program)}
+
+    def run_printed(pattern: str) -> str:
+        (command,) = re.findall(pattern, printed)
+        return subprocess.check_output(["sh", "-c", command], text=True, env=environment)
+
+    with subprocess.Popen(
+        [program, "--nodes", "3"], stdout=subprocess.PIPE, text=True, env=environment
+    ) as demo:
+        try:
+            assert demo.stdout is not None
+            printed = ""
+            while "Healthy" not in printed or " status " not in printed:
+                line = demo.stdout.readline()
+                assert line, printed
+                printed += line
+            assert len(set(re.findall(r"127\.0\.0\.1:\d+", printed))) == 3
+            assert "n3" in run_printed(r"\S+ status \S+")
+            # `incidents` exits with status 1 unless the recovery has finished.
+            assert re.search(r"n3.*Suspect.*Rejoin", run_printed(r"rec=.*"), re.DOTALL)
+            assert demo.poll() is None
+            run_printed(r"kill \d+")
+            demo.communicate(timeout=60)
+        finally:
+            demo.kill()
+    assert demo.returncode == 0
 
 
 @pytest.mark.slow

@@ -34,17 +34,40 @@ def misplaced_address_error(
         if before[-1:] == ["--at"]:
             before.pop()
         others = [*before, *arguments[index + 1 :]]
-        if others and (error := _describe_correction(given, others, create_parser)):
+        if others[:1] == ["demo"]:
+            error = _suggest_inspect(given, others[1:], create_parser)
+        elif not others or others[0].startswith("-"):
+            error = _suggest_inspect(given, others, create_parser)
+        else:
+            error = _describe_correction(given, others, create_parser)
+        if error is not None:
             return error
     return None
+
+
+def _without_password(given: str) -> str:
+    return "ADDRESS" if re.search("[@?]", given) else given
+
+
+def _suggest_inspect(
+    given: str, options: list[str], create_parser: ParserFactory
+) -> UsageError | None:
+    """Return the error for an address that was given to `demo`, which is the default command."""
+    corrected = ["inspect", given, *options]
+    parser = create_parser(corrected)
+    prog = _command_that_takes_address(given, corrected, parser)
+    if prog is None:
+        return None
+    words = shlex.join([_without_password(given), *options])
+    message = f"the demo starts its own cluster. To open a running cluster, run: {prog} {words}"
+    return UsageError(parser.prog, message)
 
 
 def _describe_correction(
     given: str, others: list[str], create_parser: ParserFactory
 ) -> UsageError | None:
     command, *rest = others
-    # A URL can contain a password.
-    shown = "ADDRESS" if re.search("[@?]", given) else given
+    shown = _without_password(given)
     if command == "drain" and rest and re.fullmatch(r"\w[\w.-]*", rest[0]):
         # The given address might belong to another node, so it must not be suggested.
         prog = create_parser(others).prog

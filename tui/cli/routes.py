@@ -24,7 +24,8 @@ def run_with_tunnel(
     via, maps = getattr(args, "via", None), getattr(args, "maps", None)
     if stored is not None:
         via, maps = stored.via if via is None else via, maps or stored.maps
-    if via is None and not maps:
+    lacks_address = hasattr(args, "via") and args.address is None
+    if lacks_address or (via is None and not maps):
         return run(args)
     from tui.routes.opening import open_route, resolve_seed_address
     from tui.routes.options import parse_route
@@ -37,7 +38,7 @@ def run_with_tunnel(
         if wait_s is not None:  # The login is part of the wait.
             args.wait = max(0.0, wait_s - (monotonic() - began_at))
         # A command that changes one node has no `--via`, and must not get an arbitrary pod.
-        if hasattr(args, "via") and args.address and "://" not in args.address:
+        if hasattr(args, "via") and "://" not in args.address:
             args.address = resolve_seed_address(args.address)
         return run(args)
 

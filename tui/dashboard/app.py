@@ -73,6 +73,8 @@ from tui.view.stepping import CHOICE_TARGET
 
 SWITCH: Final = -1
 """The status with which the demo exits to open the tutorial, and the tutorial to open the demo."""
+PRESENT: Final = -2
+"""The status with which the demo exits to open the talk."""
 LATIN_ONLY: Final = "Shortcuts need a Latin keyboard layout. You can also click a node."
 SMALLEST: Final = (40, 12)
 
@@ -104,6 +106,8 @@ class MasterlessApp(FullScreenApp):
         super().__init__(ansi_color=True)
         self.options = options
         self.switching = False
+        self.switch_status = SWITCH
+        """The exit status if `switching` is set, which tells the caller what to open."""
         self.frames = 0
         appearance = initial_appearance(options.appearance, environ)
         self.state = state = DashboardState(Selection(screen=options.screen), appearance)
@@ -125,7 +129,7 @@ class MasterlessApp(FullScreenApp):
         )  # fmt: skip
         self._pacer = FramePacer(state, feed, options.on_view)
         self._lesson_list: LessonList | None = None
-        """The list of lessons, while it is open."""
+        """The list of lessons or the outline of the talk, while it is open."""
         self._payloads: Mapping[int, str] = {} if options.remote else options.payloads
         self._begin = begin
         self._source: asyncio.Task[None] | None = None
@@ -260,6 +264,8 @@ class MasterlessApp(FullScreenApp):
             write_count=self.keys.write_count,
             recent_keys=self.keys.recent_keys,
             draws_controls=self.draws_controls,
+            offers_talk=self.options.talk_outline is not None,
+            own_address=self.options.own_address(),
         )
 
     def _screenshot_without_payloads(self, title: str) -> str:
@@ -336,6 +342,8 @@ class MasterlessApp(FullScreenApp):
         if action == "tutorial" and not self.options.tutorial:
             action = "turn"  # Without a tutorial, `t` is the same as `T`.
         action = resolve_action(action, self.state.selection.screen)
+        if action == "applications" and self.options.talk_outline is not None:
+            action = "talk"  # The demo has no Erlang nodes, so `T` is free.
         if not (self.action_menu.is_open and self.action_menu.try_handle_action(action)):
             self.perform_action(action)
         self.state.dirty = True
@@ -351,7 +359,7 @@ class MasterlessApp(FullScreenApp):
         elif self._lesson_list is None or self.state.closing or action in ("quit", "suspend"):
             if self.state.closing or not self.steps.try_handle_action(action):
                 self.shortcuts.perform(action)
-        elif action in ("back", "tutorial"):
+        elif action in ("back", "tutorial", "talk"):
             self._lesson_list = None
         elif action in ("node", "run"):
             self.switch_program()
@@ -466,13 +474,18 @@ class MasterlessApp(FullScreenApp):
         """Paint at the new size at once, not at the next tick."""
         self.paint(self.feed.live_time())
 
+    def open_talk_outline(self) -> None:
+        """Show the parts of the talk. The cluster keeps running until the user chooses one."""
+        if self.options.talk_outline is not None:
+            self._lesson_list, self.switch_status = self.options.talk_outline(), PRESENT
+
     def switch_program(self) -> None:
-        """Stop the cluster, and let the caller switch between the demo and the tutorial. The demo
+        """Stop the cluster, and let the caller open the demo, the tutorial or the talk. The demo
         first opens the list of lessons, and keeps its cluster until the user starts a lesson.
         """
         if self.options.lesson_list is not None and self._lesson_list is None:
-            self._lesson_list = self.options.lesson_list()
-        elif self.options.tutorial:
+            self._lesson_list, self.switch_status = self.options.lesson_list(), SWITCH
+        elif self.options.tutorial or self._lesson_list is not None:
             self.leave()
             self.switching = True
         else:

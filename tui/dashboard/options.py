@@ -22,7 +22,7 @@ from tui.view.stepping import Steppable
 
 
 class LessonList(Protocol):
-    """The tutorial's list of lessons, which the demo shows over its running cluster."""
+    """The list of lessons or the outline of the talk, which the demo shows over its running cluster."""
 
     highlighted: int
 
@@ -33,10 +33,14 @@ class LessonList(Protocol):
         ...
 
     def try_handle_click(self, target: object) -> bool:
-        """Highlight the clicked lesson. Return False if the target isn't a lesson."""
+        """Highlight the clicked entry. Return False if the target isn't an entry."""
         ...
 
     def paint_over_demo(self, frame: Frame, scene: Scene) -> Frame: ...
+
+
+ListFactory = Callable[[], LessonList]
+"""Returns a list when the user opens it, so that its modules don't delay the first frame."""
 
 
 class DashboardOptions(Struct, frozen=True):
@@ -64,7 +68,7 @@ class DashboardOptions(Struct, frozen=True):
     """Replaces the HTTP requests of the Keys tab in a simulation or a browser viewer."""
     tutorial: bool = False
     """Whether the caller opens the tutorial if the app exits with `SWITCH`."""
-    lesson_list: Callable[[], LessonList] | None = None
+    lesson_list: ListFactory | None = None
     """Returns the list to show before the app exits with `SWITCH`."""
     steps: Steppable | None = None
     """The simulation whose messages the user may control."""
@@ -72,6 +76,10 @@ class DashboardOptions(Struct, frozen=True):
     """Returns the last lines of a node's output."""
     payloads: Mapping[int, str] = {}
     """The content of an application's messages. Screenshots and browser viewers don't get it."""
+    talk_outline: ListFactory | None = None
+    """Returns the list to show before the app exits with `PRESENT`."""
+    own_address: Callable[[], str] = lambda: ""
+    """Returns an HTTP address at which another terminal can inspect the demo, if there is one."""
 
 
 DEFAULT_OPTIONS: Final = DashboardOptions()

@@ -18,7 +18,7 @@ from tui.scene import Scene
 from tui.view.format import capitalized
 
 _CLUSTER_ACTIONS: Final[tuple[Action, ...]] = (
-    "undo", "add", "step_mode", "freeze", "live", "replay",
+    "undo", "add", "step_mode", "freeze", "live", "replay", "talk",
 )  # fmt: skip
 _SUBMENUS: Final[dict[Submenu, Callable[[Scene], Iterable[Offer]]]] = {
     "cut": cut_offers,
@@ -74,6 +74,8 @@ def _shortcut_offers(
         if action == "undo":
             heals = undo_fault_command(scene) == "reconnect"
             label = "Heal the network" if heals else "Undo the last fault"
+        elif action == "talk":
+            label = "Present the talk"
         elif action == "freeze" and not scene.frozen and not controls_simulation(scene):
             label = (
                 "Freeze the display"  # Beside the faults of a node, "Pause" would seem to be one.

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import argparse
 import os
-from collections.abc import Generator, Sequence
+from collections.abc import Callable, Generator, Sequence
 from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Final
 from cluster.errors import ExitStatus
 from tui.cli.argument_types import address, parse_seconds
 from tui.cli.commands.export import add_export_options, check_export_options, export_recording
+from tui.cli.default_address import DEFAULT_ADDRESS_HELP, default_to_own_cluster
 from tui.cli.errors import (
     EXIT_FAILURE,
     EXIT_OK,
@@ -35,7 +36,6 @@ from tui.cli.options import (
     PLAIN_HELP,
     WHERE,
     add_address_alias,
-    add_address_argument,
     add_appearance_options,
     add_credential_options,
     add_duration_option,
@@ -48,7 +48,7 @@ from tui.cli.options import (
     serve_errors_as_command_errors,
 )
 from tui.cli.output import print_result, warn
-from tui.cli.parser import Commands, run_async, wait_a_second
+from tui.cli.parser import Commands, Parser, run_async, wait_a_second
 from tui.cli.text.layout import output_width
 from tui.terminal import is_ansi_terminal
 
@@ -72,7 +72,7 @@ INCIDENTS_END: Final = "The exit status is 1 if any incident is still open."
 
 def add_inspection_commands(commands: Commands) -> None:
     command = commands.add("inspect", inspect_command, "Open the dashboard for a running cluster")
-    add_address_argument(command, allow_external=True)
+    _add_optional_address(command, WHERE)
     add_credential_options(command)
     command.add_argument(
         "--allow-faults",
@@ -89,7 +89,8 @@ def add_inspection_commands(commands: Commands) -> None:
     command = commands.add(
         "status", status_command, "Show the health of a cluster and the state of each node"
     )
-    add_address_argument(command, json=True, allow_external=True)
+    _add_optional_address(command, WHERE)
+    command.add_flag("--json", JSON_HELP)
     add_credential_options(command)
     polling = command.add_mutually_exclusive_group()
     polling.add_argument(
@@ -116,7 +117,8 @@ def add_inspection_commands(commands: Commands) -> None:
     command = commands.add(
         "members", members_command, "Show each node's view of the cluster membership"
     )
-    add_address_argument(command, json=True, allow_external=True)
+    _add_optional_address(command, WHERE)
+    command.add_flag("--json", JSON_HELP)
     add_credential_options(command)
     command.add_flag(
         "--groups", "Show only the groups of an external system, such as Horde registries"
@@ -124,7 +126,8 @@ def add_inspection_commands(commands: Commands) -> None:
     command = commands.add(
         "ring", ring_command, "Show which nodes own each partition of the hash ring"
     )
-    add_address_argument(command, json=True, allow_external=True)
+    _add_optional_address(command, WHERE)
+    command.add_flag("--json", JSON_HELP)
     add_credential_options(command)
     command.add_argument(
         "--name",
@@ -139,13 +142,8 @@ def add_inspection_commands(commands: Commands) -> None:
     command = commands.add(
         "incidents", incidents_command, "List node failures and the stages of their recovery"
     )
-    command.add_argument(
-        "address",
-        type=_parse_address_or_recording,
-        metavar="ADDRESS",
-        help=f"{ADDRESS_HELP}. It can also be FILE.rec, a recording of any system",
-    )
-    add_address_alias(command)
+    help_text = f"{ADDRESS_HELP}. It can also be FILE.rec, a recording of any system"
+    _add_optional_address(command, help_text, _parse_address_or_recording)
     formats = command.add_mutually_exclusive_group()
     formats.add_argument("--json", action="store_true", help=JSON_HELP)
     formats.add_argument(
@@ -154,6 +152,15 @@ def add_inspection_commands(commands: Commands) -> None:
         help="Print a report for a ticket, with the impact, the observed cause, the stages and a timeline",
     )
     command.epilog = INCIDENTS_END
+
+
+def _add_optional_address(
+    command: Parser, help_text: str, parse: Callable[[str], str | Path] = address
+) -> None:
+    help_text = f"{help_text} {DEFAULT_ADDRESS_HELP}"
+    command.add_argument("address", type=parse, nargs="?", metavar="ADDRESS", help=help_text)
+    add_address_alias(command)
+    default_to_own_cluster(command)
 
 
 def _parse_address_or_recording(text: str) -> str | Path:

@@ -5,10 +5,11 @@ lines of text that suit pipes, log files and screen readers.
 from __future__ import annotations
 
 import asyncio
+import os
 import select
 import sys
 from collections.abc import Callable, Sequence
-from contextlib import suppress
+from contextlib import closing, suppress
 from typing import Final
 
 from cluster.errors import ExitStatus
@@ -18,13 +19,21 @@ from cluster.lab.demo import Demo, DemoOptions, StopEvent, listen_for_stop_signa
 from tui.cli.plain_log import PERIOD_S, PlainLog
 from tui.cli.text.layout import format_time
 from tui.fold.fold import fold
+from tui.keys import PROGRAM
 from tui.sources.live import LiveSource, now_us
+from tui.sources.own_clusters import ClusterListing
 from tui.sources.polled import ExternalClusterSource, open_fact_source
 from tui.status.state.observed import time_to_display
 from tui.view.format import counted
 from tui.view.model import ClusterView
 
 INTERRUPTED: Final = 130
+FAILURE_EXAMPLE: Final = (
+    'rec="$(mktemp -d)/failure.rec" && '
+    f"{PROGRAM} sim --seed 1 --for 20 --inject 5 kill n3 --inject 10 start n3 "
+    f'--record "$rec" && {PROGRAM} incidents "$rec"'
+)  # verbatim
+"""A shell command that prints a simulated failure and its recovery."""
 
 LinePrinter = Callable[[str], None]
 
@@ -51,9 +60,14 @@ async def run_text_demo(
     """
     source = LiveSource()
     lab_facts: list[Fact] = []
+    listing = ClusterListing("demo")
+
+    def print_note(text: str) -> None:
+        print_line(f"{format_time(now_us())}  --  {text}")
 
     def on_fact(fact: Fact) -> None:
         source.learn_address_from(fact)
+        listing.on_fact(fact)
         lab_facts.append(fact)
 
     kind = options.architecture
@@ -61,12 +75,13 @@ async def run_text_demo(
     summary = f"seed {options.seed}, {count}, {options.profile} profile"
     if (options.replicas or replication_factor_for(options.nodes)) == 1:
         summary += f", {ONE_COPY}"
-    print_line(
-        f"{format_time(now_us())}  --  {summary}" + (f", {kind}" if kind != "masterless" else "")
-    )
+    print_note(summary + (f", {kind}" if kind != "masterless" else ""))
+    print_note(_how_to_stop_text(duration_s))
+    print_note("The demo injects no faults. This line shows a simulated failure and its recovery:")
+    print_note(FAILURE_EXAMPLE)
     demo = Demo(options, on_fact)
     source.start()
-    with listen_for_stop_signals() as stopping:
+    with listen_for_stop_signals() as stopping, closing(listing):
         endless = duration_s is None
         printing = asyncio.create_task(
             _print_events(source, lab_facts, print_line, stopping, stop_on_epipe=endless)
@@ -78,6 +93,9 @@ async def run_text_demo(
             await asyncio.wait((starting, stopped, printing), return_when=first)
             if starting.done():
                 starting.result()
+                addresses = (f"{node.name} {node.http_address}" for node in listing.nodes)
+                print_note(f"HTTP addresses: {', '.join(addresses)}")
+                print_note(f"To check this cluster, run: {PROGRAM} status {listing.first_address}")
                 await asyncio.wait((stopped, printing), timeout=duration_s, return_when=first)
             if printing.done():
                 printing.result()  # This raises if the output pipe was closed.
@@ -85,13 +103,20 @@ async def run_text_demo(
                 return INTERRUPTED if stopping.interrupted else 0
             await demo.workload.pause()
             audit = await demo.check_lost_writes()
-            print_line(f"{format_time(now_us())}  --  audit: {audit}")
+            print_note(f"audit: {audit}")
             return 1 if audit.unreadable_keys else 0
         finally:
             stopping.set()
             await demo.stop()
             await source.close()
             await asyncio.gather(printing, starting, stopped, return_exceptions=True)
+
+
+def _how_to_stop_text(duration_s: float | None) -> str:
+    interruption = f"press Ctrl-C or run `kill {os.getpid()}`"
+    if duration_s is None:
+        return f"The demo runs until you {interruption}. Add --for SECONDS to set a time limit."
+    return f"The demo runs for {duration_s:g} s. To stop it earlier, {interruption}."
 
 
 def stdout_is_closed() -> bool:

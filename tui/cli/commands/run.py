@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import argparse
 import os
-from collections.abc import Callable
 
 from cluster.errors import ExitStatus
 from tui.cli.argument_types import parse_milliseconds, parse_node_count
@@ -142,11 +141,13 @@ def demo_command(args: argparse.Namespace) -> ExitStatus:
         server = new_fork_server(inherit_modules=True) if is_ansi_terminal() else None
         appearance = appearance_from_args(args)
         from tui.app import run_demo as run_dashboard
-        from tui.dashboard.options import LessonList
+        from tui.dashboard.options import ListFactory
 
         tutorial = getattr(args, "tutorial", None) if page is None and not args.lasting else None
 
-        def run_once(lesson_list: Callable[[], LessonList] | None = None) -> int:
+        def run_once(
+            lesson_list: ListFactory | None = None, talk_outline: ListFactory | None = None
+        ) -> int:
             with serve_errors_as_command_errors():
                 return run_dashboard(
                     options,
@@ -156,6 +157,7 @@ def demo_command(args: argparse.Namespace) -> ExitStatus:
                     on_view=log.log_new_events if log else None,
                     offer_tutorial=tutorial is not None,
                     lesson_list=lesson_list,
+                    talk_outline=talk_outline,
                     server=server,
                 )
 
@@ -173,6 +175,7 @@ def up_command(args: argparse.Namespace) -> ExitStatus:
     from cluster.lab.lab_facts import LabError
     from cluster.runtime.clock import now
     from cluster.runtime.node_log import BoundedLogFile, format_log_line
+    from tui.sources.own_clusters import ClusterListing
 
     options = UpOptions(
         nodes=args.nodes,
@@ -198,12 +201,14 @@ def up_command(args: argparse.Namespace) -> ExitStatus:
         warn(message)
         write_log(message)
 
+    listing = ClusterListing("up")
     try:
-        return run_async(UpCommand(options, print_streaming_line, report).run())
+        return run_async(UpCommand(options, print_streaming_line, report, listing.on_fact).run())
     except LabError as error:
         write_log(str(error))
         raise CommandError(str(error), EXIT_FAILURE) from None
     finally:
+        listing.close()
         write_log("stopped all nodes and exited")
 
 

@@ -36,6 +36,9 @@ def data_source_labels(scene: Scene, width: int) -> list[DataSourceLabel]:
     forms = _address_abbreviations(first)
     if len(first) > room:
         first = first_fitting([first.rpartition("://")[2], *forms], room) or fit(first, room)
+    if scene.own_address:
+        forms = f"{first} :{scene.own_address.rpartition(':')[2]}", first
+        first = f"{first} {scene.own_address}"
     labels = [DataSourceLabel(f"{first}{more}", "title", short_forms=forms)]
     if (architecture := architecture_of(scene.view)) != "masterless":
         labels.append(DataSourceLabel(architecture, "crown"))

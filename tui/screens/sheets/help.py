@@ -72,7 +72,8 @@ _REPLACED_IN_STEP_MODE: Final[tuple[Action, ...]] = (
 )  # fmt: skip
 """The shortcuts of the Messages tab that have another effect, or none, in step mode."""
 FIRST: Final[tuple[Action, ...]] = (
-    "next_node", "node", "write", "kill", "start", "undo", "replay", "explain", "freeze", "back",
+    "next_node", "node", "write", "kill", "start", "talk", "undo", "replay", "explain", "freeze",
+    "back",
 )  # fmt: skip
 """The actions that are listed first."""
 COMMAND: Final = 24
@@ -105,7 +106,7 @@ def paint_help(frame: Frame, scene: Scene, screen: ScreenName) -> None:
 
 def _is_shortcut_available(key: Key, scene: Scene, screen: ScreenName) -> bool:
     """Return whether a shortcut can work on this screen, for this viewer and this cluster."""
-    conditional = "applications", "write", "next_ring", "step_mode", "drop", "hold", "log"
+    conditional = "applications", "write", "next_ring", "step_mode", "drop", "hold", "log", "talk"
     return (
         bool(key.help)
         and screen in key.screens
@@ -156,6 +157,9 @@ def _help_lines(scene: Scene, screen: ScreenName, width: int) -> list[StyledText
     if scene.can_inject_faults and not scene.foreign:
         advice = "press d" if scene.can_step else f"run {PROGRAM} sim and press d"
         lines += wrap_styled(f"To control each message in step mode, {advice}.", width, "muted")
+    if scene.own_address:
+        command = f"{PROGRAM} inspect {scene.own_address}".replace(" ", "\N{NO-BREAK SPACE}")
+        lines += wrap_styled(f"To inspect this cluster, run {command}", width, "muted")
     for title, rows in sections.items():
         if rows:
             lines += [[], [(title, "title")], *rows]

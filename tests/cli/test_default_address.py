@@ -1,0 +1,164 @@
+"""Tests of the commands that find the user's own cluster if they are given no address."""
+
+from __future__ import annotations
+
+import json
+import os
+import shlex
+import stat
+import subprocess
+import sys
+from collections.abc import Generator
+from contextlib import closing, contextmanager
+from pathlib import Path
+
+import pytest
+
+import masterless
+from cluster.facts import Fact, ProcessObserved
+from tests.loopback import free_address
+from tests.tui.fullscreen.support import ROOT
+from tui.sources.own_clusters import ClusterListing, OwnNode, running_clusters
+
+READERS = ("inspect", "status", "members", "ring", "incidents")
+
+
+def report(listing: ClusterListing, name: str, state: str, address: str, pid: int = 1) -> None:
+    listing.on_fact(Fact("lab", 1, 1, 1, 1, ProcessObserved(name, state, pid, address)))
+
+
+def list_directory() -> Path:
+    return Path(os.environ["XDG_STATE_HOME"]) / "masterless" / "clusters"
+
+
+@pytest.fixture
+def listing() -> Generator[ClusterListing]:
+    with closing(ClusterListing("demo")) as listing:
+        yield listing
+
+
+@pytest.fixture
+def no_requests(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("socket.socket.connect", lambda *_: pytest.fail("opened a connection"))
+
+
+def test_the_list_has_only_running_nodes_and_is_private(listing: ClusterListing) -> None:
+    for number in (10, 2, 1, 3):
+        report(listing, f"n{number}", "running", f"127.0.0.1:{number}", pid=number)
+    report(listing, "n1", "gone", "127.0.0.1:1")
+    report(listing, "n3", "paused", "127.0.0.1:3")
+    (cluster,) = running_clusters()
+    assert cluster.nodes == (OwnNode("n2", "127.0.0.1:2", 2), OwnNode("n10", "127.0.0.1:10", 10))
+    assert listing.first_address == "127.0.0.1:2"
+    (file,) = list_directory().iterdir()
+    assert [stat.S_IMODE(path.stat().st_mode) for path in (file.parent, file)] == [0o700, 0o600]
+    listing.close()
+    assert not file.exists()
+
+
+@pytest.mark.usefixtures("no_requests")
+@pytest.mark.parametrize("command", READERS)
+def test_a_stale_file_is_deleted_and_its_address_is_not_used(
+    listing: ClusterListing, capsys: pytest.CaptureFixture[str], command: str
+) -> None:
+    report(listing, "n1", "running", free_address())
+    (file,) = list_directory().iterdir()
+    content = file.read_bytes()
+    listing.close()
+    file.write_bytes(content)
+    assert masterless.main([command]) == 2
+    output = capsys.readouterr()
+    assert (output.out, "masterless demo" in output.err) == ("", True)
+    assert not file.exists()
+
+
+@pytest.mark.parametrize("content", [b"\xff\x00", b"[]", b'{"command": "demo"}'])
+def test_damaged_entries_are_ignored(listing: ClusterListing, content: bytes) -> None:
+    report(listing, "n1", "running", "127.0.0.1:1")
+    (file,) = list_directory().iterdir()
+    file.write_bytes(content)
+    (list_directory() / "folder.json").mkdir()
+    os.mkfifo(list_directory() / "pipe.json")
+    assert running_clusters() == []
+
+
+def test_a_cluster_runs_unlisted_if_the_file_cannot_be_written(listing: ClusterListing) -> None:
+    Path(os.environ["XDG_STATE_HOME"]).write_text("not a directory")
+    report(listing, "n1", "running", "127.0.0.1:1")
+    assert (listing.first_address, running_clusters()) == ("127.0.0.1:1", [])
+
+
+@pytest.mark.usefixtures("no_requests")
+@pytest.mark.parametrize(
+    "line",
+    [
+        "status --without n1",
+        "status --wait 1",
+        "status --strict",
+        "inspect --allow-faults",
+        "ring --via socks5://127.0.0.1:1",
+        "members --map 127.0.0.1:1=127.0.0.1:2",
+    ],
+)
+def test_some_options_still_need_an_address(
+    listing: ClusterListing, capsys: pytest.CaptureFixture[str], line: str
+) -> None:
+    report(listing, "n1", "running", free_address())
+    assert masterless.main(line.split()) == 2
+    assert line.split()[1] in capsys.readouterr().err
+
+
+@pytest.mark.usefixtures("no_requests")
+@pytest.mark.parametrize("line", ["drain", "forget n1", "fault heal", "kv put a b", "transfers"])
+def test_commands_that_change_a_cluster_need_an_address(listing: ClusterListing, line: str) -> None:
+    report(listing, "n1", "running", free_address())
+    with pytest.raises(SystemExit) as raised:
+        masterless.main(line.split())
+    assert raised.value.code == 2
+
+
+@contextmanager
+def run_up() -> Generator[tuple[subprocess.Popen[str], str]]:
+    """Run a cluster of one node, and yield its `up` process and its HTTP address."""
+    command = [sys.executable, ROOT / "masterless.py", "up", "1", "--json", "--exit-on-eof"]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as up:
+        assert up.stdout is not None
+        yield up, json.loads(up.stdout.readline())["window"]
+
+
+@pytest.mark.slow
+@pytest.mark.real
+def test_commands_use_the_only_cluster_without_reading_the_token(
+    capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    with run_up() as (_, address):
+        monkeypatch.setenv("MASTERLESS_TOKEN_FILE", str(tmp_path / "missing"))
+        for command in READERS[1:]:
+            assert masterless.main([command, "--json"]) == 0
+            output = capsys.readouterr()
+            assert json.loads(output.out)
+            assert address in output.err
+        assert masterless.main(["status", address]) == 2  # This form does read the token file.
+    assert list(list_directory().iterdir()) == []
+
+
+@pytest.mark.slow
+@pytest.mark.real
+def test_several_clusters_are_listed_and_a_reused_port_is_not_followed(
+    listing: ClusterListing, capsys: pytest.CaptureFixture[str]
+) -> None:
+    with run_up() as (killed, first), run_up() as (_, second):
+        assert masterless.main(["ring"]) == 2
+        _, *choices = capsys.readouterr().err.splitlines()
+        commands = [shlex.split(choice, comments=True) for choice in choices]
+        assert sorted(commands) == sorted(["masterless", "ring", each] for each in (first, second))
+
+        killed.kill()
+        killed.wait()
+        assert masterless.main(["ring"]) == 0
+        assert second in capsys.readouterr().err
+
+        next(list_directory().iterdir()).unlink()
+        report(listing, "n1", "running", second, pid=killed.pid)
+        assert masterless.main(["ring"]) == 2
+        assert second not in capsys.readouterr().err

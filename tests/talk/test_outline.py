@@ -1,0 +1,88 @@
+"""Tests of the way from the demo into the talk, and back."""
+
+from __future__ import annotations
+
+import os
+import sys
+from functools import cache
+
+import pytest
+
+from talk.cli import _bundled_outline
+from talk.outline import PART_TARGET
+from tests.tui.fullscreen.support import ROOT, open_terminal
+from tests.tui.headless import FakeHands, dashboard, see, see_cluster, see_text, shown
+from tui.dashboard.app import PRESENT
+from tui.dashboard.options import DashboardOptions
+from tui.sources.own_clusters import running_clusters
+
+DEMO = (sys.executable, str(ROOT / "masterless.py"), "demo", "--nodes", "3")
+
+
+def test_the_outline_starts_each_of_the_seven_parts_at_its_first_slide() -> None:
+    outline = _bundled_outline()
+    title, *others = (outline.deck.slides[part.first_slide_index] for part in outline.parts)
+    assert title.number == 1
+    assert [slide.stage for slide in others] == [2, 3, 4, 5, 6, 7]
+    assert [slide.part for slide in others] == [part.name for part in outline.parts[1:]]
+    assert outline.try_handle_click(f"{PART_TARGET}4")
+    assert outline.part == outline.parts[4]
+
+
+@pytest.mark.slow
+@pytest.mark.wording
+async def test_the_footer_the_help_and_the_menu_lead_to_the_outline() -> None:
+    outline, injector = cache(_bundled_outline), FakeHands()
+    injector.go.set()
+    app = dashboard(hands=injector, options=DashboardOptions(tutorial=True, talk_outline=outline))
+    async with app.run_test(size=(80, 24)) as pilot:
+        await see_cluster(pilot)
+        await see_text(pilot, "T talk")
+        await pilot.press("question_mark")
+        await see_text(pilot, "outline of the talk")
+        await pilot.press("escape", "T")
+        await see(pilot, lambda: all(part.name in shown(app) for part in outline().parts))
+        await pilot.press("k", "k", "escape", "o")
+        await see_text(pilot, "Present the talk")
+        assert injector.done == []
+        assert app.perform_offer("talk")
+        await pilot.press("9", "3", "enter")
+        await see(pilot, lambda: injector.done == ["stop"])
+    assert (app.switching, app.switch_status, outline().highlighted) == (True, PRESENT, 2)
+
+
+@pytest.mark.slow
+async def test_a_browser_viewer_cannot_open_the_outline() -> None:
+    app = dashboard(options=DashboardOptions(remote=True, talk_outline=pytest.fail))
+    async with app.run_test(size=(120, 36)) as pilot:
+        await see_cluster(pilot)
+        await pilot.press("T", "enter")
+        assert not app.perform_offer("talk")
+        assert not app.switching
+
+
+def is_running(pid: int) -> bool:
+    try:
+        os.kill(pid, 0)
+    except ProcessLookupError:
+        return False
+    return True
+
+
+@pytest.mark.slow
+@pytest.mark.real
+@pytest.mark.wording
+def test_leaving_the_talk_returns_to_a_demo_and_a_signal_does_not() -> None:
+    with open_terminal(*DEMO) as terminal:
+        for leave in (lambda: terminal.type(b"q"), terminal.process.terminate):
+            terminal.see("HEALTHY")
+            (cluster,) = running_clusters()
+            terminal.type(b"T")
+            terminal.see("Basis of the talk")
+            terminal.type(b"\r")
+            terminal.see("q returns to the demo")
+            assert running_clusters() == []
+            assert not any(is_running(node.pid) for node in cluster.nodes)
+            leave()
+        assert terminal.exit_status() == 0
+        assert "HEALTHY" not in terminal.unread

@@ -1,0 +1,122 @@
+"""Lets a read-only command run without an address, on the cluster of this user's `demo` or `up`."""
+
+from __future__ import annotations
+
+import argparse
+import os
+from collections.abc import Generator
+from contextlib import contextmanager
+from typing import TYPE_CHECKING, Final
+
+from cluster.errors import ExitStatus
+from tui.cli.errors import EXIT_USAGE, CommandError, OptionError
+from tui.cli.http_requests import RETRY_TIMEOUT_S, send_request
+from tui.cli.output import warn
+from tui.cli.parser import CommandHandler, Parser
+
+if TYPE_CHECKING:
+    from tui.sources.own_clusters import OwnCluster
+
+DEFAULT_ADDRESS_HELP: Final = "(default: the cluster that your demo or up command is running)"
+_SCRIPTS_ACT: Final = "scripts act on its result"
+_ROUTE: Final = "a route leads to another machine"
+_OPTIONS_THAT_NEED_ADDRESS: Final = {
+    "without": ("--without", _SCRIPTS_ACT),
+    "wait": ("--wait", _SCRIPTS_ACT),
+    "strict": ("--strict", _SCRIPTS_ACT),
+    "faults": ("--allow-faults", "it can change the cluster"),
+    "via": ("--via", _ROUTE),
+    "maps": ("--map", _ROUTE),
+}
+"""The name of each such option and the reason, by the option's attribute in the parsed arguments."""
+
+
+def default_to_own_cluster(parser: Parser) -> None:
+    """Make a command use the user's own cluster if its ADDRESS argument is omitted."""
+    run: CommandHandler = parser.get_default("run")
+
+    def run_on_own_cluster(args: argparse.Namespace) -> ExitStatus:
+        if args.address is not None:
+            return run(args)
+        for attribute, (option, reason) in _OPTIONS_THAT_NEED_ADDRESS.items():
+            if getattr(args, attribute, None) not in (None, False):
+                raise OptionError(f"{option} requires an ADDRESS, because {reason}")
+        with _without_credentials():
+            args.address = _find_own_cluster(args.prog, args.command_prog)
+            return run(args)
+
+    parser.set_defaults(run=run_on_own_cluster)
+
+
+@contextmanager
+def _without_credentials() -> Generator[None]:
+    """Hide the token and the TLS setting in the environment, which are meant for another cluster."""
+    from cluster.api.http_client import TLS, TOKEN, TOKEN_FILE
+
+    hidden = {name: os.environ.pop(name) for name in (TOKEN, TOKEN_FILE, TLS) if name in os.environ}
+    try:
+        yield
+    finally:
+        os.environ.update(hidden)
+
+
+def _find_own_cluster(prog: str, command: str) -> str:
+    """Return an address of the user's only running cluster, and name it on standard error. Raise
+    `CommandError` if the user has none or several.
+    """
+    from tui.sources.own_clusters import running_clusters
+
+    clusters = running_clusters()
+    if not clusters:
+        raise CommandError(
+            f"no ADDRESS was given, and you are running no cluster. Start one in another terminal "
+            f"with `{prog} demo` or `{prog} up`, or run: {command} HOST:PORT",
+            EXIT_USAGE,
+        )
+    if len(clusters) > 1:
+        lines = [f"no ADDRESS was given, and you are running {len(clusters)} clusters. Choose one:"]
+        lines += [_describe_choice(cluster, command) for cluster in clusters]
+        raise CommandError("\n  ".join(lines), EXIT_USAGE)
+    (cluster,) = clusters
+    address = _verified_address(cluster)
+    if address is None:
+        raise CommandError(
+            f"no ADDRESS was given, and no node of {_describe(cluster)} responds. Restart or resume "
+            "one of its nodes, and try again.",
+            EXIT_USAGE,
+        )
+    warn(f"Using {_describe(cluster)} at {address}.")
+    return address
+
+
+def _describe(cluster: OwnCluster) -> str:
+    return f"your `{cluster.command}` cluster (process {cluster.pid})"
+
+
+def _describe_choice(cluster: OwnCluster, command: str) -> str:
+    address = _verified_address(cluster)
+    comment = f"# {cluster.command}, process {cluster.pid}"
+    if address is None:
+        return f"{comment}: no node responds"
+    return f"{command} {address}  {comment}"
+
+
+def _verified_address(cluster: OwnCluster) -> str | None:
+    """Return the first address at which the listed process responds. Another program might have
+    taken the port of a node that has just exited.
+    """
+    from cluster.facts import SnapshotTaken, decode_fact
+    from cluster.undecodable import UNDECODABLE
+    from tui.cli.cluster_queries import MESSAGE_PACK
+
+    for node in cluster.nodes:
+        try:
+            _, _, body = send_request(
+                node.http_address, "GET", "/snapshot", b"", MESSAGE_PACK, timeout_s=RETRY_TIMEOUT_S
+            )
+            snapshot = decode_fact(body).payload
+        except (CommandError, *UNDECODABLE):
+            continue
+        if isinstance(snapshot, SnapshotTaken) and snapshot.pid == node.pid:
+            return node.http_address
+    return None

@@ -1,0 +1,130 @@
+"""The list of the clusters that this user's `demo` and `up` commands are running.
+
+Each command keeps one file in the user's state directory, which only that user can read. The
+command holds a lock on its file, and the kernel releases the lock however the command ends. A file
+without a lock is therefore stale, and a reader deletes it without contacting its addresses.
+"""
+
+from __future__ import annotations
+
+import fcntl
+import os
+import tempfile
+from contextlib import suppress
+from pathlib import Path
+from typing import Annotated, Final, Literal
+
+import msgspec
+from msgspec import Meta, Struct
+from platformdirs import user_state_path
+
+from cluster.facts import Fact, ProcessObserved
+from cluster.undecodable import UNDECODABLE
+from cluster.values.members import NodeId, natural_sort_key
+
+LaunchCommand = Literal["demo", "up"]
+_SUFFIX: Final = ".json"
+_BYTES_MAX: Final = 65_536
+
+
+class OwnNode(Struct, frozen=True):
+    name: NodeId
+    http_address: Annotated[str, Meta(pattern=r"^127\.0\.0\.1:[0-9]{1,5}\Z")]
+    pid: int
+
+
+class OwnCluster(Struct, frozen=True):
+    command: LaunchCommand
+    pid: int
+    """Process ID of the command."""
+    nodes: tuple[OwnNode, ...]
+    """The nodes that are running and not paused, in natural order."""
+
+
+class ClusterListing:
+    """The entry of one running cluster in the list. If its file can't be written, the cluster runs
+    without being listed.
+    """
+
+    def __init__(self, command: LaunchCommand) -> None:
+        self._command: LaunchCommand = command
+        self._nodes: dict[NodeId, OwnNode] = {}
+        self._descriptor: int | None = None
+        self._path = ""
+
+    @property
+    def nodes(self) -> tuple[OwnNode, ...]:
+        """The nodes that are running and not paused, in natural order."""
+        return tuple(self._nodes[name] for name in sorted(self._nodes, key=natural_sort_key))
+
+    @property
+    def first_address(self) -> str:
+        """The HTTP address of the first of those nodes, or an empty string if there is none."""
+        return self.nodes[0].http_address if self._nodes else ""
+
+    def on_fact(self, fact: Fact) -> None:
+        """Update the entry if a fact of the launcher reports the state of a node's process."""
+        process = fact.payload
+        if not isinstance(process, ProcessObserved):
+            return
+        name = process.subject
+        if process.state == "running":
+            self._nodes[name] = OwnNode(name, process.http_address, process.pid)
+        elif self._nodes.pop(name, None) is None:
+            return
+        with suppress(OSError, RuntimeError):  # A user without a home directory causes the latter.
+            self._write()
+
+    def close(self) -> None:
+        """Remove the cluster from the list."""
+        self._nodes.clear()
+        if self._descriptor is None:
+            return
+        with suppress(OSError):
+            os.unlink(self._path)
+        os.close(self._descriptor)
+        self._descriptor = None
+
+    def _write(self) -> None:
+        if self._descriptor is None:
+            directory = _directory()
+            directory.mkdir(mode=0o700, parents=True, exist_ok=True)
+            self._descriptor, self._path = tempfile.mkstemp(_SUFFIX, f"{self._command}-", directory)
+            fcntl.flock(self._descriptor, fcntl.LOCK_EX)
+        # The file is overwritten in place, because the lock belongs to it and not to its name.
+        line = msgspec.json.encode(OwnCluster(self._command, os.getpid(), self.nodes)) + b"\n"
+        os.pwrite(self._descriptor, line, 0)
+        os.ftruncate(self._descriptor, len(line))
+
+
+def running_clusters() -> list[OwnCluster]:
+    """Return the listed clusters whose command is still running, ordered by its process ID."""
+    try:
+        paths = list(_directory().glob(f"*{_SUFFIX}"))
+    except (OSError, RuntimeError):
+        return []
+    clusters: list[OwnCluster] = []
+    for path in paths:
+        with suppress(OSError, *UNDECODABLE):
+            if line := _read_unless_stale(path):
+                clusters.append(msgspec.json.decode(line, type=OwnCluster))
+    return sorted(clusters, key=lambda cluster: cluster.pid)
+
+
+def _directory() -> Path:
+    return user_state_path("masterless") / "clusters"
+
+
+def _read_unless_stale(path: Path) -> bytes:
+    """Return the first line of a running command's file, and nothing for any other file."""
+    with open(os.open(path, os.O_RDONLY | os.O_NONBLOCK), "rb") as file:
+        status = os.fstat(file.fileno())
+        # The command locks its file before the first write, so an empty file might be new.
+        if status.st_uid != os.geteuid() or not status.st_size:
+            return b""
+        try:
+            fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
+        except BlockingIOError:
+            return file.readline(_BYTES_MAX)
+    path.unlink()
+    return b""
