@@ -1,7 +1,7 @@
 """Management of a local cluster of real node processes, including fault injection.
 
-A fault is emitted as a fact before it is injected, so a recording always shows the cause before its
-effects. A process exit is emitted when it is observed, regardless of its cause.
+A fault and its end are each emitted as a fact before they take effect, so a recording always shows the
+cause before its effects. A process exit is emitted when it is observed, regardless of its cause.
 
 Stopping the lab kills the nodes with SIGKILL. That is safe because acknowledged writes are already
 on disk, and a graceful leave is pointless when the whole cluster stops.
@@ -458,6 +458,9 @@ class Lab:
         if node.process is not None or node.starting:
             raise LabError(f"{name} is already running.", kind="already-running")
         seeds = self._seeds_for(name)
+        self._facts.emit(FaultHealed("kill", name))
+        if node.wiped:
+            self._facts.emit(FaultHealed("wipe", name))
         try:
             await self._run_concurrently([self._start_node(node, seeds)])
         except LabError as error:
@@ -467,10 +470,7 @@ class Lab:
             await self._run_concurrently([self._start_node(node, seeds)])
         node.left = False
         self._save_members()
-        self._facts.emit(FaultHealed("kill", name))
         wiped, node.wiped = node.wiped, False
-        if wiped:
-            self._facts.emit(FaultHealed("wipe", name))
         await self.links.sync_faults()
         return self.restart_message.format(name=name, which="an empty" if wiped else "its existing")
 
@@ -487,8 +487,8 @@ class Lab:
         process = self.nodes.process(name)
         if not process.paused:
             raise LabError(f"{name} is not paused.", kind="not-paused")
-        process.resume()
         self._facts.emit(FaultHealed("pause", name))
+        process.resume()
         self._emit_process_state(name, process)
         await self.links.sync_faults()
         return f"{name} was resumed (SIGCONT)."

@@ -7,6 +7,9 @@ them and the current nodes. A node that is added later is on the unlisted side o
 Both ends of a link receive the fault through `POST /fault`, although one end is enough to cut it. A
 node receives the current faults again when it is resumed or restarted. Each end of a lossy link
 drops its share of the packets, and only the sender applies a delay.
+
+Each change is emitted as a fact before the nodes receive it. If they can't be updated, a second fact
+reports the earlier state again.
 """
 
 from __future__ import annotations
@@ -122,6 +125,7 @@ class LinkCuts:
         return isolation if isolation in self.acts else None
 
 
+HEALED_MESSAGE: Final = "The links were healed."
 NO_LOSS_MESSAGE: Final = (
     "No packet loss is being injected. To inject some, specify a percentage, such as 20 %."
 )
@@ -189,8 +193,11 @@ class LabNetworkFaults:
         cuts = list(self._cuts.acts)
         if name is not None:
             cuts = [cut for cut in cuts if cut == self._cuts.find_isolating_cut(name)]
-        healed_others = name is None and await self._try_heal_external_faults()
-        if not cuts and not healed_others:
+        if cuts:
+            await self._heal_cuts(cuts)
+        if name is None and await self._try_heal_external_faults():
+            await self.sync_faults(require_all=True)
+        elif not cuts:
             commands = ["lose nothing"] * bool(self._loss_percent)  # verbatim
             commands += [f"slow {n} nothing" for n in self._delays_ms]  # verbatim
             advice = f" To end the other faults, use: {', '.join(commands)}." if commands else ""
@@ -198,7 +205,6 @@ class LabNetworkFaults:
                 f"No link is cut.{advice}" if name is None else f"{name} is not isolated.",
                 kind="not-cut",
             )
-        message = await self._heal_cuts(cuts)
         if cuts and undoable:
             self._undo_stack.push(
                 UndoStep(
@@ -207,7 +213,7 @@ class LabNetworkFaults:
                     lambda: not any(active_cut in self._cuts.acts for active_cut in cuts),
                 )
             )
-        return message
+        return HEALED_MESSAGE
 
     async def _try_heal_external_faults(self) -> bool:
         """Clear the network faults of each node that has more rules than the lab gave it, and return
@@ -294,39 +300,43 @@ class LabNetworkFaults:
             raise failures[0]
 
     async def _apply_packet_loss(self, percent: int) -> OutcomeMessage:
-        before, self._loss_percent = self._loss_percent, percent
-        names = self._nodes.names()
-        for name in names if percent else ():  # Emit the cause before its effects.
-            self._facts.emit(FaultInjected("loss", name, (), f"{percent} %", ((NOBODY, percent),)))
+        before = self._loss_percent
+        self._record_packet_loss(percent)
         try:
             await self.sync_faults()
         except LabError:
-            self._loss_percent = before
+            self._record_packet_loss(before)
             raise
-        finally:
-            if not self._loss_percent:
-                for name in names:
-                    self._facts.emit(FaultHealed("loss", name))
         return f"Packet loss is now {percent} %." if percent else "Packet loss was stopped."
 
+    def _record_packet_loss(self, percent: int) -> None:
+        self._loss_percent = percent
+        for name in self._nodes.names():
+            if percent:
+                amounts = ((NOBODY, percent),)
+                self._facts.emit(FaultInjected("loss", name, (), f"{percent} %", amounts))
+            else:
+                self._facts.emit(FaultHealed("loss", name))
+
     async def _apply_packet_delay(self, name: NodeId, delay_ms: int) -> OutcomeMessage:
-        before = self._delays_ms.pop(name, 0)
-        if delay_ms:
-            self._delays_ms[name] = delay_ms
-            self._facts.emit(FaultInjected("delay", name, (), f"{delay_ms} ms"))
+        before = self._delays_ms.get(name, 0)
+        self._record_packet_delay(name, delay_ms)
         try:
             await self.sync_faults()
         except LabError:
-            self._delays_ms.pop(name, None)
-            if before:
-                self._delays_ms[name] = before
+            self._record_packet_delay(name, before)
             raise
-        finally:
-            if name not in self._delays_ms:
-                self._facts.emit(FaultHealed("delay", name))
         if not delay_ms:
             return f"The delay of {name} was removed."
         return f"Packets from {name} are now delayed by {delay_ms:,} ms."
+
+    def _record_packet_delay(self, name: NodeId, delay_ms: int) -> None:
+        if delay_ms:
+            self._delays_ms[name] = delay_ms
+            self._facts.emit(FaultInjected("delay", name, (), f"{delay_ms} ms"))
+        else:
+            self._delays_ms.pop(name, None)
+            self._facts.emit(FaultHealed("delay", name))
 
     async def _apply_cut(self, cut: LinkCut, success_message: str) -> OutcomeMessage:
         if not self._cuts.try_add(cut):
@@ -348,18 +358,18 @@ class LabNetworkFaults:
     async def _heal_cuts(self, cuts: list[LinkCut]) -> OutcomeMessage:
         for active_cut in cuts:
             self._cuts.remove(active_cut)
+            self._facts.emit(
+                FaultHealed(active_cut.kind, *self._node_and_blocked_peers(active_cut))
+            )
         try:
             # A link stays cut unless both ends are updated.
             await self.sync_faults(require_all=True)
         except LabError:
             for active_cut in cuts:
                 self._cuts.try_add(active_cut)  # Allow the heal to be retried.
+                self._emit_cut_event(active_cut)
             raise
-        for active_cut in cuts:
-            self._facts.emit(
-                FaultHealed(active_cut.kind, *self._node_and_blocked_peers(active_cut))
-            )
-        return "The links were healed."
+        return HEALED_MESSAGE
 
     async def _reapply_link_cuts(self, cuts: list[LinkCut]) -> OutcomeMessage:
         for active_cut in cuts:

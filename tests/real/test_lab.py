@@ -75,7 +75,7 @@ async def test_undo_restarts_a_killed_node_with_the_same_identity(rig: Rig) -> N
     assert rig.seen(N2) == [
         *("starting", "running"),
         *("kill", "gone"),
-        *("starting", "running", "kill healed"),
+        *("kill healed", "starting", "running"),
     ]
     assert slot.cut_peers == frozenset()
     with raises_kind(LabError, "nothing-to-undo"):
