@@ -213,7 +213,7 @@ def test_joining_two_clusters_keeps_the_older_identity() -> None:
 def test_process_superseded_by_a_later_epoch_is_notified_and_halts() -> None:
     one, twin = Lone("n2"), Lone("n1")
     later = claim("n2", epoch=EPOCH + 5)
-    one.hear(packet("n2", Gossip(), later))
+    one.hear(packet("n3", Gossip(), later))
     # An outdated process of n2 sends a ping. Instead of an ack, n1 responds with the membership
     # record of the process that has replaced it.
     (sent,) = [e for e in one.hear(packet("n2", Ping(1, NodeId("n1")))) if isinstance(e, Send)]

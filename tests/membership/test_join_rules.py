@@ -161,6 +161,7 @@ def test_other_identity_is_accepted_only_with_evidence_of_one_cluster(
     members, identity, listed, accepted
 ):
     node, sender = ScriptedNode(members=members), claim(B, epoch=EPOCH + 1)
+    node.disconnect(B, refused=True)
     node.receive(B, PushPull((sender, *listed), True), identity=identity, epoch=sender.epoch)
     assert (sender in node.members.all_records()) == accepted
 
