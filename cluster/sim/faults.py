@@ -54,6 +54,8 @@ class TimedFault(Struct, frozen=True):
     - Kill: 1 for a power failure. Cut: 1 for both directions.
     - Restore, rollback and stale copy: the age of the backup in microseconds.
     """
+    advertises: str = ""
+    """The node whose address a stale copy advertises. If empty, the copy advertises its own."""
 
     @property
     def ends_at_us(self) -> int:
@@ -63,8 +65,9 @@ class TimedFault(Struct, frozen=True):
         """Format the fault as one line of text, with its number, time, kind and target."""
         peers = f" {' '.join(self.peers)}" if self.peers else ""
         amount = f" {self.amount}" if self.amount else ""
+        address = f" at the address of {self.advertises}" if self.advertises else ""
         span = f"{self.at / SECOND:7.3f} s for {self.duration_us / SECOND:.3f} s"
-        return f"{self.number:4} {span}  {self.kind} {self.subject}{peers}{amount}"
+        return f"{self.number:4} {span}  {self.kind} {self.subject}{peers}{amount}{address}"
 
 
 def node_names(count: int) -> list[str]:
@@ -336,7 +339,9 @@ class FaultEpisodeInjector:
 
         def start_copy() -> None:
             if episode.number in self._active:
-                self._world.start_copy(episode.subject, backup, episode.peers)
+                self._world.start_copy(
+                    episode.subject, backup, episode.peers, advertises=episode.advertises
+                )
 
         self._world.after(episode.amount, start_copy)
 

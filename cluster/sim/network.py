@@ -15,7 +15,7 @@ from msgspec import Struct
 
 from cluster.config import SECOND, TimeUs
 from cluster.inputs import LinkClosed, PacketReceived
-from cluster.values.members import NodeId
+from cluster.values.members import Address, NodeId
 
 if TYPE_CHECKING:
     from cluster.sim.simulator import Host, World
@@ -174,6 +174,35 @@ class Network:
         if self._slow:
             latency += self._slow.get(link, 0)
         return latency
+
+
+class SharedAddresses:
+    """A model of TCP connections while two processes advertise one address.
+
+    Datagrams and new connections reach the host that owns the address. But the real transport files
+    an incoming connection under the address that its peer advertises, and a node prefers that
+    connection if the address is lower than its own (`cluster.runtime.network.peer_link`). Such a node
+    sends to whichever of the two processes connected last.
+    """
+
+    def __init__(self) -> None:
+        self._connected_last: dict[tuple[NodeId, Address], tuple[Host, int]] = {}
+        """For each receiving host and advertised address, the latest sender and its boot number."""
+
+    def route_stream(self, sender: Host, owner: Host) -> Host | None:
+        """Return the host that receives a TCP packet for the address of `owner`, or None if the
+        connection is rejected.
+        """
+        own_address = sender.advertised or sender.address
+        if own_address == owner.address:
+            return None  # A node closes a connection from a peer that advertises its own address.
+        target = owner
+        if owner.address < own_address:
+            latest, boot = self._connected_last.get((sender.name, owner.address), (owner, 0))
+            if latest.boots == boot and latest.node is not None:
+                target = latest
+        self._connected_last[target.name, own_address] = sender, sender.boots
+        return target
 
 
 RESPONSE_TIMEOUT_US: Final = 3 * SECOND

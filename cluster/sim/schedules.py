@@ -44,7 +44,8 @@ def _full_outage_faults(options: SimOptions, rng: Random) -> list[TimedFault]:
 def _stale_copy_faults(options: SimOptions, rng: Random) -> list[TimedFault]:
     """Generate starts of copies of running nodes. Just before each start, some peers restart, and so
     forget the node's commit count. Every second copy is current, so no count reveals it. The
-    original of an older copy may be paused.
+    original of an older copy may be paused. A copy advertises its own address, the original's
+    address or a peer's address.
     """
     episodes: list[TimedFault] = []
     at = rng.randint(SECOND, 2 * SECOND)
@@ -54,9 +55,9 @@ def _stale_copy_faults(options: SimOptions, rng: Random) -> list[TimedFault]:
         is_current = not is_current
         age_us = 0 if is_current else rng.randint(4 * SECOND, 6 * SECOND)
         seeds = tuple(rng.sample((original, *peers), rng.randint(0, 2)))
-        episodes.append(
-            TimedFault(0, "stale copy", at, age_us + 5 * SECOND, original, seeds, age_us)
-        )
+        advertises = rng.choice(("", "", original, original, rng.choice(peers)))
+        copy = TimedFault(0, "stale copy", at, age_us + 5 * SECOND, original, seeds, age_us)
+        episodes.append(replace(copy, advertises=advertises))
         at += age_us
         is_paused = not is_current and rng.random() < 0.3
         if is_paused:

@@ -51,7 +51,14 @@ from cluster.inputs import (
 from cluster.messages import Message, Packet
 from cluster.node import Node
 from cluster.sim.disk import Disk
-from cluster.sim.network import GOOD_LINKS, LinkConditions, Network, StalledTcpLinks, fast_randrange
+from cluster.sim.network import (
+    GOOD_LINKS,
+    LinkConditions,
+    Network,
+    SharedAddresses,
+    StalledTcpLinks,
+    fast_randrange,
+)
 from cluster.values.members import Address, NodeId
 
 PPM: Final = 1_000_000
@@ -141,6 +148,8 @@ class Host:
         self.index = index
         self.address = Address(f"10.{index >> 16}.{index >> 8 & 255}.{index & 255}:7000")
         self.http_address = Address(f"10.{index >> 16}.{index >> 8 & 255}.{index & 255}:8000")
+        self.advertised: Address | None = None
+        """Another host's gossip address, if this host's node advertises that instead of its own."""
         self.clock = Clock()
         self.disk = Disk()
         self.config: Config | None = None
@@ -276,6 +285,7 @@ class World:
         self._forged = 0
         self._hash = 0
         self._hung = StalledTcpLinks(self) if conditions.hangs else None
+        self._shared_addresses: SharedAddresses | None = None
         self._disk_random = self.random.stream("disks")
         self._wake_random = self.random.stream("wakes")
 
@@ -316,7 +326,7 @@ class World:
         disk.epoch = max(disk.epoch + 1, host.clock.to_local_us(self.now) // EPOCH_US)
         disk.open()
         rng = Random(f"{self.seed}/{name}/{host.boots}")
-        addresses = (host.address, host.http_address)
+        addresses = (host.advertised or host.address, host.http_address)
         node_type = _UnobservedNode if host.is_copy else Node
         config = host.config or self.config
         host.node = node_type(host.node_name, disk.epoch, *addresses, config, disk, rng)
@@ -327,10 +337,18 @@ class World:
         )
         self._deliver_input(host, booted)
 
-    def start_copy(self, original: str, disk: Disk, seeds: tuple[str, ...] = ()) -> Host:
-        """Start a second node with the name of `original` at another address, and return its host."""
+    def start_copy(
+        self, original: str, disk: Disk, seeds: tuple[str, ...] = (), *, advertises: str = ""
+    ) -> Host:
+        """Start a second node with the name of `original` on another host, and return that host.
+
+        If `advertises` names a host, the copy advertises that host's address instead of its own.
+        """
         host = self.host(copy_host_name(original))
         host.node_name, host.disk = NodeId(original), disk
+        host.advertised = self.host(advertises).address if advertises else None
+        if advertises and self._shared_addresses is None:
+            self._shared_addresses = SharedAddresses()
         self.start(host.name, seeds)
         return host
 
@@ -660,8 +678,13 @@ class World:
             for due in dues:
                 event = PacketReceived(send.packet, host.address, PACKET_BYTES)
                 self._deliver_packet(target, event, due, DATAGRAM)
-        elif target.node is not None:
-            event = PacketReceived(send.packet, host.address, PACKET_BYTES)
+            return
+        if self._shared_addresses is not None:
+            target = self._shared_addresses.route_stream(host, target)
+            if target is None:
+                return
+        if target.node is not None:
+            event = PacketReceived(send.packet, host.advertised or host.address, PACKET_BYTES)
             if self._hung is not None and self._hung.try_hold_packet(host, target, event):
                 return
             due = self.network.tcp_arrival_time(host.name, target.name, self.now)

@@ -137,7 +137,7 @@ _ROWS: Final = (
     Fault("misconfigure", "node", "start", "has other founders", "restart a node with a different --founders list",
           ("simulator",), makes_unresponsive=True),
     Fault("stale copy", "node", "kill", "has a running copy",
-          "start an older copy of a running node's disk at another address", ("simulator",)),
+          "start an older copy of a running node's disk on another host", ("simulator",)),
 )
 # fmt: on
 FAULTS: Final[dict[str, Fault]] = {fault.kind: fault for fault in _ROWS}
