@@ -2,13 +2,15 @@
 
 The inbox drops a packet that belongs to another cluster, comes from an earlier boot of its sender,
 or refers to an invalid partition, key or member. `NodeStatusReporter` counts each dropped packet.
-Every other message goes to the component that handles its type.
+Every other message goes to the component that handles its type. If its sender might be a copy of a
+running node, it first waits for the sender's admission (`cluster.membership.moves`).
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
+from functools import partial
 from typing import Final, get_args
 
 from cluster.config import Config
@@ -168,11 +170,29 @@ class Inbox:
                 members.apply_peer_update(claim, "gossip", sender)
             if not alive:
                 self.view_exchange.notify_suspected(sender, packet.epoch)
+        is_new_process = sender_claim is not None and packet.epoch > sender_claim.epoch
+        if not is_new_process or not self._try_postpone(event):
+            self._dispatch_messages(event)
+
+    def _try_postpone(self, event: PacketReceived) -> bool:
+        """Postpone a packet until its sender is admitted, unless the check of the sender needs it.
+        Return whether the packet was postponed.
+        """
+        packet = event.packet
+        if isinstance(packet.body, Ping | Gossip):
+            self.view_exchange.notify_withheld_process(packet.sender, packet.epoch, event.source)
+        if isinstance(packet.body, _MembershipMessage):
+            return False
+        dispatch = partial(self._dispatch_messages, event)
+        return self.members.moves.try_postpone(packet.sender, packet.epoch, dispatch)
+
+    def _dispatch_messages(self, event: PacketReceived) -> None:
+        body = event.packet.body
         if type(body) is not Compound:
             MESSAGE_HANDLERS[type(body)](self, event, body)
             return
         for message in body.messages:
-            out.swap_causing_fact_ids(())
+            self.out.swap_causing_fact_ids(())
             MESSAGE_HANDLERS[type(message)](self, event, message)
 
     def _halt_if_copy_of_sender(self, packet: Packet) -> bool:
@@ -192,6 +212,7 @@ class Inbox:
                 self.prober.on_ping(ping, sender, event.source)
             case Ack() as ack:
                 self.prober.on_ack(ack, sender)
+                self.members.moves.on_ack(sender, event.packet.epoch, ack.number)
                 self.transfers.on_peer_filled(sender, event.packet.epoch, ack.filled_ring)
             case PingReq() as request:
                 self.prober.on_ping_req(request, sender)
@@ -205,6 +226,7 @@ class Inbox:
                     self.dispatch_packet(postponed)
             case Gossip() | Hello():
                 pass  # The packet's membership updates have already been applied.
+        self.members.moves.finish_checks()
 
     def _on_replica_write(self, event: PacketReceived, body: ReplicaWrite) -> None:
         packet = event.packet

@@ -145,6 +145,11 @@ class PushPull(Struct, frozen=True, array_like=True, tag=5):
     """In the rejection of another cluster's request, the reason why both nodes report each other.
     `claims` then has only the sender's own record.
     """
+    concerns: Annotated[str, Meta(max_length=106)] = ""
+    """In a response, the process for which the commit counts are meant, as a name and a boot epoch.
+    Any other process that receives them ignores them. Empty from earlier releases, whose counts
+    apply to every receiver.
+    """
 
 
 class Hello(Struct, frozen=True, array_like=True, tag=28):

@@ -624,7 +624,7 @@ class Node:
             "evict": lambda timer, late_us: self.members.on_eviction_timer(
                 NodeId(timer[1]), late_us
             ),
-            "move": lambda timer, _late: self.members.moves.end_wait(NodeId(timer[1])),
+            "move": lambda timer, _late: self.members.moves.on_timer(NodeId(timer[1])),
             "pulse": self._on_metrics_timer,
             "flow": lambda timer, _late: self.flows.on_timer(timer[1]),
             "ops": lambda _timer, _late: self.coordinator.check_timeouts(),

@@ -11,6 +11,7 @@ the two sides of a healed network partition recover in one round trip.
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 from random import Random
 
 from msgspec import Struct
@@ -223,16 +224,25 @@ class MemberListSync:
             if body.at in self._seeds:
                 self._reached_seeds.add(body.at)
                 self._commanded.discard(body.at)
-            if sender_claim is not None and sender in self._members.founders.names:
+            is_from_voter = sender_claim is not None and sender in self._members.founders.names
+            if is_from_voter and self._concerns_this_process(body):
                 self._disks.checked_by.add(sender)
             if sender_claim is not None:
                 # A rejection includes this count, so that an older copy reports that cause.
                 self._members.record_disk_commit_count(sender, body.commits)
                 self._members.moves.on_response(sender_claim, body.at)
         self._members.founders.record_matching_voters(body, sender)
+        merge = partial(self._merge_member_list, body, sender, sender_claim)
+        if sender_claim is not None and self._is_unadmitted(sender_claim, body.commits):
+            # The list might be the only one that shows that this node was removed from the ring.
+            self._members.moves.try_postpone(sender, sender_claim.epoch, merge)
+        else:
+            merge()
+
+    def _merge_member_list(
+        self, body: PushPull, sender: NodeId, sender_claim: Claim | None
+    ) -> None:
         if sender_claim is not None:
-            if self._is_unadmitted(sender_claim):
-                return
             self._disks.record_commits(sender_claim, body.commits)
         for claim in body.claims:
             self._members.apply_peer_update(
@@ -243,20 +253,22 @@ class MemberListSync:
         if body.whole and not is_join_request and self._members.replaced.mark_recovered(sender):
             self.on_all_whole()
 
-    def _is_unadmitted(self, sender: Claim) -> bool:
+    def _is_unadmitted(self, sender: Claim, commit_count: int) -> bool:
         """Return whether the sender might be a copy of a running node, so that its commit count and
-        its member list must be ignored.
+        its member list must not be used yet.
         """
         old = self._members.claims.get(sender.name)
         if old is None or sender.epoch <= old.epoch:
             return False
         if sender.name == self._members.me:
             return sender.disk == old.disk
-        return self._members.moves.withholds(sender, old)
+        is_older_copy = 0 < commit_count < self._disks.commit_count_before_restart(sender)
+        return self._members.moves.withholds(sender, old, is_older_copy=is_older_copy)
 
     def _with_commit_counts(self, response: PushPull, requester: Claim) -> PushPull:
         """Add the counts with which the requester detects that its disk is an older copy."""
         disks, own = self._disks, self._members.own_claim
+        response = replace(response, concerns=move_token(requester))
         if (requester.name, requester.disk) == (own.name, own.disk) and requester.epoch > own.epoch:
             at = move_token(requester) if is_running_original(own, requester) else response.at
             return replace(response, earlier_commits=disks.commits, at=at)
@@ -282,6 +294,23 @@ class MemberListSync:
         response = self._with_commit_counts(response, claim)
         self._out.send(claim.name, claim.gossip, "stream", response)
 
+    def notify_withheld_process(self, name: NodeId, boot_epoch: int, source: Address) -> None:
+        """Send the result of its check so far to a process that hasn't been admitted. `source` is the
+        address of its datagram, which is the only way to a process that advertises a wrong address.
+        """
+        move = self._members.moves.find_check(name, boot_epoch)
+        if move is None or not self._try_acquire_rate_limit(self._notified_at, name):
+            return
+        token = move_token(move.claim) if move.is_rejected else NOWHERE
+        original = self._members.claims[name]
+        notice = PushPull(
+            (original,), answer=True, at=token, partitions=self._partitions, losses=()
+        )
+        self._out.send(name, source, "datagram", self._with_commit_counts(notice, move.claim))
+
+    def _concerns_this_process(self, response: PushPull) -> bool:
+        return response.concerns in ("", move_token(self._members.own_claim))
+
     def halt_if_disk_outdated(self, peer_state: PushPull, sender: NodeId) -> bool:
         """Halt if a peer's response shows that this node's disk is an outdated copy, such as a
         backup. Return whether the node has halted.
@@ -289,17 +318,21 @@ class MemberListSync:
         That is the case if this node once reported more commits to the peer than the disk has now,
         or if the peer has found the original process still running.
         """
-        disks = self._disks
+        if not self._concerns_this_process(peer_state):
+            return False
+        disks, members = self._disks, self._members
+        is_original_running = peer_state.at == move_token(members.own_claim)
         # Earlier releases send only `known_commits`, which includes the counts of the current boot.
         is_outdated = (
             0 < disks.commits < peer_state.known_commits
             or 0 < disks.commits_at_boot < peer_state.earlier_commits
         )
         if is_outdated:
-            self._members.halt_for_outdated_disk(sender, peer_state.claims)
+            members.halt_for_outdated_disk(
+                sender, peer_state.claims, is_original_running=is_original_running
+            )
             return True
-        members = self._members
-        if peer_state.at != move_token(members.own_claim) or members.moves.is_admitted:
+        if not is_original_running or members.moves.is_admitted:
             return False
         members.halt_for_running_original(peer_state.claims)
         return True

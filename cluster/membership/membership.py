@@ -88,7 +88,7 @@ class Membership:
         self._flaps = FlapCounter(out, config)
         self.replaced = ReplacedDisks()
         self.disks = DiskCommitCounts()
-        self.moves = MovedMembers(out)
+        self.moves = MovedMembers(out, self.claims, self.suspicions)
         self.founders = FoundingVoters(out)
         self.other_clusters = OtherClusters(out)
         self.since: dict[NodeId, int] = {out.name: 0}
@@ -394,18 +394,24 @@ class Membership:
             kind="forgotten" if claim.is_forcibly_removed else "newer-disk",
         )
 
-    def halt_for_outdated_disk(self, sender: NodeId, view: tuple[Claim, ...] = ()) -> None:
+    def halt_for_outdated_disk(
+        self, sender: NodeId, view: tuple[Claim, ...] = (), *, is_original_running: bool = False
+    ) -> None:
         """Halt this node because a peer has shown that its data directory is an older copy. `view`
-        is that peer's member list.
+        is that peer's member list, and `is_original_running` means that the peer has reached the
+        original process.
         """
         advice = (
-            f"Start {self.me} with its most recent data directory, or with an empty one that the "
-            "other nodes will refill" + (", or add --restored" if self.founders.names else "")
+            f"Unless {self.me} is running on another machine, start it with its most recent data "
+            "directory, or with an empty one that the other nodes will refill"
         )
-        for claim in view:
-            is_elsewhere = claim.name == self.me and claim.gossip != self.own_claim.gossip
-            if is_elsewhere and claim.state is ALIVE:
-                advice = _advice_for_copy(claim)
+        if self.founders.names:
+            advice += ", or add --restored"
+        original = next((claim for claim in view if claim.name == self.me), None)
+        if original is not None:
+            is_elsewhere = original.gossip != self.own_claim.gossip and original.state is ALIVE
+            if is_elsewhere or is_original_running:
+                advice = _advice_for_copy(original)
         self._out.halt(
             f"{self.me}'s data directory is an older copy than the one that {sender} has "
             f"seen. It lacks acknowledged writes and could bring back deleted keys. {advice}",

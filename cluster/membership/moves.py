@@ -1,16 +1,24 @@
-"""The admission of a member that starts with a known data directory at another address.
+"""The admission of a new process that uses a known data directory.
 
-Such a process is either the member after a move, or a copy of its data directory. Its boot epoch
-would supersede the original process, which then halts, and the order of claims can't be undone. A
-node therefore checks the new process first:
+Such a process is either the member after a restart or a move, or a copy of its data directory. Its
+boot epoch would supersede the original process, which then halts, and the order of claims can't be
+undone. A node therefore checks the new process first, unless the process advertises the member's
+known address and that address has refused a connection since the original's last packet.
 
-1. The node withholds the claim, and sends a push/pull to the old address. The request carries a token
-   for the new process, so that a delayed response to an earlier request proves nothing.
-2. If the original responds, the node passes the token on to the new process, which halts.
-3. Otherwise, the node waits until the old address refuses a connection, or for `MOVE_CHECK_US`.
-   Meanwhile, other peers can reject the process too.
+1. The node withholds the claim, and postpones the other messages of the process. It sends a request
+   to the known address. The request identifies the check, so that a delayed response to an earlier
+   request proves nothing.
+2. If the original responds, the node notifies the new process, which halts.
+3. Otherwise, the node waits until the address refuses a connection, until the new process itself
+   responds there, or for `MOVE_CHECK_US`. Meanwhile, other peers can reject the process too.
 4. The node sends the highest commit count that it knows (`disks`), followed by a request. An older copy
    halts on the count, so only a process that has passed the check responds, and that response admits it.
+
+A cloned machine can advertise the original's address. A TCP message for that address then reaches
+either process, because connections are filed under the advertised address. For such a process, the
+request of step 1 is therefore a ping, which only the owner of the address receives. For the same
+reason, every commit count names the process that it concerns, and the node also sends its result
+to the source address of the process's datagrams.
 
 A claim that a peer has accepted spreads without a further check. A copy can therefore still stop
 the original if it reaches only peers that don't know a later count and can't reach the original.
@@ -18,21 +26,29 @@ the original if it reaches only peers that don't know a later count and can't re
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from typing import Final
 
-from msgspec import Struct
+from msgspec import Struct, field
 
 from cluster.config import SECOND
+from cluster.membership.suspicion import Suspicions
+from cluster.messages import Ping
 from cluster.outbox import Outbox
 from cluster.values.members import Address, Claim, MemberState, NodeId
 
 MOVE_CHECK_US: Final = SECOND
-"""Time for which a node waits for a member's old address, in microseconds."""
+"""Time for which a node waits for a member's known address, in microseconds."""
+PINGS_PER_CHECK: Final = 5
+"""Number of pings that are spread over `MOVE_CHECK_US`, because a datagram can be lost."""
+POSTPONED_MAX: Final = 128
+"""Maximum number of postponed messages of one process. Further messages are dropped."""
+
+Action = Callable[[], None]
 
 
 def move_token(claim: Claim) -> Address:
-    """Return the value of `PushPull.at` that identifies the check of this process."""
+    """Return the text that identifies a process in `PushPull.at` and `PushPull.concerns`."""
     return Address(f"{claim.name}/{claim.epoch}")
 
 
@@ -42,20 +58,33 @@ def is_running_original(claim: Claim, newer: Claim) -> bool:
     return is_same_directory and claim.epoch < newer.epoch and claim.state is MemberState.ALIVE
 
 
-class _Move(Struct):
+def _ping_number(claim: Claim) -> int:
+    """Return the number of the pings that check a process. Probes use only positive numbers."""
+    return -claim.epoch
+
+
+class Move(Struct):
+    """The check of one new process."""
+
     claim: Claim
     is_waiting: bool = True
     """Whether a challenge is still to be sent."""
+    pings_left: int = 0
     was_challenged: bool = False
+    is_rejected: bool = False
+    """Whether the original has responded since the latest challenge."""
     has_passed: bool = False
+    postponed: list[Action] = field(default_factory=list[Action])
 
 
 class MovedMembers:
     """The new processes that a node hasn't admitted yet, at most one for each member."""
 
-    def __init__(self, out: Outbox) -> None:
+    def __init__(self, out: Outbox, claims: Mapping[NodeId, Claim], suspicions: Suspicions) -> None:
         self._out = out
-        self._moves: dict[NodeId, _Move] = {}
+        self._claims = claims
+        self._suspicions = suspicions
+        self._moves: dict[NodeId, Move] = {}
         self.is_admitted = False
         """Whether a peer has accepted this node's own process, which then supersedes any original."""
         self.ask_old_address: Callable[[Claim], None] = lambda _claim: None
@@ -65,10 +94,12 @@ class MovedMembers:
         self.challenge: Callable[[Claim], None] = lambda _claim: None
         """Callback that sends a commit count and a request to a new process."""
 
-    def withholds(self, claim: Claim, old: Claim) -> bool:
-        """Return whether a claim that a member makes about itself must wait. If so, start its check."""
-        is_move = claim.epoch > old.epoch and claim.disk == old.disk and claim.gossip != old.gossip
-        if not is_move or old.state is MemberState.LEFT:
+    def withholds(self, claim: Claim, old: Claim, *, is_older_copy: bool = False) -> bool:
+        """Return whether a claim that a member makes about itself must wait. If so, start its check.
+
+        `is_older_copy` means that the process has reported a lower commit count than its member.
+        """
+        if claim.epoch <= old.epoch or claim.disk != old.disk or old.state is MemberState.LEFT:
             return False
         move = self._moves.get(claim.name)
         if move is not None and move.claim.epoch == claim.epoch:
@@ -76,19 +107,71 @@ class MovedMembers:
             if move.has_passed:
                 return False
             if not move.is_waiting:  # A message of the check might have been lost.
-                move.is_waiting = True
-                self._start_check(claim)
-        elif move is None or move.claim.epoch < claim.epoch or not move.is_waiting:
-            self._moves[claim.name] = _Move(claim)
-            self._start_check(claim)
+                self._start_check(move)
+            return True
+        is_restart = claim.gossip == old.gossip and claim.name in self._suspicions.refused_at
+        if is_restart and not is_older_copy:
+            return False
+        if move is None or move.claim.epoch < claim.epoch or not move.is_waiting:
+            self._moves[claim.name] = Move(claim)
+            self._start_check(self._moves[claim.name])
         return True
 
+    def find_check(self, name: NodeId, boot_epoch: int) -> Move | None:
+        """Return the check of a process, or None if this node doesn't withhold that process."""
+        move = self._moves.get(name)
+        if move is None or move.claim.epoch != boot_epoch or self._is_over(move):
+            return None
+        return move
+
+    def try_postpone(self, name: NodeId, boot_epoch: int, action: Action) -> bool:
+        """Postpone the handling of a message until its sender is admitted. Return False if this
+        node doesn't withhold the sender.
+
+        A copy can receive requests that are meant for its original, and must not acknowledge them.
+        """
+        move = self.find_check(name, boot_epoch)
+        if move is None:
+            return False
+        if len(move.postponed) < POSTPONED_MAX:
+            move.postponed.append(action)
+        return True
+
+    def finish_checks(self) -> None:
+        """End the checks that a member's claim has overtaken, and handle the postponed messages
+        of the processes that were admitted.
+        """
+        for move in [move for move in self._moves.values() if self._is_over(move)]:
+            name = move.claim.name
+            self._moves.pop(name, None)
+            if name in self._claims and self._claims[name].epoch == move.claim.epoch:
+                while move.postponed:
+                    move.postponed.pop(0)()
+
+    def on_timer(self, name: NodeId) -> None:
+        """Repeat the ping of a check, or end its wait."""
+        move = self._moves.get(name)
+        if move is not None and move.is_waiting and move.pings_left:
+            self._ping_known_address(move)
+        else:
+            self.end_wait(name)
+
     def end_wait(self, name: NodeId) -> None:
-        """Challenge a member's new process, because the old address has refused or had its time."""
+        """Challenge a member's new process, because the original hasn't responded."""
         move = self._moves.get(name)
         if move is not None and move.is_waiting:
-            move.is_waiting, move.was_challenged = False, True
+            move.is_waiting, move.was_challenged, move.is_rejected = False, True, False
             self.challenge(move.claim)
+
+    def on_ack(self, name: NodeId, boot_epoch: int, ping_number: int) -> None:
+        """Handle an ack from a process, which shows who owns the address if it belongs to a check."""
+        move = self._moves.get(name)
+        if move is None or move.has_passed or ping_number != _ping_number(move.claim):
+            return
+        if boot_epoch == move.claim.epoch:
+            self.end_wait(name)
+        elif boot_epoch < move.claim.epoch:
+            self._reject(move)
 
     def on_response(self, claim: Claim, token: Address) -> None:
         """Handle a push/pull response from the process with this claim. `token` is its `PushPull.at`."""
@@ -98,9 +181,30 @@ class MovedMembers:
         if claim.epoch == move.claim.epoch:
             move.has_passed = move.was_challenged
         elif token == move_token(move.claim) and is_running_original(claim, move.claim):
-            move.is_waiting = move.was_challenged = False
-            self.reject(move.claim)
+            self._reject(move)
 
-    def _start_check(self, claim: Claim) -> None:
+    def _is_over(self, move: Move) -> bool:
+        known = self._claims.get(move.claim.name)
+        return known is None or known.epoch >= move.claim.epoch
+
+    def _reject(self, move: Move) -> None:
+        move.is_waiting, move.was_challenged, move.is_rejected = False, False, True
+        move.postponed.clear()
+        self.reject(move.claim)
+
+    def _start_check(self, move: Move) -> None:
+        claim = move.claim
+        move.is_waiting = True
+        if claim.gossip == self._claims[claim.name].gossip:
+            move.pings_left = PINGS_PER_CHECK
+            self._ping_known_address(move)
+            return
+        move.pings_left = 0
         self.ask_old_address(claim)
         self._out.set_timer(("move", claim.name), self._out.now + MOVE_CHECK_US)
+
+    def _ping_known_address(self, move: Move) -> None:
+        claim, out = move.claim, self._out
+        move.pings_left -= 1
+        out.send(claim.name, claim.gossip, "datagram", Ping(_ping_number(claim), claim.name))
+        out.set_timer(("move", claim.name), out.now + MOVE_CHECK_US // PINGS_PER_CHECK)

@@ -1,4 +1,4 @@
-"""Tests of a node's data directory that starts at another address, as a copy or after a move."""
+"""Tests of a node's data directory that starts on another host, as a copy or after a move."""
 
 from __future__ import annotations
 
@@ -72,6 +72,79 @@ def test_current_copy_exits_and_can_start_after_the_node_has_stopped(
     world.kill("n2")
     world.start_copy("n2", original.disk, seeds)
     assert world.run_until(lambda: peers_see(world, copy), 50 * MS)
+
+
+@pytest.mark.parametrize("advertises", ["n1", "n2", "n3"])
+@pytest.mark.parametrize("is_current", [False, True])
+def test_copy_that_advertises_a_running_node_stops_no_node(
+    advertises: str, is_current: bool
+) -> None:
+    world, backup = cluster_with_backup_of_n2()
+    world.run(world.now + 3 * SECOND)
+    disk = world.host("n2").disk.backup() if is_current else backup
+    copy = world.start_copy("n2", disk, PEERS, advertises=advertises)
+    assert_only_the_copy_exits(world, copy, "name-taken" if is_current else "older-copy")
+    assert [world.host(name).halted for name in PEERS] == [None, None]
+
+
+@pytest.mark.parametrize("original", ["n1", "n2", "n3"])
+def test_older_copy_at_the_address_of_a_paused_original_exits(original: str) -> None:
+    """The order of the addresses decides whether the peers' connections reach the copy."""
+    world, _ = cluster_with_backup_of_n2()
+    backup = world.host(original).disk.backup()
+    world.ask(original, PutRequest(b"later", b"v", w=3), lambda _response: None)
+    world.run(world.now + 2 * SECOND)
+    world.pause(original)
+    copy = world.start_copy(original, backup, advertises=original)
+    world.run(world.now + 2 * SECOND)
+    world.resume(original)
+    world.run(world.now + 4 * SECOND)
+    assert world.host(original).halted is None
+    assert copy.halted is not None
+    assert copy.halted.kind == "older-copy"
+
+
+def test_peer_that_missed_a_restart_does_not_admit_the_copy_that_it_rejects() -> None:
+    world, backup = cluster_with_backup_of_n2()
+    world.kill("n2")
+    world.run(world.now + 100 * MS)
+    world.network.cut(NodeId("n2"), NodeId("n1"))
+    world.network.cut(NodeId("n3"), NodeId("n1"))
+    world.start("n2")
+    world.run(world.now + 100 * MS)
+    copy = world.start_copy("n2", backup, advertises="n2")
+    world.run(world.now + 100 * MS)
+    world.network.heal()
+    assert_only_the_copy_exits(world, copy)
+
+
+def test_write_that_only_a_copy_has_stored_is_not_acknowledged() -> None:
+    """n3 sends to n2's address on the connection that the copy has opened."""
+    world, _ = cluster_with_backup_of_n2()
+    world.run(world.now + 3 * SECOND)
+    world.pause("n2")
+    copy = world.start_copy("n2", world.host("n2").disk.backup(), advertises="n2")
+    world.run(world.now + 20 * MS)
+    commits = copy.disk.commits
+    responses: list[object] = []
+    world.ask("n3", PutRequest(b"late", b"v", w=3), responses.append)
+    world.run(world.now + 100 * MS)
+    assert copy.disk.commits > commits
+    assert responses == []
+
+
+@pytest.mark.parametrize("silent", [False, True])
+def test_restart_at_the_same_address_is_admitted_without_waiting(silent: bool) -> None:
+    world, _ = cluster_with_backup_of_n2()
+    world.kill("n2", silent=silent)
+    world.run(world.now + 10 * MS)
+    world.start("n2")
+    cluster, epoch = SimulatedCluster(world), world.host("n2").disk.epoch
+
+    def is_admitted() -> bool:
+        return all(cluster.node(name).members.claims[NodeId("n2")].epoch == epoch for name in PEERS)
+
+    assert world.run_until(is_admitted, 50 * MS)
 
 
 def test_only_node_of_a_cluster_rejects_its_own_current_copy() -> None:
@@ -176,7 +249,7 @@ def test_schedule_rejects_copies_and_detects_an_unchecked_one(
     result = run_trial(options)
     assert result.broken is None
     assert result.checked["copies"] > 0
-    monkeypatch.setattr(MovedMembers, "withholds", lambda *_arguments: False)
+    monkeypatch.setattr(MovedMembers, "withholds", lambda *_arguments, **_options: False)
     broken = run_trial(options).broken
     assert broken is not None
     assert broken.code == "wrong-exit"

@@ -160,7 +160,7 @@ def verify_owner_and_bump_epoch(
     stored = _read_identity(path)
     if (path / OLDER_COPY_FILE).exists():
         raise StoreError(
-            f"{path} is an older copy of the data of {expected_identity.name}. Unless that node is running elsewhere, choose an empty --data directory, and the other nodes will restore the data. If this is the only remaining copy, delete {path / OLDER_COPY_FILE} and restart the node.",
+            f"{path} is an older copy of the data of {expected_identity.name}. Unless that node is running elsewhere, choose an empty --data directory, and the other nodes will restore the data. If this is the newest or the only copy (see `Keep a marked data directory` in the manual), delete {path / OLDER_COPY_FILE} and restart the node.",
             kind="older-copy",
         )
     if stored is not None:
