@@ -161,7 +161,14 @@ def _open_store(options: NodeOptions, config: Config) -> Store:
     data = Path(options.data)
     if options.restored:
         unmark_directory_stale(data)
-    return Store(data, options.name, options.cluster, config.ring.partitions, trace_crashes=True)
+    return Store(
+        data,
+        options.name,
+        options.cluster,
+        config.ring.partitions,
+        trace_crashes=True,
+        is_temporary=options.temporary_data,
+    )
 
 
 async def _run_with_room_worker(
@@ -341,6 +348,8 @@ def seeded_random(seed: int | None, node_name: str, purpose: str) -> Random:
 
 
 def main() -> ExitStatus:
+    from argparse import SUPPRESS
+
     from cluster.option_parser import OptionParser
 
     class Parser(OptionParser):
@@ -355,6 +364,7 @@ def main() -> ExitStatus:
         action="store_true",
         help="Also print a fatal error as JSON on standard output, with a machine-readable error code",
     )
+    parser.add_argument("--temporary-data", action="store_true", help=SUPPRESS)
     try:
         args = parser.parse_args()
         return run_node(options_from_args(args), json_errors=args.json_errors)

@@ -138,6 +138,12 @@ class LabOptions(Struct, frozen=True):
     """Number of replicas of each key, or None for the stored number or the default."""
     partitions: int = 0
     """Number of partitions, or 0 for the default."""
+    may_skip_flush: bool = False
+    """Whether the nodes commit without a flush to the device if their directory is temporary.
+
+    All nodes share one drive. If its flushes are slow, the replicas of a healthy cluster would miss
+    their timeouts.
+    """
 
 
 class Lab:
@@ -562,6 +568,7 @@ class Lab:
             log=self.options.log,
             rooms=self.options.rooms,
             partitions=self.options.partitions,
+            skips_flush=self.options.may_skip_flush and not self.options.data,
         )
         return await start_node(start, self._cleanup.register, self._fork_server)
 

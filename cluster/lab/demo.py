@@ -70,6 +70,7 @@ class Demo:
                 architecture=options.architecture,
                 replicas=options.replicas,
                 partitions=options.partitions,
+                may_skip_flush=True,
             ),
             self._facts,
             server,

@@ -152,6 +152,8 @@ class NodeLaunchOptions(Struct, frozen=True):
     """Value of the node's `--rooms` option."""
     partitions: int = 0
     """Number of partitions, or 0 for the default."""
+    skips_flush: bool = False
+    """Whether the node commits without a flush to the device."""
 
     def command_line(self) -> list[str]:
         """Return the node's command line. The `-P` option prevents Python from importing a
@@ -171,6 +173,8 @@ class NodeLaunchOptions(Struct, frozen=True):
             command += ["--replicas", str(self.replicas)]
         if self.partitions:
             command += ["--partitions", str(self.partitions)]
+        if self.skips_flush:
+            command.append("--temporary-data")
         if self.log:
             command += ["--log", self.log]
         if self.rooms:

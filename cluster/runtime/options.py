@@ -51,6 +51,10 @@ class NodeOptions(Struct, frozen=True):
     """Whether SIGTERM stops the node without leaving the cluster (`--no-leave`)."""
     rooms: str = ""
     restored: bool = False
+    temporary_data: bool = False
+    """Whether the data is deleted when the cluster stops, so that commits need no flush to the
+    device. Only a lab sets it, and the `node` command has no such option.
+    """
 
 
 class InvalidOptionsError(ClassifiedError[str]):

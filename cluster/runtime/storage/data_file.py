@@ -114,9 +114,11 @@ def classify_lmdb_error(path: Path, error: lmdb.Error) -> StoreError:
 
 
 def open_lmdb_and_tables(
-    path: Path,
+    path: Path, *, flushes: bool = True
 ) -> tuple[lmdb.Environment, lmdb._Database, lmdb._Database, lmdb._Database]:
-    """Open the data file, and return it with its tables of records, hints and metadata."""
+    """Open the data file, and return it with its tables of records, hints and metadata. If `flushes`
+    is false, a commit ends in the operating system's cache.
+    """
     on_disk = path / "data.mdb"
     try:
         used = on_disk.stat().st_size if on_disk.exists() else 0
@@ -126,6 +128,7 @@ def open_lmdb_and_tables(
             max_dbs=3,
             max_spare_txns=4,
             readahead=False,
+            sync=flushes,
         )
         extend_truncated_file(path, env)
         return env, env.open_db(b"records"), env.open_db(b"hints"), env.open_db(b"meta")

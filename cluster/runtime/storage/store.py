@@ -12,6 +12,9 @@ The store uses `sync=True`, the only mode in which a power failure can neither l
 commit. In measurements, it gave 20 to 30% fewer commits per second than `sync=False` with
 `env.sync()`. A separate journal in front of LMDB gave at most 1.2 times the write throughput, which
 doesn't justify the extra code.
+
+Only a store with temporary data skips the flush. Its commits are in the operating system's cache
+when they are reported, so they survive the death of the process, but not that of the machine.
 """
 
 from __future__ import annotations
@@ -116,11 +119,18 @@ class Store:
     in the thread that opened the store.
 
     With `trace_crashes`, the store records a crash of the process in its directory. Only one store
-    per process can do that.
+    per process can do that. With `is_temporary`, commits aren't flushed to the device.
     """
 
     def __init__(
-        self, path: Path, name: str, cluster: str, partitions: int, *, trace_crashes: bool = False
+        self,
+        path: Path,
+        name: str,
+        cluster: str,
+        partitions: int,
+        *,
+        trace_crashes: bool = False,
+        is_temporary: bool = False,
     ) -> None:
         self._path = path
         with ExitStack() as cleanup:
@@ -134,7 +144,9 @@ class Store:
                 verify_after_crash(path)
             if trace_crashes:
                 cleanup.callback(CrashTrace(path).close)
-            self._env, self._records, self._hints, self._meta = open_lmdb_and_tables(path)
+            self._env, self._records, self._hints, self._meta = open_lmdb_and_tables(
+                path, flushes=not is_temporary
+            )
             cleanup.callback(self._env.close)
             self._counts = self._count_keys_by_partition(partitions)
             self._cleanup = cleanup.pop_all()
