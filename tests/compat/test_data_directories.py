@@ -206,13 +206,23 @@ def test_merge_of_three_origins_counts_each_update_once(release: Path, tmp_path:
     only the first of those updates.
     """
     data = unpack(release / "disks-merge.tar.gz", tmp_path)
+    gossip = {name: free_address() for name in ("n1", "n2", "n3")}
 
     def check_and_increment(count: int) -> None:
         expected = [count, [3, "b", "by 100", "by 1000"], {"score": 1105, "tags": ["x"]}]
         with ExitStack() as stack:
-            first = start_failover_node(stack, data, "n1")
-            for name in ("n2", "n3"):
-                start_failover_node(stack, data, name, first.gossip)
+            options = (
+                "--architecture",
+                "failover",
+                "--founders",
+                "n1,n2,n3",
+                "--join",
+                *gossip.values(),
+            )
+            first, *_ = [
+                start_saved_node(stack, data, name, *options, "--gossip", address)
+                for name, address in gossip.items()
+            ]
 
             def values() -> list[object]:
                 keys = ("count", "set", "map")
