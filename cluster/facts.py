@@ -734,6 +734,8 @@ class MasterChosen(Struct, frozen=True, array_like=True, tag="master.chosen"):
     master: NodeId
     term: int
     why: str
+    voters: tuple[NodeId, ...] = ()
+    """The nodes whose votes have just elected this node. Earlier releases don't report them."""
 
 
 class TermBegan(Struct, frozen=True, array_like=True, tag="reign.begin"):

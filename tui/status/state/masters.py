@@ -8,6 +8,7 @@ from cluster.analysis.masters import MasterSpan, find_current_master_span
 from cluster.config import ArchitectureName, TimeUs
 from cluster.values.members import MemberState, NodeId
 from tui.status.state.agreement import is_live, member_agreement
+from tui.view.episodes.model import MasterRole
 from tui.view.model import ClusterView, NodeView
 
 Mastership = Literal["acting", "silent", ""]
@@ -33,6 +34,17 @@ def master_status_of(view: ClusterView, node: NodeView, now: int) -> Mastership:
     state = member_agreement(view, now).majority_state(node.name)
     stopped = node.process == "paused" or state in (MemberState.ALIVE, MemberState.SUSPECT)
     return "silent" if stopped else ""
+
+
+def master_role(view: ClusterView, node: NodeView, now: int) -> MasterRole:
+    """Return the role that a node's card shows."""
+    if node.architecture == "masterless" and architecture_of(view) == "masterless":
+        return ""
+    if status := master_status_of(view, node, now):
+        return "master" if status == "acting" else "silent master"
+    if node.rule.leads:
+        return "former master"
+    return "former member" if node.process == "gone" else "member"
 
 
 def leaders(view: ClusterView, now: int) -> tuple[NodeId, ...]:

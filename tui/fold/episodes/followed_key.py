@@ -1,0 +1,136 @@
+"""Follows the repair of the followed key during an episode.
+
+The nodes report how many hints and partitions they moved, but not which keys. A message is therefore
+known to have carried the followed key only from the observed copies: its sender had the key, and its
+receiver has the same versions afterwards.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from msgspec.structs import replace
+
+from cluster.facts import CopyObserved, Fact, TransferFinished
+from cluster.values.members import NodeId
+from cluster.values.snapshot import RingTable
+from cluster.values.versions import ReplicaJson
+from tui.fold.episodes.reports import receives_partitions
+from tui.fold.episodes.scope import Scope
+from tui.status.details.key_copies import shortened
+from tui.status.details.key_detail import key_hash_partition_and_owners
+from tui.status.details.key_writes import unquoted_text, version_id_of
+from tui.view.episodes.model import Episode, KeyArrival, KeyDelivery
+from tui.view.followed_key import FollowedKey, ObservedCopy, includes
+
+ENTRIES_MAX: Final = 16
+"""Maximum number of deliveries, and of arrivals, in one episode. The latest ones are kept."""
+
+
+def with_transfer(
+    episode: Episode, scope: Scope, fact: Fact, followed: FollowedKey, ring: RingTable | None
+) -> Episode:
+    """Return an episode after a node has copied a partition. `ring` is that node's ring."""
+    transfer = fact.payload
+    assert isinstance(transfer, TransferFinished)
+    source = followed.copies.get(transfer.source, ObservedCopy())
+    if source.held is None or not source.held.siblings or not transfer.keys:
+        return episode
+    _, partition, _ = key_hash_partition_and_owners(followed.key, ring)
+    if transfer.partition != partition or not receives_partitions(scope, fact):
+        return episode
+    if source.changed_at > fact.at - transfer.took_us:
+        return episode  # The transfer might have read an earlier version.
+    delivery = KeyDelivery(
+        key=followed.key,
+        kind="transfer",
+        source=transfer.source,
+        target=fact.node,
+        is_after_return=scope.is_after_return(fact.at),
+        values=_values_of(source.held),
+        context=source.held.context,
+    )
+    return _with_deliveries(episode, [delivery], followed)
+
+
+def with_observed_copy(
+    episode: Episode, scope: Scope, fact: Fact, before: FollowedKey, after: FollowedKey
+) -> Episode:
+    """Return an episode after one node's copy was observed."""
+    observed = fact.payload
+    assert isinstance(observed, CopyObserved)
+    if observed.held is None or observed.key != after.key:
+        return episode
+    old = before.copies.get(observed.subject, ObservedCopy()).held
+    hints = list(_delivered_hints(scope, observed.key, old, observed.held))
+    episode = _with_deliveries(episode, hints, after)
+    if old is None and scope.id[:2] != ("join", observed.subject):
+        return episode  # The node might have had these versions all along.
+    if not _has_received_earlier_write(old, observed.held, scope.repair_began):
+        return episode
+    arrival = KeyArrival(
+        key=observed.key,
+        node=observed.subject,
+        at=fact.at,
+        is_after_return=scope.is_after_return(fact.at),
+        before=_values_of(old),
+        after=_values_of(observed.held),
+    )
+    return _with_arrival(episode, arrival)
+
+
+def _delivered_hints(
+    scope: Scope, key: str, old: ReplicaJson | None, new: ReplicaJson
+) -> Iterator[KeyDelivery]:
+    """Yield the hints that a node had for the episode's nodes, and no longer has."""
+    if old is None or not old.siblings or (new.context and new.context != old.context):
+        return
+    holder = NodeId(new.node)
+    for target in map(NodeId, old.hints_for):
+        if target not in new.hints_for and scope.returned_at and scope.concerns(holder, target):
+            yield KeyDelivery(
+                key=key,
+                kind="hint",
+                source=holder,
+                target=target,
+                is_after_return=True,
+                values=_values_of(old),
+                context=old.context,
+            )
+
+
+def _with_deliveries(episode: Episode, new: list[KeyDelivery], followed: FollowedKey) -> Episode:
+    """Add deliveries, and confirm those whose target is now known to have the versions."""
+    deliveries: list[KeyDelivery] = []
+    for each in (*episode.deliveries, *new)[-ENTRIES_MAX:]:
+        target = followed.copies.get(each.target, ObservedCopy())
+        has_arrived = each.key == followed.key and includes(target.history, each.context)
+        deliveries.append(replace(each, is_confirmed=True) if has_arrived else each)
+    if tuple(deliveries) == episode.deliveries:
+        return episode
+    return replace(episode, deliveries=tuple(deliveries))
+
+
+def _has_received_earlier_write(old: ReplicaJson | None, new: ReplicaJson, began: int) -> bool:
+    """Return whether a copy has gained versions, all of which were written before `began`."""
+    known = set(map(version_id_of, old.siblings if old is not None else ()))
+    gained = [each for each in new.siblings if version_id_of(each) not in known]
+    return bool(gained) and all(each.written_at < began for each in gained)
+
+
+def _with_arrival(episode: Episode, new: KeyArrival) -> Episode:
+    """Add an arrival. A node's consecutive arrivals become one, as when it receives two siblings."""
+    kept: list[KeyArrival] = []
+    for old in episode.arrivals:
+        is_similar = (old.key, old.node, old.is_after_return) == (new.key, new.node, new.is_after_return)  # fmt: skip
+        if is_similar and old.after == new.before:
+            new = replace(new, before=old.before)
+        else:
+            kept.append(old)
+    return replace(episode, arrivals=(*kept, new)[-ENTRIES_MAX:])
+
+
+def _values_of(held: ReplicaJson | None) -> tuple[str, ...]:
+    siblings = held.siblings if held is not None else ()
+    return tuple(shortened(unquoted_text(each)) for each in siblings)

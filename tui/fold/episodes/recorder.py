@@ -1,0 +1,278 @@
+"""Opens and closes episodes, and passes each fact to the active ones.
+
+Every decision depends on the facts alone, and not on how they were divided into batches.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from typing import Final, Protocol
+
+from msgspec.structs import replace
+
+from cluster.analysis.incidents.log import IncidentLog
+from cluster.analysis.incidents.model import Incident
+from cluster.config import MS, SECOND
+from cluster.facts import (
+    DrainEnded,
+    DrainProgressed,
+    Fact,
+    MemberChanged,
+    TermBegan,
+    TransferFinished,
+    WritesDiscarded,
+)
+from cluster.values.members import MemberState, NodeId
+from tui.fold.episodes.examples import with_indirect_probes, with_latest_write
+from tui.fold.episodes.followed_key import with_observed_copy, with_transfer
+from tui.fold.episodes.reports import REPORTED_KINDS, reports_from, with_reports
+from tui.fold.episodes.scope import Scope
+from tui.fold.episodes.snapshots import latest_writes_only, take_snapshot
+from tui.status.state.system import external_system_info_of
+from tui.status.stories.trace_index import TraceIndex
+from tui.view.episodes.log import EpisodeLog, pack_episode, unpack_episode
+from tui.view.episodes.model import END, START, Episode, EpisodeId, Report, episode_id_of
+from tui.view.followed_key import FollowedKey
+from tui.view.model import ClusterView, NodeView
+from tui.view.rooms import NodeKey
+
+EPISODE_KINDS: Final = REPORTED_KINDS | {DrainProgressed}
+"""The payload types that `EpisodeRecorder.add_fact` needs."""
+_LINGER_US: Final = 5 * SECOND
+"""Time after its end during which an episode accepts facts, such as a slow node's discarded writes."""
+_OBSERVATION_US: Final = 1_250 * MS
+"""Longest delay between a change of the followed key and its observation."""
+_FORMATION_US: Final = 3 * SECOND
+"""Time after its start during which a node's new peers are forming the cluster, and not joining it."""
+_JOIN_QUIET_US: Final = SECOND
+"""Time without a report after which a join has ended, unless its node is receiving partitions."""
+_AFTER_REPAIR: Final = ("rebuilt", "returned", "trees clean", "one view", END)
+"""The snapshots that show the result of a repair."""
+
+
+class DraftState(Protocol):
+    """The state of the fold after the current fact."""
+
+    at: int
+    incident_log: IncidentLog
+    followed: FollowedKey
+
+    @property
+    def nodes(self) -> Mapping[NodeKey, NodeView]: ...
+    def node(self, name: NodeId) -> NodeView: ...
+    def view_of_nodes(self) -> ClusterView: ...
+    def trace_index(self, since_us: int) -> TraceIndex: ...
+
+
+class EpisodeRecorder:
+    def __init__(self, log: EpisodeLog) -> None:
+        self._old = log
+        self._active = {episode.id: episode for episode in log.active}
+        self._packed = log.packed
+
+    def build_log(self) -> EpisodeLog:
+        active, old = tuple(self._active.values()), self._old
+        is_same = list(map(id, active)) == list(map(id, old.active)) and self._packed is old.packed
+        return old if is_same else EpisodeLog(active, self._packed)
+
+    def _scopes(self, state: DraftState) -> Iterator[tuple[Episode, Scope]]:
+        for episode in list(self._active.values()):
+            yield episode, Scope(episode.id, _incident_of(state.incident_log.incidents, episode.id))
+
+    # --- Incidents -------------------------------------------------------------------------------
+
+    def follow_incidents(self, state: DraftState, before: Sequence[Incident], fact: Fact) -> None:
+        """Give each incident an episode, and take a snapshot if `fact` has ended one of its stages."""
+        incidents = state.incident_log.incidents
+        unchanged = set(map(id, before))
+        changed = [each for each in incidents if id(each) not in unchanged]
+        if (not changed and len(incidents) == len(before)) or external_system_info_of(state.nodes):
+            return
+        has_new = False
+        for incident in changed:
+            scope = Scope(episode_id_of(incident), incident)
+            episode = self._active.get(scope.id) or self._reactivate(scope.id)
+            if episode is None:
+                episode, has_new = _start_episode(state, scope, fact), True
+            self._active[scope.id] = _with_progress(episode, state, scope, _incident_of(before, scope.id))  # fmt: skip
+        if has_new or len(incidents) < len(before):
+            current = set(map(episode_id_of, incidents))
+            self._keep(lambda each: each in current or each.kind in ("join", "drain"))
+
+    def _reactivate(self, episode_id: EpisodeId) -> Episode | None:
+        packed = next((each for each in self._packed if each.id == episode_id), None)
+        if packed is None:
+            return None
+        self._packed = tuple(each for each in self._packed if each is not packed)
+        return unpack_episode(packed)
+
+    def _keep(self, is_kept: Callable[[EpisodeId], bool]) -> None:
+        self._active = {key: episode for key, episode in self._active.items() if is_kept(key)}
+        self._packed = tuple(each for each in self._packed if is_kept(each.id))
+
+    # --- Facts -----------------------------------------------------------------------------------
+
+    def add_fact(self, state: DraftState, fact: Fact) -> None:
+        payload = fact.payload
+        if isinstance(payload, MemberChanged | DrainProgressed) and fact.basis == "reported":
+            self._start_join_or_drain(state, fact)
+        if not self._active:
+            return
+        node = state.node(fact.node)
+        for episode, scope in self._scopes(state):
+            if _is_superseded(episode, state):
+                continue
+            episode = with_reports(episode, reports_from(fact, scope, node.rule.master))
+            if isinstance(payload, TransferFinished):
+                episode = with_transfer(episode, scope, fact, state.followed, node.ring)
+            elif isinstance(payload, TermBegan) and "promoted" not in episode.snapshots:
+                episode = _with_snapshots(episode, state, scope, ["promoted"])
+            elif isinstance(payload, WritesDiscarded) and episode.ended:
+                episode = _with_snapshots(episode, state, scope, ["one view"])
+            elif isinstance(payload, DrainEnded) and scope.id[:2] == ("drain", fact.node):
+                episode = replace(episode, ended=fact.at)
+            self._active[scope.id] = episode
+
+    def add_observed_copy(self, state: DraftState, fact: Fact, before: FollowedKey) -> None:
+        for episode, scope in self._scopes(state):
+            if _is_superseded(episode, state):
+                continue
+            observed = with_observed_copy(episode, scope, fact, before, state.followed)
+            if observed is not episode:
+                self._active[scope.id] = _with_late_observation(observed, state)
+
+    def _start_join_or_drain(self, state: DraftState, fact: Fact) -> None:
+        new_id = _join_or_drain_in(state, fact)
+        if new_id is None or any(each[:2] == new_id[:2] for each in self._active):
+            return
+        self._keep(lambda each: each.kind not in ("join", "drain"))
+        episode = Episode(new_id)
+        self._active[new_id] = _with_snapshots(episode, state, Scope(new_id, None), [START])
+
+    # --- Time ------------------------------------------------------------------------------------
+
+    def on_interval(self, state: DraftState, now: int) -> None:
+        """Copy the examples from the trace, and compress the episodes that have ended."""
+        for episode, scope in self._scopes(state):
+            if scope.incident is None:
+                episode = _with_end_of_change(episode, state, scope, now)
+            elif not episode.ended:
+                episode = _with_examples(episode, state, scope, now)
+            if episode.ended and now - episode.ended > _LINGER_US:
+                del self._active[scope.id]
+                self._packed = (*self._packed, pack_episode(episode))
+            else:
+                self._active[scope.id] = episode
+
+
+def _incident_of(incidents: Sequence[Incident], episode_id: EpisodeId) -> Incident | None:
+    for incident in reversed(incidents):
+        if incident.began == episode_id.began and episode_id_of(incident) == episode_id:
+            return incident
+    return None
+
+
+def _is_superseded(episode: Episode, state: DraftState) -> bool:
+    """Return whether an episode has ended and an incident has begun since, which explains new facts."""
+    incidents = state.incident_log.incidents
+    return bool(episode.ended and incidents and incidents[-1].began >= episode.ended)
+
+
+def _start_episode(state: DraftState, scope: Scope, opening_fact: Fact) -> Episode:
+    """Return a new episode. An incident can be recognized late, so it starts with the traced facts."""
+    episode = _with_snapshots(Episode(scope.id), state, scope, [START])
+    began = scope.id.began
+    for fact in state.trace_index(began).facts_between(began, state.at):
+        if type(fact.payload) in REPORTED_KINDS and fact is not opening_fact:
+            episode = with_reports(episode, reports_from(fact, scope, NodeId("")))
+    return with_indirect_probes(episode, state.trace_index, state.at)
+
+
+def _with_progress(
+    episode: Episode, state: DraftState, scope: Scope, before: Incident | None
+) -> Episode:
+    """Return an episode after its incident has changed."""
+    incident = scope.incident
+    assert incident is not None
+    if episode.ended != incident.ended:
+        episode = replace(episode, ended=incident.ended)
+    if incident.stage("hints").open and not scope.returned_at:
+        episode = with_reports(episode, _stored_hints(state, scope))
+    ended: list[str] = []
+    for stage in incident.stages:
+        was_ended = before is not None and before.stage(stage.name).ended
+        if stage.ended and not was_ended and stage.name != "hints":
+            ended.append(stage.name)
+    if incident.stage("hints").open and "hints" not in episode.snapshots:
+        ended.append("hints")  # The stage ends with the repair, so its cards are from before that.
+    return _with_snapshots(episode, state, scope, ended)
+
+
+def _stored_hints(state: DraftState, scope: Scope) -> Iterator[Report]:
+    cluster = state.incident_log.lives
+    for name in sorted(cluster.live_nodes):
+        hints = cluster.node(name).hints
+        if count := sum(hints[target] for target in hints if scope.concerns(name, target)):
+            yield Report("hints stored", name, state.at, count=count)
+
+
+def _with_snapshots(episode: Episode, state: DraftState, scope: Scope, names: list[str]) -> Episode:
+    if not names:
+        return episode
+    snapshot = take_snapshot(state.view_of_nodes(), scope)
+    return replace(episode, snapshots=episode.snapshots | dict.fromkeys(names, snapshot))
+
+
+def _with_late_observation(episode: Episode, state: DraftState) -> Episode:
+    """Update the copies in the snapshots of the repairs that have only just ended."""
+    repaired_at = max((each.last_at for each in episode.reports_of("repaired")), default=0)
+    snapshots = dict(episode.snapshots)
+    for name in _AFTER_REPAIR:
+        old = snapshots.get(name)
+        if old is None or old.followed.key != state.followed.key or repaired_at > old.at:
+            continue
+        if state.at - old.at <= _OBSERVATION_US and state.followed.written_at <= old.at:
+            snapshots[name] = replace(old, followed=latest_writes_only(state.followed))
+    return replace(episode, snapshots=snapshots)
+
+
+def _with_examples(episode: Episode, state: DraftState, scope: Scope, now: int) -> Episode:
+    episode = with_indirect_probes(episode, state.trace_index, now)
+    with_write = with_latest_write(episode, scope, state.followed, state.trace_index, now)
+    if with_write is episode:
+        return episode
+    return _with_snapshots(with_write, state, scope, ["hints"])
+
+
+def _join_or_drain_in(state: DraftState, fact: Fact) -> EpisodeId | None:
+    """Return the ID of the join or the drain that a fact announces, or None."""
+    payload = fact.payload
+    if isinstance(payload, DrainProgressed):
+        return None if payload.row.done else EpisodeId("drain", fact.node, fact.at)
+    assert isinstance(payload, MemberChanged)
+    name, observer = payload.claim.name, state.node(fact.node)
+    if name == fact.node or payload.via == "boot" or state.incident_log.open_for(name):
+        return None
+    if payload.claim.state is MemberState.LEFT:
+        is_leaving = payload.old is MemberState.ALIVE and not payload.claim.is_forcibly_removed
+        return EpisodeId("drain", name, fact.at) if is_leaving else None
+    if payload.claim.state is not MemberState.ALIVE or payload.old not in (None, MemberState.LEFT):
+        return None
+    started_at = state.node(name).started_at
+    is_new = not started_at or fact.at - started_at < _FORMATION_US or payload.old is not None
+    if is_new and fact.at - observer.started_at >= _FORMATION_US:
+        return EpisodeId("join", name, fact.at)
+    return None
+
+
+def _with_end_of_change(episode: Episode, state: DraftState, scope: Scope, now: int) -> Episode:
+    """End a join or a drain if its work is done, and take its last snapshot."""
+    if END in episode.snapshots:
+        return episode
+    node = state.node(scope.id.subject)
+    reported_at = max((each.last_at for each in episode.reports), default=scope.id.began)
+    is_draining = node.drain is not None and not node.drain.done
+    is_working = (node.filling or is_draining) and node.process != "gone"
+    if (is_working and not episode.ended) or now - reported_at < _JOIN_QUIET_US:
+        return episode
+    return _with_snapshots(replace(episode, ended=reported_at), state, scope, [END])

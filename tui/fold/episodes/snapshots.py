@@ -1,0 +1,68 @@
+"""Saves what the cards of the nodes show at one moment of an episode."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from msgspec.structs import replace
+
+from cluster.values.members import MemberState, NodeId
+from tui.fold.episodes.scope import Scope
+from tui.status.details.key_detail import key_hash_partition_and_owners
+from tui.status.state.agreement import is_live
+from tui.status.state.coverage import most_common_ring
+from tui.status.state.masters import master_role
+from tui.status.state.node_states import node_states
+from tui.status.state.placement import partitions_by_node
+from tui.view.episodes.model import ClusterSnapshot, NodeSnapshot
+from tui.view.followed_key import FollowedKey
+from tui.view.model import ClusterView, NodeView
+
+_WRITES_MAX: Final = 4
+"""Number of the followed key's latest writes whose outcomes a snapshot keeps."""
+
+
+def take_snapshot(view: ClusterView, scope: Scope) -> ClusterSnapshot:
+    ring = most_common_ring(view.nodes, view.at)
+    _, _, owners = key_hash_partition_and_owners(view.followed.key, ring)
+    nodes: list[NodeSnapshot] = []
+    for name, state in node_states(view, view.at).items():
+        if state.word == "left" and name != scope.id.subject:
+            continue
+        node = view.nodes[name]
+        is_reporting = is_live(node, view.at)
+        own_ring = node.ring if is_reporting and node.ring is not None else ring
+        owned = partitions_by_node(own_ring).get(name, ()) if own_ring is not None else ()
+        snapshot = NodeSnapshot(
+            name=name,
+            word=state.word,
+            cause=state.cause,
+            cut_off=state.cut_off or state.lacks_peers,
+            process=node.process,
+            role=master_role(view, node, view.at),
+            partitions=len(owned),
+            is_replica=name in owners,
+            sees=_count_opinions(node, scope) if is_reporting else (),
+        )
+        nodes.append(snapshot)
+    return ClusterSnapshot(view.at, tuple(nodes), _open_sides(view), latest_writes_only(view.followed))  # fmt: skip
+
+
+def latest_writes_only(followed: FollowedKey) -> FollowedKey:
+    writes, versions = followed.writes[-_WRITES_MAX:], followed.versions[-_WRITES_MAX:]
+    return replace(followed, writes=writes, versions=versions)
+
+
+def _count_opinions(node: NodeView, scope: Scope) -> tuple[int, ...]:
+    counts = [0] * len(MemberState)
+    for name, belief in node.beliefs.items():
+        if scope.concerns(node.name, NodeId(name)):
+            counts[belief.state] += 1
+    return tuple(counts)
+
+
+def _open_sides(view: ClusterView) -> tuple[tuple[NodeId, ...], ...]:
+    for incident in reversed(view.incidents):
+        if incident.sides and not incident.ended and not incident.stage("back").began:
+            return incident.sides
+    return ()

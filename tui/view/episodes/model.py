@@ -1,0 +1,169 @@
+"""The content of an episode. Recordings store these types, so they can only grow at their end."""
+
+from __future__ import annotations
+
+from typing import Final, Literal, NamedTuple
+
+from msgspec import Struct
+
+from cluster.analysis.incidents.model import Incident
+from cluster.values.members import NOBODY, MemberState, NodeId
+from cluster.values.versions import Context
+from tui.view.followed_key import FollowedKey
+
+REPORTS_PER_KIND_MAX: Final = 64
+"""Maximum number of reports of one kind. Further facts are added up in a report without a node."""
+
+EpisodeKind = Literal["failure", "split", "network", "join", "drain"]
+ReportKind = Literal[
+    "missed probe",  # The node's ping to `peer` got no reply in time.
+    "asked",  # The node's request for an indirect probe reached `peer`.
+    "relayed probe",  # The node pinged `peer` at another node's request, and got no reply.
+    "suspect",  # The node gave `about` this state. `peer` told it, or is empty if no node did.
+    "dead",
+    "removed",
+    "left",
+    "alive",
+    "refuted",  # The node denied that it had failed.
+    "hints stored",  # `count` is the largest number of hints that the node held.
+    "hints delivered",  # `peer` acknowledged `count` of the node's hints.
+    "transferred",  # The node copied `count` partitions from `peer`.
+    "filled",  # The node began to serve `count` further partitions.
+    "compared",  # The node and `peer` compared the hash trees of `count` partitions.
+    "repaired",  # The node and `peer` repaired `count` keys.
+    "lost master",  # The node stopped following its master.
+    "chosen",  # The node chose itself as master for the term `count`.
+    "vote",  # The node counted a vote of `peer` in the term `count`.
+    "term began",
+    "term ended",
+    "follows",  # The node began to follow `peer` as master.
+    "copied master",  # The node received a page of the data of its master, `peer`.
+    "discarded",  # The node discarded its writes to `count` keys.
+    "drained",  # The node's data is readable on other nodes.
+]
+MasterRole = Literal["", "master", "silent master", "former master", "member", "former member"]
+"""A node's role under an architecture with a master. Empty in a masterless cluster."""
+
+
+class EpisodeId(NamedTuple):
+    kind: EpisodeKind
+    subject: NodeId
+    """The node that failed, joined or was drained. Empty for a fault of the network."""
+    began: int
+
+
+def episode_id_of(incident: Incident) -> EpisodeId:
+    """Return the ID of an incident's episode. A split keeps its ID when its sides change."""
+    if incident.sides:
+        return EpisodeId("split", NOBODY, incident.began)
+    if incident.is_network_wide:
+        return EpisodeId("network", NOBODY, incident.began)
+    return EpisodeId("failure", incident.subject, incident.began)
+
+
+class Report(Struct, frozen=True, array_like=True, gc=False):
+    """One or more similar facts of one node."""
+
+    kind: ReportKind
+    node: NodeId
+    at: int
+    """The time of the first fact."""
+    peer: NodeId = NOBODY
+    about: NodeId = NOBODY
+    count: int = 0
+    is_after_return: bool = False
+    """Whether the failed node had returned by then, or the network had healed."""
+    last_at: int = 0
+    """The time of the latest fact that added to `count`."""
+    reason: str = ""
+    """The node's own explanation, for display."""
+
+
+class KeyDelivery(Struct, frozen=True, array_like=True, gc=False):
+    """A hint or a partition transfer that carried the followed key, according to its copies."""
+
+    key: str
+    kind: Literal["hint", "transfer"]
+    source: NodeId
+    target: NodeId
+    is_after_return: bool
+    values: tuple[str, ...]
+    context: Context
+    """The version vector of the source's copy."""
+    is_confirmed: bool = False
+    """Whether the target has been seen with those versions."""
+
+
+class KeyArrival(Struct, frozen=True, array_like=True, gc=False):
+    """A change of a node's copy of the followed key to versions from before the repair began."""
+
+    key: str
+    node: NodeId
+    at: int
+    is_after_return: bool
+    before: tuple[str, ...]
+    after: tuple[str, ...]
+
+
+class WriteExample(Struct, frozen=True, array_like=True, gc=False):
+    """A write of the followed key that left a hint, or that one side of a split received."""
+
+    key: str
+    node: NodeId
+    began: int
+    value: str
+    facts: bytes
+    """The write's facts, in the format of `tui.view.pack`."""
+
+
+class NodeSnapshot(Struct, frozen=True, array_like=True, gc=False):
+    """One node, as the dashboard showed it at the time of a snapshot."""
+
+    name: NodeId
+    word: str
+    """This field and the next two are those of `tui.status.state.node_states.NodeState`."""
+    cause: str
+    cut_off: bool
+    process: str
+    role: MasterRole
+    partitions: int
+    is_replica: bool
+    """Whether the ring assigned the followed key to the node."""
+    sees: tuple[int, ...]
+    """Number of the episode's nodes that this node had in each `MemberState`, by the state's value.
+    Empty if the node wasn't reporting.
+    """
+
+    def count_seen_as(self, state: MemberState) -> int:
+        return self.sees[state] if self.sees else 0
+
+
+class ClusterSnapshot(Struct, frozen=True, array_like=True, gc=False):
+    """The nodes and their copies of the followed key at one moment of an episode."""
+
+    at: int
+    nodes: tuple[NodeSnapshot, ...]
+    sides: tuple[tuple[NodeId, ...], ...]
+    followed: FollowedKey
+
+
+class Episode(Struct, frozen=True, gc=False):
+    id: EpisodeId
+    ended: int = 0
+    reports: tuple[Report, ...] = ()
+    deliveries: tuple[KeyDelivery, ...] = ()
+    arrivals: tuple[KeyArrival, ...] = ()
+    writes: tuple[WriteExample, ...] = ()
+    snapshots: dict[str, ClusterSnapshot] = {}
+    """The snapshots by the name of their stage. `START` and `END` name two further moments."""
+
+    def reports_of(self, kind: ReportKind, *, after_return: bool | None = None) -> list[Report]:
+        """Return the reports of one kind, oldest first. By default, they are from any time."""
+        found = [each for each in self.reports if each.kind == kind]
+        if after_return is not None:
+            found = [each for each in found if each.is_after_return == after_return]
+        return sorted(found, key=lambda each: each.at)
+
+
+START: Final = "start"
+END: Final = "end"
