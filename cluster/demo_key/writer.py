@@ -7,6 +7,7 @@ causes no read repair. A write carries the versions that its side of the network
 The pauses between writes leave each state on the screen long enough to be read. After a failure, the
 next write comes soon, so that it misses the failed node. After a recovery, it waits until the replicas
 agree, and then for a whole period, because it would overwrite the value or the siblings that arrived.
+It also waits after the key has moved to other nodes.
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from cluster.config import MS, SECOND, TimeUs
+from cluster.config import MS, SECOND, ProfileName, TimeUs
 from cluster.values.fault_actions import FaultAction
 from cluster.values.members import NodeId
 from cluster.values.versions import Context, ReplicaJson, SiblingJson, join_contexts
@@ -44,6 +45,8 @@ PERIOD_US: Final = 6 * SECOND
 """Time between two writes, which the Messages panel needs to replay one of them."""
 AFTER_FAILURE_US: Final = 2_500 * MS
 """Time from a failure to the next write, and between the first writes on the sides of a split."""
+INTERACTIVE_AFTER_FAILURE_US: Final = 4 * SECOND
+"""The same time in the `interactive` profile, which is as long as the Overview shows a picture."""
 PAUSE_MAX_US: Final = 20 * SECOND
 """Longest time without a write, however often nodes fail and recover."""
 _NODE_FAULTS: Final = ("kill", "wipe", "pause", "isolate", "leave", "drain")
@@ -66,11 +69,15 @@ class PlannedWrite(Struct, frozen=True):
 class DemoKeyWriter:
     """The schedule of the background writes, whose keys all start with `prefix`."""
 
-    def __init__(self, prefix: str = "") -> None:
+    def __init__(self, prefix: str = "", profile: ProfileName = "demo") -> None:
+        self._after_failure_us = AFTER_FAILURE_US
+        if profile == "interactive":
+            self._after_failure_us = INTERACTIVE_AFTER_FAILURE_US
         self.key = self._first_key = prefix + KEY
         self.spare_keys = tuple(prefix + key for key in SPARE_KEYS)
         self._user_keys: set[str] = set()
         self._sides: Sides = ()
+        self._owners: frozenset[NodeId] = frozenset()
         self._due_at: TimeUs = 0
         self._written_at: TimeUs = 0
         self._awaits_agreement = False
@@ -95,8 +102,12 @@ class DemoKeyWriter:
             self.release(self.key)
         if self.is_stopped or not sides:
             return None
+        owners = frozenset(name for name, copy in copies.items() if copy.owner)
         if sides != self._sides:
             self._reschedule(now, sides)
+        elif self._write_count and owners != self._owners:
+            self._due_at = max(self._due_at, now + self._after_failure_us)
+        self._owners = owners
         if self._awaits_agreement:
             self._due_at = now + PERIOD_US
             self._awaits_agreement = not all(_replicas_agree(copies, side) for side in sides)
@@ -114,7 +125,7 @@ class DemoKeyWriter:
         self._awaits_agreement = not has_failure
         self._early_writes = len(sides) if has_failure else 0
         self._next_side = 0
-        self._due_at = now + AFTER_FAILURE_US
+        self._due_at = now + self._after_failure_us
 
     def _plan_write(self, now: TimeUs, copies: Copies, side: Sequence[NodeId]) -> PlannedWrite:
         context: Context = {}
@@ -126,7 +137,7 @@ class DemoKeyWriter:
         self._write_count += 1
         self._early_writes = max(0, self._early_writes - 1)
         self._written_at = now
-        self._due_at = now + (AFTER_FAILURE_US if self._early_writes else PERIOD_US)
+        self._due_at = now + (self._after_failure_us if self._early_writes else PERIOD_US)
         self._awaits_agreement = False
         return PlannedWrite(coordinator, self.key, value.encode(), context)
 

@@ -41,7 +41,7 @@ class DemoSource:
 
     def __init__(self, demo: Demo, live: LiveSource) -> None:
         self._demo, self._live = demo, live
-        self.writer = DemoKeyWriter(REAL_PREFIX)
+        self.writer = DemoKeyWriter(REAL_PREFIX, demo.lab.options.profile)
         self._writes = TaskSet()
         self._planning = asyncio.Lock()
         self._clients: dict[Address, HttpApiClient] = {}

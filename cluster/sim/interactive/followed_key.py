@@ -120,7 +120,7 @@ class BackgroundWrites:
     def __init__(
         self, world: World, stepper: Stepper, observer: CopyObserver, requests: ManualRequests
     ) -> None:
-        self.writer = DemoKeyWriter()
+        self.writer = DemoKeyWriter(profile=world.config.profile)
         self.is_followed = True
         """Whether the observer follows the writer's key, because the user hasn't chosen one."""
         self._requests = requests
