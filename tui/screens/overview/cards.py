@@ -12,20 +12,22 @@ from collections import Counter
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
-from cluster.values.members import NodeId
 from tui.draw.frame import CONTROL_REPLACEMENTS, CellStyle, Frame, ScreenLink
 from tui.draw.node_box import FILLS, paint_centred, value_style
 from tui.draw.panel import Box, first_fitting, fit
 from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.overview.columns import Column, ColumnLayout
+from tui.screens.overview.pictured_nodes import PicturedNodes
 from tui.screens.panels.cluster_picture.values import stored_value
-from tui.screens.panels.ring_state import ring_state, shorten
+from tui.screens.panels.ring_state import shorten
 from tui.status.details.key_copies import KeyCopies, NodeCopy
-from tui.status.state.masters import architecture_of, master_status_of
+from tui.status.state.masters import architecture_of
 from tui.status.state.node_states import NodeState
+from tui.view.episodes.model import MasterRole
 
 _BODY: Final = CellStyle("muted", "bar.bg")
+_NEUTRAL_HEADER: Final = CellStyle("title", "done.bg", bold=True)
 _ROLES: Final = {"single": "proxy", "primary": "worker"}
 """The role of the nodes other than the master, where they aren't followers."""
 
@@ -58,11 +60,12 @@ def paint_cards(
         is_value = bool(copies.caption.text) and row == enlarged
         y = box.y + row + (padding if row > enlarged else padding // 2 * is_value)
         frame.text(layout.gutter.x, y, label, "accent" if is_value else "faint")
+    nodes = layout.pictured_nodes(scene)
     for column in layout.columns:
         if column.counts_others:
             rows = _others_card(scene, column, copies, len(labels))
         else:
-            rows = _node_card(scene, column, copies)
+            rows = _node_card(scene, nodes, column, copies)
         rows[enlarged] = rows[enlarged]._replace(height=1 + padding)
         y = box.y
         for text, style, height in rows:
@@ -72,19 +75,19 @@ def paint_cards(
         frame.add_hitbox(column.x, box.y, column.width, box.height, target)
 
 
-def header_style(scene: Scene, column: Column) -> CellStyle:
+def header_style(scene: Scene, nodes: PicturedNodes, column: Column) -> CellStyle:
     """Return the style of a column's name, which has the colour of the node's state."""
-    if column.counts_others:
-        return CellStyle("title", "done.bg", bold=True)
-    condition = ring_state(scene).states[column.nodes[0]].condition
+    if column.counts_others or not nodes.is_known:
+        return _NEUTRAL_HEADER
+    condition = nodes.states[column.nodes[0]].condition
     if condition == "down" and not scene.colour:
         return CellStyle("bad", "", bold=True)
     return CellStyle("title" if condition == "up" else "badge", FILLS[condition], bold=True)
 
 
-def header_names_state(scene: Scene, column: Column) -> bool:
+def header_names_state(scene: Scene, nodes: PicturedNodes, column: Column) -> bool:
     """Return whether a column's card is wide enough to name an unusual state in words."""
-    states = [ring_state(scene).states[name] for name in column.nodes]
+    states = [nodes.states[name] for name in column.nodes]
     if all(state.healthy for state in states):
         return True
     titles = _titles_with_state(scene, column.label, states[0])
@@ -98,11 +101,13 @@ def _titles_with_state(scene: Scene, label: str, state: NodeState) -> list[str]:
     return titles if state.cause == "paused" else [*titles, f"{label} {state.label}"]
 
 
-def _node_card(scene: Scene, column: Column, copies: KeyCopies) -> list[CardRow]:
+def _node_card(
+    scene: Scene, nodes: PicturedNodes, column: Column, copies: KeyCopies
+) -> list[CardRow]:
     name = column.nodes[0]
-    rows = [CardRow(_title(scene, column), header_style(scene, column))]
+    rows = [CardRow(_title(scene, column, nodes.states[name]), header_style(scene, nodes, column))]
     if architecture_of(scene.view) != "masterless":
-        rows.append(_role_row(scene, name, column.width))
+        rows.append(_role_row(scene, nodes.role_of(scene, name), column.width))
     if copies.caption.text:
         rows += _copy_rows(scene, copies.nodes.get(name, NodeCopy(name, "unknown")), column.width)
     return rows
@@ -118,8 +123,8 @@ def _copy_rows(scene: Scene, copy: NodeCopy, width: int) -> list[CardRow]:
     return [CardRow(value, value_style(stored)), CardRow(note, _BODY._replace(fg=stored.note_role))]
 
 
-def _title(scene: Scene, column: Column) -> str:
-    state, label = ring_state(scene).states[column.nodes[0]], column.label
+def _title(scene: Scene, column: Column, state: NodeState) -> str:
+    label = column.label
     groups = [[label]]
     if not state.healthy:
         symbol = state.glyph(scene.glyphs)
@@ -132,18 +137,17 @@ def _title(scene: Scene, column: Column) -> str:
     return first_fitting(titles, column.width) or fit(label, column.width)
 
 
-def _role_row(scene: Scene, name: NodeId, width: int) -> CardRow:
-    node, glyphs = scene.view.nodes.get(name), SETS[scene.glyphs]
-    if node is None:
-        return CardRow("")
-    if status := master_status_of(scene.view, node, scene.now):
-        symbol = glyphs.crown if status == "acting" else glyphs.shadow
+def _role_row(scene: Scene, role: MasterRole, width: int) -> CardRow:
+    glyphs = SETS[scene.glyphs]
+    if role in ("master", "silent master"):
+        symbol = glyphs.crown if role == "master" else glyphs.shadow
         text = first_fitting([f"{symbol} master", "master"], width)
         return CardRow(text, _BODY._replace(fg="crown", bold=True))
-    role = "master" if node.rule.leads else _ROLES.get(node.architecture, "follower")
-    if node.rule.leads or node.process == "gone":
-        return CardRow(first_fitting([f"was {role}", f"ex-{role}", "–"], width))
-    return CardRow(first_fitting([role, "follows"], width))
+    member = _ROLES.get(architecture_of(scene.view), "follower")
+    if role in ("former master", "former member"):
+        earlier = "master" if role == "former master" else member
+        return CardRow(first_fitting([f"was {earlier}", f"ex-{earlier}", "–"], width))
+    return CardRow(first_fitting([member, "follows"], width) if role else "")
 
 
 def _value_text(scene: Scene, copy: NodeCopy, width: int) -> str:
@@ -166,7 +170,7 @@ def _value_text(scene: Scene, copy: NodeCopy, width: int) -> str:
 def _others_card(scene: Scene, column: Column, copies: KeyCopies, height: int) -> list[CardRow]:
     """Return the card that counts the remaining nodes, and their copies of the newest value."""
     title = first_fitting([f"{column.label} nodes", column.label], column.width)
-    rows = [CardRow(title, header_style(scene, column)), *[CardRow("")] * (height - 1)]
+    rows = [CardRow(title, _NEUTRAL_HEADER), *[CardRow("")] * (height - 1)]
     if not copies.caption.text:
         return rows
     stored: Sequence[NodeCopy] = [copies.nodes[n] for n in column.nodes if n in copies.nodes]

@@ -8,6 +8,7 @@ from typing import Final, NamedTuple
 from cluster.values.members import NodeId
 from tui.draw.panel import Box
 from tui.scene import Scene
+from tui.screens.overview.pictured_nodes import PicturedNodes, present_nodes
 from tui.screens.panels.parts import filtered_nodes
 from tui.screens.panels.ring_state import ring_state, short_node_labels
 
@@ -16,6 +17,8 @@ PITCH_MIN: Final = 8
 _PITCH_ROOMY: Final = 11
 _PITCH_MAX: Final = 26
 _OTHERS_PITCH: Final = 5
+_LANE_MAX: Final = 7
+"""Cells after a wall for the client of that side, if the columns can spare them."""
 _GUTTER_MIN: Final = 9
 _GUTTER_ROOMY: Final = 15
 _GUTTER_MAX: Final = 24
@@ -46,6 +49,11 @@ class ColumnLayout(NamedTuple):
     columns: tuple[Column, ...]
     walls: tuple[int, ...]
     """The positions between the sides of a network split."""
+    nodes: PicturedNodes | None = None
+    """The nodes, if they aren't the present ones."""
+
+    def pictured_nodes(self, scene: Scene) -> PicturedNodes:
+        return self.nodes or present_nodes(scene)
 
 
 def width_for_all_nodes(scene: Scene) -> int:
@@ -53,12 +61,26 @@ def width_for_all_nodes(scene: Scene) -> int:
     return _GUTTER_MIN + PITCH_MIN * len(ring_state(scene).states)
 
 
-def lay_out_columns(scene: Scene, box: Box, involved: Sequence[NodeId]) -> ColumnLayout:
-    """Divide the width of `box`. `involved` are the nodes that matter most for the followed key."""
-    shown, sides = _choose_nodes_and_sides(scene, box.width - _GUTTER_MIN, involved)
+def lay_out_columns(
+    scene: Scene,
+    box: Box,
+    involved: Sequence[NodeId],
+    nodes: PicturedNodes | None = None,
+    *,
+    has_clients: bool = False,
+) -> ColumnLayout:
+    """Divide the width of `box`. `involved` are the nodes that matter most for the picture.
+    `has_clients` leaves room for a client on each side of a split.
+    """
+    pictured = nodes or present_nodes(scene)
+    shown, sides = _choose_nodes_and_sides(scene, pictured, box.width - _GUTTER_MIN, involved)
     counters = _count_sides_with_others(sides, shown)
-    gutter, pitch = _gutter_and_pitch(box.width - _OTHERS_PITCH * counters, len(shown))
-    others_pitch = min(pitch, (box.width - gutter - pitch * len(shown)) // max(1, counters))
+    spare = box.width - _GUTTER_MIN - PITCH_MIN * len(shown) - _OTHERS_PITCH * counters
+    lanes = len(sides) - 1 if has_clients else 0
+    lane = min(_LANE_MAX, max(0, spare) // lanes) if lanes else 0
+    width = box.width - lane * lanes
+    gutter, pitch = _gutter_and_pitch(width - _OTHERS_PITCH * counters, len(shown))
+    others_pitch = min(pitch, (width - gutter - pitch * len(shown)) // max(1, counters))
     gap = 1 if pitch < 16 else 2
     labels = short_node_labels(scene, max(2, pitch - gap - 2))
     columns: list[Column] = []
@@ -67,14 +89,16 @@ def lay_out_columns(scene: Scene, box: Box, involved: Sequence[NodeId]) -> Colum
     for side in sides:
         if columns:
             walls.append(x)
+            x += lane
         for name in filter(shown.__contains__, side):
-            columns.append(Column((name,), labels[name], x + 1, pitch - gap))
+            columns.append(Column((name,), labels.get(name, name), x + 1, pitch - gap))
             x += pitch
         if others := tuple(name for name in side if name not in shown):
             columns.append(Column(others, f"+{len(others)}", x + 1, others_pitch - 1, True))
             x += others_pitch
     margin = int(gutter > _GUTTER_MIN + 1)
-    return ColumnLayout(Box(box.x + margin, 0, gutter - margin, 0), tuple(columns), tuple(walls))
+    gutter_box = Box(box.x + margin, 0, gutter - margin, 0)
+    return ColumnLayout(gutter_box, tuple(columns), tuple(walls), nodes)
 
 
 def _gutter_and_pitch(width: int, count: int) -> tuple[int, int]:
@@ -96,14 +120,13 @@ def _count_sides_with_others(sides: list[list[NodeId]], shown: set[NodeId]) -> i
 
 
 def _choose_nodes_and_sides(
-    scene: Scene, width: int, involved: Sequence[NodeId]
+    scene: Scene, nodes: PicturedNodes, width: int, involved: Sequence[NodeId]
 ) -> tuple[set[NodeId], list[list[NodeId]]]:
     """Return the nodes that get a column, and the groups between the walls. Each side counts its
     own remaining nodes. If the sides don't fit, all nodes form one group without a wall.
     """
-    state = ring_state(scene)
-    ranked, everyone = _rank_nodes(scene, involved), [list(state.states)]
-    for sides in (state.sides or everyone, everyone):
+    ranked, everyone = _rank_nodes(scene, nodes, involved), [list(nodes.states)]
+    for sides in (nodes.sides or everyone, everyone):
         for count in range(min(len(ranked), width // PITCH_MIN), 0, -1):
             shown = set(ranked[:count])
             if count * PITCH_MIN + _OTHERS_PITCH * _count_sides_with_others(sides, shown) <= width:
@@ -111,16 +134,17 @@ def _choose_nodes_and_sides(
     return set(ranked[:1]), everyone
 
 
-def _rank_nodes(scene: Scene, involved: Sequence[NodeId]) -> list[NodeId]:
+def _rank_nodes(scene: Scene, nodes: PicturedNodes, involved: Sequence[NodeId]) -> list[NodeId]:
     """Return the nodes that match the filter, the most important first."""
-    state = ring_state(scene)
-    names = list(state.states)
+    names = list(nodes.states)
     if scene.filter:
-        names = [node.name for node in filtered_nodes(scene) if node.name in state.states]
-    failed = [name for name in names if not state.states[name].healthy]
-    failed.sort(key=lambda name: state.states[name].condition != "down")
+        names = [node.name for node in filtered_nodes(scene) if node.name in nodes.states]
+    failed = [name for name in names if not nodes.states[name].healthy]
+    failed.sort(key=lambda name: nodes.states[name].condition != "down")
     changing = [name for name in names if _is_joining_or_draining(scene, name)]
-    reporting = state.membership.observers  # A large simulation reports only for a sample.
+    reporting = ring_state(
+        scene
+    ).membership.observers  # A large simulation reports only for a sample.
     ranked = [
         scene.selected,
         *failed[:_FAILED_FIRST],
@@ -133,6 +157,6 @@ def _rank_nodes(scene: Scene, involved: Sequence[NodeId]) -> list[NodeId]:
     candidates = set(names)
     ranked = [name for name in dict.fromkeys(ranked) if name in candidates]
     # The wall needs a column on each side, so each side's most important node comes first.
-    firsts = [name for side in state.sides for name in [n for n in ranked if n in side][:1]]
+    firsts = [name for side in nodes.sides for name in [n for n in ranked if n in side][:1]]
     ranked.sort(key=lambda name: name != scene.selected and name not in firsts)
     return [name for name in ranked if name is not None]

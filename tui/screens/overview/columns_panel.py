@@ -13,8 +13,6 @@
 
 from __future__ import annotations
 
-import re
-from functools import lru_cache
 from typing import Final, NamedTuple
 
 from cluster.values.members import NodeId
@@ -23,6 +21,7 @@ from tui.draw.panel import Box, paint_panel, paint_section, paste_with_click_tar
 from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.messages.sequence_panel import message_rate_labels
+from tui.screens.overview.caption import CAPTION_ROWS, caption_lines, paint_caption
 from tui.screens.overview.cards import card_labels, paint_cards
 from tui.screens.overview.columns import ColumnLayout, lay_out_columns
 from tui.screens.overview.figures import figure_rows, paint_figures
@@ -31,20 +30,16 @@ from tui.screens.overview.membership_panel import membership_status
 from tui.screens.overview.pictured_story import PicturedStory, highlighted_step, pictured_story
 from tui.screens.panels.followed import followed_copies
 from tui.screens.panels.ring_state import ring_state
-from tui.screens.panels.wrapping import wrap
 from tui.status.details.caption import explain_moment
-from tui.status.details.caption.moment import Caption
 from tui.status.details.key_copies import KeyCopies
-from tui.status.details.write_steps import condense
 from tui.view.memo import IdentityCache
-from tui.view.text_width import text_width
 
 _WIDTH_MIN: Final = 20
 _STEP_ROWS: Final = 5
 """Rows that the steps of a usual write need when they are condensed."""
-_CAPTION_ROWS: Final = 2
 _MESSAGES_FRAME_ROWS: Final = 2
 """The rows of the divider and of the lifelines' names."""
+_STORY_ROWS: Final = _MESSAGES_FRAME_ROWS + _STEP_ROWS + CAPTION_ROWS
 _RATES_FROM: Final = 20
 _LARGE_CARDS_FROM: Final = 32
 """Heights from which the panel shows the message rates, and larger cards."""
@@ -72,9 +67,11 @@ def _paint_columns(frame: Frame, scene: Scene, box: Box) -> None:
     if inner.width < _WIDTH_MIN or inner.height < 1 or not scene.view.nodes:
         return
     story = pictured_story(scene, copies)
-    layout = lay_out_columns(scene, inner, involved_nodes(copies, story))
-    caption = explain_moment(scene.view, scene.now, copies, story.stale_read)
-    lines = _caption_lines(caption, inner.width - 2)
+    layout = lay_out_columns(scene, inner, involved_nodes(copies, story), has_clients=True)
+    has_room = inner.height >= len(card_labels(scene, copies, 0)) + _STORY_ROWS
+    caption = story.caption if has_room else None
+    caption = caption or explain_moment(scene.view, scene.now, copies, story.stale_read)
+    lines = caption_lines(caption, inner.width - 2)
     figures = figure_rows(scene, layout)
     card_rows = len(card_labels(scene, copies, layout.gutter.width))
     if card_rows > inner.height:
@@ -90,7 +87,7 @@ def _paint_columns(frame: Frame, scene: Scene, box: Box) -> None:
         section = _messages_frame(scene, layout, story, box.width, messages.height)
         paste_with_click_targets(frame, section, 0, messages.y)
     if heights.caption:
-        _paint_caption(frame, caption, lines, text.inset(1, 0))
+        paint_caption(frame, caption, lines, text.inset(1, 0))
 
 
 def _paint_border(frame: Frame, scene: Scene, copies: KeyCopies, box: Box) -> None:
@@ -120,15 +117,15 @@ def _divide_height(
 ) -> _Heights:
     """Give rows to the cards, the caption and the write, and the remaining ones to the figures."""
     cards = card_rows + 2 * (height >= _LARGE_CARDS_FROM and card_rows > 2)
-    caption = max(_CAPTION_ROWS, caption_rows)
+    caption = max(CAPTION_ROWS, caption_rows)
     free = height - cards - caption - _MESSAGES_FRAME_ROWS
-    if free < _STEP_ROWS:
+    if height < cards + _STORY_ROWS:
         caption = caption_rows if height - cards > caption_rows + 1 else 0
         return _Heights(cards, max(0, min(figure_count, height - cards - caption)), 0, caption)
-    needed = max(_STEP_ROWS, len(condense(story.steps, _STEP_ROWS)))
+    needed = max(_STEP_ROWS, len(story.steps_for(_STEP_ROWS)))
     figures = min(figure_count, max(1, free - needed))
     spare = free - figures - needed
-    caption += spare > _STEP_ROWS - 1 and caption == _CAPTION_ROWS
+    caption += spare > _STEP_ROWS - 1 and caption == CAPTION_ROWS
     return _Heights(cards, figures, height - cards - figures - caption - _MESSAGES_FRAME_ROWS, caption)  # fmt: skip
 
 
@@ -142,43 +139,18 @@ def _messages_frame(
     scene: Scene, layout: ColumnLayout, story: PicturedStory, width: int, height: int
 ) -> Frame:
     """Return the rows from the divider to the last step. They change far less often than the rest."""
+    steps = story.steps_for(height - _MESSAGES_FRAME_ROWS)
     highlighted = highlighted_step(scene, story)
     conditions = tuple(ring_state(scene).conditions[column.nodes[0]] for column in layout.columns)
     appearance = scene.selected, scene.glyphs, scene.colour, width, height
-    key = layout, story.titles, highlighted, conditions, appearance
+    key = layout, steps, story.titles, highlighted, conditions, appearance
 
     def paint() -> Frame:
         frame, body = Frame(width, height), Box(1, 1, width - 2, height - 1)
-        role = "warn" if story.is_earlier else "muted"
-        paint_section(frame, "Messages", tab="flow", status=story.titles, status_role=role)
-        paint_lifelines(frame, scene, layout, body)
+        paint_section(frame, "Messages", tab="flow", status=story.titles, status_role="muted")
+        paint_lifelines(frame, scene, layout, body, steps)
         paint_walls(frame, scene, layout, body.y, body.height)
-        rows = body.split_top(1)[1]
-        paint_steps(frame, scene, layout, rows, condense(story.steps, rows.height), highlighted)
+        paint_steps(frame, scene, layout, body.split_top(1)[1], steps, highlighted)
         return frame
 
-    return _MESSAGES.get(story.steps, key, paint)
-
-
-@lru_cache(maxsize=16)
-def _caption_lines(caption: Caption, width: int) -> tuple[str, ...]:
-    """Return the longest wording that fits in two lines. Each sentence has its own line if it can."""
-    lines: list[str] = []
-    for sentences in caption.wordings:
-        if all(text_width(sentence) <= width for sentence in sentences):
-            return sentences
-        lines = wrap(" ".join(sentences), width, break_on_hyphens=False)
-        if len(lines) <= _CAPTION_ROWS:
-            break
-    return tuple(lines)
-
-
-def _paint_caption(frame: Frame, caption: Caption, lines: tuple[str, ...], box: Box) -> None:
-    """Write the caption at the bottom of `box`, with its term emphasized."""
-    role = {"plain": "accent", "muted": "accent"}.get(caption.tone, caption.tone)
-    for y, line in enumerate(lines, box.bottom - len(lines)):
-        frame.text(box.x, y, line)
-    words = "|".join(map(re.escape, (caption.term, *caption.term.split())))
-    for y, line in enumerate(lines, box.bottom - len(lines)):
-        for match in re.finditer(rf"\b(?:{words})\b", line) if y >= box.bottom - 2 else ():
-            frame.text(box.x + text_width(line[: match.start()]), y, match[0], role, bold=True)
+    return _MESSAGES.get(None, key, paint)

@@ -15,11 +15,13 @@ from tui.names import ScreenName
 from tui.scene import Scene
 from tui.screens.overview.cards import header_names_state
 from tui.screens.overview.columns import Column, ColumnLayout
+from tui.screens.overview.pictured_nodes import present_nodes
 from tui.screens.panels.followed import followed_copies
 from tui.screens.panels.members_table import hint_count
 from tui.screens.panels.parts import state_glyph
 from tui.screens.panels.ring_state import ring_state, short_node_labels
 from tui.status.details.key_detail import format_context
+from tui.status.details.pictures.model import Figure
 from tui.status.state.agreement import is_live
 from tui.status.state.masters import architecture_of
 from tui.status.state.sides import blocked_links
@@ -59,7 +61,7 @@ def _state_cell(scene: Scene, column: Column) -> StyledVariants:
     states = [ring_state(scene).states[name] for name in column.nodes]
     if not column.counts_others:
         state = states[0]
-        is_unnamed = state.cause and not header_names_state(scene, column)
+        is_unnamed = state.cause and not header_names_state(scene, present_nodes(scene), column)
         return (
             state.cause if is_unnamed else state.label,
         ), "muted" if state.healthy else state.theme_role
@@ -198,7 +200,8 @@ def figure_rows(scene: Scene, layout: ColumnLayout) -> list[FigureRow]:
     state, architecture = ring_state(scene), architecture_of(scene.view)
     nodes = scene.view.nodes.values()
     rows = [_VIEW] if len(state.states) > 1 else []
-    if not all(header_names_state(scene, column) for column in layout.columns):
+    pictured = layout.pictured_nodes(scene)
+    if not all(header_names_state(scene, pictured, column) for column in layout.columns):
         rows.insert(0, STATE_ROW)
     if _cut_links(scene):
         rows.append(CUTS_ROW)
@@ -228,6 +231,16 @@ def paint_figures(
                 frame.add_hitbox(x, y, text_width(text), 1, ScreenLink(row.link, column.nodes[0]))
         if row is _LOAD:
             _paint_load_history(frame, scene, layout, y)
+
+
+def paint_changes(frame: Frame, layout: ColumnLayout, figure: Figure, y: int) -> None:
+    """Draw the row that shows what a stage changed on each node."""
+    frame.text(layout.gutter.x, y, figure.label, "faint")
+    for column in layout.columns:
+        cell = figure.cells.get(column.nodes[0])
+        if cell is not None and not column.counts_others:
+            text = first_fitting(cell.texts, column.width)
+            frame.text(column.x + (column.width - text_width(text)) // 2, y, text, cell.role)
 
 
 def _paint_load_history(frame: Frame, scene: Scene, layout: ColumnLayout, y: int) -> None:

@@ -1,7 +1,8 @@
-"""The lower half of the Overview's columns: a lifeline for each node, and the steps of one write."""
+"""The lower half of the Overview's columns: a lifeline for each node, and the steps of a picture."""
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from itertools import pairwise
 from typing import Final
 
@@ -12,9 +13,8 @@ from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.messages.sequence_diagram import highlight_box
 from tui.screens.overview.cards import header_style
-from tui.screens.overview.columns import ColumnLayout
-from tui.screens.panels.ring_state import ring_state
-from tui.status.details.write_steps import Remark, Step
+from tui.screens.overview.columns import Column, ColumnLayout
+from tui.status.details.write_steps import Link, Remark, Step
 from tui.status.stories.sequence import CLIENT
 from tui.view.text_width import text_width
 
@@ -24,31 +24,57 @@ _TALL_FROM: Final = 18
 """Rows from which the steps are three rows apart, instead of at most two."""
 
 
-def paint_lifelines(frame: Frame, scene: Scene, layout: ColumnLayout, box: Box) -> None:
-    """Draw the names in the first row of `box`, and the lifelines below them."""
+def paint_lifelines(
+    frame: Frame,
+    scene: Scene,
+    layout: ColumnLayout,
+    box: Box,
+    steps: Sequence[Step],
+    *,
+    names: bool = True,
+) -> None:
+    """Draw the names in the first row of `box`, and the lifelines below them. Each side on which
+    the steps have a client gets a lifeline for that client.
+    """
     thread = intern_style(CellStyle("thread"))
-    x = _client_x(layout)
-    left = max(box.x, x - len(_CLIENT_LABEL) // 2)
-    frame.text(left, box.y, _CLIENT_LABEL, "title", bg="done.bg", bold=True)
-    frame.vertical_line(x, box.y + 1, box.height - 1, "│", thread)
-    states = ring_state(scene).states
+    calls = [link for step in steps for link in step.links if CLIENT in link[:2]]
+    for x in {_client_x(layout, link) for link in calls}:
+        _paint_client_name(frame, layout, x, box if names else box._replace(y=box.y + 1))
+        frame.vertical_line(x, box.y + 2 - names, box.height - 2 + names, "│", thread)
+    nodes = layout.pictured_nodes(scene)
     for column in layout.columns:
-        label = first_fitting([f" {column.label} "], column.width) or fit(
-            column.label, column.width
-        )
-        style = header_style(scene, column)
-        left = column.centre - text_width(label) // 2
-        frame.text(left, box.y, label, style.fg, bg=style.bg, bold=True)
-        is_down = not column.counts_others and states[column.nodes[0]].condition == "down"
+        is_down = not column.counts_others and nodes.states[column.nodes[0]].condition == "down"
         is_selected = not column.counts_others and column.nodes[0] == scene.selected
         ink = intern_style(CellStyle("selection")) if is_selected else thread
         frame.vertical_line(column.centre, box.y + 1, box.height - 1, "╎" if is_down else "│", ink)
-        if not column.counts_others:
-            frame.add_hitbox(left, box.y, text_width(label), 1, column.nodes[0])
+        if names:
+            _paint_name(frame, column, box.y, header_style(scene, nodes, column))
 
 
-def _client_x(layout: ColumnLayout) -> int:
-    return layout.gutter.x + (1 if layout.gutter.width < 12 else len(_CLIENT_LABEL) // 2)
+def _paint_name(frame: Frame, column: Column, y: int, style: CellStyle) -> None:
+    label = first_fitting([f" {column.label} "], column.width) or fit(column.label, column.width)
+    left = column.centre - text_width(label) // 2
+    frame.text(left, y, label, style.fg, bg=style.bg, bold=True)
+    if not column.counts_others:
+        frame.add_hitbox(left, y, text_width(label), 1, column.nodes[0])
+
+
+def _paint_client_name(frame: Frame, layout: ColumnLayout, x: int, row: Box) -> None:
+    start = max([row.x, *(wall + 1 for wall in layout.walls if wall < x)])
+    end = min(column.centre for column in layout.columns if column.centre > x) - 2
+    label = first_fitting([_CLIENT_LABEL, _CLIENT_LABEL.strip(), "cl"], end - start)
+    frame.text(max(start, x - len(label) // 2), row.y, label, "title", bg="done.bg", bold=True)
+
+
+def _client_x(layout: ColumnLayout, call: Link) -> int:
+    """Return the position of a client, which stands on the side of the node that it calls."""
+    node = call.target if call.source == CLIENT else call.source
+    centre = next((column.centre for column in layout.columns if node in column.nodes), 0)
+    walls = [x for x in layout.walls if x < centre]
+    if not walls:
+        return layout.gutter.x + (1 if layout.gutter.width < 12 else len(_CLIENT_LABEL) // 2)
+    lane = min(column.x for column in layout.columns if column.x > walls[-1]) - walls[-1]
+    return walls[-1] + max(1, lane // 3)
 
 
 def paint_steps(
@@ -67,21 +93,77 @@ def paint_steps(
     spacing = max(1, min(2 + (box.height >= _TALL_FROM), (box.height + 1) // len(steps)))
     top = box.y + min(1, box.height - (len(steps) - 1) * spacing - 1)
     positions = {name: column.centre for column in layout.columns for name in column.nodes}
-    positions[CLIENT] = _client_x(layout)
     for index, step in enumerate(steps):
         row = box._replace(y=top + index * spacing, height=1)
-        _paint_step(frame, scene, row, _with_own_tick(scene, step), positions, layout.walls)
+        for link in step.links:
+            if CLIENT in link[:2]:
+                positions[CLIENT] = _client_x(layout, link)
+        step = _with_own_tick(scene, step)
+        if not any(CLIENT in link[:2] for each in steps for link in each.links):
+            row = _paint_margin(frame, layout, row, step)
+        if step.marks:
+            _paint_marks(frame, layout, row, step.marks)
+        elif step.note:
+            _paint_note(frame, layout, row, step)
+        else:
+            _paint_step(frame, scene, row, step, positions, layout.walls)
+        row = box._replace(y=row.y, height=1)
         if index == highlighted:
-            frame.text(row.x, row.y, SETS[scene.glyphs].here, "selection", bold=True)
+            if not (step.margin and layout.gutter.x == row.x):
+                frame.text(row.x, row.y, SETS[scene.glyphs].here, "selection", bold=True)
             highlight_box(frame, row)
 
 
 def _with_own_tick(scene: Scene, step: Step) -> Step:
     """Return the step with the tick of the glyph set, which the cards use too."""
-    if step.remark is None:
+    tick = SETS[scene.glyphs].yes
+    if tick == "✓":
         return step
-    labels = tuple(label.replace("✓", SETS[scene.glyphs].yes) for label in step.remark.labels)
-    return step._replace(remark=step.remark._replace(labels=labels))
+
+    def translate(labels: tuple[str, ...]) -> tuple[str, ...]:
+        return tuple(label.replace("✓", tick) for label in labels)
+
+    remark = step.remark and step.remark._replace(labels=translate(step.remark.labels))
+    marks = tuple(mark._replace(labels=translate(mark.labels)) for mark in step.marks)
+    return step._replace(remark=remark, marks=marks, note=translate(step.note))
+
+
+def _paint_margin(frame: Frame, layout: ColumnLayout, row: Box, step: Step) -> Box:
+    """Write a step's time and stage to the left of the lifelines, and return the rest of the row."""
+    first = layout.columns[0]
+    is_marked = any(mark.node in first.nodes for mark in step.marks)
+    end = first.x if is_marked else first.centre
+    text = first_fitting(step.margin, end - layout.gutter.x - 1)
+    if not text:
+        return row
+    right = frame.text(layout.gutter.x, row.y, text, "faint")
+    return row.split_left(right - row.x)[1]
+
+
+def _paint_marks(frame: Frame, layout: ColumnLayout, row: Box, marks: Sequence[Remark]) -> None:
+    """Draw each mark on its node's lifeline. The column of the remaining nodes counts its marks."""
+    for column in layout.columns:
+        own = [mark for mark in marks if mark.node in column.nodes]
+        if not own:
+            continue
+        labels, width = own[0].labels, column.width
+        if column.counts_others:
+            labels = f"{len(own)} nodes", f"×{len(own)}"
+        elif len(marks) == 1:  # A single mark can cover the neighbouring lifelines.
+            start, end = _free_range(row, range(column.centre, column.centre + 1), layout.walls)
+            width = max(width, 2 * min(column.centre - start, end - column.centre))
+        label = first_fitting(labels, width) or fit(labels[-1], width)
+        label = first_fitting([f" {label} ", label], width)
+        x = column.centre - text_width(label) // 2
+        frame.text(x, row.y, label, "badge", bg=own[0].role, bold=True)
+
+
+def _paint_note(frame: Frame, layout: ColumnLayout, row: Box, step: Step) -> None:
+    """Write a text across the lifelines, as close to their middle as the row allows."""
+    label = first_fitting(step.note, row.width - 3) or fit(step.note[-1], row.width - 3)
+    width = text_width(label) + 2
+    x = (layout.columns[0].centre + layout.columns[-1].centre - width + 1) // 2
+    frame.text(max(row.x + 1, min(x, row.right - width)), row.y, f" {label} ", step.role)
 
 
 def _paint_step(
@@ -93,7 +175,8 @@ def _paint_step(
     walls: tuple[int, ...],
 ) -> None:
     links = [link for link in step.links if link.source in positions and link.target in positions]
-    ends = [positions[name] for link in links for name in (link.source, link.target)]
+    spans = [_span_of(link, positions, walls) for link in links]
+    ends = [x for span in spans for x in span]
     if not ends:
         if step.remark is not None and step.remark.node in positions:
             x = positions[step.remark.node]
@@ -102,9 +185,8 @@ def _paint_step(
     left, right = min(ends), max(ends)
     shaft = "─" if not step.is_reply else "." if scene.glyphs == "ascii" else "╌"
     frame.text(left + 1, row.y, shaft * (right - left - 1), step.role)
-    marks = {left, right}
-    for link in links:
-        start, end = positions[link.source], positions[link.target]
+    marks = {left, right}.difference(walls)
+    for link, (start, end) in zip(links, spans, strict=True):
         if start == end:  # Both nodes share the column of the remaining nodes.
             continue
         head_x, head = (end - 1, "▶") if end > start else (end + 1, "◀")
@@ -112,16 +194,46 @@ def _paint_step(
         frame.text(head_x, row.y, head, "bad" if link.ending == "lost" else step.role, bold=True)
         if left < start < right:
             frame.text(start, row.y, "┼", step.role)
+        if left < end < right and step.at:
+            frame.text(end, row.y, "│", "thread")
         marks |= {start, head_x}
     room = max(left - row.x - 2, row.right - right - 1)
     decision = step.remark if step.remark is not None and step.remark.is_decision else None
     if decision is not None and not first_fitting(decision.labels, room - _BADGE_PADDING):
         both = [f"{step.labels[-1]}  {label}" for label in decision.labels]
         step = step._replace(labels=(*both, *step.labels), remark=None)
-    points_left = positions[links[0].source] == right
+    points_left = spans[0][1] == left if step.at else spans[0][0] == right
+    if step.at and len({link.source for link in links}) == 1 < len(links):
+        _paint_label_at_source(frame, row, step, positions[links[0].source], sorted(marks))
+        return
     left, right = _paint_label(frame, row, step, sorted(marks), walls, points_left=points_left)
-    if step.remark is not None:
-        _paint_remark(frame, row, step.remark, range(left, right), walls)
+    if step.remark is None:
+        return
+    if step.at and step.remark.node in positions:  # Beside the other end, it would name that node.
+        is_left = positions[step.remark.node] == min(ends)
+        row = row._replace(width=right - row.x) if is_left else row.split_left(left - 2 - row.x)[1]
+    _paint_remark(frame, row, step.remark, range(left, right), walls)
+
+
+def _span_of(link: Link, positions: dict[NodeId, int], walls: tuple[int, ...]) -> tuple[int, int]:
+    """Return the start and the end of an arrow. A message that the split dropped ends at the wall."""
+    start, end = positions[link.source], positions[link.target]
+    crossed = [x for x in walls if min(start, end) < x < max(start, end)]
+    if link.ending == "lost" and crossed:
+        return start, min(crossed) if end > start else max(crossed)
+    return start, end
+
+
+def _paint_label_at_source(frame: Frame, row: Box, step: Step, x: int, marks: list[int]) -> None:
+    """Write the label of one node's messages to several nodes on the sender's lifeline. Between two
+    receivers, it would seem to be a message from one of them to the other.
+    """
+    start = max((mark + 1 for mark in marks if mark < x), default=row.x + 1)
+    end = min((mark for mark in marks if mark > x), default=row.right)
+    label = first_fitting(step.labels, end - start) or fit(step.labels[-1], end - start)
+    label = first_fitting([f" {label} ", label], end - start)
+    left = max(start, min(x - text_width(label) // 2, end - text_width(label)))
+    frame.text(left, row.y, label, "badge", bg=step.role, bold=True)
 
 
 def _paint_label(
@@ -138,6 +250,8 @@ def _paint_label(
     """
     left, right = marks[0], marks[-1] + 1
     gaps = [(after - before - 1, before + 1) for before, after in pairwise(marks)]
+    if step.at and len(step.links) > 1:  # Between two senders, the label would seem to link them.
+        gaps = [gaps[0] if points_left else gaps[-1]] if gaps else []
     length, start = max(gaps, key=lambda gap: gap[0], default=(0, left))
     is_bold = not step.is_reply or step.links[0].target == CLIENT
     if label := first_fitting(step.labels, length - 2):

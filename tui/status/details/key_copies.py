@@ -26,6 +26,7 @@ from tui.status.details.key_writes import (
 )
 from tui.status.state.coverage import most_common_ring
 from tui.status.state.system import has_left
+from tui.view.episodes.model import ClusterSnapshot
 from tui.view.followed_key import FollowedKey, ObservedCopy, includes
 from tui.view.format import StatusLine, Tone, joined, singular_or_plural
 from tui.view.memo import IdentityCache
@@ -138,11 +139,6 @@ def key_copies(view: ClusterView, key: str, now: int) -> KeyCopies:
     paused = tuple(n.name for n in view.nodes.values() if n.process == "paused")
     exited = tuple(n.name for n in view.nodes.values() if n.process == "gone" or n.departed)
     departed = tuple(name for name in exited if has_left(view, name))
-    arrived = tuple(
-        name
-        for name, copy in followed.copies.items()
-        if copy.caught_up_at and now - copy.caught_up_at < ARRIVAL_US
-    )
     situation = _Situation(
         key,
         names,
@@ -150,9 +146,34 @@ def key_copies(view: ClusterView, key: str, now: int) -> KeyCopies:
         stopped=paused + exited,
         paused=paused,
         departed=departed,
-        arrived=arrived,
+        arrived=_recent_arrivals(followed, now),
     )
     return _cache.get(followed, situation, lambda: _compare_copies(followed, situation))
+
+
+def snapshot_copies(snapshot: ClusterSnapshot, key: str) -> KeyCopies:
+    """Return what each node stored at the time of a snapshot, if `key` was followed then."""
+    followed, nodes = snapshot.followed, snapshot.nodes
+    if not key or key != followed.key:
+        return NO_COPIES
+    situation = _Situation(
+        key,
+        names=tuple(node.name for node in nodes),
+        owners=tuple(node.name for node in nodes if node.is_replica),
+        stopped=tuple(node.name for node in nodes if node.process in ("paused", "gone")),
+        paused=tuple(node.name for node in nodes if node.process == "paused"),
+        departed=tuple(node.name for node in nodes if node.word == "left"),
+        arrived=_recent_arrivals(followed, snapshot.at),
+    )
+    return _cache.get(followed, situation, lambda: _compare_copies(followed, situation))
+
+
+def _recent_arrivals(followed: FollowedKey, now: int) -> tuple[NodeId, ...]:
+    return tuple(
+        name
+        for name, copy in followed.copies.items()
+        if copy.caught_up_at and now - copy.caught_up_at < ARRIVAL_US
+    )
 
 
 class _Situation(Struct, frozen=True):

@@ -50,6 +50,14 @@ class Step(NamedTuple):
     role: str = ""
     is_reply: bool = False
     remark: Remark | None = None
+    marks: tuple[Remark, ...] = ()
+    """The same decision of several nodes, for a row without an arrow."""
+    note: tuple[str, ...] = ()
+    """Variants of a text across the lifelines, for a row without an arrow."""
+    at: int = 0
+    """The time of the row's first fact, if it belongs to the picture of a stage."""
+    margin: tuple[str, ...] = ()
+    """Variants of the text to the left of the lifelines."""
 
 
 def steps_of(

@@ -143,10 +143,13 @@ def reflects_current_state(trace: CausalTrace, view: ClusterView) -> bool:
     return max(changes, default=0) <= trace.began
 
 
-def earlier_period_label(trace: CausalTrace, view: ClusterView, now: int) -> str:
-    """Return a label such as "before the split" if the cluster's state has changed since a trace
-    began. Return an empty string otherwise.
-    """
+def precedes_fault_or_repair(trace: CausalTrace, view: ClusterView, now: int) -> bool:
+    """Return whether a fault, a repair or a node's return has happened since a trace began."""
+    returns = (incident.stage("back").began for incident in view.incidents if incident.confirmed)
+    return bool(_fault_label(trace, view, now)) or any(trace.began < at <= now for at in returns)
+
+
+def _fault_label(trace: CausalTrace, view: ClusterView, now: int) -> str:
     for incident in reversed(view.incidents):
         if trace.began < incident.began <= now and incident.confirmed:
             return "before the split" if incident.sides else "before the fault"
@@ -157,6 +160,15 @@ def earlier_period_label(trace: CausalTrace, view: ClusterView, now: int) -> str
             return "before the repair"
         if mark.kind == "fault":  # This includes harmless commands, such as adding a node.
             return "before the change"
+    return ""
+
+
+def earlier_period_label(trace: CausalTrace, view: ClusterView, now: int) -> str:
+    """Return a label such as "before the split" if the cluster's state has changed since a trace
+    began. Return an empty string otherwise.
+    """
+    if label := _fault_label(trace, view, now):
+        return label
     if trace.subject != "operation":
         return ""  # The remaining changes are the consequences of a failure detection.
     changes = [(at, label) for at, label in _automatic_changes(view) if trace.began < at <= now]

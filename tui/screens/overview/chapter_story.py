@@ -1,0 +1,138 @@
+"""Combines the pictures of a chapter's stages into the rows and the caption of one picture."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final, NamedTuple
+
+from cluster.analysis.incidents.model import Incident, IncidentStage
+from tui.scene import Scene
+from tui.screens.overview.chapters import CHAPTER_STAGES, Chapter, ChapterKind
+from tui.screens.panels.followed import highlighted_key
+from tui.screens.panels.stages import incident_stages, stage_titles
+from tui.status.details.caption.moment import Caption
+from tui.status.details.pictures import join_or_drain_picture, stage_picture
+from tui.status.details.pictures.model import StagePicture
+from tui.status.details.write_steps import Step, condense
+from tui.view.format import duration
+
+_IMPORTANCE: Final = (
+    "returned", "rebuilt", "promoted", "hints", "dead", "suspected", "silent", "back",
+    "trees clean", "one view",
+)  # fmt: skip
+"""The order in which stages get rows, and in which they provide a chapter's caption."""
+_DETAIL_LEVELS: Final = 4
+_TITLES: Final[dict[ChapterKind, tuple[str, str]]] = {
+    "detection": ("how the others found out about {node}", "how the nodes found out"),
+    "failover": ("the failover from {node}", "the failover"),
+    "hints": ("the hints for {node}", "the hints"),
+    "rebuild": ("the rebuild without {node}", "the rebuild"),
+    "return": ("the return of {node}", "after the heal"),
+    "join": ("the join of {node}", "the join"),
+    "drain": ("the drain of {node}", "the drain"),
+}
+"""The title of each chapter about one node, and of each chapter about the network."""
+
+
+class Section(NamedTuple):
+    """The rows of one stage, with their times in the margin."""
+
+    steps: tuple[Step, ...]
+    brief_steps: tuple[Step, ...]
+    rank: int
+    """The most important section has the lowest rank."""
+
+
+class ChapterStory(NamedTuple):
+    sections: tuple[Section, ...]
+    caption: Caption
+    titles: tuple[str, ...]
+
+
+def chapter_story(scene: Scene, chapter: Chapter) -> ChapterStory | None:
+    """Return the story of a chapter, or None if none of its stages was observed."""
+    source, key = chapter.source, highlighted_key(scene)
+    if not isinstance(source, Incident):
+        picture = join_or_drain_picture(scene.view, source, key)
+        section = section_of(picture, source.began, "", 0)
+        return ChapterStory((section,), picture.caption, _titles(chapter, source.subject))
+    stages = [each for each in incident_stages(scene, source) if _is_part_of(chapter, source, each)]
+    pictures = [stage_picture(scene.view, source, stage, key) for stage in stages]
+    if not any(picture.is_observed for picture in pictures):
+        return None
+    sections: list[Section] = []
+    for stage, title, picture in zip(stages, stage_titles(scene, stages), pictures, strict=True):
+        sections.append(section_of(picture, source.began, title, _rank(stage, picture)))
+    leading = min(range(len(sections)), key=lambda index: sections[index].rank)
+    subject = "" if source.sides else source.subject
+    return ChapterStory(tuple(sections), pictures[leading].caption, _titles(chapter, subject))
+
+
+def _is_part_of(chapter: Chapter, incident: Incident, stage: IncidentStage) -> bool:
+    if stage.name not in CHAPTER_STAGES[chapter.kind] or not stage.began or stage.skipped:
+        return False
+    is_after_return = bool(incident.stage("back").began)
+    return stage.name != "one view" or is_after_return == (chapter.kind == "return")
+
+
+def _rank(stage: IncidentStage, picture: StagePicture) -> int:
+    """Rank a stage. What happened to the user's data comes first, and a stage without work last."""
+    rank = _IMPORTANCE.index(stage.name)
+    if picture.shows_key or (stage.name == "one view" and picture.caption.tone != "good" and stage.ended):  # fmt: skip
+        return rank - len(_IMPORTANCE)
+    has_work = any(step.links or step.marks for step in picture.steps) or stage.name == "rebuilt"
+    return rank if has_work else rank + len(_IMPORTANCE)
+
+
+def _titles(chapter: Chapter, subject: str) -> tuple[str, ...]:
+    about_node, about_network = _TITLES[chapter.kind]
+    title = about_node.format(node=subject) if subject else about_network
+    short = "the return" if chapter.kind == "return" and subject else about_network
+    return f"{title}, slowed down", title, short
+
+
+def section_of(picture: StagePicture, began: int, title: str, rank: int) -> Section:
+    """Return a picture's rows with their times since `began`. The first row also has the title."""
+    steps = _with_margins(picture.steps, began, title)
+    return Section(steps, _with_margins(picture.brief_steps, began, title), rank)
+
+
+def _with_margins(steps: Sequence[Step], began: int, title: str) -> tuple[Step, ...]:
+    rows: list[Step] = []
+    previous = ""
+    for step in steps:
+        offset = _offset_text(step.at - began) if step.at else ""
+        margin = (offset,) if offset and offset != previous else ()
+        if title and not rows:
+            margin = f"{offset} {title}".lstrip(), title, *margin
+        rows.append(step._replace(margin=margin))
+        previous = offset or previous
+    return tuple(rows)
+
+
+def _offset_text(span_us: int) -> str:
+    seconds = max(0, span_us) / 1_000_000
+    return f"+{seconds:.2f} s" if seconds < 100 else f"+{duration(span_us)}"
+
+
+def fit_sections(sections: Sequence[Section], rows: int) -> tuple[Step, ...]:
+    """Return at most `rows` rows. Every stage gets one row before any stage gets all of its rows."""
+    chosen: dict[int, tuple[Step, ...]] = {}
+    by_rank = sorted(range(len(sections)), key=lambda index: sections[index].rank)
+    for level in range(_DETAIL_LEVELS):
+        for index in by_rank:
+            free = rows - sum(len(steps) for other, steps in chosen.items() if other != index)
+            steps = _forms(sections[index], free)[level]
+            is_more = len(steps) > len(chosen.get(index, ())) or level == _DETAIL_LEVELS - 1
+            if is_more and len(steps) <= free:
+                chosen[index] = steps
+    return tuple(step for index in sorted(chosen) for step in chosen[index])
+
+
+def _forms(section: Section, rows: int) -> tuple[tuple[Step, ...], ...]:
+    """Return a section's rows at each level of detail, the shortest first."""
+    steps = section.steps
+    if any(step.is_reply for step in steps):  # Only a write's rows can be merged without a count.
+        steps = condense(steps, rows)
+    without_notes = (*steps[:1], *(step for step in steps[1:] if not step.note))
+    return section.brief_steps[:1], section.brief_steps, without_notes, steps

@@ -1,0 +1,136 @@
+"""Decides which part of an incident the Overview shows.
+
+Most stages take less than a second, so the Overview combines neighbouring stages into a chapter, and
+shows each chapter for at least `HOLD_US`. A chapter that becomes due in that time waits for its turn.
+A new fault and the user's own operation don't wait, and they cancel the waiting chapters.
+
+The choice depends only on the view and the time, so a replay shows the same chapters.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final, Literal, NamedTuple
+
+from cluster.analysis.incidents.model import Incident, StageName
+from cluster.config import SECOND
+from tui.scene import Scene
+from tui.screens.panels.stages import incident_stages
+from tui.status.state.masters import architecture_of
+from tui.view.episodes.model import EpisodeId
+
+HOLD_US: Final = 4 * SECOND
+_RESULT_US: Final = 1_500_000
+"""Time for which a chapter stays after its last stage has ended."""
+_RUNNING_US: Final = 15 * SECOND
+"""Longest time for which a chapter's unfinished stages keep a newer write from being shown."""
+_HINTS_AFTER_US: Final = 6 * SECOND
+"""Time after a fault at which the hints are counted, unless the followed key has been written."""
+_SAME_FAULT_US: Final = SECOND
+"""Largest difference between the time of a fault's mark and the start of its chapter."""
+_INCIDENTS_MAX: Final = 8
+
+ChapterKind = Literal["detection", "failover", "hints", "rebuild", "return", "join", "drain"]
+CHAPTER_STAGES: Final[dict[ChapterKind, tuple[StageName, ...]]] = {
+    "detection": ("silent", "suspected", "dead"),
+    "failover": ("promoted",),
+    "hints": ("hints",),
+    "rebuild": ("rebuilt", "one view"),
+    "return": ("back", "returned", "trees clean", "one view"),
+}
+
+
+class Chapter(NamedTuple):
+    kind: ChapterKind
+    due: int
+    ended: int
+    """The end of the chapter's last stage, or 0 while a stage is running."""
+    source: Incident | EpisodeId
+    """An incident, or the episode of a join or a drain."""
+    shown_at: int = 0
+
+    @property
+    def starts_with_fault(self) -> bool:
+        return self.kind in ("detection", "join", "drain")
+
+
+def current_chapter(scene: Scene, operation_at: int) -> Chapter | None:
+    """Return the latest chapter that has had its turn, or None if something has replaced it.
+    `operation_at` is the start of the user's latest operation, or 0.
+    """
+    chapters = sorted(_chapters(scene), key=lambda chapter: chapter.due)
+    if not chapters:
+        return None
+    interrupted_at = max(operation_at, _latest_other_fault(scene, chapters))
+    due = [each for each in chapters if interrupted_at < each.due <= scene.now]
+    faults = [index for index, each in enumerate(due) if each.starts_with_fault]
+    current: Chapter | None = None
+    for chapter in due[max(faults, default=0) :]:
+        shown_at = chapter.due
+        if current is not None:
+            shown_at = max(shown_at, current.shown_at + _hold_us(scene))
+        elif operation_at and not chapter.starts_with_fault and chapter.kind != "return":
+            shown_at = max(shown_at, operation_at + _hold_us(scene))
+        if shown_at > scene.now:
+            break
+        current = chapter._replace(shown_at=shown_at)
+    return current
+
+
+def is_held(scene: Scene, chapter: Chapter) -> bool:
+    """Return whether a chapter must stay, even if there is a newer write to show."""
+    if scene.now < chapter.shown_at + _hold_us(scene):
+        return True
+    if chapter.ended:
+        return scene.now < chapter.ended + _RESULT_US
+    return chapter.kind == "hints" or scene.now < chapter.due + _RUNNING_US
+
+
+def _hold_us(scene: Scene) -> int:
+    speed = scene.simulated.speed if scene.simulated is not None else 1.0
+    return int(HOLD_US * max(1.0, speed))
+
+
+def _latest_other_fault(scene: Scene, chapters: list[Chapter]) -> int:
+    """Return the time of the latest fault that has no chapter, such as a cut link, or 0."""
+    starts = [each.due for each in chapters if each.starts_with_fault]
+    for mark in reversed(scene.view.marks):
+        if mark.kind == "fault" and mark.at <= scene.now:
+            return 0 if any(abs(mark.at - at) <= _SAME_FAULT_US for at in starts) else mark.at
+    return 0
+
+
+def _chapters(scene: Scene) -> Iterator[Chapter]:
+    view = scene.view
+    for incident in view.incidents[-_INCIDENTS_MAX:]:
+        yield from _incident_chapters(scene, incident)
+    for episode_id in view.episodes.ids:
+        if episode_id.kind == "join" or episode_id.kind == "drain":
+            episode = view.episodes.find(episode_id)
+            ended = episode.ended if episode is not None else 0
+            yield Chapter(episode_id.kind, episode_id.began, ended, episode_id)
+
+
+def _incident_chapters(scene: Scene, incident: Incident) -> Iterator[Chapter]:
+    dead, hints = incident.stage("dead"), incident.stage("hints")
+    rebuilt, back = incident.stage("rebuilt"), incident.stage("back")
+    detected_at = dead.ended or back.began or incident.ended
+    if incident.is_network_wide:
+        detected_at = incident.stage("suspected").began
+    yield Chapter("detection", incident.began, detected_at, incident)
+    architecture = architecture_of(scene.view)
+    if architecture in ("failover", "majority") and incident.stage("suspected").began:
+        for stage in incident_stages(scene, incident):
+            if stage.name == "promoted" and stage.began and not stage.overtaken:
+                due = stage.ended or dead.began
+                yield from [Chapter("failover", due, stage.ended, incident)] if due else []
+    is_written = scene.view.followed.written_at > incident.began
+    if hints.began and not is_written:
+        due = max(hints.began, incident.began + _HINTS_AFTER_US)
+        if due < (hints.ended or due + 1):
+            yield Chapter("hints", due, hints.ended, incident)
+    if rebuilt.began and architecture == "masterless":
+        yield Chapter("rebuild", rebuilt.began, rebuilt.ended, incident)
+    is_denied = incident.false_alarm and incident.stage("suspected").began
+    if back.began and (not is_denied or incident.stage("returned").began):
+        yield Chapter("return", back.began, incident.ended, incident)

@@ -1,0 +1,52 @@
+"""The nodes that the columns show: the present ones, or those of a snapshot."""
+
+from __future__ import annotations
+
+from typing import NamedTuple, cast
+
+from cluster.values.members import NodeId
+from tui.scene import Scene
+from tui.screens.panels.ring_state import ring_state
+from tui.status.state.masters import master_role
+from tui.status.state.node_states import Cause, NodeState, StateName
+from tui.view.episodes.model import ClusterSnapshot, MasterRole
+
+
+class PicturedNodes(NamedTuple):
+    states: dict[NodeId, NodeState]
+    sides: list[list[NodeId]]
+    """The nodes on each side of a split, from left to right. Empty without a split."""
+    roles: dict[NodeId, MasterRole] | None = None
+    """None for the present, whose roles are looked up only for the nodes that have a column."""
+    is_known: bool = True
+    """False if the states at the pictured time weren't observed, so that only the names are shown."""
+
+    def role_of(self, scene: Scene, name: NodeId) -> MasterRole:
+        if self.roles is not None:
+            return self.roles.get(name, "")
+        node = scene.view.nodes.get(name)
+        return master_role(scene.view, node, scene.now) if node is not None else ""
+
+
+def present_nodes(scene: Scene) -> PicturedNodes:
+    state = ring_state(scene)
+    return PicturedNodes(state.states, state.sides)
+
+
+def unobserved_nodes(scene: Scene) -> PicturedNodes:
+    states = dict.fromkeys(ring_state(scene).states, NodeState("alive", 0, 0))
+    return PicturedNodes(states, [], {}, is_known=False)
+
+
+def snapshot_nodes(snapshot: ClusterSnapshot) -> PicturedNodes:
+    states: dict[NodeId, NodeState] = {}
+    for node in snapshot.nodes:
+        word, cause = cast("StateName", node.word), cast("Cause", node.cause)
+        states[node.name] = NodeState(word, 0, 0, cut_off=node.cut_off, cause=cause)
+    order = list(states)
+    sides = [[name for name in order if name in side] for side in snapshot.sides]
+    sides = sorted(filter(None, sides), key=lambda side: order.index(side[0]))
+    if sides:
+        sides[-1] += [name for name in states if not any(name in side for side in sides)]
+    roles: dict[NodeId, MasterRole] = {node.name: node.role for node in snapshot.nodes}
+    return PicturedNodes(states, sides, roles)

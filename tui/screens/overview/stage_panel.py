@@ -1,0 +1,82 @@
+"""Draws one stage of an incident in the Overview's columns, with the cards as they were at its end."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from cluster.analysis.incidents.model import Incident, StageName
+from tui.draw.frame import Frame
+from tui.draw.panel import Box
+from tui.scene import Scene
+from tui.screens.overview.caption import caption_lines, paint_caption
+from tui.screens.overview.cards import card_labels, paint_cards
+from tui.screens.overview.chapter_story import fit_sections, section_of
+from tui.screens.overview.columns import lay_out_columns
+from tui.screens.overview.columns_panel import involved_nodes, paint_walls
+from tui.screens.overview.figures import paint_changes
+from tui.screens.overview.lifelines import paint_lifelines, paint_steps
+from tui.screens.overview.pictured_nodes import (
+    PicturedNodes,
+    present_nodes,
+    snapshot_nodes,
+    unobserved_nodes,
+)
+from tui.screens.overview.pictured_story import PicturedStory
+from tui.screens.panels.followed import followed_copies, highlighted_key
+from tui.screens.panels.stages import incident_stages
+from tui.status.details.key_copies import NO_COPIES, KeyCopies, snapshot_copies
+from tui.status.details.pictures import stage_picture
+from tui.status.details.pictures.model import StagePicture
+
+_WIDTH_MIN: Final = 20
+_STEP_ROWS_MIN: Final = 2
+_LARGE_CARDS_FROM: Final = 22
+"""Height from which the cards are larger."""
+
+
+def paint_stage_picture(
+    frame: Frame, scene: Scene, box: Box, incident: Incident, name: StageName
+) -> None:
+    """Draw the cards, the messages and the caption of a stage that has begun."""
+    stage = next((each for each in incident_stages(scene, incident) if each.name == name), None)
+    if stage is None or box.width < _WIDTH_MIN or box.height < 1:
+        return
+    picture = stage_picture(scene.view, incident, stage, highlighted_key(scene))
+    nodes, copies = _cards_of(scene, picture, is_running=not stage.ended)
+    lines = caption_lines(picture.caption, box.width - 2)
+    if box.height <= len(lines) + _STEP_ROWS_MIN:
+        paint_caption(frame, picture.caption, lines[: box.height], box.inset(1, 0))
+        return
+    box, text = box.split_bottom(len(lines))
+    paint_caption(frame, picture.caption, lines, text.inset(1, 0))
+    story = PicturedStory(picture.steps)
+    involved = [*incident.subjects[:1], *involved_nodes(copies, story)]
+    layout = lay_out_columns(scene, box, involved, nodes, has_clients=story.has_client)
+    card_rows = len(card_labels(scene, copies, layout.gutter.width))
+    card_rows += 2 * (box.height >= _LARGE_CARDS_FROM and card_rows > 2)
+    figure = picture.figure if picture.figure is not None and picture.figure.cells else None
+    head_rows = card_rows + (figure is not None)
+    if not nodes.is_known or box.height < head_rows + _STEP_ROWS_MIN:
+        card_rows, head_rows, figure = 0, 1, None
+    rows = box.split_top(head_rows)[1]
+    steps = fit_sections([section_of(picture, incident.began, "", 0)], rows.height)
+    # The cards name the columns, so the row of names stays visible only in the gutter and the lanes.
+    names_y = rows.y - 1
+    paint_lifelines(frame, scene, layout, box.split_top(names_y - box.y)[1], steps, names=not card_rows)  # fmt: skip
+    if card_rows:
+        paint_cards(frame, scene, layout, copies, box._replace(height=card_rows))
+    if figure is not None:
+        paint_changes(frame, layout, figure, box.y + card_rows)
+    paint_walls(frame, scene, layout, box.y, box.height)
+    paint_steps(frame, scene, layout, rows, steps, None)
+
+
+def _cards_of(
+    scene: Scene, picture: StagePicture, *, is_running: bool
+) -> tuple[PicturedNodes, KeyCopies]:
+    if is_running:
+        return present_nodes(scene), followed_copies(scene)
+    if picture.snapshot is None:
+        return unobserved_nodes(scene), NO_COPIES
+    copies = snapshot_copies(picture.snapshot, highlighted_key(scene))
+    return snapshot_nodes(picture.snapshot), copies

@@ -1,0 +1,63 @@
+"""The pictures of the recovery stages: which nodes did a stage's work, and with which messages.
+
+A picture is derived from an incident's episode (`tui.view.episodes`), and has only what the nodes
+reported. It follows one example, which is the followed key wherever the key's copies confirm that,
+and it counts the rest. It has no size, so the Overview, the Recovery tab, lessons and the story list
+can all draw it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Final
+
+from cluster.analysis.incidents.model import Incident, IncidentStage, StageName
+from tui.status.details.pictures import detection, hints, masters, partitions, rejoin
+from tui.status.details.pictures.model import Stage, StagePicture
+from tui.status.state.masters import architecture_of
+from tui.view.episodes.model import END, Episode, EpisodeId, episode_id_of
+from tui.view.memo import IdentityCache
+from tui.view.model import ClusterView
+
+_PICTURES: Final[dict[StageName, Callable[[Stage], StagePicture]]] = {
+    "silent": detection.silent,
+    "suspected": detection.suspect,
+    "dead": detection.dead,
+    "promoted": masters.failover,
+    "covered": masters.failover,
+    "hints": hints.hinted_handoff,
+    "rebuilt": partitions.re_replicate,
+    "back": rejoin.rejoin,
+    "returned": hints.catch_up,
+    "trees clean": rejoin.anti_entropy,
+    "one view": rejoin.converged,
+}
+_CACHE: Final = IdentityCache[StagePicture](32)
+
+
+def stage_picture(
+    view: ClusterView, incident: Incident, record: IncidentStage, key: str
+) -> StagePicture:
+    """Return the picture of a stage that has begun. `key` is the followed key, or an empty string."""
+    episode_id = episode_id_of(incident)
+    episode = view.episodes.find(episode_id) or Episode(episode_id)
+
+    def derive() -> StagePicture:
+        stage = Stage(view, episode, incident, record, key, architecture_of(view))
+        snapshot = episode.snapshots.get(record.name) if record.ended else None
+        return _PICTURES[record.name](stage)._replace(snapshot=snapshot)
+
+    return _CACHE.get_for_all((episode, incident), (record, key), derive)
+
+
+def join_or_drain_picture(view: ClusterView, episode_id: EpisodeId, key: str) -> StagePicture:
+    """Return the picture of a join or a drain, which has no stages."""
+    episode = view.episodes.find(episode_id) or Episode(episode_id)
+
+    def derive() -> StagePicture:
+        record = IncidentStage("rebuilt", episode_id.began, episode.ended)
+        stage = Stage(view, episode, None, record, key, architecture_of(view))
+        draw = partitions.join if episode_id.kind == "join" else partitions.drain
+        return draw(stage)._replace(snapshot=episode.snapshots.get(END))
+
+    return _CACHE.get(episode, key, derive)

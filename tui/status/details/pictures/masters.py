@@ -1,0 +1,148 @@
+"""The pictures of the architectures with a master: the failover, and the repair after a return."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from tui.status.details.caption.moment import Caption, caption
+from tui.status.details.pictures.model import Stage, StagePicture
+from tui.status.details.pictures.parts import (
+    DATA,
+    GOSSIP,
+    ROWS_MAX,
+    arrival_rows,
+    arrows,
+    marks,
+    nodes_of,
+    note,
+    picture,
+    total,
+    unobserved,
+    values_text,
+    who,
+)
+from tui.status.details.write_steps import Step
+from tui.view.episodes.model import Report
+from tui.view.format import counted, singular_or_plural
+
+
+def failover(stage: Stage) -> StagePicture:
+    """Draw the timer or the votes that made the next master."""
+    episode = stage.episode
+    terms = [each for each in episode.reports_of("term began") if each.at >= stage.record.began]
+    winners = [e for e in episode.reports_of("chosen") if not terms or e.at <= terms[0].at]
+    if terms:
+        winners = [each for each in winners if each.node == terms[0].node]
+    until = winners[-1].at if winners else stage.record.ended
+    waiting = [e for e in episode.reports_of("lost master") if e.at <= (until or e.at)]
+    steps = marks(waiting, lambda _: ("no master", "none"), "warn")
+    if not winners:
+        return _without_new_master(stage, steps)
+    chosen = winners[-1]
+    master, term = chosen.node, chosen.count
+    votes = [each for each in episode.reports_of("vote") if (each.node, each.count) == (master, term)]  # fmt: skip
+    if votes:
+        labels = f"vote for {master}", "vote"
+        cause = arrows(((each.peer, master) for each in votes), labels, GOSSIP, chosen.at)
+    elif stage.architecture == "majority":
+        cause = note(f"{master} is elected, but its votes weren't reported", f"{master} is elected", at=chosen.at)  # fmt: skip
+    else:
+        timer = f"takes over: {chosen.reason}", "its timer expires", "timeout"
+        (cause,) = marks([chosen], lambda _: timer, "warn")
+    crowned = marks(terms[:1], lambda _: (f"master, term {term}", "new master", "master"), "good")
+    followers = [e for e in episode.reports_of("follows") if (e.peer, e.count) == (master, term)]
+    followers = [e for e in followers if e.is_after_return == chosen.is_after_return]
+    following = marks(followers, lambda _: (f"follows {master}", "follows"), "accent")
+    steps += [cause, *sorted(crowned + following, key=lambda row: row.at)]
+    return picture(steps, [cause, *crowned], _failover_caption(stage, chosen, votes))
+
+
+def _without_new_master(stage: Stage, steps: list[Step]) -> StagePicture:
+    if stage.record.overtaken:
+        steps = [*steps, note("no other node became master")]
+        first = "No other node became master before the fault ended."
+        return picture(steps, steps, caption("failover", "plain", (first, "There was no failover.")))  # fmt: skip
+    if not stage.is_running:
+        return unobserved("a new master")
+    steps = [*steps, note("no node has taken over yet")]
+    first = "No node has replaced the master yet."
+    if stage.architecture == "majority":
+        text = caption("election", "bad", (first, "An election needs votes from a majority."))
+    else:
+        text = caption("failover", "bad", (first, "A follower's timer will start a failover."))
+    return picture(steps, steps, text)
+
+
+def _failover_caption(stage: Stage, chosen: Report, votes: Sequence[Report]) -> Caption:
+    master = chosen.node
+    if stage.architecture != "majority":
+        return caption(
+            "failover",
+            "warn",
+            (f"{master} heard nothing from a master, so it made itself the master.", "Such a failover needs only a timer, and no vote."),
+            (f"{master} made itself the master.", "Such a failover needs only a timer, and no vote."),
+        )  # fmt: skip
+    first = f"{master} was elected as the new master."
+    if votes:
+        first = f"{who(sorted(each.peer for each in votes))} voted for {master}, the new master."
+    return caption(
+        "election",
+        "good",
+        (first, "An election needs a majority, which includes the candidate's own vote."),
+        (first, "An election needs a majority of the votes."),
+    )
+
+
+def master_copy_rows(copies: Sequence[Report]) -> list[Step]:
+    by_master: dict[str, list[Report]] = {}
+    for each in copies:
+        by_master.setdefault(each.peer, []).append(each)
+    labels = "copy of the master's data", "copy of data", "copy"
+    return [
+        arrows(((each.peer, each.node) for each in group), labels, DATA, group[0].at)
+        for group in list(by_master.values())[:ROWS_MAX]
+    ]
+
+
+def repair_by_master(stage: Stage) -> StagePicture | None:
+    """Draw how the returning nodes took the master's data, or return None if none did."""
+    discards, copies = stage.reports("discarded"), stage.reports("copied master")
+    resigned = stage.reports("term ended")
+    if not (discards or copies or resigned or stage.arrivals):
+        return None
+    lost_role = "bad" if stage.architecture == "failover" else "warn"
+
+    def discard_labels(report: Report) -> tuple[str, ...]:
+        keys = counted(report.count, "key")
+        return f"discards writes to {keys}", f"discards {keys}", f"✕ {keys}", f"✕ {report.count}"
+
+    copy_rows, changes = master_copy_rows(copies), arrival_rows(stage.arrivals)
+    lost = marks(discards, discard_labels, lost_role)
+    steps = [*marks(resigned, lambda _: ("steps down", "resigns"), "warn"), *copy_rows, *changes, *lost]  # fmt: skip
+    brief = [*copy_rows[:1], *(lost or changes)] or steps
+    text = _repair_caption(stage, discards, copies or resigned)
+    return picture(steps, brief, text, shows_key=bool(changes))
+
+
+def _repair_caption(stage: Stage, discards: Sequence[Report], others: Sequence[Report]) -> Caption:
+    if discards:
+        nodes, keys = who(nodes_of(discards)), counted(total(discards), "key")
+        first = f"{nodes} took the master's data, and discarded writes to {keys}."
+        short = f"{nodes} discarded writes to {keys}."
+        if stage.architecture == "majority":
+            second = "No majority had stored them, so no client was told that they are saved."
+            return caption("majority", "warn", (first, second), (short, "No majority had stored them."))  # fmt: skip
+        second = "Clients had been told that they are saved, but a failover can lose writes."
+        return caption("failover", "bad", (first, second), (short, "A failover can lose saved writes."))  # fmt: skip
+    second = "The master sends each replica what it has missed."
+    if stage.arrivals:
+        changed = list(dict.fromkeys(each.node for each in stage.arrivals))
+        stores = singular_or_plural(changed, "stores", "store")
+        first = (
+            f"{who(changed)} caught up, and now {stores} {values_text(stage.arrivals[-1].after)}."
+        )
+    elif others[0].kind == "term ended":
+        first = f"{who(nodes_of(others))} stopped acting as master."
+    else:
+        first = f"{who(nodes_of(others))} copied the data of the master, {others[0].peer}."
+    return caption("replica", "good", (first, second))
