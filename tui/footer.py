@@ -19,7 +19,7 @@ from tui.keys import (
 from tui.names import Action, ScreenName
 from tui.offers.available import available_offers
 from tui.offers.model import Offer
-from tui.scene import Scene
+from tui.scene import Scene, has_stage_pictures
 from tui.status.state.system import engine_info, reports_metric
 
 
@@ -134,6 +134,8 @@ def _arrow_key_actions(scene: Scene, screen: ScreenName) -> list[FooterAction]:
     labels = _HORIZONTAL.get(screen)
     if screen == "ring" and observed.rings:
         labels = (observed.rings[0].layout.terms.range,)
+    elif screen == "recovery" and has_stage_pictures(scene.view):
+        labels = ("stage",)
     elif screen == "flow" and scene.story_selection.true_scale:
         labels = ("cause, effect", "cause")
     return [*arrows, FooterAction("←→", labels, ("left", "right"), 1)] if labels else arrows

@@ -254,6 +254,7 @@ class MasterlessApp(FullScreenApp):
             group=selection.group,
             followed_process=selection.followed_process,
             traffic_row=selection.traffic_row,
+            stage=selection.stage,
             tutorial=self.options.tutorial,
             has_logs=self.options.read_log is not None,
             finished_operations=self.keys.operations.finished,

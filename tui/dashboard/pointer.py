@@ -10,6 +10,7 @@ from tui.draw.frame import Button, ClickRegion, Frame, GlossaryTermPosition, Scr
 from tui.names import Action, ScreenName
 from tui.recording.playback import Player
 from tui.screens.chrome.layout import body_box
+from tui.screens.recovery.stage_selection import drawn_stage_messages
 from tui.status.details.key_detail import KEY_TARGET, truncate_key
 from tui.status.stories.story import TraceFilter
 
@@ -173,6 +174,8 @@ class LinkNavigator:
                 self.follow_link(self._focus)
             case "only" if self._state.selection.screen == "key":
                 self._open_messages_tab_for_key()
+            case "only" if self._state.selection.screen == "recovery":
+                self._open_messages_tab_for_stage()
             case "back" if self._focus is not None:
                 self._focus = None
             case "back" if self._should_escape_go_back():
@@ -304,6 +307,14 @@ class LinkNavigator:
         trace = replace(selection.look, story=None, step=None, only=topic)
         self._push_history("flow")
         self._state.selection = replace(selection, screen="flow", look=trace, help=False)
+
+    def _open_messages_tab_for_stage(self) -> None:
+        selection, (view, now) = self._state.selection, self._feed.shown_view_and_time()
+        link = drawn_stage_messages(Scene(view, now, selection.selected, stage=selection.stage))
+        if link is None:
+            self._state.show_notice("This stage has no messages, because it hasn't happened.")
+        else:
+            self.follow_link(link)
 
     def _go_back(self) -> None:
         if not self._trail:

@@ -18,7 +18,7 @@ from tui.dashboard.key_operations import choose_coordinator
 from tui.draw.frame import APPLICATION, ROOM
 from tui.keys import SCREENS
 from tui.names import TAB_DIGITS, Action, ScreenName
-from tui.scene import Scene
+from tui.scene import Scene, StageSelection, has_stage_pictures
 from tui.screens.observed.following import (
     PROCESS_TARGET,
     TRAFFIC_TARGET,
@@ -29,6 +29,7 @@ from tui.screens.observed.following import (
     click_target,
     matching_traffic,
 )
+from tui.screens.recovery.stage_selection import STAGE_TARGET, adjacent_stage, clicked_stage
 from tui.status.details.applications import adjacent_application
 from tui.status.details.metrics import PlotName, next_plot, plot_for_click_target
 from tui.status.details.room_lanes import adjacent_room
@@ -79,6 +80,8 @@ class Selection(Struct, frozen=True):
     followed_process: ProcessName | None = None
     traffic_row: TrafficKey | None = None
     """The selected row of an application's traffic table."""
+    stage: StageSelection | None = None
+    """The stage that is selected on the Recovery tab."""
 
 
 def apply_shortcut(selection: Selection, action: Action, view: ClusterView, now: int) -> Selection:
@@ -207,6 +210,11 @@ def _select_left_or_right(
             marked = selection.partition
             partition = 0 if marked is None else (marked + step) % count
             return replace(selection, partition=partition)
+        case "recovery" if has_stage_pictures(view):
+            scene = Scene(view, now, selection.selected, stage=selection.stage)
+            return replace(selection, stage=adjacent_stage(scene, step), scroll=0)
+        case "recovery":
+            return replace(selection, selected=_adjacent_node(selection, view, now, step))
         case "plots":
             return replace(selection, plot=next_plot(selection.plot, step))
         case "applications":
@@ -230,6 +238,9 @@ def apply_click(selection: Selection, target: str, view: ClusterView) -> Selecti
         keys = (row.key for row in matching_traffic(view, ""))
         key = next((key for key in keys if click_target(TRAFFIC_TARGET, key) == target), None)
         return replace(selection, traffic_row=None if key == selection.traffic_row else key)
+    if target.startswith(STAGE_TARGET):
+        scene = Scene(view, view.at, selection.selected, stage=selection.stage)
+        return replace(selection, stage=clicked_stage(scene, target), scroll=0)
     if target.startswith(APPLICATION):
         return replace(selection, application=target.removeprefix(APPLICATION), scroll=0)
     if target.startswith(ROOM):
@@ -301,6 +312,8 @@ def _selection_after_escape(selection: Selection) -> Selection:
         return replace(selection, room="")
     if selection.screen == "ring" and selection.partition is not None:
         return replace(selection, partition=None)
+    if selection.screen == "recovery" and selection.stage is not None:
+        return replace(selection, stage=None)
     if selection.screen == "plots" and selection.plot is not None:
         return replace(selection, plot=None)
     if selection.selected is not None:

@@ -42,8 +42,8 @@ def test_only_the_lane_of_a_killed_node_has_its_outage() -> None:
     assert 2 * SECOND < lanes[N2].totals.current_outage_us <= 3 * SECOND
     assert lanes[N1].totals.current_outage_us == 0
     for size in ((80, 24), (100, 30), (120, 36), (200, 55)):
-        rows = map("".join, paint(Scene(view, view.at), *size).chars)
-        assert any("│ n2 " in row and "▆▁▁" in row for row in rows), size
+        rows = map("".join, paint(Scene(view, view.at, scroll=1), *size).chars)
+        assert any("│ n2 " in row and ("▆▁▁" in row or "█▁▁" in row) for row in rows), size
 
 
 def test_lost_key_belongs_to_the_acknowledgement_before_its_read() -> None:

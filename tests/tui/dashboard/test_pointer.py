@@ -200,3 +200,23 @@ async def test_user_mark_is_labelled_and_added_to_the_timeline() -> None:
         await pilot.press("left_square_bracket", "right_square_bracket")
         await see_text(pilot, "FROZEN")
         await see_text(pilot, "here")
+
+
+@pytest.mark.slow
+@pytest.mark.wording
+async def test_recovery_tab_selects_a_stage_and_opens_its_chart_and_its_messages() -> None:
+    app = dashboard(DEAD, options=DashboardOptions(screen="recovery"))
+    async with app.run_test(size=(80, 24)) as pilot:
+        await see_text(pilot, "╭ Hinted handoff")
+        await pilot.press("left")
+        await see_text(pilot, "╭ Dead")
+        await pilot.press("pagedown")
+        await see_text(pilot, "allowed")
+        await click(pilot, "Silent")
+        await see_text(pilot, "╭ Silent")
+        await pilot.press("f")
+        await see_screen(pilot, "flow")
+        await pilot.press("backspace")
+        await see_text(pilot, "╭ Silent")
+        await pilot.press("escape")
+        await see_text(pilot, "╭ Hinted handoff")

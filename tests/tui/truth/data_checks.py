@@ -148,11 +148,13 @@ def explanations(run: ScenarioRun, seen: Observation) -> Faults:
 
 def one_value_per_quantity(_run: ScenarioRun, seen: Observation) -> Faults:
     incident, text = displayed_incident(seen.scene), seen.recovery_tab.replace(",", "")
-    total = re.search(r"(\d+) (?:hints )?(?:so far|in all)", text)
-    held = [int(count) for count in re.findall(r"holds (\d+) hints? for", text)]
+    total = re.search(r"(\d+) hints? held", text)
+    held = [int(count) for count in re.findall(r"(?:writes|time out) (\d+) hints?\b", text)]
     is_complete = len(held) == len(assess(seen.scene.view, seen.scene.now).sides)
     if incident and incident.sides and total and is_complete and int(total[1]) != sum(held):
         yield f"the sides hold {held} hints, but the stage says {total[0]}"
+    if len(stored := set(re.findall(r"(\d+) (?:hints? )?stored\b", text))) > 1:
+        yield f"the stage and its graph count {sorted(stored)} stored hints"
     summary = summarise_cluster(seen.scene)
     for entry in summary.entries:
         title = re.fullmatch(rf"\S (\d+) {entry.short}", summary.status[-1])

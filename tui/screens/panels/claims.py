@@ -320,4 +320,5 @@ def _check_load_balance(scene: Scene) -> GuaranteeResult | None:
     bound = max(config.ring.load_slack, (int(mean * config.ring.load_slack) + 1) / mean)
     figure = f"largest share {format_percent(most / sum(replicas), 1)}"
     text = f"Load within {bound:.2f} × the mean"
-    return GuaranteeResult("yes" if most <= mean * bound + 1e-9 else "no", text, figure, figure)
+    brief = f"no node has over {format_percent(most / sum(replicas), 1)} of the data"
+    return GuaranteeResult("yes" if most <= mean * bound + 1e-9 else "no", text, figure, brief)

@@ -12,7 +12,7 @@ from cluster.analysis.incidents.model import Incident, IncidentStage
 from cluster.values.observed import NodeRecovery, RecoveryStage
 from tui.draw.axis import TICK_SPACING, TimeAxis, paint_ticks, tick_columns
 from tui.draw.frame import Frame, ScreenLink
-from tui.draw.panel import Box, OmittedCount, first_fitting, fit
+from tui.draw.panel import INVERTED, Box, OmittedCount, first_fitting, fit
 from tui.draw.sparkline import sparkline_text
 from tui.glyphs import SETS
 from tui.scene import Scene
@@ -44,6 +44,7 @@ from tui.screens.recovery.figures import (
     incident_limits_us,
     incident_time_axis,
 )
+from tui.screens.recovery.stage_selection import stage_click_target
 from tui.status.details.stage_durations import (
     earlier_incidents_with_same_fault,
     stage_durations,
@@ -134,10 +135,13 @@ def paint_chart(
     incident: Incident | None,
     stages: list[IncidentStage],
     recovery: NodeRecovery | None = None,
+    *,
+    drawn: int | None = None,
 ) -> OmittedCount:
     """Draw the chart of an incident's recovery stages. Return the number of stages that didn't fit.
 
-    `recovery` adds the stages that were measured on an external system.
+    `recovery` adds the stages that were measured on an external system. `drawn` is the index of the
+    stage whose picture is shown. A click on a row then selects its stage.
     """
     if box.height < 2 or box.width <= TITLE_COLUMNS + DURATION_COLUMNS:
         return len(stages)
@@ -174,7 +178,8 @@ def paint_chart(
             continue
         if (index := stages.index(stage)) not in shown:
             continue
-        _paint_stage_title(frame, scene, row, number, titles[index], stage)
+        _paint_stage_title(frame, scene, row, number, titles[index], stage, is_drawn=index == drawn)
+        _make_row_clickable(frame, row, columns, stage, incident, selects=drawn is not None)
         limit = limits.get(stage.name, 0)
         if incident is None or axis is None:
             room = (columns.figures if limits else box.right) - columns.axis
@@ -187,7 +192,6 @@ def paint_chart(
             _paint_stage_bar(frame, scene, y, axis, period, max(1, step - 1))
             if is_measured:
                 _paint_duration_and_limit(frame, scene, columns.figures, y, stage, limit)
-            _add_links_to_messages_tab(frame, row, columns, stage, incident)
             if columns.earlier and stage.name in earlier:
                 text = format_past_durations(earlier[stage.name], EARLIER_COLUMNS - 1)
                 frame.text_right(columns.earlier + EARLIER_COLUMNS, y, text, "faint")
@@ -250,7 +254,14 @@ def _paint_headings(
 
 
 def _paint_stage_title(
-    frame: Frame, scene: Scene, row: Box, index: int, title: str, stage: IncidentStage
+    frame: Frame,
+    scene: Scene,
+    row: Box,
+    index: int,
+    title: str,
+    stage: IncidentStage,
+    *,
+    is_drawn: bool,
 ) -> None:
     roles = {
         "finished": "",
@@ -263,6 +274,10 @@ def _paint_stage_title(
     frame.text(row.x, row.y, str(index + 1), "faint")
     frame.text(row.x + 2, row.y, stage_symbol(scene, stage), role or "good")
     frame.text(row.x + 4, row.y, title, role, bold=stage.open)
+    if is_drawn:
+        frame.text(row.x - 1, row.y, SETS[scene.glyphs].here, "accent", bold=True)
+        label = f" {title}".ljust(TITLE_COLUMNS - 4)
+        frame.text(row.x + 3, row.y, label, INVERTED.fg, bg=INVERTED.bg, bold=True)
 
 
 def _paint_stage_bar(
@@ -307,20 +322,27 @@ def _paint_stage_note(
     frame.text(box.x, box.y, text, role)
 
 
-def _add_links_to_messages_tab(
-    frame: Frame, row: Box, columns: _Columns, stage: IncidentStage, incident: Incident
+def _make_row_clickable(
+    frame: Frame,
+    row: Box,
+    columns: _Columns,
+    stage: IncidentStage,
+    incident: Incident | None,
+    *,
+    selects: bool,
 ) -> None:
-    """Make a recovery stage's row clickable. The name links to the messages at the start of the
-    stage. The duration links to the messages at the end of the stage.
+    """Link a stage's duration to the messages at its end. The rest of the row selects the stage.
+    In a chart without pictures, the name links to the messages at the stage's start instead.
     """
-    if not stage.began or stage.skipped:
+    if selects:
+        frame.add_hitbox(*row, stage_click_target(stage))
+    if incident is None or not stage.began or stage.skipped:
         return
-    if incident.subject:
-        frame.add_hitbox(*row, incident.subject)
-    frame.add_hitbox(
-        row.x, row.y, TITLE_COLUMNS - 2, 1, ScreenLink("flow", incident.subject, at=stage.began)
-    )
+    if not selects:
+        if incident.subject:
+            frame.add_hitbox(*row, incident.subject)
+        start = ScreenLink("flow", incident.subject, at=stage.began)
+        frame.add_hitbox(row.x, row.y, TITLE_COLUMNS - 2, 1, start)
     if stage.ended:
-        frame.add_hitbox(
-            columns.figures + 3, row.y, 6, 1, ScreenLink("flow", incident.subject, at=stage.ended)
-        )
+        end = ScreenLink("flow", incident.subject, at=stage.ended)
+        frame.add_hitbox(columns.figures + 3, row.y, 6, 1, end)

@@ -238,3 +238,10 @@ def _worst_value_series(
         if columns[column] is None:
             columns[column] = columns[column - 1]
     return columns
+
+
+def graph_count(scene: Scene, incident: Incident | None) -> int:
+    """Return the number of graphs that the chart of an incident has."""
+    if incident is None:
+        return 0
+    return len(impact_metrics(scene, incident_time_axis(incident, scene.now, 0, 1), incident))

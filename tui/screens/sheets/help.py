@@ -12,7 +12,7 @@ from tui.draw.frame import Frame, StyledText
 from tui.glyphs import SETS, Glyphs
 from tui.keys import KEYS, PROGRAM, Key, controls_simulation, format_keys, help_text, is_supported
 from tui.names import TAB_DIGITS, Action, ScreenName
-from tui.scene import Scene
+from tui.scene import Scene, has_stage_pictures
 from tui.screens.chrome.footer import format_key_label
 from tui.screens.chrome.layout import body_box
 from tui.screens.chrome.tabs import screen_titles
@@ -114,6 +114,11 @@ def _is_shortcut_available(key: Key, scene: Scene, screen: ScreenName) -> bool:
         and not (scene.stepping and screen == "flow" and key.action in _REPLACED_IN_STEP_MODE)
         and not (
             scene.view.application.has_traffic and screen == "flow" and key.action in _TRACE_ACTIONS
+        )
+        and (
+            screen != "recovery"
+            or key.action not in _TRACE_ACTIONS
+            or has_stage_pictures(scene.view)
         )
         and (controls_simulation(scene) or not key.simulated)
         and is_supported(key.action, scene)

@@ -54,15 +54,17 @@ THREE = (earlier(0.5, 400), earlier(1.5, 300), earlier(2.0, 200))
 
 def row(scene: Scene, number: int, width: int = 120, height: int = 36) -> str:
     """Return the chart row of the recovery stage with this number."""
-    lines = paint(scene, width, height).lines()
-    (line,) = [line for line in lines if line.startswith(f"│ {number} ")]
+    lines = paint(replace(scene, scroll=1), width, height).lines()
+    (line,) = [line for line in lines if line.startswith((f"│ {number} ", f"│▸{number} "))]
     return line
 
 
 @pytest.mark.parametrize(("width", "height"), SIZES)
 @pytest.mark.wording
 def test_comparison_matches_golden_file(width: int, height: int) -> None:
-    assert_golden_body(f"recovery-again-{width}x{height}", paint(beside(*THREE), width, height))
+    assert_golden_body(
+        f"recovery-again-{width}x{height}", paint(replace(beside(*THREE), scroll=1), width, height)
+    )
 
 
 @pytest.mark.parametrize("width", [40, 60, 80, 99, 100, 112, 120, 200])

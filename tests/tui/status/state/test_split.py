@@ -84,7 +84,7 @@ def test_node_on_the_same_side_is_not_late_to_detect_a_death() -> None:
     view = split()
     for incident in view.incidents:
         lines = recovery.paint(Scene(view, AT, selected=incident.subject), 120, 36).lines()
-        (row,) = (line for line in lines if line.startswith("│ 3 "))
+        (row,) = (line for line in lines if line.startswith(("│ 3 ", "│▸3 ")))
         assert "✓ Dead" in row
         assert "waiting" not in row
         assert "late" not in row

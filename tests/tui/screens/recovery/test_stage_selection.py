@@ -1,0 +1,106 @@
+"""Tests which stage the Recovery tab draws, and how keys and clicks select another one."""
+
+from __future__ import annotations
+
+import pytest
+from msgspec.structs import replace
+
+from tests.tui.story import DEAD, RECOVERED, SUSPECTED, scene_at
+from tui.dashboard.selection import Selection, apply_click, apply_shortcut
+from tui.draw.frame import Button, ScreenLink
+from tui.keys import resolve_action
+from tui.names import Action
+from tui.scene import Scene
+from tui.screens.panels.stages import displayed_incident, incident_stages
+from tui.screens.recovery.screen import paint
+from tui.screens.recovery.stage_selection import (
+    STAGE_TARGET,
+    drawn_stage_index,
+    drawn_stage_messages,
+)
+
+ON_TAB = Selection(screen="recovery")
+SIZES = [(80, 24), (100, 36), (120, 24), (120, 36), (200, 55)]
+
+
+def press(scene: Scene, *actions: Action, selection: Selection = ON_TAB) -> Selection:
+    for action in actions:
+        resolved = resolve_action(action, selection.screen)
+        selection = apply_shortcut(selection, resolved, scene.view, scene.now)
+    return selection
+
+
+def drawn(scene: Scene, selection: Selection = ON_TAB) -> str:
+    scene = replace(scene, stage=selection.stage)
+    incident = displayed_incident(scene)
+    stages = incident_stages(scene, incident)
+    return stages[drawn_stage_index(scene, incident, stages)].name
+
+
+def test_without_a_selection_the_tab_follows_the_running_stage() -> None:
+    assert drawn(scene_at(DEAD)) == "hints"
+    assert drawn(scene_at(RECOVERED)) == "one view"
+
+
+def test_arrows_start_at_the_drawn_stage_and_leave_the_node_alone() -> None:
+    scene = scene_at(DEAD)
+    assert drawn(scene, press(scene, "left")) == "dead"
+    assert drawn(scene, press(scene, "right", "right")) == "back"
+    assert press(scene, "right").selected is None
+    moved = press(scene, "left", "next_node")
+    assert moved.selected is not None
+    assert drawn(scene, moved) == "dead"
+
+
+def test_a_selection_lasts_until_escape_or_the_next_incident() -> None:
+    selection = press(scene_at(DEAD), "left", "left")
+    later = scene_at(RECOVERED)
+    assert drawn(later, selection) == "suspected"
+    assert press(later, "back", selection=selection) == ON_TAB
+    (old,) = later.view.incidents
+    incidents = old, replace(old, began=old.began + 1)
+    assert (
+        drawn(replace(later, view=replace(later.view, incidents=incidents)), selection)
+        == "one view"
+    )
+
+
+@pytest.mark.parametrize("size", SIZES)
+def test_a_click_selects_a_stage_and_a_second_click_clears_it(size: tuple[int, int]) -> None:
+    scene = scene_at(SUSPECTED)
+    frame = paint(scene, *size)
+    y = max(y for y, line in enumerate(frame.lines()) if "✓ Silent" in line)
+    target = frame.target_at(frame.lines()[y].index("Silent"), y)
+    assert isinstance(target, str)
+    selection = apply_click(ON_TAB, target, scene.view)
+    assert drawn(scene, selection) == "silent"
+    assert "Silent" in paint(replace(scene, stage=selection.stage), *size).lines()[2]
+    assert apply_click(selection, target, scene.view) == ON_TAB
+
+
+@pytest.mark.parametrize("size", SIZES)
+def test_the_messages_of_a_stage_are_one_click_away(size: tuple[int, int]) -> None:
+    scene = scene_at(RECOVERED)
+    (incident,) = scene.view.incidents
+    scene = replace(scene, stage=apply_click(ON_TAB, f"{STAGE_TARGET}dead", scene.view).stage)
+    assert Button("only") in [hit.target for hit in paint(scene, *size).hits]
+    ended = incident.stage("dead").ended
+    assert drawn_stage_messages(scene) == ScreenLink("flow", incident.subject, at=ended)
+
+
+def test_a_skipped_stage_has_no_messages() -> None:
+    scene = scene_at(RECOVERED)
+    scene = replace(scene, stage=apply_click(ON_TAB, f"{STAGE_TARGET}rebuilt", scene.view).stage)
+    assert drawn_stage_messages(scene) is None
+
+
+@pytest.mark.parametrize("size", SIZES)
+@pytest.mark.wording
+def test_every_size_reaches_the_chart_the_graphs_and_the_checks(size: tuple[int, int]) -> None:
+    scene = scene_at(RECOVERED)
+    first = paint(scene, *size)
+    assert (Button("newer") in [hit.target for hit in first.hits]) == bool(first.scroll_max)
+    pages = [paint(replace(scene, scroll=page), *size) for page in range(first.scroll_max + 1)]
+    shown = "\n".join(line for page in pages for line in page.lines())
+    for part in ("allowed", "2 of 3 replicas", "writes/s", "2,700", "returned after"):
+        assert part in shown

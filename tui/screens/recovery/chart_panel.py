@@ -1,0 +1,79 @@
+"""The Stages panel: the chart inside a border that names its incident."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from cluster.analysis.incidents.model import Incident, IncidentStage
+from tui.draw.frame import Frame, StyledText
+from tui.draw.panel import Box, dim_legend_entries, paint_panel
+from tui.scene import Scene, format_clock
+from tui.screens.chrome.footer import format_key_label
+from tui.screens.observed.recovery import find_recovery
+from tui.screens.panels.stages import (
+    fault_label,
+)
+from tui.screens.recovery.chart import paint_chart
+from tui.screens.recovery.outcome import incident_key
+from tui.status.details.stage_durations import earlier_incidents_with_same_fault
+from tui.status.state.system import poll_interval_us
+from tui.view.format import counted, duration
+
+BORDER_AND_HEADING_ROWS: Final = 3
+
+
+def paint_chart_panel(
+    frame: Frame, scene: Scene, box: Box, incident: Incident | None, stages: list[IncidentStage]
+) -> None:
+    recovery = find_recovery(scene, incident, recent_only=False)
+    omitted = paint_chart(frame, scene, box.inset(2, 1), incident, stages, recovery)
+    subtitle = "on one time axis" if incident is not None else ""
+    legend = _legend(scene, incident, stages, omitted)
+    paint_panel(
+        frame, box, "Stages", subtitle=subtitle, status=_status(scene, incident), legend=legend
+    )
+
+
+def paint_selectable_chart(
+    frame: Frame,
+    scene: Scene,
+    box: Box,
+    incident: Incident | None,
+    stages: list[IncidentStage],
+    drawn: int,
+    reserved_rows: int,
+) -> list[StyledText]:
+    """Draw the panel with the stage at the index `drawn` marked, and leave its last rows empty.
+    Return the legend, which the caller draws.
+    """
+    subtitle = f"{format_key_label('←→', scene)} draws another stage" if scene.takes_keys else ""
+    inner = paint_panel(frame, box, "Stages", subtitle=subtitle, status=_status(scene, incident))
+    chart, _ = inner.split_bottom(reserved_rows)
+    omitted = paint_chart(frame, scene, chart, incident, stages, drawn=drawn)
+    return _legend(scene, incident, stages, omitted)
+
+
+def _status(scene: Scene, incident: Incident | None) -> list[str]:
+    if incident is None:
+        return ["no incident yet"]
+    incidents = scene.view.incidents
+    title = f"{fault_label(scene, incident)} at {format_clock(scene, incident.began, 2)}"
+    if len(incidents) == 1:
+        return [title]
+    number = [*map(incident_key, incidents)].index(incident_key(incident)) + 1
+    return [f"incident {number} of {len(incidents)}: {title}", title]
+
+
+def _legend(
+    scene: Scene, incident: Incident | None, stages: list[IncidentStage], omitted: int
+) -> list[StyledText]:
+    notes = [f"{counted(omitted, 'stage')} not in view"] if omitted else []
+    ends = [stage.ended for stage in stages if stage.ended] or [scene.now]
+    interval_us = max(poll_interval_us(scene.view, end) for end in ends)
+    if interval_us:
+        notes.append(f"Times are accurate to the poll interval of {duration(interval_us)}")
+    if incident and (runs := earlier_incidents_with_same_fault(scene.view.incidents, incident)):
+        notes.append(f"earlier: median of {counted(len(runs), 'similar incident')}")
+    if not interval_us and not (incident and incident.is_network_wide):
+        notes.append("allowed: the longest time that the settings permit")
+    return dim_legend_entries(*notes)

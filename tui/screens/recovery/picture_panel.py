@@ -1,0 +1,125 @@
+"""The panel with the picture of one stage. A stage that hasn't happened is explained instead."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from cluster.analysis.incidents.model import Incident, IncidentStage
+from tui.draw.frame import Button, Frame, StyledSpan, StyledText
+from tui.draw.panel import Box, first_fitting, paint_panel
+from tui.names import Action
+from tui.scene import Scene
+from tui.screens.chrome.footer import format_key_label
+from tui.screens.panels.stages import (
+    ended_before_first_poll,
+    is_end_time_unknown,
+    stage_explanation,
+    stage_texts,
+    stage_titles,
+)
+from tui.screens.recovery.details import describe_stage_status
+from tui.screens.recovery.outcome import INTRODUCTION, paint_paragraphs
+from tui.screens.recovery.stage_selection import drawn_stage_index, selected_stage_index
+from tui.view.format import capitalized
+from tui.view.text_width import text_width
+
+Shortcut = tuple[str, str, Action]
+"""A key, its label and its action."""
+_BORDER_MARGIN: Final = 2
+_TITLE_MARGIN: Final = 9
+"""Columns of the top border that its corners and the gaps between its texts take."""
+
+
+def paint_picture_panel(
+    frame: Frame,
+    scene: Scene,
+    box: Box,
+    incident: Incident | None,
+    stages: list[IncidentStage],
+    *,
+    legend: list[StyledText],
+    has_second_page: bool,
+) -> None:
+    index = drawn_stage_index(scene, incident, stages)
+    stage, title = stages[index], stage_titles(scene, stages)[index]
+    has_happened = incident is not None and bool(stage.began) and not stage.skipped
+    shortcuts: list[Shortcut] = []
+    if has_second_page:
+        shortcuts.append(("PgDn", "chart", "newer"))
+    if has_happened:
+        shortcuts.append(("f", "messages", "only"))
+    if incident is not None and selected_stage_index(scene, incident, stages) is not None:
+        shortcuts.append(("esc", "current stage", "back"))
+    status, subtitle = _period_texts(scene, incident, stage), ""
+    if incident is not None and has_happened and has_second_page:  # The chart might be hidden.
+        room = box.width - len(title) - len(status[0]) - _TITLE_MARGIN
+        subtitle = first_fitting(describe_stage_status(scene, incident, stage)[0], room)
+    paint_panel(
+        frame,
+        box,
+        title if incident is not None else "How recovery works",
+        subtitle=subtitle,
+        status=status,
+        status_role="warn" if stage.open else "muted",
+    )
+    paint_bottom_border(frame, scene, box, legend, shortcuts)
+    inner = box.inset(2, 1)
+    paint_paragraphs(frame, inner, _explanation(scene, incident, stage, title))
+
+
+def _period_texts(scene: Scene, incident: Incident | None, stage: IncidentStage) -> list[str]:
+    """Describe when a stage ran, counted from the start of the incident."""
+    if incident is None:
+        return []
+    if stage.skipped or not stage.began:
+        return ["skipped" if stage.skipped else "not started"]
+    if ended_before_first_poll(scene, incident, stage) or is_end_time_unknown(stage):
+        return ["not measured"]
+    began, ended = (f"{(at - incident.began) / 1e6:+.2f} s" for at in (stage.began, stage.ended))
+    if stage.open:
+        return [f"running since {began}", "running"]
+    return [f"at {began}"] if began == ended else [f"from {began} to {ended}", f"at {began}"]
+
+
+def _explanation(
+    scene: Scene, incident: Incident | None, stage: IncidentStage, title: str
+) -> list[StyledSpan]:
+    if incident is None:
+        text = capitalized(stage_texts(scene, stage.name).explanation.format(node="the node"))
+        return [(INTRODUCTION, "muted"), (f"{title}: {text}", "")]
+    paragraphs = [(f"In this stage: {stage_explanation(scene, incident, stage.name)}", "muted")]
+    variants, _ = describe_stage_status(scene, incident, stage)
+    status = variants[0] or "this stage hasn't started"
+    return [(f"{capitalized(status)}.", "title"), *paragraphs]
+
+
+def paint_bottom_border(
+    frame: Frame,
+    scene: Scene,
+    box: Box,
+    legend: list[StyledText],
+    shortcuts: list[Shortcut],
+) -> None:
+    """Draw the first legend entry, the clickable shortcuts at the right, and then further entries.
+    Whatever doesn't fit is left out.
+    """
+    if box.height < 2:
+        return
+    left, right, y = box.x + 1, box.right - _BORDER_MARGIN, box.bottom - 1
+
+    def paint_entry(entry: StyledText) -> int:
+        if left + sum(text_width(text) for text, _ in entry) + 2 > right:
+            return left
+        return frame.write_spans(left, y, [(" ", ""), *entry, (" ", "")])
+
+    for entry in legend[:1]:
+        left = paint_entry(entry)
+    for key, label, action in shortcuts if scene.takes_keys else ():
+        spans = [(f" {format_key_label(key, scene)}", "accent"), (f" {label} ", "muted")]
+        width = sum(len(text) for text, _ in spans)
+        if right - width >= left:
+            right -= width
+            frame.write_spans(right, y, spans)
+            frame.add_hitbox(right, y, width, 1, Button(action))
+    for entry in legend[1:]:
+        left = paint_entry(entry)
