@@ -33,6 +33,7 @@ from tui.engines.cassandra.delivery import DeliveryTracker
 from tui.engines.cassandra.diagnoses import DIAGNOSES
 from tui.engines.cassandra.evidence import collect_health_evidence, skipped_checks
 from tui.engines.cassandra.liveness import CRASH_KINDS, PAUSE_US, LivenessEstimator
+from tui.engines.cassandra.new_replicas import NewReplicaTracker
 from tui.engines.cassandra.overload import is_catch_up_in_doubt
 from tui.engines.cassandra.placement import FactorsByDc, TokenOwner, compute_ring_layout
 from tui.engines.cassandra.recovery import RepairTracker
@@ -89,6 +90,7 @@ class CassandraAdapter(PollingAdapter[NodeReport]):
         self._names = NodeNames()
         self._estimator = LivenessEstimator()
         self._recovery = RepairTracker()
+        self._new_replicas = NewReplicaTracker()
         self._delivery = DeliveryTracker()
         self._state: ClusterState | None = None
         self._first_report_at = 0
@@ -171,6 +173,7 @@ class CassandraAdapter(PollingAdapter[NodeReport]):
         yield from availability.check_availability(state)
         yield from health.check_health(state)
         yield from self._recovery.check_pending_repairs(state)
+        yield from self._new_replicas.check_pending_repairs()
         # A joining node has no open client port, and `availability` reports hung owners.
         covered = {*state.joining, *availability.owners_with_poll_error(state, "timeout")}
         compared = {name: reply for name, reply in replies.items() if not reply.is_probe}
@@ -207,6 +210,7 @@ class CassandraAdapter(PollingAdapter[NodeReport]):
                 self._addresses |= {NodeId(p.id): p.addresses[0] for p in self.peers(reply)}
         self._addresses |= {name: reply.address for name, reply in state.reports.items()}
         self._recovery.update(state)
+        self._new_replicas.update(state)
         self._delivery.update(state.compared)
         self._recovery.track_unwritten_hints(state, self._delivery)
         self._poll_unhealthy_nodes_fully(state)
@@ -256,7 +260,7 @@ class CassandraAdapter(PollingAdapter[NodeReport]):
             unsettled=measuring,
             measuring=measuring,
             recovery=tuple(self._recovery.recovery_stages(state)),
-            skipped_checks=tuple(skipped_checks(state)),
+            skipped_checks=(*skipped_checks(state), *self._new_replicas.skipped_checks()),
         )
 
 

@@ -109,7 +109,8 @@ _CASSANDRA: Final = Section(
             "recovery-progress",
             ("repair-due",),
             "none",
-            "A node needs a repair, because hints didn't cover its absence.",
+            "A node needs a repair, because hints didn't cover its absence, or because it has become "
+            "a replica of a keyspace.",
         ),
         Diagnosis(
             "out-of-reach", ("joining",), "none", "A node is joining, and accepts no clients yet."

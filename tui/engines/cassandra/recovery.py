@@ -16,7 +16,6 @@ from cluster.values.observed import RecoveryStage
 from tui.engines.cassandra.availability import AWAIT_REPLACEMENT, recovery_action_of
 from tui.engines.cassandra.delivery import DeliveryTracker
 from tui.engines.cassandra.health import exceeded_hint_windows_us
-from tui.engines.cassandra.replies import REPAIR, to_epoch_us
 from tui.engines.cassandra.state import REMINDER_US, ClusterState
 from tui.engines.findings import CandidateFinding
 from tui.engines.grouping import sort_nodes
@@ -72,11 +71,7 @@ class RepairTracker:
             elif name in expired or state.hints_disabled_for(name):
                 self._repairs[name] = _PendingRepair(name, state.at)
         for name, repair in self._repairs.items():
-            if any(
-                row.operation == REPAIR and row.succeeded and repair.node in (node, *peers)
-                and to_epoch_us(row.last_updated_at) > repair.down_at
-                for node, peers, row in state.streams()
-            ):  # fmt: skip
+            if repair.node in state.repaired_since(repair.down_at):
                 self._repairs[name] = repair._replace(is_done=True)
 
     def check_pending_repairs(self, state: ClusterState) -> Iterator[CandidateFinding]:

@@ -16,10 +16,12 @@ from tui.engines.cassandra.replies import (
     HIBERNATING,
     INTERNAL_KEYSPACES,
     JOINING,
+    REPAIR,
     STOPPED,
     GossipRow,
     NodeReport,
     StreamRow,
+    to_epoch_us,
 )
 from tui.engines.checks import quorum_size
 from tui.engines.errors import PollError
@@ -223,6 +225,14 @@ class ClusterState:
         for name, report in self.reports.items():
             for peers, row in report.streams:
                 yield name, peers, row
+
+    def repaired_since(self, at: TimeUs) -> set[NodeId]:
+        """Return the nodes to or from which a repair has finished streaming data after a time."""
+        nodes: set[NodeId] = set()
+        for name, peers, row in self.streams():
+            if row.operation == REPAIR and row.succeeded and to_epoch_us(row.last_updated_at) > at:
+                nodes.update((name, *peers))
+        return nodes
 
     def hints_disabled_for(self, name: NodeId) -> bool:
         """Return whether a node is configured to store no hints for the given member."""

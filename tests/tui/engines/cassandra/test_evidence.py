@@ -17,13 +17,19 @@ from tests.tui.engines.cassandra.scenarios import (
     N4,
     N7,
     SETTINGS,
+    STREAMS,
+    ago,
     rows,
     start,
 )
 from tests.tui.engines.scenario import Session
+from tui.cli.text.status_report import predict_outage
+from tui.engines.cassandra.client import TOPOLOGY_US
 from tui.engines.cassandra.delivery import DeliveryTracker
 from tui.engines.cassandra.evidence import collect_health_evidence
 from tui.engines.cassandra.recovery import RepairTracker
+from tui.engines.cassandra.replies import StreamRow
+from tui.engines.cassandra.state import REMINDER_US
 from tui.status.state.requirements import fault_tolerance, replicas_in_state
 
 
@@ -97,3 +103,41 @@ async def test_status_waits_for_the_next_drops_of_a_node_with_hints(session: Ses
     subcodes = [finding.subcode for finding in seen.poll.findings]
     assert not seen.poll.unsettled
     assert ("messages-dropped" in subcodes) == (period_s < 5)
+
+
+async def replicate_shop(cluster, factor: int):
+    """Change the replication of a keyspace, and return the state after the next read of the schema."""
+    for row in rows(cluster, "system_schema.keyspaces", keyspace_name="shop"):
+        row["replication"] = {"class": "SimpleStrategy", "replication_factor": str(factor)}
+    cluster.at += TOPOLOGY_US
+    return await cluster.look(2)
+
+
+async def test_raised_replication_needs_a_repair_of_each_new_replica(session: Session) -> None:
+    cluster = start(session, "healthy")
+    assert (await replicate_shop(cluster, 1)).status.verdict.startswith("Healthy")
+    raised = await replicate_shop(cluster, 3)
+    raised.expect("recovery-progress/repair-due", f"{N1} {N2} {N3} {N4}", "repair --full shop")
+    assert "repair" in raised.status.verdict
+    assert predict_outage(raised.view, cluster.at, [N1]).outcome == "unknown"
+
+    repair = dict.fromkeys(StreamRow.__struct_fields__) | {
+        "operation": "Repair",
+        "status": "success",
+    }
+    cluster.nodes[N1][STREAMS] = [repair | {"last_updated_at": ago(cluster, 60)}]
+    cluster.nodes[N2][STREAMS] = [repair | {"last_updated_at": ago(cluster, -1)}]
+    assert (await cluster.look(2)).finding.nodes == (N1, N3, N4)
+    cluster.at += REMINDER_US
+    assert (await cluster.look(2)).status.verdict.startswith("Healthy")
+
+
+async def test_lowered_replication_needs_no_repair(session: Session) -> None:
+    cluster = start(session, "healthy")
+    await replicate_shop(cluster, 3)
+    seen = [await replicate_shop(cluster, factor) for factor in (1, 2, 1)]
+    assert ["recovery-progress/repair-due" in each.diagnoses for each in seen] == [
+        False,
+        True,
+        False,
+    ]
