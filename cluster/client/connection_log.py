@@ -31,6 +31,10 @@ class ConnectionLog:
         """The end of the validity of the server's certificate, in seconds since 1970."""
         self.certificate_expired = False
         """Whether the certificate had already expired when the server presented it."""
+        self.was_verified = False
+        """Whether any certificate of the server has ever passed verification."""
+        self.certificate_rejection = ""
+        """The reason why the latest certificate failed verification, unless it had only expired."""
 
 
 _current: Final[ContextVar[ConnectionLog | None]] = ContextVar("connection_log", default=None)

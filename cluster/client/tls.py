@@ -19,7 +19,9 @@ _CERTIFICATE_HAS_EXPIRED: Final = 10
 
 
 class _LoggingSslObject(ssl.SSLObject):
-    """Records the expiry of the server's certificate, even if the handshake fails."""
+    """Records the expiry and the verification of the server's certificate, even if the handshake
+    fails.
+    """
 
     _log: ConnectionLog | None = None
     _sslobj: Any
@@ -32,7 +34,10 @@ class _LoggingSslObject(ssl.SSLObject):
         except ssl.SSLError as error:
             has_chain = getattr(error, "verify_code", 0) == _CERTIFICATE_HAS_EXPIRED
             self._record_expiry(self._log, is_verified=has_chain)
+            if isinstance(error, ssl.SSLCertVerificationError):
+                self._log.certificate_rejection = "" if has_chain else error.verify_message
             raise
+        self._log.was_verified, self._log.certificate_rejection = True, ""
         self._record_expiry(self._log, is_verified=self.context.verify_mode != ssl.CERT_NONE)
 
     def _record_expiry(self, log: ConnectionLog, *, is_verified: bool) -> None:

@@ -24,7 +24,7 @@ AlarmCode = Literal[
     "answers-slow", "copies-missing", "no-spare", "space-short", "too-few-owners", "application-stopped",
     "messages-wait", "no-master", "split",
     "links-missing", "unconnected", "member-away", "views-differ", "nobody-reports",
-    "certificate-expired",
+    "certificate-expired", "certificate-rejected",
 ]  # fmt: skip
 """Codes of the alarms that adapters report. Scripts depend on them."""
 NoticeCode = Literal[
@@ -113,5 +113,7 @@ ROUTE_FAILED: Final = "route-failed"
 """The subcode of the alarm that marks a view as old, because the route to the cluster is down."""
 OUT_OF_REACH: Final = "out-of-reach"
 """The code for members that their peers can reach but the inspector cannot."""
+UNRELIABLE_LINKS: Final = "unreliable-links"
+"""The subcode of the alarm that the links between all members fail intermittently."""
 BOOTING: Final = "booting"
 """The subcode of `OUT_OF_REACH` for members that aren't polled until they have started."""

@@ -1,4 +1,4 @@
-"""Reports TLS certificates that have expired or expire soon.
+"""Reports TLS certificates that have expired, that expire soon, or whose renewal is invalid.
 
 Open connections survive the expiry, so the cluster works until a node restarts. A server can also
 replace its certificate while a connection stays open. A certificate therefore counts as expired
@@ -32,6 +32,7 @@ INTERVAL_S: Final = 600.0
 """Seconds between two handshakes with a server whose certificate causes no warning."""
 WARNING_INTERVAL_S: Final = 60.0
 EXPIRED_INTERVAL_S: Final = 15.0
+"""Seconds between two handshakes with a server whose certificate causes an alarm."""
 CONCURRENT_HANDSHAKES_MAX: Final = 100
 CONNECT_TIMEOUT_S: Final = 1.0
 """Timeout of a direct connection. It is short, because firewalls often hide etcd's peer port."""
@@ -60,11 +61,18 @@ class CertificateReader:
 
 def _is_due(log: ConnectionLog, now_s: float) -> bool:
     age_s, expires_s = now_s - log.handshake_s, log.certificate_expires_s
-    if expires_s is not None and expires_s < now_s:
+    if _is_renewal_rejected(log) or (expires_s is not None and expires_s < now_s):
         return age_s > EXPIRED_INTERVAL_S
     if expires_s is None or expires_s < now_s + EXPIRES_SOON_S:
         return age_s > WARNING_INTERVAL_S
     return age_s > INTERVAL_S
+
+
+def _is_renewal_rejected(log: ConnectionLog) -> bool:
+    """Return whether a certificate that fails verification has replaced one that passed. A server
+    that was never trusted can't be polled, and that has its own error.
+    """
+    return log.was_verified and bool(log.certificate_rejection)
 
 
 async def read_certificates(logs: Iterable[ConnectionLog], now: TimeUs) -> None:
@@ -87,18 +95,35 @@ async def _read_certificate(log: ConnectionLog, now: TimeUs) -> None:
     if probe.certificate_expires_s is not None:
         log.certificate_expires_s = probe.certificate_expires_s
         log.certificate_expired = probe.certificate_expired
+        log.certificate_rejection = probe.certificate_rejection
+        log.was_verified |= probe.was_verified
 
 
 def with_certificate_checks(
     poll: Poll, logs: Mapping[NodeId, ConnectionLog], kind: str = "TLS"
 ) -> Poll:
-    """Add an alarm for expired certificates, and a warning for those that expire soon."""
+    """Add alarms for expired and rejected certificates, and a warning for those that expire soon."""
+    rejected: dict[NodeId, str] = {}
     expired: dict[NodeId, float] = {}
     expiring: dict[NodeId, float] = {}
     for name, log in logs.items():
         expires_s = log.certificate_expires_s
-        if expires_s is not None and expires_s < poll.at / 1e6 + EXPIRES_SOON_S:
+        if _is_renewal_rejected(log):
+            rejected[name] = log.certificate_rejection
+        elif expires_s is not None and expires_s < poll.at / 1e6 + EXPIRES_SOON_S:
             (expired if log.certificate_expired else expiring)[name] = expires_s
+    if rejected:
+        names = tuple(sorted(rejected))
+        alarm = Finding(
+            "certificate-rejected",
+            f"The new {kind} certificate fails verification on {joined(names)}",
+            rejected[names[0]].removesuffix("."),
+            names,
+            next_step="correct it before you restart any node, because open connections still "
+            "work; if it has a new CA, add that CA to the file of ?cacert=",
+            short_step="correct it before any restart",
+        )
+        poll = _with_alarm(poll, alarm)
     if expired:
         names = tuple(sorted(expired))
         alarm = Finding(
@@ -109,13 +134,17 @@ def with_certificate_checks(
             next_step="renew it before you restart any node, because open connections still work",
             short_step="renew it before any restart",
         )
-        findings = sorted((*poll.findings, alarm), key=lambda each: not each.alarm)
-        poll = replace(poll, findings=tuple(findings))
+        poll = _with_alarm(poll, alarm)
     if expiring:
         where, date = joined(sorted(expiring)), _format_date(min(expiring.values()))
         text = f"The {kind} certificate expires soon on {where}; renew it before {date}"
         poll = with_caveat(poll, Caveat("certificate-expiring", text))
     return poll
+
+
+def _with_alarm(poll: Poll, alarm: Finding) -> Poll:
+    findings = sorted((*poll.findings, alarm), key=lambda each: not each.alarm)
+    return replace(poll, findings=tuple(findings))
 
 
 def with_caveat(poll: Poll, caveat: Caveat) -> Poll:

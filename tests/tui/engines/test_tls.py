@@ -88,16 +88,22 @@ def test_certificate_that_might_have_been_renewed_since_the_handshake_is_no_alar
 
 
 @pytest.mark.parametrize(
-    ("days", "waited_s", "expected"), [(-1, 61, ["certificate-expired"]), (90, 61, []), (90, 50, ["certificate-expiring"])]
-)  # fmt: skip
+    ("days", "host", "waited_s", "expected"),
+    [
+        (-1, HOST, 61, ["certificate-expired"]),
+        (90, HOST, 61, []),
+        (90, HOST, 50, ["certificate-expiring"]),
+        (90, "127.0.0.9", 61, ["certificate-rejected"]),
+    ],
+)
 async def test_watch_notices_a_new_certificate_while_its_connection_stays_open(
-    days, waited_s, expected, tmp_path, monkeypatch
+    days, host, waited_s, expected, tmp_path, monkeypatch
 ) -> None:
     start, files = clock.now(), []
-    for name, valid_days in (("old", 1), ("new", days)):
+    for name, valid_days, issued_to in (("old", 1, HOST), ("new", days, host)):
         (tmp_path / name).mkdir()
         ends = datetime.fromtimestamp(start / 1e6, UTC) + timedelta(valid_days)
-        files.append(certificate(tmp_path / name, ends))
+        files.append(certificate(tmp_path / name, ends, hosts=[issued_to]))
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(*files[0])
     tls = client_context(str(files[0][0]))
@@ -122,6 +128,20 @@ async def test_watch_notices_a_new_certificate_while_its_connection_stays_open(
         writers[0].transport.abort()
         await cluster.close()
     assert results(log) == expected
+
+
+async def test_rejection_is_an_alarm_only_between_verified_certificates(tmp_path) -> None:
+    (tmp_path / "other").mkdir()
+    trusted, untrusted = certificate(tmp_path), certificate(tmp_path / "other")
+    context, log = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), ConnectionLog()
+    seen = []
+    async with TcpServer(never_respond, ssl=context) as server:
+        log.handshake = HOST, server.port, client_context(str(trusted[0]))
+        for files in (untrusted, trusted, untrusted, trusted):
+            context.load_cert_chain(*files)
+            await read_certificates([log], clock.now())
+            seen.append(results(log))
+    assert seen == [[], [], ["certificate-rejected"], []]
 
 
 async def test_unusable_tls_file_of_redis_is_named(tmp_path) -> None:

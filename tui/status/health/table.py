@@ -490,6 +490,11 @@ RULES: Final[tuple[Rule, ...]] = (
         blocks_prediction=True,
     ),
     _reported(
+        "certificate-rejected",
+        description="A member has replaced its TLS certificate with one that fails verification.",
+        blocks_prediction=True,
+    ),
+    _reported(
         "space-short",
         description="The cluster is running out of space and will soon reject writes.",
     ),
