@@ -14,6 +14,7 @@ from msgspec.structs import replace
 
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
+from tui.engines.findings import without_second_cause
 from tui.engines.poll import Poll
 from tui.view.format import joined, singular_or_plural, with_verb
 
@@ -56,7 +57,8 @@ def with_latency_check(poll: Poll, times_s: Mapping[NodeId, Sequence[float]]) ->
         next_step=f"check the load, the slow requests and the network of {joined(slow)}",
         subcode="member-slow",
     )
-    return replace(poll, findings=(*poll.findings, notice))
+    explained = {name for finding in poll.findings if finding.alarm for name in finding.nodes}
+    return replace(poll, findings=(*poll.findings, without_second_cause(notice, explained)))
 
 
 def _is_known_to_be_slow(poll: Poll, name: NodeId) -> bool:

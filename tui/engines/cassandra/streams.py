@@ -21,6 +21,7 @@ from tui.engines.cassandra.replies import (
     to_epoch_us,
 )
 from tui.engines.cassandra.state import REMINDER_US, ClusterState
+from tui.engines.findings import without_second_cause
 from tui.engines.grouping import sort_nodes
 from tui.view.format import duration, format_bytes, joined, with_verb
 
@@ -125,11 +126,13 @@ def _check_stalled_streams(state: ClusterState) -> Iterator[Finding]:
             else "sent no data"
         )
         first = "check the logs, and the storage port between the nodes"
-        yield Finding(
+        finding = Finding(
             "move-stuck", f"The {operation_name(row)} stream of {joined(nodes)} is stuck",
             f"it has {progress} for {duration(_stream_idle_us(state, row))}", nodes,
             next_step=f"{first}; as a last resort, {last_resort}", short_step=first, subcode="stream-stuck",
         )  # fmt: skip
+        # One dead end explains the whole stream.
+        yield without_second_cause(finding, nodes if state.down.intersection(nodes) else ())
 
 
 def _check_failed_streams(state: ClusterState) -> Iterator[Finding]:

@@ -41,6 +41,12 @@ _ETCD: Final = Section(
             "affected",
             "A member belongs to a different cluster, and rejects writes.",
         ),
+        Diagnosis(
+            "links-missing",
+            ("unreliable-links",),
+            "affected",
+            "The connections between most members break and return, although the members respond.",
+        ),
         Diagnosis("links-missing", ("no-link",), "at-risk", "Two members are not connected."),
         Diagnosis(
             "links-missing",

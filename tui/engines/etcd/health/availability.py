@@ -2,18 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from typing import Final
 
 from msgspec.structs import replace
 
 from cluster.client.routing import silence_causes
+from cluster.config import TimeUs
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from tui.engines.checks import SETTLE_US, lost_quorum_finding
 from tui.engines.errors import UNRESPONSIVE
 from tui.engines.etcd.client import SLOW_S
 from tui.engines.etcd.health.poll_result import ELECTION_US, PollResult, join_with_or
+from tui.engines.etcd.replies import MemberId
 from tui.engines.findings import CandidateFinding
 from tui.view.format import duration, joined, singular_or_plural, with_verb
 
@@ -168,8 +170,14 @@ def check_hung_members(poll: PollResult) -> Iterator[CandidateFinding]:
         yield CandidateFinding(finding, ELECTION_US, report_at_once=True)
 
 
-def check_read_latency(poll: PollResult) -> Iterator[CandidateFinding]:
-    """Report members on which linearizable reads are slow although there is a quorum."""
+def check_read_latency(
+    poll: PollResult, leaderless_at: Mapping[MemberId, TimeUs] | None = None
+) -> Iterator[CandidateFinding]:
+    """Report members on which linearizable reads are slow although there is a quorum.
+
+    `leaderless_at` has the last time at which each member lacked a leader, which explains the slow
+    reads until then.
+    """
     slowness = {id_: m.read_slowness(poll.at) for id_, m in poll.answers.items() if m.status.leader}
     slow = {id_: longest for id_, (lasts, longest) in slowness.items() if lasts}
     if not poll.leader or not slow:
@@ -180,7 +188,8 @@ def check_read_latency(poll: PollResult) -> Iterator[CandidateFinding]:
     impact = f"Writes and linearizable reads are slow{where}"
     short = f"they take over {over:g} s"
     cause = f"{short} because of slow hosts, disks or network"
-    lasts = max(lasts for lasts, _ in slowness.values())
+    leaderless_at = leaderless_at or {}
+    lasts = max(min(slowness[id_][0], poll.at - leaderless_at.get(id_, 0)) for id_ in slow)
     finding = Finding(
         "answers-slow", impact, cause, names, since=poll.at - lasts,
         next_step=f"check the load of {joined(names)}", short_cause=short, subcode="slow-reads",
@@ -225,12 +234,14 @@ def check_auth_timeouts(poll: PollResult) -> Iterator[CandidateFinding]:
 
 
 def check_cut_off_from_leader(poll: PollResult) -> Iterator[CandidateFinding]:
-    """Report members that respond but can't reach the leader that their peers follow."""
+    """Report members that respond but don't know the leader that their peers follow."""
     for id_, member in poll.answers.items():
         if poll.leader and not member.status.leader:
             name = poll.names[id_]
             impact = f"{name} rejects all writes and linearizable reads"
-            short = "it cannot reach a quorum"
+            peers = [other for other in poll.voters if poll.can_communicate(id_, other)]
+            has_quorum = len({id_, *peers}.intersection(poll.voters)) >= poll.quorum_size
+            short = "it knows no leader" if has_quorum else "it cannot reach a quorum"
             cause = f"{short}, and the other members follow {poll.names[poll.leader]}"
             finding = Finding(
                 "queries-refused", impact, cause, (name,),

@@ -6,7 +6,8 @@ that a healthy cluster also shows briefly, such as an election, is reported only
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
+from functools import partial
 from typing import Final
 
 from msgspec.structs import replace
@@ -24,6 +25,7 @@ from tui.engines.etcd.health.availability import (
     check_quorum,
     check_read_latency,
 )
+from tui.engines.etcd.health.links import INTERMITTENT, LinkTracker
 from tui.engines.etcd.health.membership import (
     check_cluster_ids,
     check_past_leader_changes,
@@ -38,6 +40,7 @@ from tui.engines.findings import (
     CandidateFinding,
     FindingDebouncer,
     IsUnsettled,
+    without_second_cause,
 )
 from tui.engines.replication import REPLICATION_WINDOW_US
 from tui.view.format import counted, duration, with_verb
@@ -48,6 +51,13 @@ LATE_US: Final = REPLICATION_WINDOW_US
 """A member is behind if it hasn't applied entries that were committed this long ago."""
 PAIR: Final = 2
 """A cluster of this size can't tolerate any failure, just like a single member."""
+_LINK_SYMPTOMS: Final = (
+    "cut-off", "no-link", "no-inbound-link", "depends-on-member", "slow-reads", "log-behind",
+)  # fmt: skip
+"""The subcodes that name arbitrary members while all links are unreliable."""
+_DELAYS: Final = ("slow-reads", "log-behind")
+"""The subcodes of the symptoms whose cause is only a guess."""
+_CAUSES_OF_DELAYS: Final = ("slow-disk", "cut-off", "no-link", "no-inbound-link")
 
 
 class EtcdHealthChecker:
@@ -62,6 +72,9 @@ class EtcdHealthChecker:
         self._change: Finding | None = None
         self._failed_leader = 0
         """The ID of the leader that the last change replaced, or 0 once it follows a leader again."""
+        self._leaderless_at: dict[int, TimeUs] = {}
+        """The last time at which each responding member had no leader."""
+        self._links = LinkTracker()
         self.log = LogTracker()
 
     def check(self, poll: PollResult) -> tuple[tuple[Finding, ...], IsUnsettled]:
@@ -69,16 +82,21 @@ class EtcdHealthChecker:
         true if another problem is still too recent to report.
         """
         self._track_leader(poll)
+        self._links.update(poll)
         self.log.update(poll)
         checks = (
-            check_quorum, check_hung_members, check_alarms, check_status_errors, check_cluster_ids,
-            check_rejected_members, check_cut_off_from_leader, check_auth_timeouts, check_disks, check_read_latency,
+            check_quorum, check_hung_members, self._links.check, check_alarms, check_status_errors, check_cluster_ids,
+            check_rejected_members, check_cut_off_from_leader, check_auth_timeouts, check_disks,
+            partial(check_read_latency, leaderless_at=self._leaderless_at),
             self._check_apply_lag, self._check_fault_tolerance, check_peer_links, check_unknown_addresses, check_quota,
             _check_versions, check_unstarted_members, check_past_leader_changes,
         )  # fmt: skip
         candidates = [item for check in checks for item in check(poll)]
+        if self._links.are_all_unreliable:
+            candidates = list(_without_culprits(candidates, poll))
         findings, unsettled = self._findings.update(candidates, poll.at)
-        change = self._recent_leader_change(poll.at)
+        findings = _without_second_causes(findings, poll)
+        change = self._recent_leader_change(poll.at) if poll.leader else None
         if change is not None and not any(item.subcode == "leader-replaced" for item in findings):
             findings = (*findings, change)
         return findings, unsettled
@@ -91,6 +109,10 @@ class EtcdHealthChecker:
     def _track_leader(self, poll: PollResult) -> None:
         """Track the leader, and record each leader change with the time that it took."""
         leader = poll.leader
+        self._leaderless_at = {
+            id_: self._leaderless_at.get(id_, 0) if leader and member.status.leader else poll.at
+            for id_, member in poll.answers.items()
+        }
         if not leader:
             return
         term = max(member.status.raft_term for member in poll.answers.values())
@@ -171,6 +193,31 @@ class EtcdHealthChecker:
             subcode="log-behind",
         )
         yield CandidateFinding(finding)
+
+
+def _without_culprits(
+    candidates: Iterable[CandidateFinding], poll: PollResult
+) -> Iterator[CandidateFinding]:
+    """Omit the findings that an unreliable network explains, and make it the cause of an election."""
+    for candidate in candidates:
+        finding = candidate.finding
+        is_about_cut_off_members = finding.code == "no-spare" and not poll.down
+        if finding.subcode in _LINK_SYMPTOMS or is_about_cut_off_members:
+            continue
+        if finding.subcode == "no-leader" and not poll.down:
+            cause = f"{INTERMITTENT}, and have no leader now"
+            finding = replace(finding, cause=cause, short_cause=INTERMITTENT)
+        yield candidate._replace(finding=finding)
+
+
+def _without_second_causes(findings: tuple[Finding, ...], poll: PollResult) -> tuple[Finding, ...]:
+    """Remove the guessed cause of each delay that the state of its members explains."""
+    explained = {name for f in findings if f.subcode in _CAUSES_OF_DELAYS for name in f.nodes}
+    if poll.names.get(poll.leader) in explained:
+        explained.update(poll.names.values())  # Every request passes through the leader.
+    return tuple(
+        without_second_cause(f, explained) if f.subcode in _DELAYS else f for f in findings
+    )
 
 
 def _check_versions(poll: PollResult) -> Iterator[CandidateFinding]:

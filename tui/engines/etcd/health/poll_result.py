@@ -160,11 +160,20 @@ class PollResult(NamedTuple):
 
     @property
     def leader(self) -> MemberId:
-        """The leader of the latest term, or 0 if there is none or it is unreachable."""
+        """The leader of the latest term, or 0 if there is none or it is unreachable.
+
+        Members keep naming a former leader until their election timeout. A leader therefore doesn't
+        count if it knows no leader itself, or if too few voters are left that could follow it.
+        """
         responding = [m.status for m in self.answers.values() if m.status.leader]
         known = [status for status in responding if status.leader in self.listed]
         latest = max(known, key=lambda status: status.raft_term, default=None)
-        return latest.leader if latest is not None and latest.leader not in self.down else 0
+        if latest is None or latest.leader in self.down:
+            return 0
+        leaderless = {id_ for id_, member in self.answers.items() if not member.status.leader}
+        if latest.leader in leaderless or len(set(self.voters) - leaderless) < self.quorum_size:
+            return 0
+        return latest.leader
 
     @property
     def outage_text(self) -> str:
