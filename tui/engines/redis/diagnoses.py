@@ -345,6 +345,12 @@ _REDIS: Final = Section(
             "A migration is stuck. With `half-open`, only one of the two masters has the slot "
             "open.",
         ),
+        Diagnosis(
+            "move-stuck",
+            ("target-down",),
+            "affected",
+            "The target of a migration is dead, and the source still redirects clients to it.",
+        ),
     ),
     note="A `*` stands for a suffix that names the first action in `next_step`, such as "
     "`-start`, `-takeover` or `-resume`. A final `-unnoticed` means that the peers still "

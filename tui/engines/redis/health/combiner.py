@@ -11,6 +11,7 @@ from tui.engines.addresses import format_address
 from tui.engines.grouping import merge_overlapping
 from tui.engines.redis.replies import int_or_zero, map_dead_masters_to_successors
 from tui.engines.redis.slots import (
+    SILENT_OUTAGES,
     NodeReplies,
     Outage,
     PollResult,
@@ -52,6 +53,7 @@ class ReplyCombiner:
         self._addresses: dict[str, str] = {}
         self._last_pong_us: dict[str, int] = {}
         """For each hung node, the time at which its peers had last heard from it when it hung."""
+        self._absent_at: dict[str, int] = {}
 
     def combine(
         self,
@@ -99,7 +101,18 @@ class ReplyCombiner:
             self._downtime.cluster_since, displaced, self._addresses, foreign, former_masters,
             self._downtime.node_since,
         )  # fmt: skip
-        return poll._replace(outages=self._classify_outages(poll))
+        poll = poll._replace(outages=self._classify_outages(poll))
+        self._track_absences(poll)
+        return poll._replace(absent_at=self._absent_at)
+
+    def _track_absences(self, poll: PollResult) -> None:
+        """Record the nodes that can neither vote nor stand for election in this poll."""
+        absent = poll.nodes_with_blocked_bus()
+        absent.update(id_ for id_, outage in poll.outages.items() if outage in SILENT_OUTAGES)
+        absent.update(id_ for id_ in poll.lines if poll.is_dead(id_) or poll.is_loading(id_))
+        self._absent_at = {
+            id_: poll.at if id_ in absent else self._absent_at.get(id_, 0) for id_ in poll.lines
+        }
 
     def _classify_outages(self, poll: PollResult) -> dict[str, Outage]:
         """Return the kind of outage for each unresponsive node. The result is a copy of

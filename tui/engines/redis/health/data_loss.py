@@ -160,27 +160,42 @@ def check_unreplicated_writes(
     successors = {old: new for old, new in poll.successors.items() if old not in already_reported}
     observed = [old for old, new in successors.items() if poll.former_masters.get(new) == old]
     guessed = [old for old in successors if old not in observed]
-    for masters in (*poll.separate_shards(observed), guessed):
-        yield from _check_failovers(poll, {old: successors[old] for old in masters})
+    missing = {old: _least_missing_bytes(poll, {old: successors[old]}) for old in observed}
+    for masters in poll.separate_shards(old for old in observed if missing[old]):
+        pairs = {old: successors[old] for old in masters}
+        size = sum(missing[old] for old in masters)
+        yield _unreplicated_writes_finding(poll, pairs, size, is_attributed=True)
+    pairs = {old: successors[old] for old in guessed}
+    if size := _least_missing_bytes(poll, pairs):
+        yield _unreplicated_writes_finding(poll, pairs, size, is_attributed=len(pairs) == 1)
 
 
-def _check_failovers(poll: PollResult, successors: Mapping[str, str]) -> Iterator[CandidateFinding]:
+def _least_missing_bytes(poll: PollResult, successors: Mapping[str, str]) -> int:
+    """Return the bytes that the new masters lack in total, however they pair with the old ones."""
     if not poll.answers.keys() >= {*successors.values()}:
-        return
+        return 0
     sent = (
         max((a.offsets[old].offset for a in poll.answers.values() if old in a.offsets), default=0)
         for old in successors
     )
     promotions = sorted(_parse_promotion(poll.info_of(id_)) for id_ in successors.values())
-    missing_bytes = sum(map(_Promotion.missing_bytes, promotions, sorted(sent)))
-    if not missing_bytes:
-        return
+    return sum(map(_Promotion.missing_bytes, promotions, sorted(sent)))
+
+
+def _unreplicated_writes_finding(
+    poll: PollResult, successors: Mapping[str, str], missing_bytes: int, *, is_attributed: bool
+) -> CandidateFinding:
+    """Report lost writes. Unless `is_attributed`, some of the failovers might have lost nothing."""
     new, old = poll.names_of(successors.values()), poll.names_of(successors)
-    cause = f"{joined(new)} took over while {format_bytes(missing_bytes)} behind {joined(old)}"
+    size = format_bytes(missing_bytes)
+    if is_attributed:
+        cause = f"{joined(new)} took over while {size} behind {joined(old)}"
+    else:
+        cause = f"at least one of {joined(new)} took over while behind its master ({size} in total)"
     finding = Finding(
         "data-lost", "Writes are lost", cause, (*new, *old), subcode="unreplicated-writes"
     )
-    yield CandidateFinding(with_file_copy_advice(finding, old))
+    return CandidateFinding(with_file_copy_advice(finding, old))
 
 
 def with_file_copy_advice(finding: Finding, former_masters: Sequence[NodeId]) -> Finding:

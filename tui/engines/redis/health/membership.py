@@ -12,8 +12,12 @@ from tui.view.format import joined
 
 
 def check_blocked_buses(poll: PollResult) -> Iterator[CandidateFinding]:
-    """Report nodes that serve clients and count as alive, but can't exchange votes."""
-    names = poll.names_of(id_ for id_ in poll.nodes_with_blocked_bus() if not poll.is_dead(id_))
+    """Report nodes that serve clients and count as alive, but can't exchange votes.
+
+    A node that is loading its data can leave pings unanswered too, and has its own finding.
+    """
+    blocked = poll.nodes_with_blocked_bus()
+    names = poll.names_of(id_ for id_ in blocked if not (poll.is_dead(id_) or poll.is_loading(id_)))
     if names:
         finding = Finding(
             "links-missing",

@@ -23,6 +23,7 @@ from tui.engines.redis.slots import (
     format_slots_with_verb,
     owner_id_per_slot,
     ranges_of,
+    slots_text,
 )
 from tui.view.format import joined
 
@@ -94,6 +95,10 @@ class MigrationTracker:
                     Finding("slots-moving", impact, "", names, alarm=False, subcode="between-slots")
                 )
         for (source, target), slots in sorted(ends.items()):
+            if source in poll.answers and _has_stopped(poll, target):
+                finding = _dead_target_finding(poll, source, target, sorted(slots))
+                yield CandidateFinding(finding, LASTS_US, min(slots))
+                continue
             responding = {id_ for id_ in (source, target) if id_ in poll.answers}
             changed_at = self._moved_at.get((source, target), 0)
             # The two ends of a running resharding rarely reply while the same slot is open.
@@ -112,7 +117,8 @@ class MigrationTracker:
                 subcode="half-open" if half else "idle",
             )
             idle = moved_at <= first_poll_at or poll.at - moved_at >= LASTS_US
-            limit_us = LASTS_US if half or reported else PACE_UNKNOWN_US
+            is_pace_known = half or reported or _has_stopped(poll, source)
+            limit_us = LASTS_US if is_pace_known else PACE_UNKNOWN_US
             if half or idle:
                 yield CandidateFinding(stuck, limit_us, min(slots))
             if not half and poll.at - moved_at < limit_us:
@@ -128,6 +134,29 @@ class MigrationTracker:
                         finding, impact=impact, cause=cause, short_cause=short, subcode="open"
                     )
                 yield CandidateFinding(finding)
+
+
+def _has_stopped(poll: PollResult, node_id: str) -> bool:
+    """Return whether a member is marked as dead, and doesn't respond either."""
+    return node_id in poll.lines and node_id not in poll.answers and poll.is_dead(node_id)
+
+
+def _dead_target_finding(
+    poll: PollResult, source_id: str, target_id: str, slots: list[int]
+) -> Finding:
+    """Report slots whose source still redirects clients to a dead node, even after its failover."""
+    source, target = poll.name_of(source_id), poll.name_of(target_id)
+    return Finding(
+        "move-stuck",
+        f"Migrated and new keys of {slots_text(ranges_of(slots))} cannot be read or written",
+        f"{source} redirects them to {target}, which is down",
+        (source, target),
+        must_start=(target,),
+        next_step=_cluster_fix_advice(poll),
+        short_cause=f"{target} is down",
+        short_step=f"start {target}, and then fix the slot",
+        subcode="target-down",
+    )
 
 
 def _unpropagated_slot_moves(poll: PollResult) -> Iterator[SourceAndTargetId]:
@@ -166,10 +195,15 @@ def _cluster_fix_advice(poll: PollResult) -> str:
     """Return the advice to run `redis-cli --cluster fix`, or the reason not to run it yet.
 
     The command reassigns the slots of any master that it can't see, which then deletes its keys. It
-    must therefore reach all masters, and start from a node that knows them all.
+    must therefore reach all masters, and start from a node that knows them all. It also refuses
+    to run while a former master without slots is dead.
     """
     if absent := poll.names_of(m.id for m in poll.masters if m.id not in poll.answers):
         return f"reach {joined(absent)} first, because redis-cli --cluster fix could delete keys"
     knowing = [a.id for a in poll.answers.values() if not slots_unknown_to(poll, a)]
     addresses = [poll.addresses[id_] for id_ in knowing if id_ in poll.addresses]
-    return f"run redis-cli --cluster fix {min(addresses, default='HOST:PORT')}"
+    fix = f"run redis-cli --cluster fix {min(addresses, default='HOST:PORT')}"
+    former_masters = (k.id for k in poll.lines.values() if not k.master and not k.slots)
+    if dead := poll.names_of(id_ for id_ in former_masters if _has_stopped(poll, id_)):
+        return f"start {joined(dead)}, and then {fix}"
+    return fix

@@ -415,24 +415,27 @@ def can_take_over(poll: PollResult, replica: NodeEntry) -> bool:
 
 
 def _is_overdue(poll: PollResult, replica: NodeEntry) -> bool:
-    """Return whether a replica's master failed so long ago that the first election must be over."""
+    """Return whether a replica's first election must be over. It can begin when the master has
+    failed, the replica is running, and a majority of the masters can vote.
+    """
     master, info = poll.lines.get(replica.master), poll.info_of(replica.id)
     if master is None or not master.last_pong_us:
         return False
     if master.id in poll.answers and not poll.is_dead(master.id):
         return False
-    failed_us = poll.at - master.last_pong_us
+    failed_us = poll.at + poll.reference.clock_ahead_us - master.last_pong_us
     if poll.outages.get(master.id) == "refused" and not is_link_up(info):
         # If the master's bus was blocked, its last pong came long before its failure.
         failed_us = min(failed_us, data_age_s(info) * 1e6)
     timeout_us = 1_000 * int_or_zero(info.get(NODE_TIMEOUT, ""))
-    if not timeout_us:
-        return failed_us > ELECTED_US
-    return failed_us > ELECTION_TIMEOUTS * timeout_us + ELECTION_DELAY_US
+    limit_us = ELECTION_TIMEOUTS * timeout_us + ELECTION_DELAY_US if timeout_us else ELECTED_US
+    if failed_us <= limit_us:
+        return False
+    return poll.at - max(poll.master_quorum_since(), poll.available_since(replica.id)) > limit_us
 
 
 def _may_be_too_old(poll: PollResult, replica: NodeEntry) -> bool:
     """Return whether a replica lost its master well before the failure, and its limit is unknown."""
     info = poll.info_of(replica.id)
-    failed_s = (poll.at - poll.last_pong_us(replica.master)) / 1e6
+    failed_s = (poll.at + poll.reference.clock_ahead_us - poll.last_pong_us(replica.master)) / 1e6
     return data_age_limit_s(info) is None and data_age_s(info) > failed_s + IDLE_LINK_S
