@@ -41,7 +41,7 @@ PICTURE_WIDTH_MIN: Final = 80
 PICTURE_ROWS_MIN: Final = 14
 PICTURE_ROWS: Final = 18
 """Rows that the picture gets before the notes get panels of their own."""
-PICTURE_ROWS_MAX: Final = 20
+PICTURE_ROWS_MAX: Final = 28
 ASIDE_WIDTH_MIN: Final = 38
 ASIDE_WIDTH_MAX: Final = 58
 SMALLEST: Final = Box(0, 0, 56, 17)
@@ -50,6 +50,9 @@ LARGE: Final = Box(0, 0, 180, 44)
 """Size of the body from which the ring is shown."""
 _RING_WIDTH: Final = 60
 _SIDE_RINGS_WIDTH: Final = 96
+_INTRODUCTION_ROWS: Final = 16
+_FURTHER_PANELS_ROWS: Final = 5
+"""Rows for the borders of the notes, and for a panel with one other incident."""
 _STRIP_ROWS: Final = 5
 _NOTE_ROWS_MIN: Final = 2
 """Rows that the notes always get, so that the picture keeps its size while forecasts come and go."""
@@ -74,7 +77,7 @@ def paint_picture_layout(
     is_large = body.width >= LARGE.width and body.height >= LARGE.height
     if has_chart:
         needed = chart_rows_min + graph_count(scene, incident) + _note_rows(scene, body, incident)
-        top, bottom = body.split_top(_picture_rows(body.height - needed))
+        top, bottom = body.split_top(_picture_rows(body.height - needed, incident))
         if is_large:
             bottom = _paint_rings(frame, scene, bottom)
         _paint_chart_and_notes(frame, scene, bottom, incident, stages, [])
@@ -92,11 +95,13 @@ def paint_picture_layout(
     )
 
 
-def _picture_rows(available: int) -> int:
-    """Return the picture's height. Beyond `PICTURE_ROWS`, it takes half of the available rows."""
+def _picture_rows(available: int, incident: Incident | None) -> int:
+    """Return the picture's height, which leaves rows for further panels once it is tall enough."""
+    if incident is None:
+        return max(PICTURE_ROWS_MIN, min(available, _INTRODUCTION_ROWS))
     if available <= PICTURE_ROWS:
         return max(PICTURE_ROWS_MIN, available)
-    return min(PICTURE_ROWS_MAX, (available + PICTURE_ROWS) // 2)
+    return max(PICTURE_ROWS, min(available - _FURTHER_PANELS_ROWS, PICTURE_ROWS_MAX))
 
 
 def _paint_chart_page(
@@ -187,7 +192,7 @@ def _paint_chart_and_notes(
         note_rows = max(0, note_rows + min(0, spare))
     else:
         note_rows = min(note_rows, max(_NOTE_ROWS_MIN, box.height - chart_rows_min))
-    if others and spare >= 2 + 3:
+    if others and spare >= _FURTHER_PANELS_ROWS:
         history_rows = min(len(others) + 2, spare - 2)
         box, history = box.split_bottom(history_rows)
         paint_incidents(frame, scene, paint_panel(frame, history, "Other incidents"), others)

@@ -10,6 +10,7 @@ from tui.draw.panel import Box, first_fitting, paint_panel
 from tui.names import Action
 from tui.scene import Scene
 from tui.screens.chrome.footer import format_key_label
+from tui.screens.overview.stage_panel import paint_stage_picture
 from tui.screens.panels.stages import (
     ended_before_first_poll,
     is_end_time_unknown,
@@ -64,7 +65,10 @@ def paint_picture_panel(
     )
     paint_bottom_border(frame, scene, box, legend, shortcuts)
     inner = box.inset(2, 1)
-    paint_paragraphs(frame, inner, _explanation(scene, incident, stage, title))
+    if incident is not None and has_happened:
+        paint_stage_picture(frame, scene, inner, incident, stage.name)
+    else:
+        paint_paragraphs(frame, inner, _explanation(scene, incident, stage, title))
 
 
 def _period_texts(scene: Scene, incident: Incident | None, stage: IncidentStage) -> list[str]:
