@@ -8,6 +8,7 @@ defmodule HordeQuiz.MixProject do
       app: :horde_quiz,
       version: "0.1.0",
       elixir: "~> 1.14",
+      start_permanent: Mix.env() == :prod,
       deps: [{:horde, "~> 0.10"}, {:libcluster, "~> 3.5"}]
     ]
   end

@@ -223,6 +223,15 @@ defmodule FiveNodesTest do
       eventually(fn -> children(n, :n3) == 11 end)
       assert served(n, :n3, @rooms) == @rooms
     end
+
+    test ":ignore leaves no standby for the winner", %{n: n} do
+      open_duplicate(n, SingletonRoom)
+      heal(n, @room)
+      eventually(fn -> children(n, :n3) == 11 end)
+      n = kill(n, :n1)
+      eventually(fn -> served(n, :n3, @rooms) == @rooms -- [@room] end)
+      assert children(n, :n3) == 11
+    end
   end
 
   describe "a :global conflict resolver" do

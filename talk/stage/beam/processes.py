@@ -26,10 +26,10 @@ from tui.sources.beam import MessageTap
 PROJECT: Final = Path(__file__).resolve().parents[2] / "elixir"
 ENDED: Final = "ended"
 """Synthetic output line that signals the exit of the controller process."""
+_QUIZ_FLAGS: Final = "-quiz reconnect false earlier_designs true"
 KERNEL_FLAGS: Final = {
-    "apart": "-kernel prevent_overlapping_partitions false dist_auto_connect never "
-    "-quiz reconnect false",
-    "defaults": "-quiz reconnect false",
+    "apart": f"-kernel prevent_overlapping_partitions false dist_auto_connect never {_QUIZ_FLAGS}",
+    "defaults": _QUIZ_FLAGS,
 }
 """The flags for each set of kernel settings that the controller can request. The controller
 connects these nodes, so the application must not.

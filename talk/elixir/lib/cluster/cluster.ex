@@ -9,6 +9,7 @@ defmodule Cluster do
 
   @host ~c"127.0.0.1"
   @loopback {127, 0, 0, 1}
+  @quiz_settings [:reconnect, :earlier_designs]
 
   @doc """
   Returns settings that keep a netsplit in place until `join/1`. The nodes don't reconnect
@@ -25,7 +26,8 @@ defmodule Cluster do
   @doc """
   Starts fully connected nodes, and returns a map with their short names as keys.
 
-  The settings belong to `:kernel`, except for `reconnect`, which belongs to the quiz.
+  The settings belong to `:kernel`, except for `reconnect` and `earlier_designs`, which belong to
+  the quiz. The nodes can run the earlier designs unless you pass `earlier_designs: false`.
 
   In a notebook, pass the results of `defmodule` as `modules`, because the code isn't in any file.
   """
@@ -77,12 +79,18 @@ defmodule Cluster do
 
     for name <- names, other <- running, node_of(nodes, other) in seen(nodes, name) do
       until(fn ->
-        node_of(nodes, other) not in on(nodes, name, Quiz.SafeReplica, :missing, []) and
+        node_of(nodes, other) not in uncopied(nodes, name) and
           node_of(nodes, name) in on(nodes, other, Quiz.Placement, :reachable, [])
       end)
     end
 
     nodes
+  end
+
+  defp uncopied(nodes, name) do
+    if on(nodes, name, Process, :whereis, [Quiz.SafeReplica]),
+      do: on(nodes, name, Quiz.SafeReplica, :missing, []),
+      else: []
   end
 
   @doc "Like `restart/3`, but the node doesn't run the application until `boot/2`."
@@ -338,8 +346,8 @@ defmodule Cluster do
 
   defp options(name, kernel, port, cookie) do
     kernel =
-      for {key, value} <- kernel,
-          application = if(key == :reconnect, do: "-quiz", else: "-kernel"),
+      for {key, value} <- Keyword.put_new(kernel, :earlier_designs, true),
+          application = if(key in @quiz_settings, do: "-quiz", else: "-kernel"),
           word <- [application, "#{key}", "#{value}"],
           do: to_charlist(word)
 

@@ -13,7 +13,7 @@ defmodule Quiz.Failover do
   sends one request per room, so use a longer period for many rooms.
   """
   use GenServer
-  alias Quiz.{Placement, Replica, Rooms}
+  alias Quiz.{Placement, Replica, Rooms, Stray}
 
   @period_ms 1_000
   @hand_off_ms 15_000
@@ -33,14 +33,36 @@ defmodule Quiz.Failover do
   @impl true
   def init(nil) do
     :pg.monitor(Quiz, Replica)
-    {:ok, nil, @period_ms}
+    Process.send_after(self(), :check, @period_ms)
+    {:ok, nil}
   end
 
   @impl true
-  def handle_info(_join_leave_or_timeout, state) do
+  def handle_info(:check, state) do
+    place_rooms()
+    Process.send_after(self(), :check, @period_ms)
+    {:noreply, state}
+  end
+
+  def handle_info({_ref, event, Replica, _pids}, state)
+      when event in [:join, :leave] do
+    place_rooms()
+    {:noreply, state}
+  end
+
+  def handle_info(message, state), do: Stray.ignore(message, state)
+
+  @impl true
+  def handle_cast(message, state), do: Stray.ignore(message, state)
+
+  @impl true
+  def handle_call(request, _from, state) do
+    Stray.reject(request, state)
+  end
+
+  defp place_rooms do
     send_rooms_home()
     start_missing_rooms()
-    {:noreply, state, @period_ms}
   end
 
   defp start_missing_rooms do

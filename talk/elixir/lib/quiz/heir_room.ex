@@ -1,9 +1,11 @@
 defmodule Quiz.HeirRoom do
   @moduledoc """
   A room that keeps its answers in an ETS table with an heir. The
-  answers survive a crash of the process, but not of the node.
+  answers survive a crash of the process, but not of the node. It
+  needs `config :quiz, earlier_designs: true`.
   """
   use GenServer
+  alias Quiz.Stray
 
   def start_link(room) do
     GenServer.start_link(__MODULE__, room, name: {:global, room})
@@ -27,4 +29,6 @@ defmodule Quiz.HeirRoom do
   def handle_info({:"ETS-TRANSFER", _table, _pid, _room}, table) do
     {:noreply, table}
   end
+
+  def handle_info(message, state), do: Stray.ignore(message, state)
 end

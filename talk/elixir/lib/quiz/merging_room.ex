@@ -24,7 +24,7 @@ defmodule Quiz.MergingRoom do
   default, so this design needs a `net_ticktime` of a few seconds.
   """
   use GenServer
-  alias Quiz.{Placement, Replica, Rooms}
+  alias Quiz.{Placement, Replica, Rooms, Stray}
 
   @anti_entropy_ms 5_000
 
@@ -104,6 +104,10 @@ defmodule Quiz.MergingRoom do
     {:reply, :ok, {room, merged}, {:continue, :repair}}
   end
 
+  def handle_call(request, _from, state) do
+    Stray.reject(request, state)
+  end
+
   @impl true
   def handle_cast({:merge, theirs}, {room, ours}) do
     merged = MapSet.union(ours, theirs)
@@ -115,6 +119,8 @@ defmodule Quiz.MergingRoom do
     GenServer.cast(winner, {:merge, answers})
     {:stop, :normal, state}
   end
+
+  def handle_cast(message, state), do: Stray.ignore(message, state)
 
   # A failed node might have held a replica, or a duplicate room that
   # hadn't merged yet. A new node might have answers from a netsplit.
@@ -139,6 +145,8 @@ defmodule Quiz.MergingRoom do
     Process.send_after(self(), :anti_entropy, @anti_entropy_ms)
     {:noreply, state}
   end
+
+  def handle_info(message, state), do: Stray.ignore(message, state)
 
   defp replicate(room, answers) do
     owners = Placement.owners(room, Placement.reachable())

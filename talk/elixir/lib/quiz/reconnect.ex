@@ -10,7 +10,7 @@ defmodule Quiz.Reconnect do
   nodes, such as libcluster or a test.
   """
   use GenServer
-  alias Quiz.Placement
+  alias Quiz.{Placement, Stray}
 
   @period_ms 1_000
 
@@ -20,19 +20,33 @@ defmodule Quiz.Reconnect do
 
   @impl true
   def init(nil) do
-    if Application.get_env(:quiz, :reconnect, true),
-      do: {:ok, nil, 0},
-      else: :ignore
+    if Application.get_env(:quiz, :reconnect, true) do
+      send(self(), :connect)
+      {:ok, nil}
+    else
+      :ignore
+    end
   end
 
   # An attempt can take seven seconds (`net_setuptime`), so each one
   # has a task, and an unreachable member doesn't delay the others.
   @impl true
-  def handle_info(:timeout, state) do
+  def handle_info(:connect, state) do
     for member <- Placement.members() -- [node() | Node.list()] do
       Task.Supervisor.start_child(Quiz.Tasks, Node, :connect, [member])
     end
 
-    {:noreply, state, @period_ms}
+    Process.send_after(self(), :connect, @period_ms)
+    {:noreply, state}
+  end
+
+  def handle_info(message, state), do: Stray.ignore(message, state)
+
+  @impl true
+  def handle_cast(message, state), do: Stray.ignore(message, state)
+
+  @impl true
+  def handle_call(request, _from, state) do
+    Stray.reject(request, state)
   end
 end

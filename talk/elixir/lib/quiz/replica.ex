@@ -11,7 +11,7 @@ defmodule Quiz.Replica do
   because its exit would then crash `:pg` on OTP 25 (OTP issue 7625).
   """
   use GenServer
-  alias Quiz.Quorum
+  alias Quiz.{Quorum, Stray}
 
   @timeout 1_000
 
@@ -78,4 +78,11 @@ defmodule Quiz.Replica do
   def handle_call(:close, _from, state) do
     {:reply, state.sets, %{state | closed?: true}}
   end
+
+  def handle_call(request, _from, state) do
+    Stray.reject(request, state)
+  end
+
+  @impl true
+  def handle_cast(message, state), do: Stray.ignore(message, state)
 end

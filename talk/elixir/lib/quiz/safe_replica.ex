@@ -10,7 +10,7 @@ defmodule Quiz.SafeReplica do
   copy to the connected nodes.
   """
   use GenServer
-  alias Quiz.Placement
+  alias Quiz.{Placement, Stray}
 
   @timeout 1_000
   @retry_ms 250
@@ -66,6 +66,10 @@ defmodule Quiz.SafeReplica do
     {:reply, :ok, refill(state, copy)}
   end
 
+  def handle_call(request, _from, state) do
+    Stray.reject(request, state)
+  end
+
   @impl true
   def handle_info(:request_copies, %{missing: []} = state) do
     {:noreply, state}
@@ -88,6 +92,11 @@ defmodule Quiz.SafeReplica do
   def handle_info({:copy, _node, _sets, _versions} = copy, state) do
     {:noreply, refill(state, copy)}
   end
+
+  def handle_info(message, state), do: Stray.ignore(message, state)
+
+  @impl true
+  def handle_cast(message, state), do: Stray.ignore(message, state)
 
   @impl true
   def terminate(_reason, state) do

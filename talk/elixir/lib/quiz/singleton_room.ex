@@ -4,6 +4,9 @@ defmodule Quiz.SingletonRoom do
 
   Without `:ignore`, the supervisor retries the failed start until it
   exceeds `max_restarts`, which stops all other rooms on the node.
+
+  `:ignore` leaves no standby. If the node that has the name dies,
+  the room stays down until something starts it again.
   """
 
   def child_spec(room) do
