@@ -40,6 +40,7 @@ from talk.pictures.animations import (
 from talk.pictures.appendix import QUIZ_ANIMATION_US as QUIZ_US
 from talk.pictures.appendix import SLOW_MOTION_FACTOR
 from talk.pictures.overlay import DRAWN_US, PAUSE_US, playback_length_us
+from talk.pictures.slide import shows_claim_values
 from talk.report import summary_line
 from talk.stage.claims import PREDICTED, format_condition, format_measurement, status_symbol
 from talk.stage.painting import SlideScene, paint_slide
@@ -183,7 +184,7 @@ class ScreenshotCollector:
 
 def _diagram_only_scene(stage: SlideScene) -> SlideScene:
     """Remove the parts of a scene that the handout shows as text."""
-    draws_claims = stage.live is not None and stage.live.kind == "bars"
+    draws_claims = shows_claim_values(stage.live)
     claims = stage.slide.claims if draws_claims else ()
     slide = replace(stage.slide, title="", subtitle="", blocks=(), claims=claims)
     results = stage.results if draws_claims else ()
@@ -373,8 +374,8 @@ def _claims_html(report: SlideReport) -> str:
 
 NOTEBOOK: Final = ".livemd"
 """File extension of a Livebook notebook."""
-SIZE: Final = (100, 30)
-"""Size of the screenshots, as (columns, rows)."""
+SIZE: Final = (80, 30)
+"""Size of the screenshots, as (columns, rows). More columns would be illegible on a phone."""
 
 
 class TalkExporter:

@@ -76,6 +76,8 @@ and its players, whose answers `audit` reads back. `split` drops packets silentl
 """
 BEAM_FINAL_ACTS: Final = ("final", "restart", "split", "mend", "audit")
 """The actions that make a slide use the five nodes of the final design."""
+BEAM_STARTING_ACTS: Final = ("defaults", "final")
+"""The actions that start nodes. Until they are done, a slide has no BEAM nodes to show."""
 BEAM_PICTURES: Final = ("rooms", "matrix", "phone", "clients", "conflict", "links")
 VERBS: Final[dict[str, ActionSyntax]] = {
     verb.name: verb
@@ -132,15 +134,25 @@ AUDIT: Final = "audit"
 STOPS: Final = (
     "single",
     "master",
+    "fan-out",
     "standby",
     "split-brain",
     "quorum",
     "majority",
+    "masterless",
+    "sloppy-quorum",
+    "healed",
+    "home",
+    "join",
+    "duplicate",
+    "merge",
+    "drain",
     "ring",
     "partial-views",
 )
 """The arguments of the `architecture` diagram, in the order in which the design evolves."""
-COMPANIONS: Final = ("answers", "stages", "kills", "sequence", "clients")
+FIGURES: Final = "figures"
+COMPANIONS: Final = ("answers", "stages", "kills", "sequence", "clients", FIGURES)
 """The values of the `with` option, which adds a second diagram to a diagram of the cluster."""
 SEQUENCES: Final = ("write", "probe", "hint", "handoff", "comparison")
 """The arguments of the `sequence` diagram and of the measure `traced`."""
@@ -158,6 +170,8 @@ RECOVERY_STAGES: Final[dict[str, StageName]] = {
 """The values of the `stage` option, in order, with the stages of an incident that they name."""
 BAR_OPTIONS: Final = ("source", "best")
 """The options of the `bars` diagram that are not bars."""
+FIGURE_OPTIONS: Final = ("versus", "figure")
+"""The options that state a figure beside a diagram: the one to compare with, and the result."""
 LIVES: Final[dict[str, DiagramKind]] = {
     diagram.name: diagram
     for diagram in (

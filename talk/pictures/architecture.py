@@ -16,6 +16,9 @@ from typing import Final
 from cluster.config import RingConfig
 from cluster.store.ring import build_ring
 from cluster.values.members import NodeId
+from talk.pictures.bars import PICTURE_MIN
+from talk.pictures.schematics import final_design
+from talk.pictures.schematics.node_row import Content, NodeRow, paint_node_row
 from talk.pictures.tiles import (
     MASTER_FILL,
     paint_centred,
@@ -42,7 +45,19 @@ STRIP: Final = {
     "partial-views": "partial views",
 }
 """The label of each stop in the strip."""
+_FINAL_STOP: Final = ("masterless", "sloppy-quorum", "healed")
+"""The diagrams of the final Elixir design, which share their place in the strip with `ring`."""
+_PARTS: Final = {
+    "home": "computed homes",
+    "join": "computed homes",
+    "duplicate": "merging rooms",
+    "merge": "merging rooms",
+    "drain": "draining a node",
+}
+"""The part of the final design that each diagram explains."""
 WIDTH_MIN: Final = 60
+_BESIDE_FIGURES: Final = ("fan-out", "join", "merge", "partial-views")
+"""The diagrams that are narrow enough for a figure beside them on 80 columns."""
 ROWS_MIN: Final = 7
 PEERS: Final = 24
 """Number of nodes in the diagram of partial views."""
@@ -305,16 +320,61 @@ def _paint_partial_membership(grid: _GridPainter) -> DiagramCaption:
         role = "crown" if peer == 0 else "accent" if peer in active else "alive"
         position = box.x + int(x) // DOTS_X, box.y + int(y) // DOTS_Y
         grid.frame.text(*position, SETS[grid.scene.glyphs].alive, role, bold=True)
-    return "The node at the top has only three links, and still reaches every node."
+    return "With three links, the top node reaches every node."
 
 
-_PAINTERS: Final[dict[str, Callable[[_GridPainter], DiagramCaption]]] = {
+def _paint_join(grid: _GridPainter) -> DiagramCaption:
+    final_design.paint_join(grid.frame, grid.scene, grid.box)
+    return "Rooms move only to the new node. The others stay."
+
+
+_Painter = Callable[[_GridPainter], DiagramCaption]
+
+
+def _node_row_painter(row: NodeRow, caption: DiagramCaption) -> _Painter:
+    def paint(grid: _GridPainter) -> DiagramCaption:
+        paint_node_row(grid.frame, grid.scene, grid.box, row)
+        return caption
+
+    return paint
+
+
+_FAN_OUT: Final = NodeRow(
+    (dict.fromkeys(("n2", "n3", "n4", "n5"), Content(("60 viewers",), fill="done.bg")),),
+    "n1 sends the question",
+    message="1 message",
+)
+_PAINTERS: Final[dict[str, _Painter]] = {
     "single": _paint_single_node,
     "master": _paint_master,
+    "fan-out": _node_row_painter(_FAN_OUT, "Each node passes its message on to its viewers."),
     "standby": _paint_standby,
     "split-brain": _paint_split_brain,
     "quorum": _paint_quorum,
     "majority": _paint_majority,
+    "masterless": _node_row_painter(
+        final_design.WHOLE, "Five equal nodes. Each room has a home, and two copies on other nodes."
+    ),
+    "sloppy-quorum": _node_row_painter(
+        final_design.SPLIT,
+        "Each side has a home, and says “Got it” when two nodes have the answer.",
+    ),
+    "healed": _node_row_painter(
+        final_design.HEALED, "After the heal, the answers of both sides merge at the home."
+    ),
+    "home": _node_row_painter(
+        final_design.HOME, "No master has a list. How does every node find the home and its copies?"
+    ),
+    "join": _paint_join,
+    "duplicate": _node_row_painter(
+        final_design.DUPLICATE, "In a netsplit, the room runs twice, with different answers."
+    ),
+    "merge": _node_row_painter(
+        final_design.MERGE, "The duplicate sends its answers home, and stops."
+    ),
+    "drain": _node_row_painter(
+        final_design.DRAIN, "A node that leaves first sends each room to its next home."
+    ),
     "ring": _paint_ring,
     "partial-views": _paint_partial_membership,
 }
@@ -328,7 +388,8 @@ def paint_architecture(
 
     The node named by `dead_node` is drawn as dead. Return None if the diagram doesn't fit.
     """
-    if width < WIDTH_MIN or height < ROWS_MIN:
+    width_min = PICTURE_MIN if architecture in _BESIDE_FIGURES else WIDTH_MIN
+    if width < width_min or height < ROWS_MIN:
         return None
     frame = Frame(width, height)
     gap = 1 if height >= 19 else 0
@@ -337,15 +398,27 @@ def paint_architecture(
     box = Box(margin, 0, width - 2 * margin, height - 2 - gap - strip_gap)
     sentence = _PAINTERS[architecture](_GridPainter(frame, scene, box, dead_node))
     paint_centred(frame, box, box.bottom + gap, sentence, "title", bold=True)
-    if architecture in list(STRIP)[1:]:
-        _paint_architecture_list(frame, height - 1, architecture)
+    if len(labels := _strip_labels(architecture)) > 1:
+        _paint_strip(frame, height - 1, labels)
     return frame
 
 
-def _paint_architecture_list(frame: Frame, y: int, highlighted: str) -> None:
-    """Draw the stops up to `highlighted`. The audience doesn't know the later names yet."""
-    labels = list(STRIP.values())[: list(STRIP).index(highlighted) + 1]
-    x = max(0, (frame.width - sum(len(label) + 3 for label in labels) + 1) // 2)
+def _strip_labels(architecture: str) -> list[str]:
+    """Return the stops up to a diagram's own. The audience doesn't know the later names yet."""
+    if architecture in _PARTS:
+        return ["the masterless design", _PARTS[architecture]]
+    stop = "ring" if architecture in _FINAL_STOP else architecture
+    if stop not in STRIP:
+        return []
+    return list(STRIP.values())[: list(STRIP).index(stop) + 1]
+
+
+def _paint_strip(frame: Frame, y: int, labels: list[str]) -> None:
+    width = sum(len(label) + 3 for label in labels) - 1
+    if width > frame.width:
+        _paint_strip(frame, y, labels[1:])
+        return
+    x = (frame.width - width) // 2
     *earlier, current = labels
     for label in earlier:
         x = frame.text(x, y, f" {label} ", "muted")

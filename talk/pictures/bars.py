@@ -1,19 +1,20 @@
-"""Horizontal bars that compare figures on one scale."""
+"""Figures that a slide compares: as bars on one scale, or in large digits beside a diagram."""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from talk.deck.grammar.live_block import BAR_VALUE
 from talk.deck.grammar.tokens import NUMBER, parse_number
-from talk.deck.vocabulary import BAR_OPTIONS
-from talk.pictures.big_font import render_large_text
+from talk.deck.vocabulary import BAR_OPTIONS, FIGURE_OPTIONS
+from talk.pictures.big_font import HEIGHT, render_large_text
 from talk.pictures.tiles import paint_centred, paint_legend
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, fit
 from tui.glyphs import GlyphSet
+from tui.screens.panels.wrapping import wrap
 from tui.view.format import number
 from tui.view.text_width import text_width
 
@@ -21,6 +22,10 @@ TALL: Final = 3
 """Height of a bar whose figure is drawn in large digits, in rows."""
 BAR_MIN: Final = 16
 """Minimum length of the longest bar beside large digits, in columns."""
+PICTURE_MIN: Final = 54
+"""Minimum width of a diagram beside its figures, in columns."""
+FIGURES_WIDTH_MIN: Final = 20
+FIGURES_WIDTH_MAX: Final = 26
 NOT_MEASURED: Final = "not measured yet"
 MODEL_ROLE: Final = "accent"
 BEAM_ROLE: Final = "gossip"
@@ -141,6 +146,90 @@ def draw_bars(
         frame.text(x + len(rows[0]) + 1, middle, bar.unit.strip(), "title")
         if is_tall:
             frame.add_alt_text(f"{text} {bar.unit}".strip())
+
+
+def parse_figures(options: Mapping[str, str]) -> list[Bar]:
+    """Return the figures that a diagram's `versus` and `figure` options state."""
+    return [
+        Bar("", parse_number(match[1]), match[2].replace("_", " ").strip(), role)
+        for name, role in zip(FIGURE_OPTIONS, ("bad", "good"), strict=True)
+        if (match := BAR_VALUE.fullmatch(options.get(name, "")))
+    ]
+
+
+def paint_with_figures(
+    paint: Callable[[int, int], Frame],
+    figures: Sequence[Bar],
+    width: int,
+    height: int,
+    *,
+    glyphs: GlyphSet,
+    data_source: str = "",
+) -> Frame:
+    """Draw a diagram with figures on its right, or in a row below it if it would get too narrow.
+
+    `paint` draws the diagram at a given width and height. The last figure is the largest.
+    """
+    if not figures:
+        return paint(width, height)
+    column_width = min(FIGURES_WIDTH_MAX, width - PICTURE_MIN)
+    is_beside = column_width >= FIGURES_WIDTH_MIN
+    picture = paint(width - column_width, height) if is_beside else paint(width, height - 1)
+    frame = Frame(width, height)
+    frame.paste(picture, 0, 0)
+    frame.words, frame.too_small = picture.words, picture.too_small
+    frame.placeholder = picture.placeholder
+    if any(figure.value is None for figure in figures):
+        frame.placeholder = frame.placeholder or NOT_MEASURED
+    if is_beside:
+        column = Box(picture.width + 2, 0, column_width - 2, height)
+        paint_figures(frame, column, figures, glyphs, data_source)
+    else:
+        paint_legend(frame, height - 1, [[(_as_text(each), each.role)] for each in figures[::-1]])
+    return frame
+
+
+def paint_figures(
+    frame: Frame, box: Box, figures: Sequence[Bar], glyphs: GlyphSet, data_source: str = ""
+) -> None:
+    """Draw figures below one another in the middle of `box`, as large as they fit."""
+    source = wrap(f"Source: {data_source}", box.width) if data_source else []
+    sizes = ((TALL, 2 * HEIGHT), (0, 2 * HEIGHT), (0, TALL), (0, 0))
+    rows: list[tuple[str, str]] = []
+    for earlier_rows, last_rows in sizes[-1:] if glyphs == "ascii" else sizes:
+        rows = []
+        for figure in figures[:-1]:
+            rows += [*_figure_rows(figure, box.width, earlier_rows), ("", "")]
+        rows += _figure_rows(figures[-1], box.width, last_rows)
+        if source:
+            rows += [(line, "muted") for line in ("", *source)]
+        if len(rows) <= box.height:
+            break
+    for y, (text, role) in enumerate(rows, box.y + max(0, box.height - len(rows)) // 2):
+        paint_centred(frame, box, y, text, role, bold=role != "muted")
+    for figure in figures:
+        frame.add_alt_text(_as_text(figure))
+
+
+def _figure_rows(figure: Bar, width: int, digit_rows: int) -> list[tuple[str, str]]:
+    """Lay out a figure's label, its value in at most `digit_rows` rows, and its unit."""
+    digits = render_large_text(_format_value(figure.value), width, digit_rows)
+    if digits is None:
+        value = wrap(_value_with_unit(figure), width)
+    else:
+        gap = [""] if len(digits) == HEIGHT else []
+        value = [*gap, *digits, *gap, *wrap(figure.unit, width)]
+    label = wrap(figure.label, width) if figure.label else []
+    return [*((line, "title") for line in label), *((line, figure.role) for line in value)]
+
+
+def _value_with_unit(figure: Bar) -> str:
+    separator = "" if figure.unit.startswith("%") else " "
+    return f"{_format_value(figure.value)}{separator}{figure.unit}".strip()
+
+
+def _as_text(figure: Bar) -> str:
+    return ": ".join(filter(None, (figure.label, _value_with_unit(figure))))
 
 
 def _format_value(value: float | None) -> str:

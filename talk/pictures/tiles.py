@@ -54,12 +54,19 @@ def paint_legend(frame: Frame, y: int, entries: Sequence[StyledText]) -> None:
 
 
 def paint_tile(
-    frame: Frame, box: Box, lines: Sequence[str], fill: str, *, half_blocks: bool
+    frame: Frame,
+    box: Box,
+    lines: Sequence[str],
+    fill: str,
+    *,
+    half_blocks: bool,
+    joins_lines: bool = True,
+    text_role: str = "",
 ) -> None:
     """Draw a filled tile with centred lines of text.
 
     A tile of three or more rows leaves half a row free above and below, so that stacked tiles don't
-    touch. The lines are joined if they fit in one row.
+    touch. With `joins_lines`, the lines are joined if they fit in one row.
     """
     inner = box.inset(0, 1) if box.height >= 3 else box
     for y in range(inner.y, inner.bottom):
@@ -67,7 +74,9 @@ def paint_tile(
     if inner != box and half_blocks:
         frame.text(box.x, box.y, "▄" * box.width, fill)
         frame.text(box.x, box.bottom - 1, "▀" * box.width, fill)
-    _paint_lines(frame, inner, lines, _TEXT_ON_FILL.get(fill, "badge"), fill)
+    if joins_lines:
+        lines = _joined_if_fitting(lines, box.width)
+    _paint_lines(frame, inner, lines, text_role or _TEXT_ON_FILL.get(fill, "badge"), fill)
 
 
 def paint_outline(frame: Frame, box: Box, lines: Sequence[str], style: str) -> None:
@@ -81,14 +90,15 @@ def paint_outline(frame: Frame, box: Box, lines: Sequence[str], style: str) -> N
             frame.text(box.x, y, "│", style, bold=True)
             frame.text(box.right - 1, y, "│", style, bold=True)
         box = box.inset(1, 1)
-    _paint_lines(frame, box, lines, style, "")
+    _paint_lines(frame, box, _joined_if_fitting(lines, box.width), style, "")
+
+
+def _joined_if_fitting(lines: Sequence[str], width: int) -> Sequence[str]:
+    joined = " ".join(filter(None, lines))
+    return [joined] if text_width(joined) <= width else lines
 
 
 def _paint_lines(frame: Frame, box: Box, lines: Sequence[str], style: str, background: str) -> None:
-    lines = [line for line in lines if line]
-    joined = " ".join(lines)
-    if text_width(joined) <= box.width:
-        lines = [joined]
-    lines = lines[: box.height]
+    lines = [line for line in lines if line][: box.height]
     for y, line in enumerate(lines, box.y + (box.height - len(lines) + 1) // 2):
         paint_centred(frame, box, y, line, style, bg=background, bold=True)

@@ -16,11 +16,17 @@ from typing import Any
 import pytest
 
 from masterless import main
+from talk.pictures.schematics.final_design import HOMES, OWNERS, ROOM
 
 PROJECT = Path(__file__).parents[2] / "talk" / "elixir"
 WITHIN_S = 300
 RESTART_AND_SPLIT = (
     "--rate 5 --inject 1 leave n3 --inject 4 start n3 --inject 8 partition n1 --inject 15 heal"
+)
+PRINT_SETTINGS_AND_CRASH = (
+    "erlang:display({application:get_env(kernel, net_ticktime), "
+    "application:get_env(kernel, prevent_overlapping_partitions)}), "
+    "exit(whereis('Elixir.Quiz.Supervisor'), kill)"
 )
 needs_elixir = pytest.mark.skipif(
     shutil.which("mix") is None, reason="NO ELIXIR HERE: the talk's Elixir is not tested (mix)"
@@ -47,6 +53,51 @@ def test_mix_task_succeeds(words: tuple[str, ...], tmp_path: Path) -> None:
     )
     assert ran.returncode == 0, ran.stdout + ran.stderr
     assert (PROJECT / "_build").exists() == built, "nothing is left in the tree"
+
+
+@pytest.mark.slow
+@pytest.mark.real
+@needs_elixir
+def test_release_has_the_kernel_settings_and_exits_with_its_application(tmp_path: Path) -> None:
+    environment = {
+        **os.environ,
+        "MIX_ENV": "prod",
+        "MIX_BUILD_PATH": str(tmp_path / "build"),
+        "RELEASE_DISTRIBUTION": "none",
+        "ERL_CRASH_DUMP": os.devnull,
+    }
+    release = tmp_path / "release"
+    build = ["mix", "release", "--quiet", "--path", str(release)]
+    subprocess.run(build, cwd=PROJECT, env=environment, timeout=WITHIN_S, check=True)
+    node = subprocess.run(
+        [release / "bin" / "quiz", "start"],
+        env={**environment, "ERL_ZFLAGS": f'-eval "{PRINT_SETTINGS_AND_CRASH}"'},
+        capture_output=True,
+        text=True,
+        timeout=60,
+        check=False,
+    )
+    assert "{{ok,4},{ok,false}}" in node.stdout, node.stdout + node.stderr
+    assert node.returncode == 1
+
+
+@pytest.mark.slow
+@pytest.mark.real
+@needs_elixir
+def test_diagrams_place_the_rooms_as_the_elixir_code_does() -> None:
+    questions = [(ROOM, nodes, owners) for nodes, owners in OWNERS.items()]
+    for nodes, homes in HOMES.items():
+        questions += [(f"room-{number}", nodes, (home,)) for number, home in enumerate(homes, 1)]
+    script = "".join(
+        f'IO.puts(Enum.join(Quiz.Placement.owners("{room}", '
+        f'for(name <- ~w({" ".join(nodes)}), do: :"#{{name}}@127.0.0.1")), " "));'
+        for room, nodes, _ in questions
+    )
+    command = ["elixir", "-r", PROJECT / "lib" / "quiz" / "placement.ex", "-e", script]
+    output = subprocess.check_output(command, text=True, timeout=WITHIN_S)
+    for (room, _, drawn), line in zip(questions, output.splitlines(), strict=True):
+        computed = tuple(line.replace("@127.0.0.1", "").split())
+        assert computed[: len(drawn)] == drawn, room
 
 
 @pytest.fixture

@@ -6,6 +6,9 @@ import tomllib
 from pathlib import Path
 
 import masterless
+from talk.cli import BUNDLED_DECK
+from talk.deck.model import Say
+from talk.deck.parser import open_deck
 from talk.elixir_project import PROJECT, project_files
 
 
@@ -17,6 +20,18 @@ def test_project_is_saved_with_its_tests_and_never_overwritten(tmp_path: Path) -
     (folder / "mix.exs").write_text("edited")
     assert masterless.main(["talk", "--save-elixir", str(folder)]) == 1
     assert (folder / "mix.exs").read_text() == "edited"
+
+
+def test_readme_and_slide_name_the_kernel_settings_of_the_release() -> None:
+    lines = (PROJECT / "rel" / "vm.args.eex").read_text().splitlines()
+    flags = [line for line in lines if line.startswith("-kernel ")]
+    assert len(flags) == 2
+    readme = (PROJECT / "README.md").read_text().splitlines()
+    (command,) = (line for line in readme if line.startswith("iex "))
+    (caption,) = open_deck(str(BUNDLED_DECK)).slides[17].cue_steps(Say)
+    for flag in flags:
+        assert flag in command
+        assert flag.removeprefix("-kernel ") in caption.text
 
 
 def test_package_data_includes_every_project_file() -> None:

@@ -86,6 +86,25 @@ def test_membership_ring_messages_recovery_and_comparison_have_a_main_slide() ->
     assert any("stage" in diagram.options for diagram in diagrams)
 
 
+def test_no_main_slide_ends_on_a_bar_chart() -> None:
+    last_diagrams = [diagrams_of(slide)[-1] for slide in main_slides() if diagrams_of(slide)]
+    assert "bars" not in {diagram.kind for diagram in last_diagrams}
+
+
+def test_final_design_is_drawn_whole_in_parts_and_again_at_the_end() -> None:
+    drawn = {
+        slide.number: [each.subject for each in diagrams_of(slide) if each.kind == "architecture"]
+        for slide in main_slides()
+    }
+    assert drawn[18] == ["masterless", "sloppy-quorum", "healed"]
+    assert (drawn[19], drawn[20], drawn[24]) == (
+        ["home", "join"],
+        ["duplicate", "merge"],
+        ["drain"],
+    )
+    assert drawn[30] == ["masterless"]
+
+
 def test_every_slide_has_notes() -> None:
     assert [s.title for s in road().slides if s.number > 1 and not s.notes] == []
 
@@ -168,7 +187,7 @@ def test_broadcast_on_the_overlay_slide_reaches_all_700_survivors() -> None:
     _, _, disaster, _ = record_broadcast_traces(StageOptions().seed)
     assert disaster.count_peers_reached_by(disaster.duration_us) == disaster.live_peer_count == 700
     figures = [diagram.options for slide in main_slides() for diagram in diagrams_of(slide)]
-    assert f"{disaster.links}_links" in [options.get("partial_views") for options in figures]
+    assert f"{disaster.links}_links" in [options.get("figure") for options in figures]
 
 
 async def check_on_simulated_nodes(seed: int) -> DeckReport:

@@ -14,6 +14,7 @@ from talk.deck.vocabulary import (
     BEAM_ACTS,
     BEAM_PICTURES,
     COMPANIONS,
+    FIGURE_OPTIONS,
     LIVES,
     OVERLAYS,
     PLACES,
@@ -89,6 +90,8 @@ def _check_options(source: DeckSource, options: dict[str, str], line: int) -> No
         source.parse_keyword(options["with"], COMPANIONS, line, "`with` diagram")
     if "stage" in options:
         source.parse_keyword(options["stage"], RECOVERY_STAGES, line, "recovery stage")
+    figures = {name: options[name] for name in FIGURE_OPTIONS if name in options}
+    _check_stated_figures(source, "figure", figures, line, has_source="source" in options)
     if "frozen" in options:
         source.parse_keyword(options["frozen"], ("hidden",), line, "`frozen` option")
     if "with" in options and "stage" in options:
@@ -100,16 +103,22 @@ def _check_options(source: DeckSource, options: dict[str, str], line: int) -> No
 
 def _check_bar_chart_options(source: DeckSource, options: dict[str, str], line: int) -> None:
     bars = {label: value for label, value in options.items() if label not in BAR_OPTIONS}
-    for label, value in bars.items():
+    _check_stated_figures(source, "bar", bars, line, has_source="source" in options)
+    if options.get("best", "low") not in ("low", "high"):
+        raise source.error(line, "the `best` option must be `low` or `high`")
+
+
+def _check_stated_figures(
+    source: DeckSource, noun: str, figures: dict[str, str], line: int, *, has_source: bool
+) -> None:
+    for label, value in figures.items():
         if not BAR_VALUE.fullmatch(value):
             raise source.error(
                 line,
-                f"the bar {quote_for_error(label)} needs a number, as in 83%, not {quote_for_error(value)}",
+                f"the {noun} {quote_for_error(label)} needs a number, as in 83%, not {quote_for_error(value)}",
             )
-    if bars and "source" not in options:
-        raise source.error(line, "bars with figures need a source, as in `source=load_test`")
-    if options.get("best", "low") not in ("low", "high"):
-        raise source.error(line, "the `best` option must be `low` or `high`")
+    if figures and not has_source:
+        raise source.error(line, "stated figures need a source, as in `source=load_test`")
 
 
 def _check_outcome_options(source: DeckSource, options: dict[str, str], line: int) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from operator import attrgetter
 
 from msgspec import Struct
@@ -9,7 +10,8 @@ from msgspec.structs import replace
 
 from cluster.values.members import NodeId
 from cluster.values.process_messages import ProcessMessage
-from talk.pictures.views.sequence import paint_large_sequence
+from talk.pictures.bars import Bar, paint_with_figures
+from talk.pictures.views.sequence import paint_large_sequence, revealed_rows
 from tui.draw.frame import Frame
 from tui.scene import Scene
 from tui.status.stories.process_rows import message_row, note_row
@@ -33,16 +35,12 @@ class NameConflict(Struct, frozen=True):
 
 def conflict_rows(conflict: NameConflict) -> list[SequenceRow]:
     """Return the observed steps. An exit has an arrow only if its signal crossed the link."""
-    room, total = conflict.room, sum(conflict.answers.values())
+    room = conflict.room
     *_, second = conflict.answers
     rows = [note_row(0, second, (f"a second {room} runs here", "duplicate"), "warn")]
     rows += [message_row(TrackedMessage(each), attrgetter("tag")) for each in conflict.messages]
     for node, reason in conflict.exits.items():
         rows.append(note_row(0, node, (f"{room} exits: {reason}", reason), "bad", "decision"))
-    for node in conflict.answers:
-        if conflict.answers_left is not None and node not in conflict.exits:
-            left = f"{conflict.answers_left} of {total}"
-            rows.append(note_row(0, node, (f"{left} answers are left", left), "warn", "decision"))
     return rows
 
 
@@ -58,4 +56,11 @@ def paint_name_conflict(
         conflict = replace(conflict, exits={}, answers_left=None)
     roles = {node: f"({counted(count, 'answer')})" for node, count in conflict.answers.items()}
     diagram = SequenceDiagram(tuple(conflict_rows(conflict)), roles, frozenset(roles))
-    return paint_large_sequence(scene, diagram, arrows, width, height)
+    figures: list[Bar] = []
+    if conflict.answers_left is not None and len(revealed_rows(diagram, arrows)) == len(
+        diagram.rows
+    ):
+        unit = f"of {sum(conflict.answers.values())} answers are left"
+        figures.append(Bar("", conflict.answers_left, unit, "bad"))
+    paint = partial(paint_large_sequence, scene, diagram, arrows)
+    return paint_with_figures(paint, figures, width, height, glyphs=scene.glyphs)

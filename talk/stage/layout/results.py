@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from typing import Final
 
-from talk.deck.model import DeckClaim
+from talk.deck.model import DeckClaim, Predicate
 from talk.pictures.bars import BEAM_ROLE, MODEL_ROLE, Bar
+from talk.pictures.slide import shows_claim_values
 from talk.stage.claims import (
     ClaimResult,
     format_measurement,
@@ -31,11 +32,6 @@ VALUE_MIN: Final = 16
 _URGENCY: Final = {"broken": 0, "unknown": 1, "pending": 2, "held": 3}
 
 
-def shows_claims_as_bars(stage: SlideScene) -> bool:
-    live = stage.live
-    return live is not None and live.kind == "bars" and "source" not in live.options
-
-
 def claims_to_display(stage: SlideScene) -> list[ClaimResult]:
     """Return the claims to list on the slide.
 
@@ -56,7 +52,7 @@ def _is_shown_by_diagram(stage: SlideScene, claim: DeckClaim) -> bool:
     """An `until` claim describes what the audience is looking at, if there is a diagram."""
     if claim.when == "until" and stage.live is not None:
         return True
-    return bool(claim.pair) or shows_claims_as_bars(stage)
+    return bool(claim.pair) or shows_claim_values(stage.live)
 
 
 def _would_give_away_result(result: ClaimResult) -> bool:
@@ -65,9 +61,10 @@ def _would_give_away_result(result: ClaimResult) -> bool:
 
 
 def claim_bars(stage: SlideScene) -> tuple[Bar, ...]:
-    """Return a bar for the measured value of each claim on the slide. Bars for claims about BEAM
-    nodes have a different colour.
+    """Return a bar for the measured value of each claim on the slide. In a bar chart, the colour
+    shows whether BEAM nodes were measured. Beside another diagram, it shows the claim's state.
     """
+    is_chart = stage.live is not None and stage.live.kind == "bars"
     results = [result for result in stage.results if result.claim.when != "until"]
     totals = {_total_text(result) for result in results}
     common_total = totals.pop() if len(totals) == 1 else ""
@@ -76,12 +73,16 @@ def claim_bars(stage: SlideScene) -> tuple[Bar, ...]:
             result.text,
             result.measured.value if result.measured and result.measured.total else None,
             result.unit or common_total,
-            BEAM_ROLE if predicate.beam else MODEL_ROLE,
+            _source_role(predicate) if is_chart else status_style(result),
             result.measured.total if result.measured and common_total and not result.unit else 0,
         )
         for result in results
         if (predicate := result.claim.predicate) is not None
     )
+
+
+def _source_role(predicate: Predicate) -> str:
+    return BEAM_ROLE if predicate.beam else MODEL_ROLE
 
 
 def _total_text(result: ClaimResult) -> str:

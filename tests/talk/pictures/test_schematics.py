@@ -77,6 +77,36 @@ def test_bar_with_a_total_is_scaled_to_that_total(figure: str) -> None:
     assert text.count("░") == pytest.approx(3 * text.count("█"), abs=4)
 
 
+@pytest.mark.parametrize(
+    ("stop", "homes"), [("masterless", 1), ("sloppy-quorum", 2), ("healed", 1)]
+)
+def test_final_design_has_five_equal_nodes_and_one_home_on_each_side(stop: str, homes: int) -> None:
+    frame = draw(f"architecture {stop}")
+    assert text_on(frame, "node.bg") == ["n1", "n2", "n3", "n4", "n5"]
+    assert text_on(frame, "gossip").count("home") == homes
+    assert text_on(frame, MASTER_FILL) == []
+
+
+def test_join_highlights_only_the_rooms_that_move() -> None:
+    frame = draw("architecture join")
+    assert text_on(frame, "gossip") == ["room-3", "room-6"]
+    assert len(text_on(frame, "done.bg")) == 10
+
+
+@pytest.mark.parametrize("width", [60, 74, 94])
+def test_figures_are_drawn_with_their_diagram(width: int) -> None:
+    frame = draw("architecture merge versus=4_lost figure=14_kept source=mix_test", width, 18)
+    text = "\n".join(frame.lines())
+    assert all(word in text for word in ("duplicate", "lost", "kept"))
+    assert not frame.too_small
+
+
+def test_only_design_without_a_weakness_is_highlighted() -> None:
+    frame = draw("outcomes a=50%,4% b=0%,44% c=0%,11% source=test")
+    assert text_on(frame, "good") == ["c"]
+    assert text_on(draw("outcomes a=0%,4% b=0%,5% source=test"), "good") == []
+
+
 def test_single_node_has_a_supervisor_for_each_room() -> None:
     words = text_on(draw("architecture single"), "node.bg")
     assert words.count("supervisor") == words.count("room") == 3
@@ -89,7 +119,15 @@ def test_best_bar_is_green() -> None:
 
 
 @pytest.mark.parametrize(
-    "words", ["bars a=1", "bars a=many source=x", "architecture star", "matrix with=ring"]
+    "words",
+    [
+        "bars a=1",
+        "bars a=many source=x",
+        "architecture star",
+        "matrix with=ring",
+        "matrix figure=1",
+        "matrix figure=many source=x",
+    ],
 )
 def test_invalid_arguments_are_rejected(words: str) -> None:
     with pytest.raises(DeckError):

@@ -17,7 +17,6 @@ from talk.cli import BUNDLED_DECK
 from talk.deck.model import Deck, Diagram, Slide
 from talk.deck.parser import open_deck
 from talk.export import capture_slide_scene
-from talk.pictures.bars import parse_bars
 from talk.pictures.views.owners import paint_owners
 from talk.stage.beam.cluster import BeamRecording, TimedLine
 from talk.stage.claims import format_measurement
@@ -137,8 +136,8 @@ def test_ring_shows_three_owners_of_each_partition_and_the_replicas_that_moved()
     # The talk has said that everything that moves goes to the new node.
     assert 0 < moved == sum(marks.count("+n5") for marks in after)
     assert "what n5 took over" in body_text(last)
-    bars = parse_bars(steps_of(RING)[-1].live.options)
-    assert [bar.value for bar in bars] == [moved, 0]
+    for size in ((100, 30), (80, 24)):
+        assert f"{moved} of 24 replicas moved" in paint_slide(steps_of(RING)[-1], *size).words
 
 
 @pytest.mark.parametrize("size", [(100, 30), (80, 24)])
