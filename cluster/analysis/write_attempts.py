@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from typing import Final
+from typing import Final, NamedTuple
 
 from cluster.analysis.availability import AvailabilityTracker
 from cluster.analysis.history import ClientOperation, OperationOutcome
@@ -13,7 +13,16 @@ from cluster.values.members import NodeId
 from cluster.values.writes import NodeWrites, WriteSpan, WriteState
 
 SPAN_GAP_US: Final = SECOND
-"""Writes that a node acknowledged within this time of each other are reported as one span."""
+"""Writes that a node acknowledged within this time of each other are reported as one span. So
+are consecutive attempts, however long the clients paused between them.
+"""
+
+
+class _Acknowledgement(NamedTuple):
+    node: NodeId
+    at: int
+    attempt: int
+    """Number of the attempt among all attempts through that node."""
 
 
 class WriteAttempts:
@@ -23,9 +32,9 @@ class WriteAttempts:
         self._trackers: dict[NodeId, AvailabilityTracker] = {}
         self._changing: set[NodeId] = set()
         """The nodes that have had an attempt since the last report, or that have an outage."""
-        self._acknowledgements: dict[str, tuple[NodeId, int]] = {}
-        """The node and the time of each key's latest acknowledgement. The quiz reuses its keys."""
-        self._audited: dict[str, tuple[NodeId, int]] = {}
+        self._acknowledgements: dict[str, _Acknowledgement] = {}
+        """Each key's latest acknowledgement. The quiz reuses its keys."""
+        self._audited: dict[str, _Acknowledgement] = {}
         """The acknowledgement that each key had when an audit last began to read it."""
 
     def record(
@@ -37,7 +46,8 @@ class WriteAttempts:
         self._trackers[node].record_operation(attempt)
         self._changing.add(node)
         if outcome == "ok":
-            self._acknowledgements[key] = node, ended
+            number = self._trackers[node].total.attempted_count
+            self._acknowledgements[key] = _Acknowledgement(node, ended, number)
 
     def take_report(self, now: int, members: Iterable[str]) -> WritesCounted:
         """Return the totals that have changed. The outage of a node that isn't a member has ended."""
@@ -74,8 +84,11 @@ class WriteAttempts:
     def _spans(self, keys: Sequence[str], state: WriteState) -> list[WriteSpan]:
         known = self._audited.keys() & keys
         spans: list[WriteSpan] = []
-        for node, at in sorted(self._audited[key] for key in known):
-            if spans and spans[-1].node == node and at - spans[-1].last_at <= SPAN_GAP_US:
+        previous = 0
+        for node, at, attempt in sorted(self._audited[key] for key in known):
+            is_consecutive, previous = attempt == previous + 1, attempt
+            is_same_node = bool(spans) and spans[-1].node == node
+            if is_same_node and (is_consecutive or at - spans[-1].last_at <= SPAN_GAP_US):
                 spans[-1] = WriteSpan(node, spans[-1].first_at, at, spans[-1].count + 1, state)
             else:
                 spans.append(WriteSpan(node, at, at, 1, state))

@@ -152,7 +152,8 @@ def _describe_next_action(steps: Sequence[Step]) -> str:
 
 def describe_space_bar_action(director: DeckRunner) -> str:
     """Describe what the space bar does now. This mirrors the logic of `DeckRunner.step_forward`."""
-    if director.preparing:
+    reveals_static_text = director.slide.is_static and director.step < director.slide.steps
+    if director.preparing and not reveals_static_text:
         return "no effect until the cluster is ready"
     runs = director.runs
     for run in runs:
@@ -169,10 +170,17 @@ def describe_space_bar_action(director: DeckRunner) -> str:
     for run in runs:
         if run.state in ("running", "waiting", "late"):
             step_text = describe_step(run.step) if run.step is not None else "a cue"
-            return f"press twice to skip “{step_text}”"
+            verb = "skip" if director.skips_on_key else "press twice to skip"
+            return f"{verb} “{step_text}”"
+    return describe_next_slide(director)
+
+
+def describe_next_slide(director: DeckRunner) -> str:
     following = director.next_slide
     if following is None:
         return "no effect on the last slide"
+    if following.number - 1 == director.main_index:
+        return f"return to the talk: {following.title}"
     return f"next slide: {following.title}"
 
 

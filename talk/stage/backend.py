@@ -12,7 +12,7 @@ from typing import Final, Protocol
 
 from msgspec import Struct
 
-from cluster.config import TimeUs
+from cluster.config import SECOND, TimeUs
 from cluster.experiments.pairs.model import ExperimentRecord
 from cluster.facts import Fact
 from talk.deck.model import Act, ClusterSpec
@@ -27,6 +27,8 @@ SlowdownFactor = float
 SIMULATED_PREFIX: Final = "simulated"
 """The start of a simulated backend's label. Rehearsal recordings store the label, so this prefix is
 part of their format."""
+SUSPENSION_MIN_US: Final = 2 * SECOND
+"""Shortest stall of this process that counts as a suspension of the talk, and not as load."""
 
 
 class TalkBackendError(Exception):

@@ -281,10 +281,27 @@ class DeckRunner:
         )
 
     @property
+    def skips_on_key(self) -> bool:
+        """Whether a key press has already asked to skip the running cue."""
+        return self._skip_warned_at is not None
+
+    @property
+    def next_automatic_actions(self) -> list[Act]:
+        """The actions that are running, or with which a cue is about to start on entering."""
+        return [
+            run.step
+            for run in self.runs
+            if isinstance(run.step, Act)
+            and (
+                run.state == "running"
+                or (self._starts_automatically(run) and run.cue.trigger.kind == "enter")
+            )
+        ]
+
+    @property
     def returns_to_talk_on_key(self) -> bool:
         """Whether the next key press ends the answer to a question, or the appendix."""
-        is_skipping = self._skip_warned_at is not None
-        is_ready = is_skipping or self.wait_reason() == "key"
+        is_ready = self.skips_on_key or self.wait_reason() == "key"
         return is_ready and not self.has_more_steps and self._next_slide_index() == self.main_index
 
     def preview(self, slide_index: int) -> DeckRunner:
@@ -560,6 +577,11 @@ class DeckRunner:
             else:
                 self._advance_cue(cue_index, moment)
         return self._take_pending_commands()
+
+    def on_resumed(self, suspended_us: int) -> None:
+        """Stop counting the time for which the talk was suspended toward any delay or timeout."""
+        self.entered += suspended_us
+        self.runs = [replace(run, step_began=run.step_began + suspended_us) for run in self.runs]
 
     def tick(self, moment: TimeAndState) -> list[StageCommand]:
         if not self.preparing:

@@ -19,6 +19,7 @@ from cluster.config import ProfileName, TimeUs
 from cluster.facts import Fact, PulseReported
 from cluster.lab.demo import Demo, DemoOptions
 from cluster.lab.lab_facts import LabError
+from cluster.lab.quiz_load import WorkloadOptions
 from cluster.runtime import clock
 from cluster.sim.stepping.gate import ActionSummary
 from cluster.values.fault_actions import FaultAction
@@ -26,6 +27,7 @@ from cluster.values.members import NodeId
 from talk.deck.model import Act, ClusterSpec
 from talk.deck.vocabulary import KEEPS, MASTER
 from talk.stage.backend import (
+    SUSPENSION_MIN_US,
     ActionResult,
     IsNewCluster,
     ProgressSink,
@@ -51,9 +53,9 @@ STRETCH_MAX: Final = 4.0
 LAG_DECAY: Final = 0.9
 """Decay factor of the measured lag per quarter of a second."""
 COUNTED_S: Final = 0.6
-AUDITED_MAX: Final = 1_000
-"""Maximum number of acknowledged answers that an audit reads back. A random sample keeps the audit
-short.
+AUDITED_MAX: Final = WorkloadOptions().keys_max
+"""Maximum number of acknowledged answers that an audit reads back. It covers the whole workload,
+because a slide would draw the lost answers outside a sample as successes.
 """
 TICK_S: Final = 0.05
 SERVED_S: Final = 2.0
@@ -208,7 +210,8 @@ class LiveBackend:
             before = monotonic_ns()
             await asyncio.sleep(TICK_S)
             lag_us = (monotonic_ns() - before) / 1_000 - TICK_S * 1e6
-            self._lag_us = max(self._lag_us * LAG_DECAY ** (TICK_S / 0.25), lag_us)
+            if lag_us < SUSPENSION_MIN_US:
+                self._lag_us = max(self._lag_us * LAG_DECAY ** (TICK_S / 0.25), lag_us)
 
     # --- actions ---------------------------------------------------------------------------------
 

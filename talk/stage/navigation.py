@@ -20,7 +20,7 @@ from talk.deck.versions import has_same_demo, matching_slide_index
 from talk.pictures.slide import SCHEMATIC_LABEL, data_source_label
 from talk.stage.director import AT_FIRST_SLIDE, AT_LAST_SLIDE, DeckRunner
 from talk.stage.layout.scene import SlideScene
-from talk.stage.performance import PastSlide, RunningTalk
+from talk.stage.performance import ForwardMove, PastSlide, RunningTalk
 
 SHOWN_EARLIER: Final = "as shown earlier"
 NOT_RUN: Final = "not run yet; press N to run it"
@@ -57,17 +57,22 @@ class Navigator:
             else:
                 with self._keeping_picture():
                     talk.step_forward()
-        elif self._steps_back:
-            self._look_back(past.director.place, steps_back=self._steps_back - 1)
-        elif past.must_run_again:
-            self._open(past.director.place)
-        elif (following := past.director.next_slide) is None:
-            talk.show_notice(AT_LAST_SLIDE)
-        elif self._leads_to_live_slide(past.director):
-            index = following.number - 1
-            self._look_back(index, steps_back=len(self._earlier_steps(index)))
-        else:
-            self._open(following.number - 1)
+            return
+        place, following = past.director.place, past.director.next_slide
+        next_place = place if following is None else following.number - 1
+        match past.forward_move:
+            case "live slide":
+                self._look_back(talk.director.place)
+            case "next step":
+                self._look_back(place, steps_back=self._steps_back - 1)
+            case "next picture":
+                self._look_back(next_place, steps_back=len(self._earlier_steps(next_place)))
+            case "run again":
+                self._open(place)
+            case "open next":
+                self._open(next_place)
+            case "none":
+                talk.show_notice(AT_LAST_SLIDE)
 
     def try_forward_on_node(self, node_number: int) -> bool:
         """Advance the live slide, and apply its next action to the node with this number. Return
@@ -202,8 +207,21 @@ class Navigator:
             next_title=following.title if following is not None else "",
             notice=notice,
         )
-        must_run_again = not picture.is_complete and not self._leads_to_live_slide(director)
-        talk.past_slide = PastSlide(director, scene, must_run_again)
+        talk.past_slide = PastSlide(director, scene, self._forward_move(director, picture))
+
+    def _forward_move(self, past: DeckRunner, picture: _Picture) -> ForwardMove:
+        """Decide what the next key press does, so that the presenter view can announce it."""
+        live_index, following = self._talk.director.place, past.next_slide
+        if self._steps_back:
+            is_last_picture = past.place == live_index and self._steps_back == 1
+            return "live slide" if is_last_picture else "next step"
+        if following is not None and self._leads_to_live_slide(past):
+            index = following.number - 1
+            is_live = index == live_index and not self._earlier_steps(index)
+            return "live slide" if is_live else "next picture"
+        if not picture.is_complete:
+            return "run again"
+        return "none" if following is None else "open next"
 
     def _picture_without_demo(self, director: DeckRunner) -> _Picture:
         """Return the text of a slide that hasn't run, and its diagram if that needs no cluster."""

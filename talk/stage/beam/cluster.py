@@ -21,6 +21,7 @@ from cluster.facts import Fact
 from cluster.input_limits import MIB, read_file
 from cluster.sim.stepping.gate import ActionSummary
 from talk.pictures.beam import NO_DATA_STATES, BeamStatus
+from talk.stage.backend import SUSPENSION_MIN_US
 from talk.stage.beam.processes import ENDED, PROJECT, BeamNodes, is_elixir_installed
 from talk.stage.beam.reader import BeamOutputParser
 from tui.fold.fold import fold
@@ -191,7 +192,7 @@ class BeamCluster:
                 if waiting.done():
                     return waiting.result()
                 if self.is_awaited or not is_prefetch:
-                    spent += monotonic() - before
+                    spent += min(monotonic() - before, SUSPENSION_MIN_US / 1e6)
             raise TimeoutError
         finally:
             waiting.cancel()

@@ -143,6 +143,12 @@ class BeamSlideController:
         await self.wait_until_prepared()
         await self.cluster.run_command(command)
 
+    @property
+    def is_preparing(self) -> bool:
+        """Whether the nodes are still being reset or prepared for the current slide."""
+        task = self._tasks.get(self.cluster)
+        return task is not None and not task.done()
+
     async def wait_until_prepared(self) -> None:
         """Wait until the nodes are prepared for the current slide."""
         if task := self._tasks.get(self.cluster):

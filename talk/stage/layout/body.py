@@ -225,8 +225,8 @@ def _paint_diagram(frame: Frame, stage: SlideScene, diagram: Diagram, box: Box) 
 
 def render_slide_diagram(stage: SlideScene, diagram: Diagram, width: int, height: int) -> Frame:
     """Draw the slide's diagram, or a progress message while its cluster is being prepared."""
-    if stage.slow_start and diagram.kind not in CLUSTER_INDEPENDENT:
-        return placeholder_frame(f"{stage.preparing}…", width, height)
+    if stage.preparing and diagram.kind not in CLUSTER_INDEPENDENT:
+        return placeholder_frame(f"{stage.preparing}…" if stage.slow_start else "", width, height)
     playing = replace(stage.playing, parts=stage.parts, part=stage.part, bars=claim_bars(stage))
     claimed = any(result.claim.pair for result in stage.results)
     return render_diagram(diagram, stage.scene, playing, width, height, hide_failures=claimed)

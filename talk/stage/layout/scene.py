@@ -44,9 +44,7 @@ class SlideScene(Struct, frozen=True):
     preparing: str = ""
     """Progress message of the cluster preparation, or an empty string if none is in progress."""
     slow_start: bool = False
-    """Whether cluster preparation is taking long enough to hide the diagram, which would otherwise
-    show the previous slide's cluster shutting down.
-    """
+    """Whether cluster preparation is taking long enough to show its progress in the diagram."""
     notice: str = ""
     typed: str = ""
     """Preview of the target of the number that the presenter is typing, or an empty string."""

@@ -52,6 +52,7 @@ def test_lost_key_belongs_to_the_acknowledgement_before_its_read() -> None:
     attempts.record(N2, "a", "ok", 2, 3)
     attempts.record(N1, "a", "maybe", 4, 5)
     attempts.record(N2, "b", "ok", 6, 7)
+    attempts.record(N2, "kept", "ok", 7, 8)
     attempts.record(N2, "c", "ok", 8, 9 * SECOND)
     for key in "abc":
         attempts.begin_audit_read(key)

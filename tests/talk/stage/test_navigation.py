@@ -11,11 +11,13 @@ import pytest
 from cluster.config import MS
 from talk.presenter.bookmark import Bookmark
 from talk.presenter.follower import TalkTimingTracker
+from talk.presenter.model import PresenterSnapshot
 from talk.presenter.state import build_presenter_snapshot
 from talk.presenter.timing import build_deck_outline
 from talk.rehearsal import UNKNOWN
 from talk.stage.app import ResumePoint, StageApp, StageOptions
 from talk.stage.navigation import NOT_RUN
+from talk.stage.painting import paint_slide
 from talk.stage.performance import RunningTalk
 from talk.stage.simulated import SimulatedBackend
 from tests.talk.small_decks import read
@@ -56,6 +58,11 @@ class Speaker:
             await self.talk.backend.pass_time(300 * MS)
             self.app.tick()
         return self.app.slide_scene().slide.number
+
+    def presenter_view(self) -> PresenterSnapshot:
+        outline = build_deck_outline(self.talk.deck, UNKNOWN)
+        tracker = TalkTimingTracker(5)
+        return build_presenter_snapshot(self.talk, tracker, self.app, outline, UNKNOWN, 0)
 
 
 @pytest.fixture(name="speaker")
@@ -100,11 +107,41 @@ async def test_going_back_one_step_undoes_nothing(speaker: Speaker, node: str) -
 
 async def test_presenter_view_follows_the_displayed_slide(speaker: Speaker) -> None:
     await speaker.press("space space space backward")
-    outline = build_deck_outline(speaker.talk.deck, UNKNOWN)
-    view = build_presenter_snapshot(
-        speaker.talk, TalkTimingTracker(5), speaker.app, outline, UNKNOWN, 0
-    )
+    view = speaker.presenter_view()
     assert (view.number, [claim.state for claim in view.claims]) == (2, ["held"])
+
+
+@pytest.mark.wording
+@pytest.mark.parametrize(
+    ("keys", "announcement", "number", "is_live", "starts_cluster"),
+    [
+        ("space space backward", "return to the running step of: Two", 2, True, False),
+        ("space space space backward", "return to the running step of: Three", 3, True, False),
+        ("space space space backward backward", "show the next step", 2, False, False),
+        ("space space backward backward", "show the next slide", 2, False, False),
+        ("space ask 1 forward space", "return to the talk: Two", 2, False, False),
+        ("space ask 1 forward backward", "run this slide from its beginning", 2, True, True),
+        ("space space ask 1 forward backward", "next slide: Three", 3, True, True),
+    ],
+)
+async def test_presenter_view_announces_what_the_next_key_does(
+    speaker: Speaker, keys: str, announcement: str, number: int, is_live: bool, starts_cluster: bool
+) -> None:
+    await speaker.press(keys)
+    assert speaker.presenter_view().space.startswith(announcement)
+    clusters = speaker.talk.renewed
+    assert await speaker.press("space") == number
+    assert (speaker.talk.past_slide is None) == is_live
+    assert (speaker.talk.renewed > clusters) == starts_cluster
+
+
+async def test_slide_does_not_show_the_previous_cluster_while_its_own_starts(
+    speaker: Speaker,
+) -> None:
+    await speaker.press("space space")
+    assert "n2" in "".join(paint_slide(speaker.app.slide_scene(), 80, 24).lines())
+    speaker.app.action_press("space")
+    assert "n2" not in "".join(paint_slide(speaker.app.slide_scene(), 80, 24).lines())
 
 
 async def test_slide_that_never_ran_waits_for_a_restart(speaker: Speaker) -> None:
