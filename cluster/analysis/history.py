@@ -31,7 +31,22 @@ NEVER: Final = 2**62
 """
 
 
-class ClientOperation(Struct):
+class _Condition(Struct, kw_only=True):
+    """The condition of an operation. The fields are keyword-only, so that they don't move the
+    positional fields of subclasses.
+    """
+
+    expected_values: tuple[str, ...] | None = None
+    """The condition of a write or a delete, as the `read_values` that the key must have. It is None
+    if the operation is unconditional.
+    """
+    condition_failed: bool = False
+    """Whether the operation was rejected because of its condition. The client has then observed
+    that the key didn't have `expected_values`.
+    """
+
+
+class ClientOperation(_Condition):
     """One client operation, including all of its retries."""
 
     number: int
@@ -75,7 +90,8 @@ class ClientOperation(Struct):
         """Return a copy of the operation as a plain `ClientOperation`, for storage or transmission.
         Any fields that a subclass added are omitted.
         """
-        return ClientOperation(*(getattr(self, name) for name in ClientOperation.__struct_fields__))
+        fields = {name: getattr(self, name) for name in ClientOperation.__struct_fields__}
+        return ClientOperation(**fields)
 
     @property
     def applied_no_later_than(self) -> TimeUs:

@@ -44,6 +44,16 @@ def twice(op: ClientOperation) -> ClientOperation:
     return replace(op, retried=True)
 
 
+def expecting(op: ClientOperation, *values: str) -> ClientOperation:
+    """Make a write or a delete conditional on the key's value. No value means an absent key."""
+    return replace(op, expected_values=values)
+
+
+def failing(op: ClientOperation, *values: str) -> ClientOperation:
+    """Mark an operation as rejected because the key didn't have the expected value."""
+    return replace(op, outcome="failed", expected_values=values, condition_failed=True)
+
+
 def outcome(ended: int) -> OperationOutcome:
     return "ok" if ended else "maybe"
 

@@ -19,6 +19,7 @@ AnomalyName = Literal[
     "lost write",
     "deleted value came back",  # A read returned a value that an acknowledged delete had removed.
     "stale read",  # A read missed a write that was acknowledged before the read began.
+    "condition failed without a write",  # No write explains the failure of a condition.
     "read went back in time",  # The later of two reads returned the older value.
     "readers disagree",  # Concurrent reads returned inconsistent values.
     "no order",  # The operations have no valid order for any other reason.
@@ -80,6 +81,14 @@ def classify_anomaly(
     if stale:
         worst = min(stale, key=lambda s: s.read.ended)
         return _classify_missed_write(worst.read, worst.missed, counterexample, history)
+    if rejected := [op for op in counterexample if op.condition_failed]:
+        last = max(rejected, key=lambda op: op.ended)
+        expected = _format_value(last.expected_values[0]) if last.expected_values else "nothing"
+        message = (
+            f"a conditional {last.kind} of {_format_value(last.key)} that expected {expected} was "
+            "rejected, but no order of the writes gives the key another value at that time"
+        )
+        return Anomaly("condition failed without a write", message, sort_by_start(*counterexample))
     reads = sorted(key_history.reads, key=lambda read: read.ended)
     for earlier in reads:
         for later in reads:

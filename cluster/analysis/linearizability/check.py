@@ -5,6 +5,8 @@ so each key is checked as a separate register. The checker looks for a total ord
 that is consistent with the values that clients read and with real time. It answers "yes" only if it
 finds an order, and "no" only with a counterexample that a person can verify. Counters and sets are
 skipped and counted.
+
+A failed condition is an observation, like a read. The order must contain a write that explains it.
 """
 
 from __future__ import annotations
@@ -36,8 +38,8 @@ class KeyVerdict(Struct, frozen=True):
     key: str
     linearizable: YesNoUndecided
     operations: int
-    """Number of operations that were checked, which excludes rejected writes and reads without a
-    result.
+    """Number of operations that were checked, which excludes reads without a result, and writes
+    that were rejected for another reason than their condition.
     """
     states: int = 0
     """Number of states that the search visited."""
@@ -74,7 +76,8 @@ def check_linearizable(
     """Check whether the history of each register is linearizable.
 
     Set `has_all_writes` to false if the history might be missing some writes. A key is then reported as
-    undecided if it has a value that no known write produced.
+    undecided if it has a value that no known write produced, or a condition that a missing write
+    might explain.
     """
     keys = group_by_key(operations)
     registers = {
@@ -98,22 +101,25 @@ def check_key_linearizable(
     has_all_writes: bool = True,
     states_max: int = HISTORY_CHECK.states_max,
 ) -> KeyVerdict:
-    relevant = [
+    reads_and_writes = [
         d for d in operations if (d.may_have_applied if d.is_mutation else d.outcome == "ok")
     ]
+    relevant = reads_and_writes + [op for op in operations if op.condition_failed]
     anomaly = find_impossible_read(
         KeyHistory(operations, keeps_siblings=False, has_all_writes=has_all_writes)
     )
     if anomaly is not None:
         return KeyVerdict(key, "no", len(relevant), 0, anomaly)
-    written = {op.value for op in relevant if op.kind == "write"}
+    written = {op.value for op in reads_and_writes if op.kind == "write"}
     if any(value not in written for op in relevant for value in op.read_values):
         return KeyVerdict(key, "undecided", len(relevant))
-    core = find_write_order_cycle(relevant)
+    core = find_write_order_cycle(reads_and_writes)
     if core:
         return KeyVerdict(key, "no", len(relevant), 0, classify_anomaly(core, relevant))
     result = find_linearization(to_register_steps(relevant), states_max)
     if result.answer == "no":
+        if not has_all_writes and any(op.expected_values is not None for op in relevant):
+            return KeyVerdict(key, "undecided", len(relevant), result.states)
         core = shrink_counterexample(relevant, states_max, HISTORY_CHECK.shrink_searches_max)
         return KeyVerdict(key, "no", len(relevant), result.states, classify_anomaly(core, relevant))
     return KeyVerdict(key, result.answer, len(relevant), result.states)

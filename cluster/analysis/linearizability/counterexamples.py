@@ -6,9 +6,9 @@
   of the other's began. Two clusters that must each precede the other are a contradiction. Without
   deletes, an order exists if and only if there is no such pair. With deletes, the function can miss
   a contradiction, but never reports a false one.
-- `shrink_counterexample` repeatedly removes reads, or writes together with all reads that might
-  have observed them, while the remainder has no valid order. Such a removal can't invalidate a
-  valid order, so the remainder proves that the full history has none.
+- `shrink_counterexample` repeatedly removes reads, or writes together with all reads and conditions
+  that might have observed them, while the remainder has no valid order. Such a removal can't
+  invalidate a valid order, so the remainder proves that the full history has none.
 """
 
 from __future__ import annotations
@@ -22,6 +22,7 @@ from msgspec.structs import replace
 
 from cluster.analysis.history import NEVER, ClientOperation, sort_by_start
 from cluster.analysis.linearizability.search import find_linearization, to_register_steps
+from cluster.config import TimeUs
 
 
 class WriteWithReads(Struct, frozen=True):
@@ -152,8 +153,13 @@ def _shortest_failing_prefix(
 
 def _history_prefix(finished_ops: list[ClientOperation], count: int) -> list[ClientOperation]:
     now = finished_ops[count - 1].ended or NEVER
-    in_progress = [op for op in finished_ops[count:] if op.is_mutation and op.invoked <= now]
+    in_progress = [op for op in finished_ops[count:] if _is_write(op) and op.invoked <= now]
     return [*finished_ops[:count], *(_as_pending(op) for op in in_progress)]
+
+
+def _is_write(op: ClientOperation) -> bool:
+    """Return whether an operation might have changed the register."""
+    return op.is_mutation and op.may_have_applied
 
 
 def _as_pending(op: ClientOperation) -> ClientOperation:
@@ -168,32 +174,71 @@ def _remove_operations(
     """Return the operations without `removed` and without the operations that depend on them.
 
     Removing a write also removes all reads and other writes of its value. Removing a delete also
-    removes the reads of an absent key that the delete might explain.
+    removes the reads of an absent key that the delete might explain. Both also remove the failed
+    conditions that they might explain. A write whose condition they might have satisfied becomes
+    unconditional, unless it is removed too because its outcome is unknown.
     """
+    removed = removed + _uncertain_successors(operations, removed)
     numbers = {op.number for op in removed}
-    values = {op.value for op in removed if op.kind == "write"}
-    remaining = [
-        op
-        for op in operations
-        if op.number not in numbers
-        and not (op.kind == "write" and op.value in values)
-        and not (op.kind == "read" and op.read_values and op.read_values[0] in values)
-    ]
-    deletes = [op for op in removed if op.kind == "delete"]
-    if not deletes:
-        return remaining
+    values = {op.value for op in removed if op.kind == "write" and op.may_have_applied}
+    numbers |= {op.number for op in operations if op.kind == "write" and op.value in values}
+    remaining = [op for op in operations if op.number not in numbers]
+    writes = [op for op in operations if op.number in numbers and _is_write(op)]
+    deletes = [op for op in writes if op.kind == "delete"]
+    settled_at = _settlement_times(operations)
     certain_writes = sorted(
         (d.ended, d.invoked) for d in remaining if d.is_mutation and d.applied_no_later_than < NEVER
     )
     began = list(accumulate((invoked for _, invoked in certain_writes), max, initial=-1))
 
-    def delete_may_explain(read: ClientOperation) -> bool:
-        """Return whether one of the deletes could be the reason that the read found no value.
+    def may_have_observed(op: ClientOperation, candidates: list[ClientOperation]) -> bool:
+        """Return whether one of `candidates` could be the last write before `op`.
 
-        That is the case if the delete began before the read ended, and no write is known to lie
+        That is the case if the candidate began before `op` ended, and no write is known to lie
         between them.
         """
-        between = began[bisect_left(certain_writes, (read.invoked, -1))]
-        return any(d.invoked <= read.ended and d.applied_no_later_than >= between for d in deletes)
+        between = began[bisect_left(certain_writes, (op.invoked, -1))]
+        ended = op.applied_no_later_than if _is_write(op) else op.ended
+        return any(d.invoked <= ended and settled_at[d.number] >= between for d in candidates)
 
-    return [d for d in remaining if d.kind != "read" or d.read_values or not delete_may_explain(d)]
+    def needs_removed_write(op: ClientOperation, observed: tuple[str, ...]) -> bool:
+        return observed[0] in values if observed else may_have_observed(op, deletes)
+
+    kept: list[ClientOperation] = []
+    for op in remaining:
+        if op.kind == "read":
+            if not needs_removed_write(op, op.read_values):
+                kept.append(op)
+        elif op.condition_failed:
+            if not may_have_observed(op, writes):
+                kept.append(op)
+        elif op.expected_values is not None and needs_removed_write(op, op.expected_values):
+            kept.append(replace(op.without_subclass_fields(), expected_values=None))
+        else:
+            kept.append(op)
+    return kept
+
+
+def _uncertain_successors(
+    operations: list[ClientOperation], writes: list[ClientOperation]
+) -> list[ClientOperation]:
+    """Return the operations with an unknown outcome that expect the value of one of `writes`."""
+    written = {(op.value,) for op in writes if op.kind == "write" and op.may_have_applied}
+    return [op for op in operations if op.outcome == "maybe" and op.expected_values in written]
+
+
+def _settlement_times(operations: list[ClientOperation]) -> dict[int, TimeUs]:
+    """Return, by operation number, a time after which any other write that begins is ordered later.
+
+    A conditional write directly follows a write of the value that it expects, so it has such a time
+    even if its outcome is unknown.
+    """
+    written_by: dict[tuple[str, ...] | None, TimeUs] = {}
+    for op in operations:
+        if op.kind == "write" and op.may_have_applied:
+            value = (op.value,)
+            written_by[value] = max(written_by.get(value, 0), op.applied_no_later_than)
+    return {
+        op.number: min(op.applied_no_later_than, written_by.get(op.expected_values, NEVER))
+        for op in operations
+    }

@@ -15,6 +15,10 @@ registers prune the search without changing its result:
   began first is tried.
 - A write that has an unknown outcome is omitted if its value is never read. If it is the only write
   of a value that was read, it took effect before the first such read ended.
+
+A conditional write that succeeds reads the expected value and writes in one step. A failed
+condition is a read of any value except the expected one. Every write can therefore be observed, so
+the third and the last rule don't apply to a write that might explain a failed condition.
 """
 
 from __future__ import annotations
@@ -49,6 +53,10 @@ class RegisterStep(Struct, frozen=True):
     """End time in microseconds. `NEVER` means that the step can take effect at any later time, or
     not at all.
     """
+    expected: str | None = None
+    """The value that a conditional write replaces, or None if the step has no condition."""
+    differs: bool = False
+    """Whether this read is a failed condition, which observed any value except `value`."""
 
 
 class SearchResult(Struct, frozen=True):
@@ -60,22 +68,29 @@ class SearchResult(Struct, frozen=True):
 def to_register_steps(operations: Sequence[ClientOperation]) -> list[RegisterStep]:
     """Convert the operations on one register to the input of the linearizability check.
 
-    Failed writes and reads that have no result are omitted. Each read must have returned at most
-    one value.
+    A failed condition becomes a read. Other failed writes, and reads that have no result, are
+    omitted. Each read must have returned at most one value.
     """
     steps: list[RegisterStep] = []
     for op in operations:
+        expected = None if op.expected_values is None else _register_value(op.expected_values)
         if op.kind == "read":
             if op.outcome == "ok":
-                value = f"={op.read_values[0]}" if op.read_values else ABSENT
+                value = _register_value(op.read_values)
                 steps.append(RegisterStep(value, True, op.invoked, op.ended))
         elif op.may_have_applied:
             value = f"={op.value}" if op.kind == "write" else ABSENT
             ended = op.ended if op.outcome == "ok" else NEVER
-            steps.append(RegisterStep(value, False, op.invoked, ended))
+            steps.append(RegisterStep(value, False, op.invoked, ended, expected))
             if op.retried:
-                steps.append(RegisterStep(value, False, op.invoked, NEVER))
+                steps.append(RegisterStep(value, False, op.invoked, NEVER, expected))
+        elif op.condition_failed and expected is not None:
+            steps.append(RegisterStep(expected, True, op.invoked, op.ended, differs=True))
     return steps
+
+
+def _register_value(read_values: tuple[str, ...]) -> str:
+    return f"={read_values[0]}" if read_values else ABSENT
 
 
 def find_linearization(steps: Sequence[RegisterStep], states_max: int) -> SearchResult:
@@ -113,14 +128,24 @@ class _LinearizationSearch:
         self._all = (1 << len(steps)) - 1
         self._required = 0
         """Bit mask of the steps that are known to have taken effect."""
+        self._failed_conditions = 0
+        """Bit mask of the failed conditions."""
         self._reads: dict[str, int] = {}
+        """Bit mask of the steps that need each value, which are reads and conditional writes."""
+        self._exclusions: dict[str, int] = {}
+        """Bit mask of the failed conditions that expected each value."""
         self._writes: dict[str, int] = {}
         for index, step in enumerate(self._steps):
             bit = 1 << index
             if step.ended != NEVER:
                 self._required |= bit
             kind = self._reads if step.reads else self._writes
+            if step.differs:
+                self._failed_conditions |= bit
+                kind = self._exclusions
             kind[step.value] = kind.get(step.value, 0) | bit
+            if step.expected is not None:
+                self._reads[step.expected] = self._reads.get(step.expected, 0) | bit
 
     def is_complete(self, state: _SearchState) -> bool:
         return not self._required & ~state[0]
@@ -131,16 +156,12 @@ class _LinearizationSearch:
         """
         while True:
             candidates = self._next_step_indexes(done_mask)
-            matching_reads = [
-                p
-                for p in candidates
-                if self._steps[p].reads and self._steps[p].value == register_value
-            ]
+            matching_reads = [p for p in candidates if self._is_matching_read(p, register_value)]
             for index in matching_reads:
                 done_mask |= 1 << index
             if matching_reads:
                 continue
-            if self._pending_read_mask(register_value, done_mask):
+            if self._is_distinguishable(register_value, done_mask):
                 return done_mask, register_value
             unread_write = next(
                 (p for p in candidates if self._is_unread_write(p, done_mask)), None
@@ -155,17 +176,23 @@ class _LinearizationSearch:
         that ended earlier are tried first.
         """
         placed, value = state
-        if self._pending_read_mask(value, placed) and not self._writes.get(value, 0) & ~placed:
-            return
-        candidates = [p for p in self._next_step_indexes(placed) if not self._steps[p].reads]
-        tried: set[str] = set()
+        candidates = self._next_step_indexes(placed)
+        condition_needs_change = any(self._steps[p].differs for p in candidates)
+        stranded = 0  # The steps that need the current value, if no write can restore it.
+        if not self._writes.get(value, 0) & ~placed:
+            stranded = self._pending_read_mask(value, placed)
+        tried: set[tuple[str | None, str]] = set()
         for index in sorted(candidates, key=lambda p: self._steps[p].ended):
-            step = self._steps[index]
+            step, bit = self._steps[index], 1 << index
+            if step.reads or step.expected not in (None, value) or stranded & self._required & ~bit:
+                continue
             if step.ended == NEVER:
-                if step.value in tried or not self._pending_read_mask(step.value, placed):
+                written = step.value if self._is_distinguishable(step.value, placed) else _UNNEEDED
+                is_useful = condition_needs_change or self._pending_read_mask(step.value, placed)
+                if not is_useful or (step.expected, written) in tried:
                     continue
-                tried.add(step.value)
-            yield self.linearize_safe_steps(placed | 1 << index, step.value)
+                tried.add((step.expected, written))
+            yield self.linearize_safe_steps(placed | bit | stranded, step.value)
 
     def _next_step_indexes(self, done_mask: int) -> list[int]:
         """Return the indexes of the operations that can come next in the order, sorted by start
@@ -186,40 +213,59 @@ class _LinearizationSearch:
         return [index for index in indexes if self._steps[index].invoked <= limit]
 
     def _pending_read_mask(self, value: str, done_mask: int) -> int:
-        """Return the reads of `value` that the search hasn't placed in its ordering yet, as a bit
-        mask.
+        """Return the steps that need `value` and that the search hasn't placed in its ordering yet,
+        as a bit mask.
         """
         return self._reads.get(value, 0) & ~done_mask
 
+    def _is_distinguishable(self, value: str, done_mask: int) -> bool:
+        """Return whether an unplaced step needs or excludes `value`."""
+        return bool((self._reads.get(value, 0) | self._exclusions.get(value, 0)) & ~done_mask)
+
+    def _is_matching_read(self, index: int, register_value: str) -> bool:
+        step = self._steps[index]
+        if step.differs:
+            return step.value != register_value
+        return step.reads and step.value == register_value
+
     def _is_unread_write(self, index: int, done_mask: int) -> bool:
         step = self._steps[index]
-        return not (
-            step.reads or step.ended == NEVER or self._pending_read_mask(step.value, done_mask)
-        )
+        if step.reads or step.ended == NEVER or step.expected is not None:
+            return False
+        if self._failed_conditions & ~done_mask:
+            return False
+        return not self._pending_read_mask(step.value, done_mask)
 
 
 def _simplify_steps(steps: Sequence[RegisterStep]) -> list[RegisterStep]:
-    """Simplify the input of the search by removing writes that have an unknown outcome and were
-    never read.
+    """Simplify the input of the search by removing writes that have an unknown outcome and that no
+    step can have observed.
 
     If a value has exactly one write, also narrow the time intervals of that write and its reads.
     """
     read_by: dict[str, int] = {}
     written: dict[str, list[RegisterStep]] = {}
+    last_failed_condition = -1
     for step in steps:
-        if step.reads:
+        if step.differs:
+            last_failed_condition = max(last_failed_condition, step.ended)
+        elif step.reads:
             read_by[step.value] = min(read_by.get(step.value, NEVER), step.ended)
         else:
             written.setdefault(step.value, []).append(step)
+        if step.expected is not None:
+            read_by[step.expected] = min(read_by.get(step.expected, NEVER), step.ended)
     simplified: list[RegisterStep] = []
     for step in steps:
         has_one_write = step.value != ABSENT and len(written.get(step.value, ())) == 1
-        if step.reads:
+        if step.differs:
+            simplified.append(step)
+        elif step.reads:
             write_start = written[step.value][0].invoked if has_one_write else step.invoked
             simplified.append(replace(step, invoked=max(step.invoked, write_start)))
         elif step.value in read_by:
             first_read_end = read_by[step.value] if has_one_write else NEVER
             simplified.append(replace(step, ended=min(step.ended, first_read_end)))
-        elif step.ended != NEVER:
+        elif step.ended != NEVER or step.invoked <= last_failed_condition:
             simplified.append(step)
     return simplified

@@ -16,6 +16,7 @@ def has_an_order(operations: tuple[ClientOperation, ...]) -> bool:
     due = [d for d in operations if d.outcome == "ok"]
     maybe = [d for d in operations if d.outcome == "maybe" and d.is_mutation]
     maybe += [d for d in due if d.retried]
+    due += [d for d in operations if d.condition_failed]
     return any(
         explains(order, len(due))
         for bits in range(1 << len(maybe))
@@ -36,6 +37,11 @@ def explains(order: tuple[tuple[ClientOperation, int], ...], due: int) -> bool:
         if op.kind == "read":
             if op.read_values != held:
                 return False
+        elif op.condition_failed:
+            if op.expected_values == held:
+                return False
+        elif op.expected_values not in (None, held):
+            return False
         else:
             held = (op.value,) if op.kind == "write" else ()
     return True
