@@ -8,7 +8,7 @@ from functools import partial
 from cluster.config import ArchitectureConfig, Config
 from cluster.effects import DiskWrite, DropRecord, PutRecord, Records
 from cluster.facts import WritesDiscarded
-from cluster.masters.origin_values import lacks_updates
+from cluster.masters.origin_values import lacks_updates, replaces_typed_value
 from cluster.masters.replication import has_write_stamp, write_stamp_of
 from cluster.membership.membership import Membership
 from cluster.messages import (
@@ -316,7 +316,11 @@ class FollowerReplica:
     def _loses_writes(self, local: Versions, master: Versions | None) -> bool:
         if _is_later_write(local, master):
             return True
-        return master is not None and self._merge_missed_updates(local, master)
+        if master is None or not local.siblings:
+            return False
+        if self.is_merged_data() and replaces_typed_value(master, local):
+            return True  # The master's write might come from an origin that never had this value.
+        return self._merge_missed_updates(local, master)
 
     def _merge_missed_updates(self, local: Versions, master: Versions) -> bool:
         """Return whether the master has merged a follower that lacked some of this node's updates.

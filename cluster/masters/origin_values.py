@@ -1,7 +1,10 @@
 """The merge of the two values that a key has in `failover` data of different origins.
 
 Counters, sets, maps and registers are joined, so they keep the updates of both origins, and a
-repeated join changes nothing. Otherwise, the later write remains, as if one master had received both.
+repeated join changes nothing. Between two `lww` values, or two writes without a type, the later
+write remains, as if one master had received both. A plain value or a deletion never replaces a typed
+value, because its client might not have seen that value. The typed value remains, and the loss of
+the other write is reported.
 
 A join is correct only if a writer ID means the same writer in both values. A wiped master reuses its
 terms, so the ID that it puts into typed values includes its boot epoch (`typed_value_writer_id`).
@@ -14,7 +17,8 @@ value, as *notes* among the seen dots, which every release preserves and no upda
 
 - `WRITER/SOURCE` says which data the updates of a reusable ID came from. Without such a note, they
   belong to the origins of the node that stores the value.
-- `discarded/SOURCE` has the time of the value of that data whose loss has been reported.
+- `discarded/SOURCE` has the time of the value of that data whose loss has been reported. An `lww`
+  value has no seen dots, so its record gets a receipt instead.
 """
 
 from __future__ import annotations
@@ -26,6 +30,7 @@ import msgspec
 from msgspec.structs import replace
 
 from cluster.masters.replication import is_reusable_writer_id
+from cluster.masters.version_receipts import with_own_receipt
 from cluster.messages import Origins
 from cluster.values.crdt import (
     AddWinsSet,
@@ -37,7 +42,7 @@ from cluster.values.crdt import (
     merge_seen_dots,
     merge_states,
 )
-from cluster.values.receipts import interleave_receipts
+from cluster.values.receipts import derive_write_id, find_receipts, interleave_receipts
 from cluster.values.typed_records import decode_crdt_state, encode_crdt_state
 from cluster.values.versions import Context, Sibling, Versions, with_receipts
 
@@ -81,23 +86,25 @@ def merge_records(own: OriginRecord, theirs: OriginRecord) -> MergedRecord:
     """Return the record for a key that both the master and the follower have."""
     if _content(own.write) == _content(theirs.write):
         return MergedRecord(own.versions)
-    earlier, later = sorted((theirs, own), key=lambda record: record.write.written_at)
-    replaces_any_value = decode_crdt_state(later.write) is None
-    if replaces_any_value or earlier.write.value is None:
-        return import_record(later)
-    by_age = sorted((own, theirs), key=lambda record: sorted(record.origins))
-    joinable = [(each, state) for each in by_age if (state := _attributed_state(each)) is not None]
-    match joinable:
-        case [(_, a), (_, b)] if type(a) is type(b) and not _may_collide(a, b):
-            receipts = interleave_receipts(own.versions.receipts, theirs.versions.receipts)
-            joined = _with_state(replace(later.versions, receipts=()), merge_states(a, b))
-            if _content(joined.siblings[0]) == _content(own.write):
-                return MergedRecord(own.versions)
-            return MergedRecord(with_receipts(joined, receipts))
-        case [(kept, state), *_]:
-            return _discard_other_value(kept, state, theirs if kept is own else own)
-        case _:
-            return MergedRecord(later.versions)
+    later = own if own.write.written_at >= theirs.write.written_at else theirs
+    older, newer = sorted((own, theirs), key=lambda record: sorted(record.origins))
+    older_state, newer_state = decode_crdt_state(older.write), decode_crdt_state(newer.write)
+    if type(older_state) is not type(newer_state):
+        if older_state is not None:
+            return _discard_other_value(older, newer)
+        if older.write.value is None and later is newer:  # The deletion has had its effect.
+            return import_record(newer)
+        return _discard_other_value(newer, older)
+    a, b = _attributed_state(older), _attributed_state(newer)
+    if a is None or b is None:
+        return MergedRecord(later.versions)
+    if _may_collide(a, b):
+        return _discard_other_value(older, newer)
+    receipts = interleave_receipts(own.versions.receipts, theirs.versions.receipts)
+    joined = _with_state(replace(later.versions, receipts=()), merge_states(a, b))
+    if _content(joined.siblings[0]) == _content(own.write):
+        return MergedRecord(own.versions)
+    return MergedRecord(with_receipts(joined, receipts))
 
 
 def lacks_updates(master: Versions, follower: Versions) -> bool:
@@ -108,11 +115,24 @@ def lacks_updates(master: Versions, follower: Versions) -> bool:
     return merge_seen_dots(kept.seen, replaced.seen) != kept.seen
 
 
-def _discard_other_value(
-    kept: OriginRecord, state: _Joinable, discarded: OriginRecord
-) -> MergedRecord:
+def replaces_typed_value(master: Versions, follower: Versions) -> bool:
+    """Return whether the follower has a typed value, and the master has anything of another type."""
+    replaced = decode_crdt_state(follower.siblings[0])
+    kept = decode_crdt_state(master.siblings[0])
+    return replaced is not None and type(kept) is not type(replaced)
+
+
+def _discard_other_value(kept: OriginRecord, discarded: OriginRecord) -> MergedRecord:
+    """Return the typed value of `kept`, with a note that the other write has been discarded."""
     note = f"{_DISCARDED}/{discarded.source}"
     written_at = min(max(discarded.write.written_at, 1), _COUNTER_MAX)
+    state = _attributed_state(kept)
+    if state is None:
+        identity = derive_write_id(note, written_at)
+        if find_receipts(kept.versions.receipts, identity):
+            return MergedRecord(kept.versions)
+        versions = with_own_receipt(kept.versions, identity, kept.write, kept.write.written_at)
+        return MergedRecord(versions, discards_writes=True)
     is_reported = state.seen.covers((note, written_at))
     versions = _with_state(kept.versions, _with_notes(state, {note: written_at}))
     return MergedRecord(versions, discards_writes=not is_reported)

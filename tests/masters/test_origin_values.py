@@ -2,19 +2,31 @@
 
 from __future__ import annotations
 
-from collections.abc import Generator
+from collections.abc import Callable, Generator
 from contextlib import contextmanager
 from random import Random
 from unittest.mock import patch
 
 import pytest
 
-from cluster.config import MS
-from cluster.messages import DeleteRequest, UpdateRequest, WriteResponse
+from cluster.config import DEMO, MS
+from cluster.masters.origin_values import OriginRecord, merge_records
+from cluster.masters.replication import WriteStamp, apply_write
+from cluster.messages import DeleteRequest, PutRequest, UpdateRequest, WriteResponse
+from cluster.store.operations import WriteRequest
 from cluster.store.ring import partition_of
-from cluster.values.crdt import CounterAdd, MapUpdate, RegisterSet, SetAdd, SetRemove, Update
+from cluster.values.crdt import (
+    CounterAdd,
+    LwwSet,
+    MapUpdate,
+    RegisterSet,
+    SetAdd,
+    SetRemove,
+    Update,
+)
 from cluster.values.receipts import WriteId, derive_write_id
 from cluster.values.typed_records import type_and_value
+from cluster.values.versions import EMPTY
 from tests.masters.small_cluster import FOUNDERS, Mastered
 
 FOLLOWERS = FOUNDERS[1:]
@@ -155,25 +167,109 @@ def test_equal_updates_under_a_colliding_writer_id_are_reported() -> None:
     assert (settled_value(cluster, "k"), discarded_keys(cluster)) == (1, 1)
 
 
-def test_value_of_another_type_keeps_the_older_origin_and_is_reported() -> None:
-    cluster = Mastered("failover")
-    update(cluster, "n1", "k", CounterAdd(50))
-    wipe_and_serve_alone(cluster)
-    update(cluster, "n1", "k", SetAdd(("x",)))
-    start_the_rest(cluster)
-    assert (settled_value(cluster, "k"), discarded_keys(cluster)) == (50, 1)
+KINDS: dict[str, Callable[[bytes, str], WriteRequest]] = {
+    "counter": lambda key, text: UpdateRequest(key, CounterAdd(len(text))),
+    "set": lambda key, text: UpdateRequest(key, SetAdd((text,))),
+    "lww": lambda key, text: UpdateRequest(key, LwwSet(text)),
+    "plain": lambda key, text: PutRequest(key, text.encode()),
+    "deletion": lambda key, _text: DeleteRequest(key),
+}
+TYPED = ("counter", "set", "lww")
 
 
-def test_later_put_or_delete_replaces_a_typed_value() -> None:
+def write(cluster: Mastered, key: str, kind: str, text: str) -> None:
+    assert cluster.ask("n1", KINDS[kind](key.encode(), text)).outcome == "ok"
+
+
+def content(cluster: Mastered, node: str, key: str) -> object:
+    typed = value_on_disk(cluster, node, key)
+    return cluster.get(node, key) if typed is None else typed
+
+
+@pytest.mark.parametrize("master", ["n1", "n2"])
+@pytest.mark.parametrize(
+    ("pairs", "survivor", "is_reported"),
+    [
+        ([(old, new) for old in TYPED for new in KINDS if old != new], "old", True),
+        ([("plain", new) for new in TYPED], "newer", True),
+        (
+            [
+                *(("deletion", new) for new in KINDS),
+                *(("plain", "plain"), ("plain", "deletion"), ("lww", "lww")),
+            ],
+            "newer",
+            False,
+        ),
+    ],
+    ids=["older typed value", "only typed value", "later write"],
+)
+def test_merge_of_values_that_cannot_be_joined(
+    master: str, pairs: list[tuple[str, str]], survivor: str, is_reported: bool
+) -> None:
+    def write_all(side: int, text: str) -> dict[str, object]:
+        for key, kinds in keys.items():
+            write(cluster, key, kinds[side], text)
+        return {key: content(cluster, "n1", key) for key in keys}
+
+    keys = {f"{old}-{new}": (old, new) for old, new in pairs}
     cluster = Mastered("failover")
-    update(cluster, "n1", "put", ONE)
-    update(cluster, "n1", "deleted", ONE)
-    wipe_and_serve_alone(cluster)
-    assert cluster.put("n1", "put", "plain") == "ok"
-    cluster.ask("n1", DeleteRequest(b"deleted", {}))
+    written = {"old": write_all(0, "old")}
+    if master == "n1":
+        wipe_and_take_over_despite_the_loss(cluster, "0.6")
+    else:
+        wipe_and_serve_alone(cluster)
+    written["newer"] = write_all(1, "newer")
     start_the_rest(cluster)
-    assert [cluster.get("n3", key) for key in ("put", "deleted")] == ["plain", ""]
-    assert discarded_keys(cluster) == 0
+    for name in FOUNDERS:
+        assert {key: content(cluster, name, key) for key in keys} == written[survivor]
+    assert discarded_keys(cluster) == len(keys) * is_reported
+
+
+@pytest.mark.parametrize("kind", ["plain", "deletion"])
+@pytest.mark.parametrize("typed_at", [1, 3], ids=["earlier", "later"])
+@pytest.mark.parametrize("change", [ONE, LwwSet("old")], ids=["counter", "lww"])
+def test_repeated_merge_reports_a_discarded_write_once(
+    change: Update, typed_at: int, kind: str
+) -> None:
+    def record(request: WriteRequest, at: int, origin: int) -> OriginRecord:
+        versions = apply_write(EMPTY, request, WriteStamp(1, 2, "n1"), at, DEMO.data, "n1.1.1")
+        return OriginRecord(versions, ((origin, "n1"),))
+
+    typed, other = (
+        record(UpdateRequest(b"k", change), typed_at, 1),
+        record(KINDS[kind](b"k", ""), 2, 2),
+    )
+    for first in (merge_records(typed, other), merge_records(other, typed)):
+        assert type_and_value(first.versions) == type_and_value(typed.versions)
+        assert first.discards_writes
+        assert merge_records(typed._replace(versions=first.versions), other) == (
+            first.versions,
+            False,
+        )
+
+
+@pytest.mark.parametrize("new", ["plain", "deletion", "lww"])
+def test_typed_value_that_the_merged_follower_had_missed_is_reported(new: str) -> None:
+    cluster = Mastered("failover")
+    write(cluster, "common", "plain", "old")
+    cluster.wait(0.3)
+    cluster.world.kill("n2")
+    write(cluster, "k", "counter", "old")
+    wipe_and_serve_alone(cluster)
+    write(cluster, "k", new, "new")
+    start(cluster, "n2")
+    cluster.wait(6)
+    assert cluster.get("n1", "common") == "old"
+    start_the_rest(cluster)
+    assert discarded_keys(cluster) == 1
+
+
+def test_deletion_after_a_merge_removes_a_typed_value_without_a_report() -> None:
+    cluster = counters_of_two_origins("0.6", "0.6")
+    start_the_rest(cluster)
+    write(cluster, COUNTERS[0], "deletion", "")
+    cluster.wait(1)
+    assert (settled_value(cluster, COUNTERS[0]), discarded_keys(cluster)) == (None, 0)
 
 
 def test_updates_that_the_merged_follower_had_missed_are_reported() -> None:
