@@ -273,6 +273,10 @@ class WriteResponse(Struct, frozen=True, array_like=True, gc=False, tag=23):
     siblings: int
     detail: str = ""
     """Explanation of the outcome if it isn't "ok"."""
+    created: bool = False
+    """Whether a master found no record of the key before this write. Without a master, the context
+    shows that.
+    """
 
 
 class ReadResponse(Struct, frozen=True, array_like=True, gc=False, tag=24):

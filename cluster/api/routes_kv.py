@@ -460,8 +460,9 @@ def _write_result_to_http(response: WriteResponse, *, deleted: bool = False) -> 
         "primaries": response.primaries,
     }
     if response.outcome == "ok":
-        # A single actor with a counter of 1 means that this write created the key.
-        created = not deleted and list(response.context.values()) == [1]
+        # Replicas count the writes of each key, but a master counts all writes of its term.
+        is_first_write = response.created or list(response.context.values()) == [1]
+        created = is_first_write and not deleted
         body = {**confirmation, "siblings": response.siblings}
         if note := _surviving_versions_note(response.siblings, deleted=deleted):
             body["detail"] = note

@@ -56,11 +56,16 @@ class ForwardedRequests:
         self._operations.finish(op, Refusal(503, error, f"{prefix}: {reason}"), outcome)
 
     def finish_with_unknown_outcome(self, op: Operation, reason: str) -> None:
-        """Finish an operation whose outcome is unknown."""
+        """Finish an operation that can't complete. The outcome of a write is unknown, unless the
+        master had already declined it.
+        """
         if isinstance(op.request, GetRequest):
             self._operations.finish(op, Refusal(503, "no answer", f"not read: {reason}"), "failed")
             return
-        context = op.versions.context
+        if op.held_response is not None:
+            self.refuse(op, "no master", reason)
+            return
+        context = op.earlier_context or op.versions.context
         response = WriteResponse("maybe written", tuple(op.done), op.primaries, context, 0, reason)
         self._operations.finish(op, response, "maybe written")
 

@@ -4,7 +4,9 @@ Any two majorities share a voter. A voter supports one candidate per term and re
 older terms, so if two nodes both act as master, only one can commit. A new master first recovers
 the data of a majority (`Recovery`). A write is acknowledged once a majority has persisted it. A
 read is served once a majority has confirmed, after the read arrived, that there is no later term
-(`ReadIndex`). The minority side of a network partition stops serving and loses no data.
+(`ReadIndex`). A write that is declined because of the key's record also reveals that record, so it
+waits until the record is committed, and then for the same confirmation. The minority side of a
+network partition stops serving and loses no data.
 
 As in Raft, a vote is persisted before it is sent (Ongaro 2014, 3.4), and a pre-vote
 first checks whether the election could be won (9.6).
@@ -145,6 +147,7 @@ class Majority(ForwardingPolicy):
             lambda holders: len(holders & election.voters) >= election.needed,
         )
         self._writes.on_refused = self._on_write_failed
+        self._writes.confirm_declined = self._await_confirmation
         self._writes.make_heartbeat = self._make_heartbeat
         self._copy = FollowerReplica(out, members, records, report_discards=False)
         self._master: NodeId = NOBODY
@@ -479,19 +482,26 @@ class Majority(ForwardingPolicy):
     def _execute(self, op: Operation) -> None:
         match op.request:
             case GetRequest():
-                if self._round_at != self._out.now:
-                    self._round_at = self._out.now
-                    self._writes.send_heartbeat()
-                self._read_index.queue_read(op, self._writes.round)
-                self._finish_confirmed_reads()
+                self._await_confirmation(op)
             case request:
                 self._writes.write(op, request)
 
+    def _await_confirmation(self, op: Operation) -> None:
+        """Queue a read or a declined write until a majority confirms that this node is the master."""
+        if self._round_at != self._out.now:
+            self._round_at = self._out.now
+            self._writes.send_heartbeat()
+        self._read_index.queue_read(op, self._writes.round)
+        self._finish_confirmed_reads()
+
     def _finish_confirmed_reads(self) -> None:
-        """Respond to the reads that are now safe to serve. A read is safe once a majority has
-        confirmed that this node is still the master.
+        """Respond to the reads and the declined writes for which a majority has confirmed that this
+        node is still the master.
         """
         for op in self._read_index.pop_confirmed_reads():
+            if op.held_response is not None:
+                self._writes.finish_declined(op)
+                continue
             versions = self._writes.committed_value(op.partition, op.request.key)
             if not versions.siblings and self._out.name not in op.asked:
                 self._defer_op_on_missing_key(op)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from cluster.effects import PutRecord, Records
 from cluster.masters.copying import FullSyncReader, PartitionRecords, scan_partition, without_keys
 from cluster.masters.replication import LastWriteSeq, WriteStamp, with_write_stamp, write_stamp_of
+from cluster.masters.version_receipts import link_to_original_version
 from cluster.membership.membership import Membership
 from cluster.messages import (
     CopyPage,
@@ -23,9 +24,9 @@ class Recovery:
     from older terms, and takes the latest write of each key.
 
     If fewer than a majority have that write, it may not have been acknowledged, so the master
-    writes it again in the new term (phase 2 of Paxos, Lamport 2001, section 2.2). The master serves
-    once a majority has all of these writes. Recovery keeps every copy in memory, so its cost grows
-    with the size of the store.
+    writes it again in the new term (phase 2 of Paxos, Lamport 2001, section 2.2). Clients still see
+    the write's original version. The master serves once a majority has all of these writes.
+    Recovery keeps every copy in memory, so its cost grows with the size of the store.
 
     A copy with a corrupt record doesn't count for that key. If too few copies remain, the key is
     *blocked*, and the recovery leaves it alone.
@@ -146,9 +147,9 @@ class Recovery:
                 if len(agreed) < self._needed:
                     seq += 1
                     stamp = WriteStamp(self._term, seq, self._out.name)
-                    writes.append(
-                        PutRecord(partition, key, Record(with_write_stamp(stamp, latest)))
-                    )
+                    rewritten = with_write_stamp(stamp, latest)
+                    rewritten = link_to_original_version(rewritten, latest, self._out.now)
+                    writes.append(PutRecord(partition, key, Record(rewritten)))
                 elif candidates[0] is not latest:
                     writes.append(PutRecord(partition, key, Record(latest)))
         return tuple(writes), seq

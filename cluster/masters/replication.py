@@ -12,19 +12,26 @@ instead of merging with it, and keeps only its receipts.
 The master never applies a write whose receipt it has (`cluster.values.receipts`). It replicates the
 record again with the same version, so the response waits until the earlier attempt is committed and
 its receipt is marked as repeated.
+
+The master evaluates each write against the key's latest record, which might not be committed yet. An
+applied write includes that record, so its own commit covers everything that its response reveals.
+A *declined* write, such as one with a failed condition or the wrong type, replicates nothing. Its
+response is held until the record is committed, and is then released like the result of a read.
 """
 
 from __future__ import annotations
 
 import re
+from collections import deque
 from collections.abc import Callable
 from functools import lru_cache
 from typing import Final, NamedTuple
 
-from msgspec import Struct
+from msgspec import Struct, field
 
 from cluster.config import DataConfig, TimeUs
 from cluster.effects import PutRecord, Records
+from cluster.masters.version_receipts import receipts_with_creation, with_original_version
 from cluster.membership.membership import Membership
 from cluster.messages import (
     Accept,
@@ -149,7 +156,7 @@ def apply_write(
     """Return the record that results from a write, or a `Refusal` if the write is rejected.
     `typed_writer_id` replaces the stamp's writer ID inside a typed value.
     """
-    if (refusal := check_precondition(request, stored)) is not None:
+    if (refusal := check_precondition(request, with_original_version(stored))) is not None:
         return refusal
     match request:
         case PutRequest(_, value, content_type):
@@ -172,11 +179,12 @@ def apply_write(
 
 def _version_of_applied_write(receipt: Receipt, stored_versions: Versions) -> Context:
     """Return the version of the write that has `receipt`. If the write is still the key's `stored_versions`
-    value, a recovery may have given it a version in a later term.
+    value, a merge or a recovery by an earlier release may have given it a version in a later term.
     """
-    (sibling,) = stored_versions.siblings
+    visible = with_original_version(stored_versions)
+    (sibling,) = visible.siblings
     is_restamped = sibling.actor != receipt.actor and sibling.written_at == receipt.at
-    return stored_versions.context if is_restamped else {receipt.actor: receipt.counter}
+    return visible.context if is_restamped else {receipt.actor: receipt.counter}
 
 
 class _PendingWrite(Struct):
@@ -195,6 +203,10 @@ class _PendingKey(Struct):
     """The latest committed value."""
     seq: int
     count: int
+    newest_seq: int = 0
+    """Sequence number of the key's latest write."""
+    declined: deque[tuple[int, Operation]] = field(default_factory=deque)
+    """Declined writes, each with the sequence number of the write that must commit first."""
 
 
 class MasterWrites:
@@ -233,6 +245,8 @@ class MasterWrites:
         """
         self.on_refused: Callable[[str], None] = lambda _why: None
         """Callback for a failed write to this node's disk, after which local reads may be stale."""
+        self.confirm_declined: Callable[[Operation], None] = self.finish_declined
+        """Callback for a declined write whose record is committed. It leads to `finish_declined`."""
         self.make_heartbeat: Callable[[int, int, int, bool], Heartbeat] = Heartbeat
         """Builds a heartbeat from its first four fields."""
 
@@ -267,9 +281,17 @@ class MasterWrites:
 
     def finish_read(self, op: Operation, versions: Versions) -> None:
         """Finish a read with the master's value, without querying other replicas."""
+        versions = with_original_version(versions)
         op.done, op.primaries, op.versions = [self._out.name], 1, versions
         response = ReadResponse(versions, (self._out.name,), 1)
         self._operations.finish(op, response, "ok" if has_value(versions) else "absent")
+
+    def finish_declined(self, op: Operation) -> None:
+        """Send the response that was held for a declined write."""
+        response = op.held_response
+        assert response is not None
+        is_definite = isinstance(response, Refusal)
+        self._operations.finish(op, response, "not written" if is_definite else "maybe written")
 
     def write(self, op: Operation, request: WriteRequest) -> None:
         """Assign a sequence number to a client's write, store it and send it to all members."""
@@ -282,15 +304,13 @@ class MasterWrites:
         current = record.versions if record is not None else EMPTY
         stamp = WriteStamp(self.term, self.seq + 1, own_name)
         result = self._apply_unless_duplicate(op, request, current, stamp)
-        if isinstance(result, Refusal):
-            self._operations.finish(op, result, "not written")
-            return
-        if isinstance(result, WriteResponse):
-            self._operations.finish(op, result, "maybe written")
+        if not isinstance(result, Versions):
+            self._decline(op, result)
             return
         self.seq += 1
         pending = self._keys.setdefault(key, _PendingKey(current, 0, 0))
         pending.count += 1
+        pending.newest_seq = self.seq
         op.versions = result
         self._writes[op.number] = _PendingWrite(self.seq, key, result, set())
         body = Accept(op.number, self.term, self.seq, partition, key, result)
@@ -316,6 +336,17 @@ class MasterWrites:
         self._out.persist((PutRecord(partition, key, Record(result)),), on_stored)
         self._out.swap_causing_fact_ids(previous_causes)
 
+    def _decline(self, op: Operation, response: Refusal | WriteResponse) -> None:
+        """Hold the response to a write until the record that caused it is committed."""
+        op.held_response = response
+        pending = self._keys.get(op.request.key)
+        if pending is None or pending.seq == pending.newest_seq:
+            self.confirm_declined(op)
+            return
+        while pending.declined and pending.declined[0][1].answered:  # These have timed out.
+            pending.declined.popleft()
+        pending.declined.append((pending.newest_seq, op))
+
     def _apply_unless_duplicate(
         self, op: Operation, request: WriteRequest, stored: Versions, stamp: WriteStamp
     ) -> Versions | Refusal | WriteResponse:
@@ -325,16 +356,19 @@ class MasterWrites:
         if write_id is not None:
             if receipts and (applied := self._archive.find(key, receipts, write_id)):
                 op.earlier_context = _version_of_applied_write(applied[0], stored)
+                op.creates_key = applied[0].serial == 1
                 return with_receipts(stored, applied)
             if write_id.age_us and not self._archive.covers_writes_since(
                 key, receipts, write_id.first_attempt_at(now)
             ):
                 return UNVERIFIABLE_REPEAT
         result = apply_write(stored, request, stamp, now, self._config, self.typed_writer_id)
+        op.creates_key = not stored.siblings
         if isinstance(result, Refusal) or (write_id is None and not receipts):
             return result
         if write_id is not None:
             dot = result.siblings[0].actor, stamp.seq
+            receipts = receipts_with_creation(stored)
             receipts = (*receipts, issue_receipt(receipts, write_id, dot, now))
         result = with_receipts(result, receipts)
         self._archive.archive_dropped(key, stored.receipts, result.receipts)
@@ -359,7 +393,10 @@ class MasterWrites:
         if op is not None and not op.answered:
             context = op.earlier_context or write.versions.context
             siblings = int(has_value(write.versions))
-            response = WriteResponse("ok", tuple(sorted(op.done)), op.primaries, context, siblings)
+            replicas = tuple(sorted(op.done))
+            response = WriteResponse(
+                "ok", replicas, op.primaries, context, siblings, created=op.creates_key
+            )
             self._operations.finish(op, response, "ok")
 
     def on_persisted_through(self, replica: NodeId, last_write_seq: int) -> None:
@@ -369,10 +406,16 @@ class MasterWrites:
                 self.on_persisted(number, replica)
 
     def _finish_write(self, write: _PendingWrite, *, committed: bool) -> None:
-        """Stop tracking a write. If it was committed, make it visible to reads."""
+        """Stop tracking a write. If it was committed, make it visible to reads, and release the
+        writes that were declined because of it.
+        """
         pending = self._keys[write.key]
         pending.count -= 1
         if committed and write.seq > pending.seq:
             pending.seq, pending.last = write.seq, write.versions
         if not pending.count:
             del self._keys[write.key]
+        while pending.declined and pending.declined[0][0] <= pending.seq:
+            _, op = pending.declined.popleft()
+            if not op.answered:
+                self.confirm_declined(op)

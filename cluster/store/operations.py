@@ -139,6 +139,12 @@ class Operation(Struct):
     """
     first_forwarded_to: NodeId = NOBODY
     """The node that received the first attempt of a forwarded write."""
+    creates_key: bool = False
+    """Whether a master found no record of the key when it applied this write."""
+    held_response: Refusal | WriteResponse | None = None
+    """The response to a write that a master has declined because of the key's record. The master
+    sends it once that record is known to be committed.
+    """
 
     @property
     def kind(self) -> ClientOperationKind:

@@ -235,6 +235,8 @@ def test_uncommitted_writes_are_bounded_even_after_their_clients_have_timed_out(
 def test_rejected_write_is_not_replicated(rejected, error):
     node = master({KEY: FIRST})
     node.ask(rejected)
+    tick(node)
+    acknowledge(node)
     assert (node.reply().error, node.recipients(Accept)) == (error, [])
 
 
