@@ -23,6 +23,8 @@ BEGINS_US: Final = (1_500 * MS, 2 * SECOND)
 """Range of a scenario's start time. The first master is serving by then."""
 AWAY_US: Final = (2_500 * MS, 3_500 * MS)
 """Range of the nodes' downtime, which is long enough for the other nodes to hold an election."""
+ISOLATED_US: Final = (1_500 * MS, 2_500 * MS)
+"""Range of the time for which a node is isolated, which is long enough for a master to be replaced."""
 CATCH_UP_US: Final = 3 * SECOND
 """The time that the victim of an undeclared restore gets to catch up before random faults begin."""
 RANDOM_KINDS: Final[tuple[LastingFault, ...]] = ("kill", "pause", "isolate", "restore", "wipe")
@@ -109,12 +111,25 @@ def _wrong_founders_faults(roles: _NodeRoles, at: TimeUs, rng: Random) -> list[T
     ]
 
 
+def _isolated_master_faults(roles: _NodeRoles, at: TimeUs, rng: Random) -> list[TimedFault]:
+    """Generate faults that isolate each node in turn, beginning with the first master. Clients can
+    still reach an isolated master, whose writes never commit.
+    """
+    faults: list[TimedFault] = []
+    for name in (*roles.holders, roles.victim, *roles.minority):
+        lasts_us = rng.randint(*ISOLATED_US)
+        faults.append(TimedFault(0, "isolate", at, lasts_us, name))
+        at += lasts_us + rng.randrange(SECOND)
+    return faults
+
+
 SCENARIOS: Final[tuple[Callable[[_NodeRoles, int, Random], list[TimedFault]], ...]] = (
     _late_start_faults,
     _backup_restore_faults,
     _rollback_with_replicas_up,
     _rollback_with_replicas_down,
     _wrong_founders_faults,
+    _isolated_master_faults,
 )
 """The scenarios, which consecutive seeds use in rotation."""
 

@@ -10,12 +10,15 @@ import pytest
 
 from cluster.config import SECOND
 from cluster.masters.election import Election, Quorum
+from cluster.masters.replication import MasterWrites
 from cluster.membership.disks import DiskCommitCounts
 from cluster.membership.founders import FoundingVoters
+from cluster.messages import Refusal
 from cluster.sim.options import options_from_seed
 from cluster.sim.schedules import generate_faults
 from cluster.sim.trial import TrialResult, run_trial
 from cluster.sim.voter_schedule import SCENARIOS
+from cluster.store.operations import Operation
 
 LASTING_US = 8 * SECOND
 TRIES_MAX = 10
@@ -77,6 +80,14 @@ def ignore_founders(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(FoundingVoters, "verify_peer_checksum", lambda *_: True)
 
 
+def decline_at_once(patch: pytest.MonkeyPatch) -> None:
+    def respond(self: MasterWrites, op: Operation, response: Refusal) -> None:
+        op.held_response = response
+        self.finish_declined(op)
+
+    patch.setattr(MasterWrites, "_decline", respond)
+
+
 @pytest.mark.parametrize(
     ("scenario", "plant", "codes"),
     [
@@ -85,6 +96,7 @@ def ignore_founders(patch: pytest.MonkeyPatch) -> None:
         (2, read_only_a_majority, {"not-linearizable"}),
         (3, ignore_commit_counts, {"not-linearizable"}),
         (4, ignore_founders, {"founders-differ", "not-linearizable"}),
+        (5, decline_at_once, {"not-linearizable"}),
     ],
 )
 def test_missing_safeguard_is_found(

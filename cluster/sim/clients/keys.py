@@ -25,6 +25,7 @@ from cluster.messages import (
 )
 from cluster.sim.clients.base import Clients, Nodes, RetryableOperation, SeededNodes
 from cluster.sim.options import SimOptions
+from cluster.store.conditions import CHANGED
 from cluster.values.crdt import CounterAdd, SetAdd, SetRemove
 from cluster.values.members import NodeId
 from cluster.values.typed_records import type_and_value
@@ -158,6 +159,9 @@ class KeyClients(Clients[KeyOperation]):
                     listener.was_told(op, response)
             case Refusal():
                 op.unrejected_tries -= 1
+                if response.error == CHANGED.error and not op.unrejected_tries:
+                    op.condition_failed = True
+                    self.log.end(op, "failed", self.now)
             case _:
                 pass  # The outcome is unknown.
         op.refused = isinstance(response, Refusal)

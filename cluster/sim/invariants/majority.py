@@ -15,6 +15,7 @@ from cluster.inputs import Request
 from cluster.messages import GetRequest, PutRequest
 from cluster.sim.clients.base import SeededNodes
 from cluster.sim.clients.keys import CLIENT_TIMEOUT_US, KeyClients, live_values
+from cluster.sim.clients.races import start_races
 from cluster.sim.invariants.base import Invariant, InvariantBrokenError, InvariantContext
 from cluster.sim.options import SimOptions
 from cluster.values.members import NodeId
@@ -24,7 +25,9 @@ READ_SHARE: Final = 0.5
 
 
 class RegisterClients(KeyClients):
-    """Clients that read and overwrite single values. Only the public client repeats an operation."""
+    """Clients that read and overwrite single values, and that compete with conditional writes on
+    further keys. Only the public client repeats an operation.
+    """
 
     tries_max = 1
 
@@ -37,6 +40,7 @@ class RegisterClients(KeyClients):
         """Start all clients."""
         for client in range(1, self._options.clients + 1):
             self._schedule_next_operation(client, self._random.stream(f"client/{client}"))
+        start_races(self, self._random, first_client_id=self._options.clients + 1)
 
     def _schedule_next_operation(self, client_id: int, rng: Random) -> None:
         think_us = int(rng.expovariate(1) * self._options.think_us)
@@ -58,7 +62,8 @@ class RegisterClients(KeyClients):
 class LinearizabilityInvariant(Invariant):
     """Checks that the history, followed by a final read of every key, is linearizable.
 
-    A lost write violates this invariant, and so does a repeated write that takes effect twice.
+    A lost write violates this invariant, and so does a repeated write that takes effect twice, or
+    a condition that fails because of a write that never commits.
     """
 
     name = "linearizable"
