@@ -147,7 +147,8 @@ paths:
       operationId: writeKey
       summary: Write a key.
       description: The write replaces the values that its context covers. Without a context, the new value becomes
-        a sibling of any existing values. Conditional writes require the `majority` architecture.
+        a sibling of any existing values, except in `failover` and `majority`, where it replaces them. Conditional
+        writes require the `majority` architecture.
       security:
       - token:
         - write
@@ -310,6 +311,7 @@ paths:
       operationId: deleteKey
       summary: Delete a key.
       description: The request deletes only the values that its context covers. Without a context, it deletes nothing.
+        In `failover` and `majority`, it needs no context.
       security:
       - token:
         - write
@@ -1946,7 +1948,7 @@ x-error-codes:
   no answer: The node forwarded the request, but received no response in time.
   no conditions: The path, the architecture or the master's release doesn't support this conditional write.
   no home: No node is currently available to run the room.
-  no master: The cluster currently has no master.
+  no master: The cluster currently has no master, or the master can't reach a majority.
   no quorum: Too few replicas responded to the read, so the key might exist.
   no rooms: The architecture of the cluster doesn't support rooms.
   no such count: A subscriber count is negative. Nodes use this code internally.

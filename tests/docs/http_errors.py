@@ -46,7 +46,7 @@ ERRORS: dict[str, tuple[int, str]] = {
     "no answer": (503, "The node forwarded the request, but received no response in time."),
     "no conditions": (501, "The path, the architecture or the master's release doesn't support this conditional write."),
     "no home": (503, "No node is currently available to run the room."),
-    "no master": (503, "The cluster currently has no master."),
+    "no master": (503, "The cluster currently has no master, or the master can't reach a majority."),
     "no quorum": (503, "Too few replicas responded to the read, so the key might exist."),
     "no rooms": (409, "The architecture of the cluster doesn't support rooms."),
     "no such count": (400, "A subscriber count is negative. Nodes use this code internally."),

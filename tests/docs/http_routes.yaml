@@ -58,7 +58,7 @@ operations:
     summary: Write a key.
     text: >-
       The write replaces the values that its context covers. Without a context, the new value becomes a sibling of
-      any existing values. Conditional writes require the `majority` architecture.
+      any existing values, except in `failover` and `majority`, where it replaces them. Conditional writes require the `majority` architecture.
     parameters: [key, w, pw, X-Masterless-Context, If-Match, If-None-Match, Content-Encoding, X-Masterless-Trace, X-Masterless-Write-Id, X-Masterless-Repeat]
     body: {text: "The request body is the value, which can be up to 1 MiB. The node stores its `Content-Type` with it.", media: "*/*"}
     responses: &write_responses
@@ -71,7 +71,7 @@ operations:
   DELETE /kv/KEY:
     id: deleteKey
     summary: Delete a key.
-    text: The request deletes only the values that its context covers. Without a context, it deletes nothing.
+    text: The request deletes only the values that its context covers. Without a context, it deletes nothing. In `failover` and `majority`, it needs no context.
     parameters: [key, w, pw, X-Masterless-Context, If-Match, If-None-Match, X-Masterless-Write-Id, X-Masterless-Repeat]
     responses:
       200: {<<: *written, text: "A quorum of replicas has stored the deletion. If `siblings` is not 0, the key still has a value."}
