@@ -1,0 +1,61 @@
+"""Starts the dashboard of a running masterless cluster with the history that its nodes retain.
+
+The history (`GET /record`) is the same that `incidents` reads. It has no snapshots, so the cluster
+can't be drawn at an earlier time. It is therefore folded into the first view, and the timeline
+begins with that view.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Iterable, Sequence
+from typing import Final
+
+from cluster.facts import Fact, FactsLost
+from cluster.values.members import NodeId
+from tui.fold.fold import fold
+from tui.sources.live import FactSink, LiveSource
+from tui.view.model import ClusterView
+
+_FACTS_PER_BATCH: Final = 1_000
+"""Number of facts to fold before the event loop gets a turn."""
+
+
+class SourceWithHistory:
+    def __init__(self, live: LiveSource, on_first_view: Callable[[ClusterView], None]) -> None:
+        self._live = live
+        self._on_first_view = on_first_view
+
+    async def run(self, sink: FactSink) -> None:
+        """Report the first view, and then pass each later fact to `sink` until cancelled."""
+        live = self._live
+        try:
+            # The streams open first, so that no fact falls between the history and the streams.
+            live.start()
+            history = await live.fetch_history()
+            facts = prepend_history(history, live.drain())
+            view = ClusterView()
+            for start in range(0, len(facts), _FACTS_PER_BATCH):
+                view = fold(view, facts[start : start + _FACTS_PER_BATCH])
+                await asyncio.sleep(0)
+            self._on_first_view(view)
+            await live.run(sink)
+        finally:
+            await live.close()
+
+
+def prepend_history(history: Iterable[Fact], streamed: Sequence[Fact]) -> list[Fact]:
+    """Return the facts of the history that precede their node's stream, in causal order, followed
+    by the streamed facts.
+    """
+    stream_starts: dict[NodeId, tuple[int, int]] = {}
+    for fact in streamed:
+        stream_starts.setdefault(fact.node, (fact.epoch, fact.seq))
+    earlier: list[Fact] = []
+    for fact in history:
+        start = stream_starts.get(fact.node)
+        # Every long-running node has discarded old facts, which is no loss of this observer.
+        if start and (fact.epoch, fact.seq) <= start and not isinstance(fact.payload, FactsLost):
+            earlier.append(fact)
+    earlier.sort(key=lambda fact: (fact.hlc, fact.node, fact.seq))
+    return [*earlier, *streamed]
