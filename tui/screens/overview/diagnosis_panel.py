@@ -27,6 +27,7 @@ from tui.screens.panels.members_table import node_details
 from tui.screens.panels.parts import filtered_nodes
 from tui.screens.panels.ring_state import short_node_labels
 from tui.screens.panels.wrapping import wrap
+from tui.status.details.advice import operator_advice
 from tui.status.health.alarms import is_member_state
 from tui.status.health.cluster_state import cluster_state
 from tui.status.health.findings import assess_health
@@ -55,25 +56,41 @@ class _DiagnosisRow(NamedTuple):
     """Whether the row continues the paragraph of the previous row."""
 
 
+def needs_operator(scene: Scene) -> bool:
+    """Return whether an operator who inspects the cluster has a next step to take."""
+    if scene.can_inject_faults and not scene.foreign:
+        return False
+    alarms = assess_health(scene.view, scene.now).alarms
+    return any(alarm.next_step for alarm in alarms) or bool(_advice(scene))
+
+
+def _advice(scene: Scene) -> list[str]:
+    """Return the advice that `status` gives during an alarm. It doesn't apply to the nodes of a
+    demo, a simulation or a talk, whose launcher reports and controls their processes.
+    """
+    view = scene.view
+    is_launched = any(node.process != "unknown" for node in view.nodes.values())
+    if is_launched or not assess_health(view, scene.now).alarms:
+        return []
+    return operator_advice(view, scene.now)
+
+
+def _advice_rows(advice: list[str], width: int) -> list[_DiagnosisRow]:
+    target = ScreenLink("recovery")
+    return [row for s in advice for row in _wrap_paragraph(_STEP_MARK, s, "accent", width, target)]
+
+
 def diagnosis_panel_height(scene: Scene, width: int) -> int:
     """Return the height that a panel of the given width needs to show every problem in full, and
     the groups and rings.
     """
     room = max(10, width - 4)
-    return (
-        max(
-            1,
-            len(
-                [
-                    *_problem_rows(
-                        scene, list(assess_health(scene.view, scene.now).problems), room
-                    ),
-                    *_group_and_ring_rows(scene, room),
-                ]
-            ),
-        )
-        + 2
-    )
+    rows = [
+        *_problem_rows(scene, list(assess_health(scene.view, scene.now).problems), room),
+        *_advice_rows(_advice(scene), room),
+        *_group_and_ring_rows(scene, room),
+    ]
+    return max(1, len(rows)) + 2
 
 
 def _shorten_alarms_to_fit(
@@ -101,14 +118,15 @@ def paint_diagnosis_panel(frame: Frame, scene: Scene, box: Box) -> None:
     elif cluster_state(scene.view, scene.now) != "HEALTHY":
         status, role = "no alarms", "muted"
     width = max(10, box.width - 4)
-    rows = list(_problem_rows(scene, alarms, width))
-    hidden = len(rows) - (box.height - 2)
+    advice = _advice(scene)
+    rows, steps = list(_problem_rows(scene, alarms, width)), _advice_rows(advice, width)
+    hidden = len(rows) + len(steps) - (box.height - 2)
     if hidden > 0 and alarms:
-        rows = list(
-            _problem_rows(
-                scene, _shorten_alarms_to_fit(scene, alarms, width, box.height - 2), width
-            )
-        )
+        # The first step has priority over all but the first row of the problems.
+        height = max(1, box.height - 2 - len(_advice_rows(advice[:1], width)))
+        shortened = _shorten_alarms_to_fit(scene, alarms, width, height)
+        rows = _fit_whole_paragraphs(list(_problem_rows(scene, shortened, width)), height)
+    rows += steps
     hints = ("The status command prints the rest.", "more: status")
     if is_locally_managed(scene.view):
         hints = ("A larger terminal shows the rest.", "more: enlarge")

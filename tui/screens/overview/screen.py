@@ -29,7 +29,11 @@ from tui.screens.observed.picture import is_diagram_worth_showing, paint_cluster
 from tui.screens.observed.traffic import paint_links_panel
 from tui.screens.overview.columns import width_for_all_nodes
 from tui.screens.overview.columns_panel import paint_columns_panel
-from tui.screens.overview.diagnosis_panel import diagnosis_panel_height, paint_diagnosis_panel
+from tui.screens.overview.diagnosis_panel import (
+    diagnosis_panel_height,
+    needs_operator,
+    paint_diagnosis_panel,
+)
 from tui.screens.overview.membership_panel import membership_panel_height, paint_membership_panel
 from tui.screens.panels.clients import clients_panel_height, paint_clients_panel
 from tui.screens.panels.ownership import ownership_panel_size, paint_ownership_panel
@@ -145,7 +149,7 @@ def _side_width(scene: Scene, body: Box) -> int:
 
 
 def _stack_columns(scene: Scene, box: Box) -> list[PlacedPanel]:
-    if _has_advice(scene) and box.height >= _FIGURES_ROWS[0] + _EVENTS_ROWS:
+    if needs_operator(scene) and box.height >= _FIGURES_ROWS[0] + _EVENTS_ROWS:
         spare = box.height - diagnosis_panel_height(scene, box.width)
         columns, diagnosis = box.split_top(max(_FIGURES_ROWS[0], min(spare, _FIGURES_ROWS[-1])))
         return [(paint_columns_panel, columns), (paint_diagnosis_panel, diagnosis)]
@@ -154,12 +158,6 @@ def _stack_columns(scene: Scene, box: Box) -> list[PlacedPanel]:
         columns, ownership = box.split_bottom(rows)
         return [(paint_columns_panel, columns), (paint_ownership_panel, ownership)]
     return [(paint_columns_panel, box)]
-
-
-def _has_advice(scene: Scene) -> bool:
-    """Return whether an operator who inspects the cluster has a next step to take."""
-    alarms = () if scene.can_inject_faults else assess_health(scene.view, scene.now).alarms
-    return any(alarm.next_step for alarm in alarms)
 
 
 def _arrange_portrait(scene: Scene, body: Box) -> list[PlacedPanel]:
@@ -236,7 +234,7 @@ def _stack_panels_in_column(scene: Scene, column: Box) -> list[PlacedPanel]:
     alarms = assess_health(scene.view, scene.now).alarms
     if scene.view.observed.links:
         return panels + _arrange_traffic_panels(scene, rest, is_tall=roomy, has_alarms=bool(alarms))
-    shows_messages = reports_metric(scene.view, "messages") and not _has_advice(scene)
+    shows_messages = reports_metric(scene.view, "messages") and not needs_operator(scene)
     paint_second = paint_messages_panel if shows_messages else paint_diagnosis_panel
     if not roomy:
         return [*panels, (paint_second, rest)]

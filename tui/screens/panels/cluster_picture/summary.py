@@ -134,7 +134,11 @@ def summarise_cluster(scene: Scene, earlier_ring: RingTable | None = None) -> Cl
         move = recent_ring_change(scene.view, ring, scene.now)
     status, _ = _ring_status_label(scene, ring, health)
     choices = scene.selected, scene.colour, scene.glyphs, tuple(state.owned.items()), status[0]
-    outdated = tuple(outdated_replicas(scene.view)), frozenset(unready_nodes(scene.view))
+    outdated = (
+        tuple(outdated_replicas(scene.view)),
+        frozenset(unready_nodes(scene.view)),
+        _nodes_missing_writes(assessment),
+    )
     failed = failed_nodes(scene)
     summary = _SUMMARIES.get_for_all(
         (ring, health, move),
@@ -171,8 +175,9 @@ def _summarise_ring(
     empty = bool(assess(scene.view, scene.now).started_empty)
     entries = health_legend_entries(ring, drawn, started_empty=empty)
     if drawn != health:
+        missing_writes = _nodes_missing_writes(assess(scene.view, scene.now))
         is_down = Health.DEGRADED in health.partitions or bool(unready_nodes(scene.view))
-        is_outdated = bool(outdated_replicas(scene.view))
+        is_outdated = bool(outdated_replicas(scene.view)) or bool(missing_writes)
         label = degraded_label("replica", is_down=is_down, is_outdated=is_outdated)
         degraded = entries[1]._replace(short=label, predicates=["lack a current replica"])
         entries = (entries[0], degraded, *entries[2:])
@@ -264,10 +269,21 @@ def _change_text(change: int) -> str:
 def _with_outdated_partitions(scene: Scene, health: RingHealth) -> RingHealth:
     """Rate the partitions of each outdated or unready node as degraded, unless they are worse."""
     levels = list(health.partitions)
-    for name in outdated_replicas(scene.view).keys() | unready_nodes(scene.view):
+    missing_writes = _nodes_missing_writes(assess(scene.view, scene.now))
+    for name in outdated_replicas(scene.view).keys() | unready_nodes(scene.view) | missing_writes:
         for partition in ring_state(scene).owned.get(name, ()):
             levels[partition] = max(levels[partition], Health.DEGRADED)
     return health._replace(partitions=tuple(levels))
+
+
+def _nodes_missing_writes(assessment: Assessment) -> frozenset[NodeId]:
+    """Return the serving masterless nodes that reject writes, or haven't received their hints yet."""
+    if assessment.is_external:
+        return frozenset()
+    names = set(assessment.refusing)
+    for side in assessment.sides:
+        names.update(name for name in side.nodes if side.hints_by_target.get(name))
+    return frozenset(names)
 
 
 def needs_monochrome(scene: Scene) -> bool:
@@ -378,7 +394,11 @@ def health_legend_entries(
     return tuple(
         LegendEntry(health_arc(level), health.partitions.count(level), short, predicates)
         for level, (short, *predicates) in zip(Health, texts, strict=True)
-        if level is not Health.DEGRADED or ring.led or quorum < replicas or health.divided
+        if level is not Health.DEGRADED
+        or ring.led
+        or quorum < replicas
+        or health.divided
+        or level in health.partitions
     )
 
 
@@ -394,6 +414,7 @@ def _ring_status_label(scene: Scene, ring: RingTable, health: RingHealth) -> Sty
     critical = health.partitions.count(Health.CRITICAL)
     degraded = health.partitions.count(Health.DEGRADED)
     assessment = assess(scene.view, scene.now)
+    lagging = unready_nodes(scene.view) | _nodes_missing_writes(assessment)
     if _is_only_divided(health):
         count, symbol, word, role = degraded, glyphs.suspect, "divided", "warn"
     elif assessment.unreachable and not assessment.is_external:
@@ -406,7 +427,9 @@ def _ring_status_label(scene: Scene, ring: RingTable, health: RingHealth) -> Sty
         led_word = "lack a master" if ring.slots else "unavailable"
         word = led_word if ring.led else "below quorum"
         count, symbol, role = critical, glyphs.dead, "bad"
-    elif degraded or unready_nodes(scene.view).intersection(ring.members):
+    elif assessment.refusing and not any(side.writable for side in assessment.sides):
+        return [f"{glyphs.dead} writes fail"], "bad"
+    elif degraded or lagging.intersection(ring.members):
         count = _with_outdated_partitions(scene, health).partitions.count(Health.DEGRADED)
         symbol, word, role = glyphs.suspect, "degraded", "warn"
     elif assessment.is_split and not assessment.is_external:
@@ -440,7 +463,7 @@ def _summarise_members(scene: Scene, state: RingState) -> ClusterSummary:
     elif masters:
         status, role = f"{word} {shorten(masters[0], 14)}", "good"
         is_reachable = assessment.is_all_data_reachable and not assessment.has_faulty_links
-        if unhealthy or not (assessment.is_external or is_reachable):
+        if unhealthy or assessment.refusing or not (assessment.is_external or is_reachable):
             role = "warn"
     elif has_masters(scene):
         status, role = f"{glyphs.dead} no {word}", "bad"

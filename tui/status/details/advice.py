@@ -1,0 +1,125 @@
+"""The steps that an operator can take for the nodes of a masterless cluster, in any architecture.
+
+`status` prints them below its table, and the Diagnosis panel shows the same sentences.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from cluster.client.routing import silence_causes
+from cluster.values.findings import Finding
+from cluster.values.members import NodeId
+from tui.status.health.checks.members import member_state_text
+from tui.status.health.findings import assess_health
+from tui.status.health.statements import ACCEPT_LOSS
+from tui.status.state.agreement import member_agreement
+from tui.status.state.coverage import refuses_writes
+from tui.status.state.legacy_findings import disk_error_cause
+from tui.status.state.masters import architecture_of
+from tui.status.state.node_states import node_states
+from tui.status.state.system import engine_info
+from tui.view.format import joined
+from tui.view.model import ClusterView, NodeView
+
+
+def operator_advice(view: ClusterView, now: int) -> list[str]:
+    """Return the advice as sentences, with the first step first. An external system has none,
+    because its findings contain their next steps.
+    """
+    if engine_info(view) is not None:
+        return []
+    alarms = assess_health(view, now).alarms
+    refusing = (node for node in view.nodes.values() if refuses_writes(node, now))
+    advice = [f"{node.name}: {describe_disk_failure(node)}." for node in refusing]
+    if any(alarm.code == "secrets-differ" and alarm.nodes for alarm in alarms):
+        advice.append(
+            "The secret is in the file given by `--secret-file`. A node reloads the file when it "
+            "changes."
+        )
+    # Restarting or forgetting the nodes of another cluster could discard its data.
+    is_other_cluster = any(alarm.code == "other-cluster" for alarm in alarms)
+    if architecture_of(view) == "masterless" and not is_other_cluster:
+        advice += _recovery_advice(view, now, alarms)
+    if len(view.nodes) == 1 and alarms:
+        advice.append(
+            f"If {next(iter(view.nodes))} should have joined other nodes, check --join, and that "
+            "their gossip ports are open for both TCP and UDP."
+        )
+    return advice
+
+
+def describe_disk_failure(node: NodeView) -> str:
+    """Return the reason why a node's disk rejects writes, with the node's advice."""
+    cause = disk_error_cause(node.refusal, node.disk_cause)
+    return node.refusal if node.refusal.startswith(cause) else cause
+
+
+def _recovery_advice(view: ClusterView, now: int, alarms: Sequence[Finding]) -> Iterator[str]:
+    """Yield advice on restoring the unavailable nodes, or on removing them permanently."""
+    states, reporting = node_states(view, now), member_agreement(view, now).observers
+    misconfigured = {
+        name
+        for alarm in alarms
+        if alarm.code == "secrets-differ" or alarm.subcode == "udp-blocked"
+        for name in alarm.nodes
+    }
+    unexplained = {name: state for name, state in states.items() if name not in misconfigured}
+    cut_off = [name for name, state in unexplained.items() if state.cut_off]
+    if cut_off:
+        yield f"{member_state_text('cut-off', cut_off)}. {_likely_split_causes(view, now, cut_off)}"
+    emptied = {name for alarm in alarms if alarm.code == "data-lost" for name in alarm.nodes}
+    if emptied:
+        yield from _empty_disk_advice(alarms)
+    hung = [name for name, state in states.items() if state.hung]
+    if hung:
+        verb = "is" if len(hung) == 1 else "are"
+        yield (
+            f"{joined(hung, len(hung))} {verb} {silence_causes()}: check the host, and resume a "
+            "paused process with kill -CONT."
+        )
+    suspects = [n for n, s in unexplained.items() if s.word == "suspect" and n not in reporting]
+    if suspects:
+        yield (
+            f"Check {joined(suspects, len(suspects))} with ps: resume a paused process with "
+            "kill -CONT, restart one that has exited, or else test the network."
+        )
+    down = [name for name, state in unexplained.items() if state.word in ("dead", "removed")]
+    lost = [name for name in down if name not in (*cut_off, *hung)]
+    if lost:
+        yield from _lost_node_advice(lost, can_restart=not emptied.issuperset(lost))
+
+
+def _likely_split_causes(view: ClusterView, now: int, cut_off: Sequence[NodeId]) -> str:
+    """Return the likely causes of a split that no check explains, each with a way to check it."""
+    if any(view.nodes[name].faults for name in member_agreement(view, now).observers):
+        return "Injected faults are the likely cause. To end them, run `fault heal`."
+    addresses = ", ".join(view.nodes[name].gossip for name in cut_off)
+    return (
+        f"The likely causes are a firewall or a broken route (test TCP and UDP to {addresses} from "
+        "another node), a wrong gossip address (compare it with the node's real address), or a "
+        "different secret (compare the files of --secret-file)."
+    )
+
+
+def _empty_disk_advice(alarms: Sequence[Finding]) -> Iterator[str]:
+    yield (
+        "If the old disks were only unmounted, stop all nodes with kill -9 (SIGTERM would move "
+        "their keys to other nodes), mount the disks, and restart all nodes. Data that exists only "
+        "on the new disks will be lost."
+    )
+    if not any(alarm.subcode in ("replicas-lost", "new-cluster") for alarm in alarms):
+        yield f"If the old disks are lost, run {ACCEPT_LOSS} to clear this alert."
+
+
+def _lost_node_advice(lost: Sequence[NodeId], *, can_restart: bool) -> Iterator[str]:
+    names, pronoun = joined(lost, len(lost)), "it" if len(lost) == 1 else "them"
+    if can_restart:
+        how = "with `up`, this needs --data, because Ctrl-C otherwise deletes all data"
+        yield f"To bring {names} back, restart {pronoun} with the same data directory ({how})."
+        yield (
+            "If a node then reports that its data.mdb is damaged, follow the steps in that message "
+            "to rebuild the node."
+        )
+        yield "If a node has lost its disk, start it with an empty data directory."
+    yield f"If {names} will never return, use `forget` to remove {pronoun} from the cluster."
