@@ -11,6 +11,8 @@ import asyncio
 from collections.abc import Callable, Iterable, Sequence
 from typing import Final
 
+from msgspec.structs import replace
+
 from cluster.facts import Fact, FactsLost
 from cluster.values.members import NodeId
 from tui.fold.fold import fold
@@ -33,15 +35,24 @@ class SourceWithHistory:
             # The streams open first, so that no fact falls between the history and the streams.
             live.start()
             history = await live.fetch_history()
-            facts = prepend_history(history, live.drain())
-            view = ClusterView()
-            for start in range(0, len(facts), _FACTS_PER_BATCH):
-                view = fold(view, facts[start : start + _FACTS_PER_BATCH])
-                await asyncio.sleep(0)
-            self._on_first_view(view)
+            self._on_first_view(await first_view(history, live.drain()))
             await live.run(sink)
         finally:
             await live.close()
+
+
+async def first_view(history: Sequence[Fact], streamed: Sequence[Fact]) -> ClusterView:
+    """Fold the nodes' history and the start of their streams, without blocking the event loop."""
+    facts, view = prepend_history(history, streamed), ClusterView()
+    for start in range(0, len(facts), _FACTS_PER_BATCH):
+        view = fold(view, facts[start : start + _FACTS_PER_BATCH])
+        await asyncio.sleep(0)
+    if not any(isinstance(fact.payload, FactsLost) for fact in history):
+        return view
+    # A node has discarded the facts in which it discovered its peers and built its ring. Until its
+    # snapshot, it therefore seemed to disagree with the other nodes.
+    current = fold(ClusterView(), streamed)
+    return replace(view, disagreements=current.disagreements, history=current.history)
 
 
 def prepend_history(history: Iterable[Fact], streamed: Sequence[Fact]) -> list[Fact]:

@@ -56,6 +56,7 @@ State = Literal["pending", "open", "done", "overtaken", "skipped"]
 completed.
 """
 CAUSES_SHOWN = 2
+_DETECTION = ("silent", "suspected", "dead")
 
 
 class RecoveryStageDocument(Struct, frozen=True):
@@ -326,11 +327,20 @@ def _format_time_offset(incident: IncidentDocument, time_us: int) -> str:
     return f"+{(time_us - incident.began) / 1e6:.3f} s" if time_us else ""
 
 
+def _lacks_suspicion(incident: IncidentDocument) -> bool:
+    """Return whether the history shows only the result of the failure's detection."""
+    return any(
+        s.name == "suspected" and s.state == "done" and not s.took_us for s in incident.stages
+    )
+
+
 def _stage_row(
     incident: IncidentDocument, stage: RecoveryStageDocument, titles: DeclaredTitles
 ) -> list[str]:
     offset = _format_time_offset(incident, stage.began)
     took = duration(stage.took_us, use_minutes=False) if stage.began else ""
+    if stage.state == "done" and stage.name in _DETECTION and _lacks_suspicion(incident):
+        took = "not measured"
     title = stage_title(stage.name, titles)
     return ["", title, offset, took, stage.witness, _stage_details(stage)]
 

@@ -108,8 +108,8 @@ def _membership_change_of(
         and observer not in ignored_observers
     ]
     unaware = tuple(observer for observer in subject.late if observer not in ignored_observers)
-    # External systems don't report the age of beliefs that are older than the first poll.
-    undated = engine_info(scene.view) is not None and all(b.via == "boot" for _, b in holders)
+    # A snapshot shows a belief, but not the gossip that spread it.
+    undated = all(belief.via == "boot" for _, belief in holders)
     has_spread = holders and len(holders) + len(unaware) >= 2
     if undated or not has_spread or never_responded(scene.view, node_id):
         return None
@@ -122,7 +122,7 @@ def paint_gossip_tree_panel(frame: Frame, scene: Scene, box: Box) -> None:
     change, gossips = latest_membership_change(scene), has_suspect_state(scene.view)
     title = "Gossip tree" if gossips else "Detection order"
     if change is None:
-        event = "spread between nodes" if gossips else "been detected by several nodes"
+        event = "been seen to spread between nodes" if gossips else "been detected by several nodes"
         inner = paint_panel(frame, box, title)
         _paint_caption_if_fits(frame, inner, f"No membership change has {event} yet.")
         return

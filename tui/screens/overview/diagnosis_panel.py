@@ -61,18 +61,22 @@ def needs_operator(scene: Scene) -> bool:
     if scene.can_inject_faults and not scene.foreign:
         return False
     alarms = assess_health(scene.view, scene.now).alarms
-    return any(alarm.next_step for alarm in alarms) or bool(_advice(scene))
+    return any(alarm.next_step for alarm in alarms) or _has_inspected_alarm(scene)
 
 
-def _advice(scene: Scene) -> list[str]:
-    """Return the advice that `status` gives during an alarm. It doesn't apply to the nodes of a
-    demo, a simulation or a talk, whose launcher reports and controls their processes.
+def _has_inspected_alarm(scene: Scene) -> bool:
+    """Return whether masterless nodes have an alarm, unless they belong to a demo, a simulation or
+    a talk. The launcher of such nodes reports their processes, and no operator restarts them.
     """
     view = scene.view
     is_launched = any(node.process != "unknown" for node in view.nodes.values())
-    if is_launched or not assess_health(view, scene.now).alarms:
-        return []
-    return operator_advice(view, scene.now)
+    if is_launched or engine_info(view) is not None:
+        return False
+    return bool(assess_health(view, scene.now).alarms)
+
+
+def _advice(scene: Scene) -> list[str]:
+    return operator_advice(scene.view, scene.now) if _has_inspected_alarm(scene) else []
 
 
 def _advice_rows(advice: list[str], width: int) -> list[_DiagnosisRow]:

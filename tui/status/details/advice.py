@@ -14,6 +14,7 @@ from tui.status.health.checks.members import member_state_text
 from tui.status.health.findings import assess_health
 from tui.status.health.statements import ACCEPT_LOSS
 from tui.status.state.agreement import member_agreement
+from tui.status.state.assessment import assess
 from tui.status.state.coverage import refuses_writes
 from tui.status.state.legacy_findings import disk_error_cause
 from tui.status.state.masters import architecture_of
@@ -68,6 +69,8 @@ def _recovery_advice(view: ClusterView, now: int, alarms: Sequence[Finding]) -> 
     cut_off = [name for name, state in unexplained.items() if state.cut_off]
     if cut_off:
         yield f"{member_state_text('cut-off', cut_off)}. {_likely_split_causes(view, now, cut_off)}"
+    elif separated := [name for name in _separated_nodes(view, now) if name in unexplained]:
+        yield f"The network is split. {_likely_split_causes(view, now, separated)}"
     emptied = {name for alarm in alarms if alarm.code == "data-lost" for name in alarm.nodes}
     if emptied:
         yield from _empty_disk_advice(alarms)
@@ -88,6 +91,12 @@ def _recovery_advice(view: ClusterView, now: int, alarms: Sequence[Finding]) -> 
     lost = [name for name in down if name not in (*cut_off, *hung)]
     if lost:
         yield from _lost_node_advice(lost, can_restart=not emptied.issuperset(lost))
+
+
+def _separated_nodes(view: ClusterView, now: int) -> list[NodeId]:
+    """Return the nodes that aren't on the largest side of a split."""
+    sides = sorted((side.nodes for side in assess(view, now).sides), key=len, reverse=True)
+    return [name for side in sides[1:] for name in side]
 
 
 def _likely_split_causes(view: ClusterView, now: int, cut_off: Sequence[NodeId]) -> str:

@@ -1,0 +1,138 @@
+"""Tests of a dashboard that attaches to a masterless cluster after something has happened."""
+
+from __future__ import annotations
+
+from functools import cache
+from typing import NamedTuple
+
+import pytest
+from msgspec.structs import replace
+
+from cluster.analysis.incidents.member_views import OBSERVED_KINDS
+from cluster.config import SECOND
+from cluster.facts import Fact, FactsLost, SnapshotTaken
+from cluster.inputs import SnapshotQuery
+from tui.api.simulation import Simulation
+from tui.cli.cluster_queries import FailureHistory
+from tui.cli.text.incidents import history_of_running_nodes
+from tui.cli.text.status import status_text
+from tui.cli.text.status_report import build_status
+from tui.fold.fold import fold
+from tui.scene import Scene
+from tui.screens.registry import paint_screen
+from tui.sources.history import first_view, prepend_history
+from tui.view.model import ClusterView
+
+FAULTS = {
+    "none": [4],
+    "kill": [("kill", "n3"), 4],
+    "restart": [("kill", "n3"), 3, ("start", "n3"), 8],
+    "split": [("split", "n1", "n2"), 6],
+    "healed-split": [("split", "n1", "n2"), 5, ("heal",), 8],
+}
+
+
+class Attachment(NamedTuple):
+    """The responses of the running nodes at the time `now`."""
+
+    history: list[Fact]
+    snapshots: list[Fact]
+    fault_at: int
+    now: int
+
+    def since(self, oldest_us: int) -> list[Fact]:
+        return [fact for fact in self.history if fact.at >= oldest_us]
+
+    async def scene(self, oldest_us: int = 0) -> Scene:
+        markers = [replace(self.history[0], payload=FactsLost(1))] if oldest_us else []
+        view = await first_view([*markers, *self.since(oldest_us)], self.snapshots)
+        return Scene(view, self.now)
+
+
+@cache
+def attach_after(fault: str) -> Attachment:
+    facts: list[Fact] = []
+    with Simulation(5, seed=1, on_fact=facts.append) as simulation:
+        world = simulation._world
+        simulation.run(5)
+        fault_at = world.now
+        for step in FAULTS[fault]:
+            if isinstance(step, int):
+                simulation.run(step)
+            else:
+                getattr(simulation, step[0])(*step[1:])
+        snapshots: list[Fact] = []
+        for name, host in world.hosts.items():
+            if host.running:
+                world.ask(name, SnapshotQuery(), snapshots.append)
+        simulation.run(0.05)
+    boots = {(snapshot.node, snapshot.epoch) for snapshot in snapshots}
+    retained = OBSERVED_KINDS - {SnapshotTaken}
+    history = [f for f in facts if (f.node, f.epoch) in boots and type(f.payload) in retained]
+    return Attachment(history, snapshots, fault_at, world.now)
+
+
+def screen_text(scene: Scene, screen: str, width: int = 120, height: int = 36) -> str:
+    frame = paint_screen(screen, scene, width, height)
+    return "\n".join("".join(frame.row_cells(y)) for y in range(height))
+
+
+def stage_times(incidents) -> list[object]:
+    return [(i.subject, [(s.name, s.began, s.ended) for s in i.stages]) for i in incidents]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("is_truncated", [False, True])
+@pytest.mark.parametrize("fault", FAULTS)
+async def test_the_first_view_has_the_incidents_of_the_command(fault, is_truncated) -> None:
+    attachment = attach_after(fault)
+    oldest_us = attachment.fault_at - 2 * SECOND if is_truncated else 0
+    view = (await attachment.scene(oldest_us)).view
+    facts = [*attachment.since(oldest_us), *attachment.snapshots]
+    facts.sort(key=lambda fact: (fact.hlc, fact.node, fact.seq))
+    command = history_of_running_nodes(FailureHistory(facts, [], [], {}), attachment.now)
+    assert stage_times(view.incidents) == stage_times(command.incidents)
+    assert bool(view.incidents) == (fault != "none")
+    assert not any(stage.missing for incident in view.incidents for stage in incident.stages)
+    assert any(line.at > attachment.fault_at for line in view.events) == (fault != "none")
+
+    cold = build_status(fold(ClusterView(), attachment.snapshots), attachment.now)
+    warm = build_status(view, attachment.now)
+    assert (warm.fine, warm.advice) == (cold.fine, cold.advice)
+    if fault == "none":
+        assert all(each.began > attachment.now - SECOND for each in view.disagreements if oldest_us)
+        assert not [mark for mark in view.marks if mark.at > attachment.fault_at]
+        assert all(each.served[-1] == 64 for each in view.history if each.at > attachment.fault_at)
+
+
+def test_the_history_ends_where_the_stream_begins() -> None:
+    history, snapshots, *_ = attach_after("none")
+    own = [fact for fact in history if fact.node == "n1"]
+    start = replace(snapshots[0], seq=own[9].seq)
+    marker = replace(own[0], payload=FactsLost(100))
+    assert prepend_history([marker, *history], [start, own[10]]) == [*own[:10], start, own[10]]
+
+
+@pytest.mark.slow
+@pytest.mark.wording
+async def test_a_detection_that_the_history_lacks_is_not_measured() -> None:
+    attachment = attach_after("kill")
+    measured, unmeasured = await attachment.scene(), await attachment.scene(attachment.now)
+    for screen in ("home", "recovery"):
+        assert "not measured" not in screen_text(measured, screen)
+        assert "not measured" in screen_text(unmeasured, screen, 160)
+        assert " 0 ms" not in screen_text(unmeasured, screen)
+    assert "reached 4 in" in screen_text(measured, "matrix")
+    assert "reached 4 in" not in screen_text(unmeasured, "matrix")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("size", [(80, 24), (120, 36)])
+@pytest.mark.parametrize("fault", ["kill", "split"])
+async def test_the_overview_shows_the_first_step_of_status(fault, size) -> None:
+    scene = await attach_after(fault).scene()
+    report = build_status(scene.view, scene.now)
+    assert report.advice[0] in status_text(report)
+    rows = screen_text(scene, "home", *size).splitlines()
+    panel = " ".join(row.split("│")[-2] for row in rows if row.count("│") >= 2)
+    assert "".join(report.advice[0].split()) in "".join(panel.split())
