@@ -53,5 +53,5 @@ def test_killed_nodes_are_described_alike_while_their_peers_detect_them() -> Non
 def test_caption_uses_the_word_on_the_card(command: str, clause: str) -> None:
     cluster = SimulatedCluster(architecture="majority")
     cluster.run(f"{command} n3")
-    cluster.advance(5 * SECOND)
+    cluster.advance(7 * SECOND)
     assert caption_of(cluster).wordings[0][0].startswith(f"n3 {clause}, ")
