@@ -70,7 +70,7 @@ SIZES: Final = {
 STEP_US: Final = 50 * MS
 KEY: Final = "greeting"
 VICTIM: Final = NodeId("n4")
-DEMO: Final = Setup(SEED, nodes=5, rooms=40, background_writes=True)
+DEMO: Final = Setup(SEED, nodes=5, rooms=40, background_writes=True, profile="interactive")
 
 
 class Tutorial:
@@ -89,7 +89,7 @@ class Tutorial:
 
     def _use_keys_of_real_demo(self) -> None:
         simulation = self._session.simulation
-        writer = simulation.background.writer = DemoKeyWriter(REAL_PREFIX)
+        writer = simulation.background.writer = DemoKeyWriter(REAL_PREFIX, simulation.setup.profile)
         simulation.copies.follow(writer.key)
 
     def _send(self, order: SimCommand) -> SimResponse:
@@ -258,7 +258,7 @@ def scenes() -> Iterator[tuple[str, ScreenName, Scene]]:
     yield "members", "matrix", gossip_scene()
     yield "rooms", "rooms", cluster.scene()
 
-    cluster.run(6 * SECOND)
+    cluster.run(17 * SECOND)
     yield "recovery", "recovery", cluster.scene(VICTIM)
 
     cluster.inject("start", VICTIM)
