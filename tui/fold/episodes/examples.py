@@ -75,10 +75,10 @@ def with_latest_write(
     episode: Episode, scope: Scope, followed: FollowedKey, index_since: IndexSince, now: int
 ) -> Episode:
     """Keep the latest write of the followed key if it left a hint, or if the network is split."""
-    if not followed.writes or scope.returned_at:
+    if not followed.writes:
         return episode
     write = followed.writes[-1]
-    if write.began < scope.id.began or write.result is None:
+    if write.began < scope.id.began or write.result is None or scope.is_after_return(write.began):
         return episode
     if not LATE_US < now - write.began - write.result.took_us <= _WRITE_US:
         return episode

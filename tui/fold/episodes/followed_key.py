@@ -7,7 +7,7 @@ receiver has the same versions afterwards.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Sequence
 from typing import Final
 
 from msgspec.structs import replace
@@ -51,7 +51,7 @@ def with_transfer(
         values=_values_of(source.held),
         context=source.held.context,
     )
-    return _with_deliveries(episode, [delivery], followed)
+    return _with_deliveries(episode, [*episode.deliveries, delivery], followed)
 
 
 def with_observed_copy(
@@ -63,8 +63,8 @@ def with_observed_copy(
     if observed.held is None or observed.key != after.key:
         return episode
     old = before.copies.get(observed.subject, ObservedCopy()).held
-    hints = list(_delivered_hints(scope, observed.key, old, observed.held))
-    episode = _with_deliveries(episode, hints, after)
+    deliveries = _track_hints(episode.deliveries, scope, observed.key, old, observed.held)
+    episode = _with_deliveries(episode, deliveries, after)
     if old is None and scope.id[:2] != ("join", observed.subject):
         return episode  # The node might have had these versions all along.
     if not _has_received_earlier_write(old, observed.held, scope.repair_began):
@@ -80,33 +80,41 @@ def with_observed_copy(
     return _with_arrival(episode, arrival)
 
 
-def _delivered_hints(
-    scope: Scope, key: str, old: ReplicaJson | None, new: ReplicaJson
-) -> Iterator[KeyDelivery]:
-    """Yield the hints that a node had for the episode's nodes, and no longer has."""
-    if old is None or not old.siblings or (new.context and new.context != old.context):
-        return
+def _track_hints(
+    known: Sequence[KeyDelivery], scope: Scope, key: str, old: ReplicaJson | None, new: ReplicaJson
+) -> list[KeyDelivery]:
+    """Return the deliveries after the copy of a node that holds hints has changed.
+
+    A hint sends whatever its holder stores at that moment. It has therefore carried the values that
+    the holder had from the return until the hint was gone, but maybe not those that arrived meanwhile.
+    """
+    deliveries = list(known)
+    if old is None or not old.siblings or not scope.returned_at:
+        return deliveries
     holder = NodeId(new.node)
+    has_kept_values = not new.siblings or all(each in new.siblings for each in old.siblings)
     for target in map(NodeId, old.hints_for):
-        if target not in new.hints_for and scope.returned_at and scope.concerns(holder, target):
-            yield KeyDelivery(
-                key=key,
-                kind="hint",
-                source=holder,
-                target=target,
-                is_after_return=True,
-                values=_values_of(old),
-                context=old.context,
-            )
+        if not scope.concerns(holder, target):
+            continue
+        hint = KeyDelivery(key, "hint", holder, target, True, _values_of(old), old.context)
+        for each in known:
+            if (each.key, each.source, each.target, each.is_sent) == (key, holder, target, False):
+                hint = each
+                deliveries.remove(each)
+        if has_kept_values:
+            deliveries.append(replace(hint, is_sent=target not in new.hints_for))
+    return deliveries
 
 
 def _with_deliveries(episode: Episode, new: list[KeyDelivery], followed: FollowedKey) -> Episode:
-    """Add deliveries, and confirm those whose target is now known to have the versions."""
+    """Replace the deliveries, and confirm those whose target is now known to have the versions."""
     deliveries: list[KeyDelivery] = []
-    for each in (*episode.deliveries, *new)[-ENTRIES_MAX:]:
+    for each in new[-ENTRIES_MAX:]:
         target = followed.copies.get(each.target, ObservedCopy())
         has_arrived = each.key == followed.key and includes(target.history, each.context)
-        deliveries.append(replace(each, is_confirmed=True) if has_arrived else each)
+        deliveries.append(
+            replace(each, is_confirmed=True) if has_arrived and each.is_sent else each
+        )
     if tuple(deliveries) == episode.deliveries:
         return episode
     return replace(episode, deliveries=tuple(deliveries))

@@ -238,10 +238,23 @@ def _with_late_observation(episode: Episode, state: DraftState) -> Episode:
 
 def _with_examples(episode: Episode, state: DraftState, scope: Scope, now: int) -> Episode:
     episode = with_indirect_probes(episode, state.trace_index, now)
-    with_write = with_latest_write(episode, scope, state.followed, state.trace_index, now)
-    if with_write is episode:
-        return episode
-    return _with_snapshots(with_write, state, scope, ["hints"])
+    episode = with_latest_write(episode, scope, state.followed, state.trace_index, now)
+    if _has_newer_hint(episode, state.followed, scope):
+        return _with_snapshots(episode, state, scope, ["hints"])
+    return episode
+
+
+def _has_newer_hint(episode: Episode, followed: FollowedKey, scope: Scope) -> bool:
+    """Return whether the followed key has a hint, and has changed since the hints' snapshot."""
+    old = episode.snapshots.get("hints")
+    if old is None or scope.incident is None or scope.returned_at:
+        return False
+    if (old.followed.copies, old.followed.writes[-1:]) == (followed.copies, followed.writes[-1:]):
+        return False
+    if scope.id.kind == "split":
+        return followed.written_at > scope.id.began
+    held = (copy.held for copy in followed.copies.values() if copy.held is not None)
+    return not scope.incident.removed and any(scope.id.subject in each.hints_for for each in held)
 
 
 def _join_or_drain_in(state: DraftState, fact: Fact) -> EpisodeId | None:

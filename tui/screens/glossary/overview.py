@@ -13,6 +13,7 @@ from tui.screens.glossary.figures import (
 )
 
 _OVERVIEW: Final[tuple[ScreenName, ...]] = ("home",)
+_COLUMNS: Final[tuple[ScreenName, ...]] = ("home", "recovery")
 _TABLE: Final[tuple[ScreenName, ...]] = ("home", "matrix")
 
 ENTRIES: Final = (
@@ -35,10 +36,17 @@ ENTRIES: Final = (
       screens=_OVERVIEW),
     E(("role", "follower", "proxy", "worker"),
       "The master decides every request. A follower copies it, a proxy only forwards, and a worker stores keys.",
-      screens=_OVERVIEW),
+      screens=_COLUMNS),
     E(("cut to",), "The peers that an injected fault keeps this node's packets from reaching.", screens=_OVERVIEW),
     E(("latest write", "latest read", "nothing traced yet"),
       "The lifelines show every message of one traced operation. Time runs down.", screens=_OVERVIEW),
+    E(("found out", "the return", "after the heal", "the rebuild", "the failover", "the hints", "the join", "the drain"),
+      "What the nodes reported during these stages. The margin has the time since the fault, and a mark is a node's own decision.",
+      screens=_OVERVIEW),
+    E(("not observed",), "No node reported this stage's work while the dashboard was connected.", screens=_COLUMNS),
+    E(("×",), "The number of further nodes that have the same mark or state.", screens=_COLUMNS),
+    E(("waiting for the next request",), "The latest traced request is from before a fault or a repair, so it isn't shown.",
+      screens=_OVERVIEW),
     E(("a row is one node's view",),
       "A row shows what one node believes about the node of each narrow column. Dashes mean that it isn't reporting.",
       describe_membership_agreement, screens=_TABLE),

@@ -99,14 +99,15 @@ def section_of(picture: StagePicture, began: int, title: str, rank: int) -> Sect
 
 def _with_margins(steps: Sequence[Step], began: int, title: str) -> tuple[Step, ...]:
     rows: list[Step] = []
-    previous = ""
+    latest_at, latest = 0, ""
     for step in steps:
-        offset = _offset_text(step.at - began) if step.at else ""
-        margin = (offset,) if offset and offset != previous else ()
+        # The followed key's rows come first, so a later row can be about an earlier time.
+        offset = _offset_text(step.at - began) if step.at > latest_at else ""
+        margin = (offset,) if offset and offset != latest else ()
         if title and not rows:
             margin = f"{offset} {title}".lstrip(), title, *margin
         rows.append(step._replace(margin=margin))
-        previous = offset or previous
+        latest_at, latest = max(latest_at, step.at), offset or latest
     return tuple(rows)
 
 

@@ -202,7 +202,10 @@ def _paint_step(
     if decision is not None and not first_fitting(decision.labels, room - _BADGE_PADDING):
         both = [f"{step.labels[-1]}  {label}" for label in decision.labels]
         step = step._replace(labels=(*both, *step.labels), remark=None)
-    points_left = spans[0][1] == left if step.at else spans[0][0] == right
+    points_left = spans[0][0] == right
+    if step.at and len({link.target for link in links}) == 1 < len(links):
+        # Between two senders, the label would seem to be a message from one of them to the other.
+        marks -= {start for start, _ in spans if left < start < right}
     if step.at and len({link.source for link in links}) == 1 < len(links):
         _paint_label_at_source(frame, row, step, positions[links[0].source], sorted(marks))
         return
@@ -250,8 +253,6 @@ def _paint_label(
     """
     left, right = marks[0], marks[-1] + 1
     gaps = [(after - before - 1, before + 1) for before, after in pairwise(marks)]
-    if step.at and len(step.links) > 1:  # Between two senders, the label would seem to link them.
-        gaps = [gaps[0] if points_left else gaps[-1]] if gaps else []
     length, start = max(gaps, key=lambda gap: gap[0], default=(0, left))
     is_bold = not step.is_reply or step.links[0].target == CLIENT
     if label := first_fitting(step.labels, length - 2):

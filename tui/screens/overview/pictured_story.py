@@ -45,9 +45,17 @@ class PicturedStory(NamedTuple):
 
     @property
     def nodes(self) -> list[NodeId]:
-        """The nodes that take part, in order of appearance. Those with an arrow come first."""
-        linked = [name for step in self.steps for link in step.links for name in link[:2] if name]
-        return [*linked, *(mark.node for step in self.steps for mark in step.marks)]
+        """The nodes that take part, the most important first. An arrow between two nodes needs both
+        of their columns, whereas the column of the remaining nodes can stand in for other ends.
+        """
+        steps = self.steps
+        if self.sections:
+            ranked = sorted(self.sections, key=lambda section: section.rank)
+            steps = sorted(
+                (s for each in ranked for s in each.steps), key=lambda s: len(s.links) > 2
+            )
+        linked = [name for step in steps for link in step.links for name in link[:2] if name]
+        return [*linked, *(mark.node for step in steps for mark in step.marks)]
 
     @property
     def has_client(self) -> bool:

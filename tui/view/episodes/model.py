@@ -92,6 +92,8 @@ class KeyDelivery(Struct, frozen=True, array_like=True, gc=False):
     """The version vector of the source's copy."""
     is_confirmed: bool = False
     """Whether the target has been seen with those versions."""
+    is_sent: bool = True
+    """False while the source still has the hint."""
 
 
 class KeyArrival(Struct, frozen=True, array_like=True, gc=False):

@@ -9,6 +9,7 @@ import pytest
 from cluster.config import MS
 from tests.tui.screens.overview.simulated import SimulatedCluster
 from tests.tui.truth.scenarios import ARCHITECTURES, COMMANDS
+from tui.screens.overview.pictured_story import pictured_story
 from tui.screens.overview.screen import paint
 from tui.screens.panels.followed import followed_copies
 from tui.status.details.caption import explain_moment
@@ -19,7 +20,9 @@ pytestmark = pytest.mark.slow
 
 
 def caption_of(cluster: SimulatedCluster) -> Caption:
-    return explain_moment(cluster.view, cluster.now, followed_copies(cluster.scene))
+    copies = followed_copies(cluster.scene)
+    story = pictured_story(cluster.scene, copies)
+    return story.caption or explain_moment(cluster.view, cluster.now, copies)
 
 
 def captions(cluster: SimulatedCluster, steps) -> Iterator[Caption]:
@@ -39,16 +42,16 @@ def captions(cluster: SimulatedCluster, steps) -> Iterator[Caption]:
         ("masterless", (1,), ["quorum"]),
         (
             "masterless",
-            ("kill n4", 4, "start n4", 3),
-            ["suspect", "replica", "hint", "anti-entropy"],
+            ("kill n4", 6, "start n4", 3),
+            ["suspect", "gossip", "hint", "hinted handoff"],
         ),
         ("masterless", ("split n4,n5", 7, "heal", 4), ["siblings"]),
         ("masterless", ("add", 3), ["rebalancing"]),
         ("masterless", ("kill n4", 11), ["hint", "re-replication"]),
         ("masterless", ("cut n1 n2", 1), ["indirect probes"]),
-        ("single", ("kill n1", 2), ["single point of failure"]),
-        ("failover", ("split n1,n2", 7), ["split brain"]),
-        ("majority", ("kill n1", 4), ["election"]),
+        ("single", ("kill n1", 5), ["single point of failure"]),
+        ("failover", ("split n1,n2", 10), ["failover", "split brain"]),
+        ("majority", ("kill n1", 6), ["election"]),
     ],
 )
 def test_captions_introduce_the_terms_of_a_story_in_order(architecture, steps, terms) -> None:
@@ -79,3 +82,8 @@ def test_every_fault_changes_the_caption_and_every_term_is_defined(
         assert lines[17].rstrip("│ ").endswith(".")
     if (command, architecture) != ("drain", "single"):  # Only the master has data to move.
         assert {caption.wordings[0][1] for caption in seen} != {healthy.wordings[0][1]}
+
+
+def test_slow_follower_is_not_called_the_master() -> None:
+    cluster = SimulatedCluster(architecture="failover").run("slow n3 200ms", 1)
+    assert "master" not in " ".join(caption_of(cluster).wordings[0])

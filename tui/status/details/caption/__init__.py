@@ -1,7 +1,8 @@
 """The caption of the Overview, which explains the moment in two sentences and introduces one term.
 
 A rule looks at the `Moment`, which holds the same copies and node states as the picture, and returns
-a caption or None. `_RULES` lists the rules by urgency, and the first caption is shown.
+a caption or None. `_RULES` lists the rules by urgency, and the first caption is shown. The picture of
+a recovery stage has its own caption (`tui.status.details.pictures`).
 """
 
 from __future__ import annotations
@@ -36,12 +37,10 @@ _RULES: Final[tuple[Callable[[Moment], Caption | None], ...]] = (
     faults.packet_loss,
     values.hint,
     values.missing_copy,
-    values.caught_up,
     faults.suspected_node,
     faults.failing_disk,
     faults.drained_node,
     faults.moving_partitions,
-    masters.new_master,
     masters.failed_follower,
     faults.failed_node,
     faults.cut_link,

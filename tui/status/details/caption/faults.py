@@ -2,18 +2,11 @@
 
 from __future__ import annotations
 
-from typing import Final
-
-from cluster.config import SECOND
 from tui.status.details.caption.moment import Caption, Moment, caption, holders, names, subject
 from tui.status.details.key_copies import value_phrase
 from tui.status.health.cluster_state import cluster_state
-from tui.status.state.placement import recent_ring_change
 from tui.status.state.sides import blocked_links
 from tui.view.format import counted, singular_or_plural
-
-_LEFT_US: Final = 10 * SECOND
-"""Time for which the caption explains that a node has left."""
 
 
 def no_running_node(moment: Moment) -> Caption | None:
@@ -81,16 +74,9 @@ def failing_disk(moment: Moment) -> Caption | None:
 
 
 def drained_node(moment: Moment) -> Caption | None:
-    view, now = moment.view, moment.assessment.now
     drains = {node.name: node.drain for node in moment.assessment.live_nodes if node.drain}
-    left = [n for n in moment.nodes_in("left") if now - view.nodes[n].reported_at < _LEFT_US]
     if draining := [name for name, drain in drains.items() if not drain.done]:
         first = f"{subject(draining, 'is moving its', 'are moving their')} data to the other nodes."
-    elif left:
-        first = f"{subject(left, 'has', 'have')} left the cluster, after a drain."
-        return caption(
-            "drain", "plain", (first, "A drain first moves a node's data to the others.")
-        )
     elif drains:
         first = f"{subject(list(drains), 'is', 'are')} running, but without any data."
     else:
@@ -115,13 +101,6 @@ def moving_partitions(moment: Moment) -> Caption | None:
     assessment = moment.assessment
     if not moment.is_masterless or assessment.ring is None:
         return None
-    move = recent_ring_change(moment.view, assessment.ring, assessment.now)
-    if move is not None and move.joined:
-        first = f"{subject(move.joined, 'takes', 'take')} over {counted(move.replicas, 'replica')} from the other nodes."
-        return caption("rebalancing", "plain", (first, "That is rebalancing, and nothing else moves."))  # fmt: skip
-    if move is not None and move.left:
-        first = f"The ring has dropped {names(move.left)}, so others copy the data."
-        return caption("re-replication", "warn", (first, "That is called re-replication."))
     if filling := [node.name for node in assessment.live_nodes if node.filling]:
         first = f"{subject(filling, 'is', 'are')} copying partitions from other nodes."
         return caption("partition", "plain", (first, "A partition is a fixed share of all keys."))
@@ -163,6 +142,10 @@ def slow_node(moment: Moment) -> Caption | None:
     )
     if moment.is_masterless:
         return caption("quorum", "warn", (first, "A write waits only for the fastest nodes, a quorum."))  # fmt: skip
+    if slow and set(slow).isdisjoint(moment.assessment.masters):
+        return caption("latency", "warn", (first, "The requests that it handles have a higher latency."))  # fmt: skip
+    if not slow:
+        return caption("latency", "warn", (first, "That raises the latency of every request."))
     return caption("latency", "warn", (first, "A slow master raises the latency of every request."))
 
 

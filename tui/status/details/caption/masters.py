@@ -2,15 +2,8 @@
 
 from __future__ import annotations
 
-from typing import Final
-
-from cluster.config import SECOND
 from tui.status.details.caption.moment import Caption, Moment, caption, holders, names
 from tui.status.details.key_copies import value_phrase
-from tui.status.state.masters import last_ended_master_term, leading_since
-
-_NEW_MASTER_US: Final = 8 * SECOND
-"""Time for which the caption explains a change of the master."""
 
 
 def several_masters(moment: Moment) -> Caption | None:
@@ -54,19 +47,6 @@ def split(moment: Moment) -> Caption | None:
         return caption("failover", "warn", (first, "A failover on another side will add a master."))
     second = "The master is a single point of failure."
     return caption("single point of failure", "warn", (first, second))
-
-
-def new_master(moment: Moment) -> Caption | None:
-    assessment, earlier = moment.assessment, last_ended_master_term(moment.view)
-    if assessment.has_fixed_master or len(assessment.masters) != 1 or earlier is None:
-        return None
-    master = assessment.masters[0]
-    if earlier.node == master or assessment.now - leading_since(moment.view, master) > _NEW_MASTER_US:  # fmt: skip
-        return None
-    first = f"{master} has replaced {earlier.node} as the master."
-    if assessment.architecture == "failover":
-        return caption("failover", "warn", (first, "That is called failover, and it needs no vote."))  # fmt: skip
-    return caption("election", "good", (first, "It won an election with a majority of the votes."))
 
 
 def failed_follower(moment: Moment) -> Caption | None:

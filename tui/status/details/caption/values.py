@@ -211,21 +211,6 @@ def missing_copy(moment: Moment) -> Caption | None:
     )
 
 
-def caught_up(moment: Moment) -> Caption | None:
-    arrived = [copy for copy in moment.newest if copy.caught_up]
-    if not arrived:
-        return None
-    stores = singular_or_plural(arrived, "stores", "store")
-    first = f"{names(holders(arrived))} caught up, and now {stores} {value_phrase(arrived[0])}."
-    if not moment.is_masterless:
-        return caption(
-            "replica", "good", (first, "The master sends each replica what it has missed.")
-        )
-    return caption(
-        "anti-entropy", "good", (first, "Anti-entropy finds anything else that differs.")
-    )
-
-
 def quorum(moment: Moment) -> Caption:
     """Explain how a healthy masterless cluster saves a write."""
     assessment = moment.assessment

@@ -47,7 +47,7 @@ def stage_picture(
         snapshot = episode.snapshots.get(record.name) if record.ended else None
         return _PICTURES[record.name](stage)._replace(snapshot=snapshot)
 
-    return _CACHE.get_for_all((episode, incident), (record, key), derive)
+    return _CACHE.get_for_all((episode, incident, view.followed), (record, key), derive)
 
 
 def join_or_drain_picture(view: ClusterView, episode_id: EpisodeId, key: str) -> StagePicture:

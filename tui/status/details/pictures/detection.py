@@ -35,11 +35,18 @@ def silent(stage: Stage) -> StagePicture:
     helpers = sorted(each.peer for each in requests)
     relayed = [each for each in stage.reports("relayed probe") if each.node in helpers]
     steps = [ping, *_indirect_probe_rows(requests, relayed)]
-    in_time = [each for each in misses[1:] if stage.is_running or each.at <= stage.record.ended]
-    unanswered = [each for each in (*relayed[1:], *in_time) if each.node != prober]
+    in_time = stage.reports_until_end("missed probe")
+    unanswered = [
+        each for each in (*relayed[1:], *in_time) if each.node != prober and each.peer == target
+    ]
     if others := nodes_of(each for each in unanswered if each.node not in nodes_of(relayed[:1])):
         gets = singular_or_plural(others, "gets", "get")
-        steps.append(note(f"{who(others)} {gets} no reply either"))
+        steps.append(
+            note(
+                f"{who(others)} {gets} no reply from {target} either",
+                f"{who(others)} {gets} no reply either",
+            )
+        )
     first = f"{prober} sent {target} a ping, and got no reply."
     text = caption("probe", "warn", (first, "Nodes check each other with such a probe."))
     if helpers:
@@ -80,7 +87,7 @@ def _silent_without_probe(stage: Stage) -> StagePicture:
 
 
 def suspect(stage: Stage) -> StagePicture:
-    suspicions = stage.reports("suspect")
+    suspicions = stage.reports_until_end("suspect")
     if not suspicions:
         return unobserved("a suspicion")
     own = [each for each in suspicions if not each.peer]
@@ -151,7 +158,7 @@ def _false_alarm_caption(
 
 
 def dead(stage: Stage) -> StagePicture:
-    verdicts = stage.reports("dead")
+    verdicts = stage.reports_until_end("dead")
     if not verdicts:
         return unobserved("a dead node")
     own = [each for each in verdicts if not each.peer]

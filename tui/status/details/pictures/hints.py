@@ -8,6 +8,8 @@ from typing import Final
 from cluster.facts import HintStored
 from cluster.values.members import NodeId
 from tui.status.details.caption.moment import Caption, caption
+from tui.status.details.key_copies import shortened
+from tui.status.details.key_detail import is_mergeable
 from tui.status.details.pictures.model import Cell, Figure, Stage, StagePicture
 from tui.status.details.pictures.partitions import transfer_rows
 from tui.status.details.pictures.parts import (
@@ -128,10 +130,10 @@ def _hint_counts(stage: Stage, held: dict[NodeId, int], figure: Figure) -> Stage
 
     steps = marks(reports, labels, "warn")
     absent = stage.subject or "the other side"
-    first = f"{who(nodes_of(reports))} kept the writes that {absent} missed."
-    second = f"Such a hint waits until {stage.subject} returns."
+    first = f"{who(nodes_of(reports))} kept the writes that {absent} missed, as hints."
+    second = f"Each hint waits until {stage.subject} returns."
     if stage.is_split:
-        second = "Such a hint waits until the split heals."
+        second = "Each hint waits until the split heals."
     return picture(steps, steps, caption("hint", "warn", (first, second)), figure)
 
 
@@ -151,24 +153,32 @@ def catch_up(stage: Stage) -> StagePicture:
     pairs = {(each.source, each.target) for each in carried[: len(key_rows)]}
     others = [each for each in delivered if (each.node, each.peer) not in pairs]
     other_rows = _hint_rows(others, are_further=bool(key_rows))
-    explained = {row.links[0].target for row in (*key_rows, *key_transfers)}
+    hinted = {row.links[0].target for row in key_rows}
+    key_transfers = [
+        row._replace(remark=None) if row.links[0].target in hinted else row for row in key_transfers
+    ]
+    explained = hinted | {row.links[0].target for row in key_transfers}
     changes = arrival_rows([each for each in arrivals if each.node not in explained])
-    steps = [*key_rows, *other_rows, *key_transfers, *transfers, *changes]
-    brief = [*key_rows, *key_transfers, *changes][:1]
+    key_steps = [*key_rows, *key_transfers, *changes]
+    hint_rows = [*key_rows, *other_rows]
+    brief = key_steps[:1]
     if delivered:
-        count, last_at = counted(total(delivered), "hint"), max(e.last_at for e in delivered)
-        result = note(f"{count} so far", at=last_at)
-        if not stage.is_running:
-            result = note(f"✓ {count} arrived in all", f"✓ {count}", role="good", at=last_at)
-        steps += [result] if len(key_rows + other_rows) > 1 else []
-        everything = _all_hints_row(delivered)
-        brief = [*brief, result] if brief else [everything]
+        result = _hints_result(stage, delivered)
+        hint_rows += [result] if len(hint_rows) > 1 else []
+        brief = [*brief, result] if brief else [_all_hints_row(delivered)]
+    steps = [*hint_rows, *key_transfers[: 2 - bool(delivered)], *transfers, *changes]
     text = _catch_up_caption(stage, delivered, carried, arrivals)
-    figure = _delivered_figure(stage, delivered)
-    if transfers:
-        figure = partitions_figure(stage.episode.snapshots.get("rebuilt"), stage.episode.snapshots.get("returned"))  # fmt: skip
-    shows_key = bool(key_rows or key_transfers or changes)
-    return picture(steps, brief or transfers[-1:], text, figure, shows_key=shows_key)
+    snapshots = stage.episode.snapshots
+    figure = partitions_figure(snapshots.get("rebuilt"), snapshots.get("returned"))
+    figure = figure or _delivered_figure(stage, delivered)
+    return picture(steps, brief or transfers[-1:], text, figure, shows_key=bool(key_steps))
+
+
+def _hints_result(stage: Stage, delivered: Sequence[Report]) -> Step:
+    count, last_at = counted(total(delivered), "hint"), max(each.last_at for each in delivered)
+    if stage.is_running:
+        return note(f"{count} so far", at=last_at)
+    return note(f"✓ {count} arrived in all", f"✓ {count}", role="good", at=last_at)
 
 
 def catch_up_arrivals(stage: Stage) -> list[KeyArrival]:
@@ -232,6 +242,11 @@ def _delivered_figure(stage: Stage, delivered: Sequence[Report]) -> Figure | Non
     return Figure("hints", {name: change_cell(count, 0) for name, count in counts.items()})
 
 
+def _is_mergeable(stage: Stage) -> bool:
+    copies = stage.view.followed.copies.values()
+    return any(copy.held is not None and is_mergeable(copy.held) for copy in copies)
+
+
 def _catch_up_caption(
     stage: Stage,
     delivered: Sequence[Report],
@@ -244,20 +259,25 @@ def _catch_up_caption(
             who(sorted({each.node for each in siblings})),
         )
         has = singular_or_plural(siblings, "has", "have")
+        if _is_mergeable(stage):
+            first = f"The sides exchanged their updates of {shortened(stage.key)}."
+            return caption("CRDT", "good", (first, "A value that merges itself is called a CRDT."))
         return caption(
             "siblings",
             "warn",
             (f"The sides exchanged their writes, so {holders} now {has} {values}.", "Neither write knew of the other, so both are kept as siblings."),
             (f"The sides exchanged {values}.", "Both values are kept as siblings."),
         )  # fmt: skip
+    filled = stage.reports("filled")
+    copied = counted(total(filled), "partition")
     if not delivered:
-        copied = counted(total(stage.reports("filled")), "partition")
-        first = f"{stage.subject or 'The nodes'} copied {copied} back from the other replicas."
-        second = "A node that was removed from the ring needs this rebalancing."
-        short = f"{stage.subject or 'The nodes'} copied {copied} back."
-        return caption("rebalancing", "good", (first, second), (short, "That is called rebalancing."))  # fmt: skip
+        first = f"{stage.subject or who(nodes_of(filled))} copied {copied} from other nodes."
+        text = first, "Such re-replication restores the missing replicas."
+        return caption("re-replication", "good", text)
     second = "Keeping a missed write and delivering it later is called hinted handoff."
     brief = "That is called hinted handoff."
+    if filled:
+        second = f"Beside that hinted handoff, {who(nodes_of(filled))} copied {copied}."
     if carried:
         source, target, value = carried[0].source, carried[0].target, values_text(carried[0].values)
         short = f"{source} delivered the hint {value} to {target}."

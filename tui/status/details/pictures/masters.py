@@ -49,12 +49,16 @@ def failover(stage: Stage) -> StagePicture:
     else:
         timer = f"takes over: {chosen.reason}", "its timer expires", "timeout"
         (cause,) = marks([chosen], lambda _: timer, "warn")
-    crowned = marks(terms[:1], lambda _: (f"master, term {term}", "new master", "master"), "good")
+    crowned = marks(terms[:1], _master_labels, "good")
     followers = [e for e in episode.reports_of("follows") if (e.peer, e.count) == (master, term)]
     followers = [e for e in followers if e.is_after_return == chosen.is_after_return]
     following = marks(followers, lambda _: (f"follows {master}", "follows"), "accent")
     steps += [cause, *sorted(crowned + following, key=lambda row: row.at)]
     return picture(steps, [cause, *crowned], _failover_caption(stage, chosen, votes))
+
+
+def _master_labels(report: Report) -> tuple[str, ...]:
+    return f"serves as master, term {report.count}", "serves as master", "master"
 
 
 def _without_new_master(stage: Stage, steps: list[Step]) -> StagePicture:
@@ -118,7 +122,7 @@ def repair_by_master(stage: Stage) -> StagePicture | None:
 
     copy_rows, changes = master_copy_rows(copies), arrival_rows(stage.arrivals)
     lost = marks(discards, discard_labels, lost_role)
-    steps = [*marks(resigned, lambda _: ("steps down", "resigns"), "warn"), *copy_rows, *changes, *lost]  # fmt: skip
+    steps = [*marks(resigned, lambda _: ("steps down", "resigns"), "warn"), *marks(stage.reports("term began"), _master_labels, "good"), *copy_rows, *changes, *lost]  # fmt: skip
     brief = [*copy_rows[:1], *(lost or changes)] or steps
     text = _repair_caption(stage, discards, copies or resigned)
     return picture(steps, brief, text, shows_key=bool(changes))
@@ -130,9 +134,9 @@ def _repair_caption(stage: Stage, discards: Sequence[Report], others: Sequence[R
         first = f"{nodes} took the master's data, and discarded writes to {keys}."
         short = f"{nodes} discarded writes to {keys}."
         if stage.architecture == "majority":
-            second = "No majority had stored them, so no client was told that they are saved."
+            second = "No majority had stored those writes, so they never counted as saved."
             return caption("majority", "warn", (first, second), (short, "No majority had stored them."))  # fmt: skip
-        second = "Clients had been told that they are saved, but a failover can lose writes."
+        second = "Those writes had been saved, but a failover can lose saved writes."
         return caption("failover", "bad", (first, second), (short, "A failover can lose saved writes."))  # fmt: skip
     second = "The master sends each replica what it has missed."
     if stage.arrivals:

@@ -77,6 +77,10 @@ class Stage(NamedTuple):
         """Return the reports from the same side of the return as the stage, oldest first."""
         return self.episode.reports_of(kind, after_return=self.is_after_return)
 
+    def reports_until_end(self, kind: ReportKind) -> list[Report]:
+        """Return the reports without those of the nodes that started or returned after the stage."""
+        return [e for e in self.reports(kind) if self.is_running or e.at <= self.record.ended]
+
     @property
     def deliveries(self) -> list[KeyDelivery]:
         """The messages that are known to have carried the followed key."""

@@ -60,13 +60,13 @@ def arrows(links: Iterable[tuple[NodeId, NodeId]], labels: tuple[str, ...], role
 
 
 def gossip_rows(reports: Sequence[Report], labels: Callable[[Report], tuple[str, ...]]) -> list[Step]:  # fmt: skip
-    """Return an arrow to each node that another node told, with one row for each teller."""
-    by_teller: dict[NodeId, list[Report]] = {}
+    """Return an arrow to each node that another node told, with one row for each teller and news."""
+    by_teller: dict[tuple[NodeId, NodeId], list[Report]] = {}
     for each in reports:
         if each.peer:
-            by_teller.setdefault(each.peer, []).append(each)
+            by_teller.setdefault((each.peer, each.about), []).append(each)
     groups = list(by_teller.values())
-    shown = groups if len(groups) <= ROWS_MAX else groups[: ROWS_MAX - 1]
+    shown = groups if len(groups) <= ROWS_MAX else groups[:1]
     rows = [
         arrows(((each.peer, each.node) for each in group), labels(group[0]), GOSSIP, group[0].at)
         for group in shown
@@ -105,7 +105,9 @@ def opinions_figure(stage: Stage) -> Figure | None:
             continue
         worst = states[-1]
         count = node.count_seen_as(worst)
-        if stage.record.name == "suspected" and node.name in nodes_of(stage.reports("suspect")):
+        if stage.record.name == "suspected" and node.name in nodes_of(
+            stage.reports_until_end("suspect")
+        ):
             worst = min(worst, MemberState.SUSPECT)  # The first verdict belongs to the next stage.
         texts = f"{stage.subject} {worst.label}", worst.label
         if not stage.subject and worst is MemberState.ALIVE:

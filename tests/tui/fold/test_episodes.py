@@ -1,0 +1,81 @@
+"""Tests that the episodes are bounded, and that they don't depend on how the facts arrive."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import msgspec
+
+from cluster.config import SECOND
+from cluster.sim.interactive.commands import AdvanceTime, Setup
+from cluster.sim.interactive.session import WatchSession
+from cluster.sim.simulator import START
+from cluster.values.fault_actions import parse_fault
+from cluster.values.members import NodeId
+from tui.fold.episodes.reports import with_reports
+from tui.fold.fold import fold
+from tui.recording.reader import Recording
+from tui.status.details.pictures import stage_picture
+from tui.view.episodes.log import EpisodeLog, PackedEpisode
+from tui.view.episodes.model import (
+    REPORTS_PER_KIND_MAX,
+    Episode,
+    EpisodeId,
+    Report,
+    episode_id_of,
+)
+from tui.view.model import ClusterView
+
+EPISODE = Episode(EpisodeId("failure", NodeId("n0"), 1))
+
+
+def facts_of(*steps: str | int) -> list:
+    session = WatchSession(Setup(1, 3, rooms=0, answers_per_s=5, background_writes=True))
+    facts, now = [], START
+    for step in steps:
+        command = parse_fault(step) if isinstance(step, str) else AdvanceTime(now + step * SECOND, 60 * SECOND)  # fmt: skip
+        response = session.handle_command(command)
+        facts += response.facts
+        now = response.now
+    return facts
+
+
+def test_episode_is_compressed_after_its_end_and_does_not_depend_on_the_batches() -> None:
+    facts = facts_of(4, "kill n3", 4, "start n3", 11)
+    view = fold(ClusterView(), facts)
+    (incident,) = view.incidents
+    assert not view.episodes.active
+    assert len(msgspec.msgpack.encode(view.episodes)) < 4_000
+    assert stage_picture(view, incident, incident.stage("returned"), "cart").shows_key
+    stepwise = ClusterView()
+    for start in range(0, len(facts), 7):
+        stepwise = fold(stepwise, facts[start : start + 7])
+    assert stepwise.episodes == view.episodes
+
+
+def test_reports_beyond_the_limit_are_still_counted() -> None:
+    many = [
+        Report("hints delivered", NodeId(f"n{index}"), 1, NodeId("n0"), count=2)
+        for index in range(1, 500)
+    ]
+    reports = with_reports(EPISODE, many).reports
+    assert len(reports) == REPORTS_PER_KIND_MAX + 1
+    assert sum(each.count for each in reports) == 2 * len(many)
+
+
+def test_stage_of_a_damaged_episode_is_not_observed() -> None:
+    view = fold(ClusterView(), facts_of(4, "kill n3", 2))
+    (incident,) = view.incidents
+    assert stage_picture(view, incident, incident.stage("dead"), "").is_observed
+    damaged = EpisodeLog(packed=(PackedEpisode(episode_id_of(incident), b"damaged"),))
+    view = msgspec.structs.replace(view, episodes=damaged)
+    assert not stage_picture(view, incident, incident.stage("dead"), "").is_observed
+
+
+def test_recording_of_an_earlier_release_has_pictures_after_a_seek_to_its_end() -> None:
+    with Recording(Path(__file__).parents[2] / "compat/3a8bb7d1/killed-n3.rec") as recording:
+        view = recording.view(recording.count)
+    incident = view.incidents[0]
+    picture = stage_picture(view, incident, incident.stage("dead"), "")
+    assert picture.is_observed
+    assert picture.snapshot is not None

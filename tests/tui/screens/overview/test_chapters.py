@@ -1,0 +1,132 @@
+"""Tests the order and the duration of the pictures that the Overview shows during an incident."""
+
+from __future__ import annotations
+
+from itertools import groupby
+
+import pytest
+from msgspec.structs import replace
+
+from cluster.config import MS, SECOND
+from tests.tui.screens.overview.simulated import SimulatedCluster
+from tui.scene import Scene
+from tui.screens.overview.chapters import current_chapter
+from tui.screens.overview.pictured_story import PicturedStory, pictured_story
+from tui.screens.overview.screen import paint
+from tui.screens.panels.followed import followed_copies
+
+FRAME_US = 500 * MS
+
+
+def interactive(**options) -> SimulatedCluster:
+    return SimulatedCluster(profile="interactive", partitions=16, **options)
+
+
+def story_of(scene: Scene) -> PicturedStory:
+    return pictured_story(scene, followed_copies(scene))
+
+
+def name_of(scene: Scene) -> str:
+    story = story_of(scene)
+    if story.sections:
+        return current_chapter(scene, 0).kind
+    if any(step.labels[0].startswith("hint") for step in story.steps if step.labels):
+        return "write with a hint"
+    return "write" if story.has_client else "nothing"
+
+
+def watch(cluster: SimulatedCluster, *steps: str | int) -> list[tuple[str, float]]:
+    """Return the pictures in order, each with the seconds for which it was shown."""
+    names = []
+    for step in steps:
+        if isinstance(step, str):
+            cluster.run(step)
+            continue
+        for _ in range(step * SECOND // FRAME_US):
+            cluster.advance(FRAME_US)
+            names.append(name_of(cluster.scene))
+    return [(name, len(list(frames)) * FRAME_US / SECOND) for name, frames in groupby(names)]
+
+
+def test_overview_shows_the_detection_the_hint_and_the_return_before_ordinary_writes() -> None:
+    shown = watch(interactive(), "kill n4", 9, "start n4", 11)
+    assert [name for name, _ in shown] == ["detection", "write with a hint", "return", "write"]
+    assert all(seconds >= 3.5 for _, seconds in shown), shown
+
+
+@pytest.mark.slow
+def test_writer_leaves_time_for_the_rebuild() -> None:
+    cluster = interactive()
+    assert [name for name, _ in watch(cluster, "kill n4", 21)][-1] == "rebuild"
+    written_at = cluster.view.followed.written_at
+    assert watch(cluster, 3) == [("rebuild", 3)]
+    assert cluster.view.followed.written_at == written_at
+    assert watch(cluster, 4)[-1][0] == "write"
+
+
+def test_early_return_waits_until_the_detection_has_had_its_time() -> None:
+    shown = watch(interactive(), "kill n4", 1, "start n4", 4)
+    assert shown == [("detection", 3.5), ("return", 1.5)]
+
+
+def test_newer_fault_replaces_a_picture_at_once() -> None:
+    cluster = interactive().run("kill n4", 1, "kill n2")
+    assert current_chapter(cluster.scene, 0).source.subject == "n2"
+    cluster.run(2, "cut n1 n3")
+    assert name_of(cluster.scene) == "nothing"
+
+
+def test_operation_of_the_user_replaces_a_picture_at_once() -> None:
+    cluster = interactive().run("kill n4", 1)
+    assert current_chapter(cluster.scene, 0).kind == "detection"
+    assert current_chapter(cluster.scene, cluster.now) is None
+
+
+def test_write_from_before_a_fault_without_an_incident_is_not_shown() -> None:
+    cluster = interactive()
+    assert name_of(cluster.scene) == "write"
+    assert name_of(cluster.run("slow n2 50ms").scene) == "nothing"
+
+
+@pytest.mark.parametrize("fault", ["kill", "pause"])
+def test_gossip_is_drawn_only_to_the_nodes_that_were_told(fault: str) -> None:
+    cluster = SimulatedCluster(profile="interactive").run(f"{fault} n4", 3)
+    cluster.advance(900 * MS)
+    beliefs = {name: node.beliefs.get("n4") for name, node in cluster.view.nodes.items()}
+    told = {name for name, belief in beliefs.items() if belief and belief.via != "timer"}
+    assert bool(told) == (fault == "pause")
+    verdicts = story_of(cluster.scene).sections[-1].steps
+    assert {link.target for step in verdicts for link in step.links} == told
+    assert {mark.node for step in verdicts for mark in step.marks} == {
+        "n1",
+        "n2",
+        "n3",
+        "n5",
+    } - told
+
+
+def test_picture_has_only_counts_without_a_followed_key() -> None:
+    cluster = interactive(background_writes=False, answers_per_s=20)
+    shown = watch(cluster, "kill n4", 7, "start n4", 4)
+    assert "hints" in dict(shown)
+    story = story_of(cluster.scene)
+    labels = [step.labels[0] for step in story.steps if step.labels and "hint" in step.labels[0]]
+    assert labels
+    assert all(label.split()[0].isdigit() and "with" not in label for label in labels)
+
+
+def test_values_of_an_earlier_key_are_not_drawn_after_the_user_follows_another() -> None:
+    cluster = interactive().run("kill n4", 6, "start n4", 1)
+    assert "tea" in "".join(paint(cluster.scene, 120, 36).lines())
+    other = replace(cluster.scene, followed_key="other")
+    assert "tea" not in "".join(paint(other, 120, 36).lines())
+
+
+def test_client_stands_on_the_side_of_the_node_that_it_calls() -> None:
+    cluster = interactive().run("split n4,n5", 9)
+    for size in ((80, 24), (120, 36)):
+        lines = paint(cluster.scene, *size).lines()
+        (names,) = [
+            line for line in lines if (" client" in line and "┃" in line) or "┃client" in line
+        ]
+        assert names.index("n3") < names.index("┃") < names.index("client") < names.rindex("n4")
