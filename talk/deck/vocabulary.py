@@ -226,6 +226,12 @@ LIVES: Final[dict[str, DiagramKind]] = {
         DiagramKind(
             "refutation", "", "below", "a suspicion on this slide, and how the node refuted it"
         ),
+        DiagramKind(
+            "stage",
+            "[STAGE]",
+            "below",
+            "the dashboard's picture of a recovery stage, by default the latest",
+        ),
         DiagramKind("stages", "", "below", "the recovery stages of the latest incident"),
         DiagramKind(
             "clients", "", "below", "acknowledged, refused and lost writes by node, over time"

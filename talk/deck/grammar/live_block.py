@@ -35,6 +35,7 @@ _SUBJECTS: Final = {
     "overlay": ("overlay wave", OVERLAYS),
     "architecture": ("architecture", STOPS),
     "sequence": ("example", SEQUENCES),
+    "stage": ("recovery stage", tuple(RECOVERY_STAGES)),
 }
 """For each diagram with a fixed choice of arguments: their name in errors, and the valid values."""
 

@@ -15,6 +15,7 @@ from talk.pictures.tiles import paint_centred, paint_tile, supports_half_blocks
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, first_fitting
 from tui.scene import Scene
+from tui.screens.overview.stage_panel import paint_stage_picture
 from tui.screens.panels.stages import (
     displayed_incident,
     format_stage_duration,
@@ -27,6 +28,8 @@ from tui.status.text.incident_summary import stage_count_text_and_verb
 
 STAGE_TILE_ROWS: Final = 4
 """Height of a tile and its figure, in rows."""
+STAGE_WIDTH_MAX: Final = 76
+STAGE_ROWS_MAX: Final = 16
 PADDING_MAX: Final = 9
 """Maximum columns around a tile's title, including the gap to the next tile."""
 
@@ -58,6 +61,24 @@ def paint_stage_tiles(
             paint_centred(frame, tile, tile.bottom, figure, role, bold=is_current)
         paint_tile(frame, tile, [title], fill, half_blocks=supports_half_blocks(scene))
         x = tile.right + 1
+    return frame
+
+
+def paint_stage(scene: Scene, name: str, width: int, height: int) -> Frame | None:
+    """Draw the dashboard's picture of a stage of the latest incident, or return None if that stage
+    hasn't begun. `name` is a key of `RECOVERY_STAGES`, or empty for the latest stage.
+    """
+    if (incident := displayed_incident(scene)) is None:
+        return None
+    begun = [stage.name for stage in incident_stages(scene, incident) if stage.began]
+    if name:
+        begun = [stage for stage in begun if stage == RECOVERY_STAGES[name]]
+    if not begun:
+        return None
+    frame = Frame(width, height)
+    margins = max(0, width - STAGE_WIDTH_MAX) // 2, max(0, height - STAGE_ROWS_MAX) // 2
+    box = Box(0, 0, width, height).inset(*margins)
+    paint_stage_picture(frame, scene, box, incident, begun[-1], for_slide=True)
     return frame
 
 

@@ -26,6 +26,7 @@ from talk.stage.painting import SlideScene, paint_slide
 from talk.stage.simulated import SimulatedBackend
 from tests.tui.narrator import names, table
 from tests.tui.screens.ring_scenes import cluster_of
+from tui.screens.panels.cluster_picture.description import describe_cluster
 from tui.status.stories.trace_index import TraceIndex
 from tui.view.trace import Trace
 
@@ -108,9 +109,17 @@ def test_recovery_reveals_one_stage_at_a_time() -> None:
     assert [row for row in figure_rows if "Converged" in row] == figure_rows[-1:]
 
 
-def test_replayed_delivery_comes_from_the_node_that_showed_the_hint() -> None:
-    examples = steps_of(CATCH_UP)[-1].playing.examples
-    assert examples["handoff"].rows[0].source == examples["hint"].rows[2].target
+@pytest.mark.parametrize("size", [(100, 30), (80, 24)])
+def test_replayed_delivery_comes_from_the_node_that_showed_the_hint(size: tuple[int, int]) -> None:
+    *_, hinted, _, replay = steps_of(CATCH_UP)
+    (holder,) = (
+        node.name
+        for node in describe_cluster(hinted.scene).sides[0]
+        if node.stored is not None and node.stored.kind == "hint"
+    )
+    text = body_text(replay, *size)
+    assert set(re.findall(r"\bn\d\b", text)) == {holder, "n2"}
+    assert re.search(r"─ .*\bB ─+▶", text)
 
 
 def test_supervisor_slide_shows_a_single_node() -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Final
 
 from cluster.analysis.incidents.model import Incident, StageName
@@ -27,22 +28,37 @@ from tui.screens.panels.stages import incident_stages
 from tui.status.details.key_copies import NO_COPIES, KeyCopies, snapshot_copies
 from tui.status.details.pictures import stage_picture
 from tui.status.details.pictures.model import StagePicture
+from tui.status.details.write_steps import Step
 
 _WIDTH_MIN: Final = 20
 _STEP_ROWS_MIN: Final = 2
+_SLIDE_STEP_ROWS: Final = 4
 _LARGE_CARDS_FROM: Final = 22
 """Height from which the cards are larger."""
 
 
 def paint_stage_picture(
-    frame: Frame, scene: Scene, box: Box, incident: Incident, name: StageName
+    frame: Frame,
+    scene: Scene,
+    box: Box,
+    incident: Incident,
+    name: StageName,
+    *,
+    for_slide: bool = False,
 ) -> None:
-    """Draw the cards, the messages and the caption of a stage that has begun."""
+    """Draw the cards, the messages and the caption of a stage that has begun.
+
+    A slide shows only the main step, without its time, and enlarges the nodes that take part.
+    """
     stage = next((each for each in incident_stages(scene, incident) if each.name == name), None)
     if stage is None or box.width < _WIDTH_MIN or box.height < 1:
         return
     picture = stage_picture(scene.view, incident, stage, highlighted_key(scene))
     nodes, copies = _cards_of(scene, picture, is_running=not stage.ended)
+    if for_slide:
+        steps = tuple(step._replace(at=0) for step in picture.brief_steps[:1])
+        picture = picture._replace(steps=steps, brief_steps=steps, figure=None)
+        nodes = _participants(nodes, steps)
     lines = caption_lines(picture.caption, box.width - 2)
     if box.height <= len(lines) + _STEP_ROWS_MIN:
         paint_caption(frame, picture.caption, lines[: box.height], box.inset(1, 0))
@@ -53,7 +69,10 @@ def paint_stage_picture(
     involved = [*incident.subjects[:1], *involved_nodes(copies, story)]
     layout = lay_out_columns(scene, box, involved, nodes, has_clients=story.has_client)
     card_rows = len(card_labels(scene, copies, layout.gutter.width))
-    card_rows += 2 * (box.height >= _LARGE_CARDS_FROM and card_rows > 2)
+    if for_slide:
+        card_rows += max(0, box.height - card_rows - _SLIDE_STEP_ROWS) // 2 * 2
+    else:
+        card_rows += 2 * (box.height >= _LARGE_CARDS_FROM and card_rows > 2)
     figure = picture.figure if picture.figure is not None and picture.figure.cells else None
     head_rows = card_rows + (figure is not None)
     if not nodes.is_known or box.height < head_rows + _STEP_ROWS_MIN:
@@ -69,6 +88,15 @@ def paint_stage_picture(
         paint_changes(frame, layout, figure, box.y + card_rows)
     paint_walls(frame, scene, layout, box.y, box.height)
     paint_steps(frame, scene, layout, rows, steps, None)
+
+
+def _participants(nodes: PicturedNodes, steps: Sequence[Step]) -> PicturedNodes:
+    """Return the nodes at the ends of the steps' arrows, or all nodes if other steps need them."""
+    ends = {name for step in steps for link in step.links for name in (link.source, link.target)}
+    states = {name: state for name, state in nodes.states.items() if name in ends}
+    if not states or nodes.sides or any(step.marks for step in steps):
+        return nodes
+    return nodes._replace(states=states)
 
 
 def _cards_of(
