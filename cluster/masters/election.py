@@ -430,6 +430,10 @@ class Election:
         own_vote = self._votes.get(self._out.name)
         return own_vote is not None and self._is_valid_vote(own_vote)
 
+    def granting_voters(self) -> tuple[NodeId, ...]:
+        """Return the nodes that have granted this node their vote, including this node."""
+        return tuple(sorted(self._granted_votes()))
+
     def nodes_that_voted_for_us(self) -> tuple[NodeId, ...]:
         """Return the other nodes that cast a valid vote for this node."""
         counted = {name for name, vote in self._votes.items() if self._is_valid_vote(vote)}

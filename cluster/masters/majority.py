@@ -310,9 +310,9 @@ class Majority(ForwardingPolicy):
 
     # --- becoming master and stepping down ------------------------------------------------------
 
-    def _set_master(self, master: NodeId, reason: str) -> None:
+    def _set_master(self, master: NodeId, reason: str, voters: tuple[NodeId, ...] = ()) -> None:
         self._master = master
-        self._out.emit(MasterChosen(master, self._election.voted_term, reason))
+        self._out.emit(MasterChosen(master, self._election.voted_term, reason, voters))
 
     def _on_elected(self) -> None:
         """Start recovering the data of a majority after winning an election."""
@@ -321,7 +321,8 @@ class Majority(ForwardingPolicy):
         self._elected = True
         self._origin = election.choose_cluster_id()
         needed = len(election.voters) if election.quorum == "unanimous" else election.needed
-        self._set_master(self._out.name, f"elected by {needed} of {len(election.voters)}")
+        reason = f"elected by {needed} of {len(election.voters)}"
+        self._set_master(self._out.name, reason, election.granting_voters())
         recovery = Recovery(
             self._out,
             self._members,

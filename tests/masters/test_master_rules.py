@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.config import MS, SECOND
-from cluster.facts import OperationFinished, TermBegan, TermEnded
+from cluster.facts import MasterChosen, OperationFinished, TermBegan, TermEnded
 from cluster.inputs import AcceptLossCommand
 from cluster.masters.replication import write_stamp_of
 from cluster.messages import (
@@ -73,6 +73,11 @@ def test_recovery_takes_the_latest_write_and_repeats_it_unless_a_majority_has_it
     send_copy(node, B, {KEY: FIRST, KEY2: stamped(1, 2)})
     assert [node.stored(key).siblings[0].value for key in KEYS] == [b"1.1", b"1.2", b"1.1"]
     assert [write_stamp_of(node.stored(key)).term for key in KEYS] == [1, 2, 2]
+
+
+def test_winner_of_an_election_reports_the_votes_that_it_was_granted():
+    elected = recovering().facts(MasterChosen)[-1]
+    assert (elected.master, elected.voters) == (A, (A, B))
 
 
 def test_master_serves_only_when_a_majority_has_the_recovered_data():
