@@ -180,7 +180,8 @@ def test_every_verb_is_parsed(name: str) -> None:
 def test_every_picture_kind_is_parsed(name: str) -> None:
     kind = LIVES[name]
     subjects = {"NAME": "two-masters", "[WAVE]": "calm", "[PICTURE]": "rooms", "[audit]": "audit"}
-    subject = (subjects | {"[STOP]": "standby", "[EXAMPLE]": "probe"}).get(kind.synopsis, "")
+    subjects |= {"[STOP]": "standby", "[EXAMPLE]": "probe", "[STAGE]": "catch-up"}
+    subject = subjects.get(kind.synopsis, "")
     assert bool(subject) == bool(kind.synopsis)
     options = {"source": "9", "Standby": "50%,10%"} if name == "outcomes" else {"source": "9"}
     text = " ".join((name, subject, *(f"{key}={value}" for key, value in options.items())))
