@@ -357,11 +357,14 @@ class Lab:
         """Kill a node with SIGKILL if it is running, and delete its data directory. Return a status
         message.
         """
-        if self.is_running(name) or self.nodes.get(name).starting:
-            await self._kill(name)
         node = self.nodes.get(name)
+        has_process = node.process is not None or node.starting
+        if has_process:
+            self._send_kill_signal(name)
         self._facts.emit(FaultInjected("wipe", name))
         node.wiped = True
+        if has_process:
+            await node.gone.wait()
         # The loop's default executor can't be shut down while the interpreter exits.
         thread = ThreadPoolExecutor(1)
         removal = thread.submit(shutil.rmtree, node.data, ignore_errors=True)
@@ -453,11 +456,15 @@ class Lab:
     # --- actions without undo steps --------------------------------------------------------------
 
     async def _kill(self, name: NodeId) -> OutcomeMessage:
+        process = self._send_kill_signal(name)
+        await self.nodes.get(name).gone.wait()
+        return f"{name} was killed (kill -9, process {process.pid})."
+
+    def _send_kill_signal(self, name: NodeId) -> NodeProcess:
         process = self.nodes.process(name)
         self._facts.emit(FaultInjected("kill", name))
         process.kill()
-        await self.nodes.get(name).gone.wait()
-        return f"{name} was killed (kill -9, process {process.pid})."
+        return process
 
     async def _restart(self, name: NodeId) -> OutcomeMessage:
         node = self.nodes.get(name)

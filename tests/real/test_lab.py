@@ -204,7 +204,7 @@ async def test_a_wiped_node_starts_again_with_its_name_and_an_empty_disk(rig: Ri
     await rig.lab.undo()
     assert rig.lab.is_running(N2)
     assert rig.seen(N2)[-7:] == [
-        "kill", "gone", "wipe", "starting", "running", "kill healed", "wipe healed",
+        "kill", "wipe", "gone", "kill healed", "wipe healed", "starting", "running",
     ]  # fmt: skip
 
 
