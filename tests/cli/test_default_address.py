@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import shlex
 import stat
 import subprocess
@@ -115,6 +116,17 @@ def test_commands_that_change_a_cluster_need_an_address(listing: ClusterListing,
     with pytest.raises(SystemExit) as raised:
         masterless.main(line.split())
     assert raised.value.code == 2
+
+
+@pytest.mark.parametrize("prog", ["./demo.sh", "masterless"])
+def test_the_examples_of_the_help_need_no_argument(prog: str) -> None:
+    help_text = masterless.parser(["--help"], prog).format_help()
+    examples = re.findall(rf"(?m)^  {prog} (.+?)  ", help_text)
+    assert {"demo", "talk", "inspect"} <= set(examples)
+    for example in examples:
+        assert " " not in example
+        masterless.parser([example], prog).parse_args([example])
+    assert (f"{prog} test" in " ".join(help_text.split())) == (prog == "./demo.sh")
 
 
 @contextmanager

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from functools import cache
 from typing import NamedTuple
 
@@ -12,15 +13,19 @@ from cluster.analysis.incidents.member_views import OBSERVED_KINDS
 from cluster.config import SECOND
 from cluster.facts import Fact, FactsLost, SnapshotTaken
 from cluster.inputs import SnapshotQuery
+from cluster.lab.local_cluster import LocalCluster
+from cluster.runtime.tasks import cancel_and_wait
 from tui.api.simulation import Simulation
 from tui.cli.cluster_queries import FailureHistory
+from tui.cli.http_requests import query_failure_history
 from tui.cli.text.incidents import history_of_running_nodes
 from tui.cli.text.status import status_text
 from tui.cli.text.status_report import build_status
 from tui.fold.fold import fold
 from tui.scene import Scene
 from tui.screens.registry import paint_screen
-from tui.sources.history import first_view, prepend_history
+from tui.sources.history import SourceWithHistory, first_view, prepend_history
+from tui.sources.live import LiveSource
 from tui.view.model import ClusterView
 
 FAULTS = {
@@ -136,3 +141,35 @@ async def test_the_overview_shows_the_first_step_of_status(fault, size) -> None:
     rows = screen_text(scene, "home", *size).splitlines()
     panel = " ".join(row.split("│")[-2] for row in rows if row.count("│") >= 2)
     assert "".join(report.advice[0].split()) in "".join(panel.split())
+
+
+@pytest.mark.slow
+@pytest.mark.real
+async def test_the_source_loads_a_real_failure_and_continues_without_a_gap() -> None:
+    def recorded_detection(address: str) -> list[tuple[int, int]]:
+        incidents = history_of_running_nodes(*query_failure_history(address)).incidents
+        return detection_of_n3(incidents)
+
+    def detection_of_n3(incidents) -> list[tuple[int, int]]:
+        stages = [s for each in incidents if each.subject == "n3" for s in each.stages[:3]]
+        return [(stage.began, stage.ended) for stage in stages]
+
+    views: list[ClusterView] = []
+    later: list[Fact] = []
+    with await asyncio.to_thread(LocalCluster, 3) as cluster:
+        address = cluster.address("n1")
+        await asyncio.to_thread(cluster.kill, "n3")
+        async with asyncio.timeout(90):
+            expected = []
+            while not expected or not expected[-1][1]:
+                expected = await asyncio.to_thread(recorded_detection, address)
+            source = SourceWithHistory(LiveSource([address]), views.append)
+            running = asyncio.create_task(source.run(later.append))
+            try:
+                while not any(fact.node == "n2" for fact in later):  # noqa: ASYNC110
+                    await asyncio.sleep(0.05)
+            finally:
+                await cancel_and_wait(running)
+    (view,) = views
+    assert detection_of_n3(view.incidents) == expected
+    assert next(fact.seq for fact in later if fact.node == "n2") == view.heads["n2"][1] + 1

@@ -24,6 +24,7 @@ from tui.screens.messages.sequence_panel import message_rate_labels
 from tui.screens.overview.caption import CAPTION_ROWS, caption_lines, paint_caption
 from tui.screens.overview.cards import card_labels, paint_cards
 from tui.screens.overview.columns import ColumnLayout, lay_out_columns
+from tui.screens.overview.diagnosis_panel import needs_operator
 from tui.screens.overview.figures import figure_rows, paint_figures
 from tui.screens.overview.lifelines import paint_lifelines, paint_steps
 from tui.screens.overview.membership_panel import membership_status
@@ -72,6 +73,8 @@ def _paint_columns(frame: Frame, scene: Scene, box: Box) -> None:
     caption = story.caption if has_room else None
     caption = caption or explain_moment(scene.view, scene.now, copies, story.stale_read)
     lines = caption_lines(caption, inner.width - 2)
+    if not has_room and needs_operator(scene):
+        lines = []  # The Diagnosis panel describes the moment instead.
     figures = figure_rows(scene, layout)
     card_rows = len(card_labels(scene, copies, layout.gutter.width))
     if card_rows > inner.height:

@@ -72,7 +72,7 @@ _SIDE_SHRINK_MAX: Final = 4
 _BAND_FRAME_ROWS: Final = 5
 """Rows of the Ring panel's border and legend."""
 _COLUMNS_ROOMY_ROWS: Final = 34
-_FIGURES_ROWS: Final = range(6, 12)
+_FIGURES_ROWS: Final = range(6, 10)
 """The heights of the columns when a diagnosis takes the place of their messages."""
 
 
