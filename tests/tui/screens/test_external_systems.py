@@ -133,7 +133,8 @@ def test_recovery_screen_lists_only_observable_stages(
 @pytest.mark.wording
 def test_unknown_gossip_source_is_shown_as_not_reported() -> None:
     frame = matrix.paint(replace(scene_of(6, killed_s=3), selected=LOST), 120, 36)
-    assert "source not reported" in text(frame)
+    assert "doesn't report how each node" in text(frame)
+    assert "Gossip tree" not in text(frame)
     assert "by itself" not in text(frame)
 
 

@@ -1,4 +1,7 @@
-"""The Gossip tree panel: how the latest membership change reached each node.
+"""The panel that shows how the latest membership change reached each node.
+
+It draws a tree only if one node passed the change on to another. Otherwise, it lists the steps by which
+the nodes found out, or for an external system only the order in which they did.
 
 Observed times are those that the nodes reported, counted from the first node that knew. The prediction
 (`tui.status.details.metrics`) models gossip alone, with the fan-out and period of the nodes' profile.
@@ -14,7 +17,9 @@ from cluster.values.members import MemberState, NodeId
 from tui.draw.frame import Frame, ScreenLink, StyledText
 from tui.draw.panel import Box, TextVariants, first_fitting, paint_badge, paint_panel
 from tui.glyphs import SETS, convert_for_glyph_set
-from tui.scene import Scene
+from tui.scene import Scene, format_clock
+from tui.screens.members.discovery import describe_sources, discovery_steps
+from tui.screens.panels.event_list import format_time_offset
 from tui.screens.panels.forecast import reported_config
 from tui.screens.panels.matrix_tiles import node_labels
 from tui.screens.panels.parts import state_glyph
@@ -24,7 +29,6 @@ from tui.status.state.agreement import MemberViews, member_agreement, suspected_
 from tui.status.state.node_states import node_state
 from tui.status.state.system import (
     engine_info,
-    has_suspect_state,
     never_responded,
     poll_interval_us,
 )
@@ -35,10 +39,10 @@ from tui.view.model import Belief
 from tui.view.text_width import text_width
 
 _TIME_WIDTH: Final = 8
-_CAPTION: Final = "Each node that learns of a change gossips it to a few random peers."
+_UNREPORTED: Final = "This system doesn't report how each node found out."
 _ORIGINS: Final = {
     "probe": ("its own probe failed", "probe failed"),
-    "timer": ("suspicion timed out", "timed out"),
+    "timer": ("its own timer ran out", "own timer"),
     "boot": ("known at startup", "at startup"),
     "operator": ("operator command", "operator"),
     "gossip": ("source not reported", "gossip"),
@@ -118,58 +122,95 @@ def _membership_change_of(
 
 
 def paint_gossip_tree_panel(frame: Frame, scene: Scene, box: Box) -> None:
-    """Draw the path along which gossip spread the latest membership change."""
-    change, gossips = latest_membership_change(scene), has_suspect_state(scene.view)
-    title = "Gossip tree" if gossips else "Detection order"
+    """Draw how the latest membership change reached the nodes."""
+    change, is_external = latest_membership_change(scene), engine_info(scene.view) is not None
     if change is None:
-        event = "been seen to spread between nodes" if gossips else "been detected by several nodes"
-        inner = paint_panel(frame, box, title)
-        _paint_caption_if_fits(frame, inner, f"No membership change has {event} yet.")
+        inner = paint_panel(frame, box, "Latest change")
+        _paint_caption_if_fits(frame, inner, "No membership change has been seen to spread yet.")
         return
+    branches = _gossip_tree_rows(change)
+    is_tree = any(branch.prefix for branch in branches)
+    title = "Gossip tree" if is_tree else "Detection order" if is_external else "How they found out"
     reported = change.earliest_report.state
     _, role = state_glyph(SETS[scene.glyphs], reported)
     names = change.subject, NodeId(node_labels(scene, 12)[change.subject])
     status = [member_status_text(name, reported) for name in names]
     if node_state(scene.view, change.subject, scene.now).label != reported.label:
         status = [f"{name} marked {reported.label}" for name in names]  # This is only an opinion.
-    legend = _tree_legend(scene, change)
+    legend = _tree_legend(scene, change, branches) if is_tree or is_external else []
     inner = paint_panel(frame, box, title, status=status, status_role=role, legend=legend)
     if inner.height < 1 or inner.width < _TIME_WIDTH + 12:
         return
-    branches = _gossip_tree_rows(change)
-    rows = inner.height - bool(change.unaware)
-    shown = branches if len(branches) <= rows else branches[: max(0, rows - 1)]
-    step = 2 if 2 * len(branches) + 1 <= rows else 1
-    y = inner.y + step - 1
     labels = node_labels(scene, 8 if inner.width < 60 else 20)
+    if change.unaware:
+        inner, last = inner.split_bottom(1)
+        unaware = join_spaced([NodeId(labels[name]) for name in change.unaware])
+        variants = [
+            f"not reached: {each}" for each in (unaware, counted(len(change.unaware), "node"))
+        ]
+        frame.text(last.x, last.y, first_fitting(variants, last.width), "warn")
+    if not is_tree and not is_external:
+        _paint_discovery(frame, scene, inner, change)
+        return
+    caption = wrap(_tree_caption(change, branches) if is_tree else _UNREPORTED, inner.width)
+    if len(caption) + len(branches) <= inner.height:
+        frame.write_lines(inner.x, inner.y, caption)
+        inner = inner.split_top(len(caption))[1]
+    shown = branches if len(branches) <= inner.height else branches[: max(0, inner.height - 1)]
+    step = 2 if 2 * len(branches) <= inner.height else 1
+    y = inner.y + step - 1
     for branch in shown:
         line = Box(inner.x, y, inner.width, step)
         _paint_tree_row(
             frame, scene, line, branch, labels[branch.name], change.earliest_report.since
         )
         y += step
-    if len(shown) < len(branches) and rows:
+    if len(shown) < len(branches) and inner.height:
         frame.text(inner.x + _TIME_WIDTH + 1, y, f"… {len(branches) - len(shown)} more", "muted")
-        y += 1
-    if change.unaware:
-        names = join_spaced([NodeId(labels[name]) for name in change.unaware])
-        variants = [
-            f"not reached: {each}" for each in (names, counted(len(change.unaware), "node"))
-        ]
-        frame.text(inner.x, y, first_fitting(variants, inner.width), "warn")
-        y += 1
-    if engine_info(scene.view) is None:
-        _paint_caption_if_fits(frame, inner.split_top(y + 1 - inner.y)[1], _CAPTION, at_bottom=True)
 
 
-def _paint_caption_if_fits(frame: Frame, box: Box, text: str, *, at_bottom: bool = False) -> None:
+def _tree_caption(change: MembershipChange, branches: list[_GossipTreeRow]) -> str:
+    roots = {branch.name: branch.belief for branch in branches if not branch.prefix}
+    others = counted(len(branches) - len(roots), "more node")
+    return f"{describe_sources(change.subject, roots)} Gossip carried the news to {others}."
+
+
+def _paint_discovery(frame: Frame, scene: Scene, box: Box, change: MembershipChange) -> None:
+    """Draw the latest steps that fit, each with its time since the first step."""
+    steps = discovery_steps(scene.view, change.subject, change.holders)
+    blocks = [(step, wrap(step.text, box.width)) for step in steps]
+    while len(blocks) > 1 and sum(1 + len(lines) for _, lines in blocks) > box.height:
+        del blocks[0]
+    gap = int(sum(2 + len(lines) for _, lines in blocks) <= box.height)
+    y = box.y
+    for step, lines in blocks:
+        if y + len(lines) < box.bottom:
+            paint_badge(frame, box.x, y, step.title, "gossip")
+            offset = format_time_offset(step.at, steps[0].at) if step is not steps[0] else ""
+            frame.text_right(box.right, y, offset or format_clock(scene, step.at, 0), "muted")
+            y += 1
+        frame.write_lines(box.x, y, lines[: max(0, box.bottom - y)])
+        y += len(lines) + gap
+    sources = {
+        belief.learned_from
+        for name, belief in change.holders.items()
+        if belief.learned_from != name
+    }
+    if sources <= {"", change.subject}:
+        rest = box.split_top(y - box.y)[1]
+        _paint_caption_if_fits(frame, rest, "No node needed gossip from another to learn this.")
+
+
+def _paint_caption_if_fits(frame: Frame, box: Box, text: str) -> None:
     """Draw a caption if all of it fits."""
     lines = wrap(text, max(1, box.width))
     if len(lines) <= box.height:
-        frame.write_lines(box.x, box.bottom - len(lines) if at_bottom else box.y, lines, "faint")
+        frame.write_lines(box.x, box.y, lines, "muted")
 
 
-def _tree_legend(scene: Scene, change: MembershipChange) -> list[StyledText]:
+def _tree_legend(
+    scene: Scene, change: MembershipChange, branches: list[_GossipTreeRow]
+) -> list[StyledText]:
     count = len(change.holders)
     took_us = max(belief.since for belief in change.holders.values()) - change.earliest_report.since
     interval_us = poll_interval_us(scene.view, change.earliest_report.since)
@@ -177,7 +218,8 @@ def _tree_legend(scene: Scene, change: MembershipChange) -> list[StyledText]:
     total = count + len(change.unaware)
     reached = f"{count} of {total}" if change.unaware else f"{count} in {took}"
     entries: list[StyledText] = [[("reached ", "muted"), (reached, "")]]
-    if (comparison := compare_spread_with_prediction(scene)) is not None:
+    has_one_origin = sum(not branch.prefix for branch in branches) == 1  # The model assumes this.
+    if has_one_origin and (comparison := compare_spread_with_prediction(scene)) is not None:
         entries.append([("predicted ", "muted"), (latency(comparison.spread.time_to_all_us), "")])
     return entries
 
@@ -231,7 +273,7 @@ def _paint_tree_row(
     else:
         end = paint_badge(frame, x, box.y, label, "gossip")
     frame.add_hitbox(x, box.y, end - x, 1, ScreenLink("node", row.name))
-    if has_suspect_state(scene.view):
+    if engine_info(scene.view) is None:
         source = first_fitting(_gossip_source_label(row), box.right - end - 1)
         frame.text(end + 1, box.y, source, "muted")
 
@@ -240,8 +282,6 @@ def _gossip_source_label(row: _GossipTreeRow) -> TextVariants:
     """Return labels that say how a node learned of the membership change, from longest to shortest."""
     via, sender = row.belief.via, row.belief.learned_from
     if sender in ("", row.name):
-        if via == "timer" and row.belief.state is MemberState.REMOVED:
-            return "removal timer expired", "timer"
         return _ORIGINS.get(via, ("detected locally", "detected"))
     channel = {"pushpull": "state sync", "probe": "probe"}.get(via, "gossip")
     return f"{channel} from {sender}", channel

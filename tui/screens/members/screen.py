@@ -11,8 +11,9 @@ from tui.screens.chrome.layout import body_box
 from tui.screens.chrome.painter import paint_chrome
 from tui.screens.members.disagreements import paint_disagreements_panel
 from tui.screens.members.gossip_tree import latest_membership_change, paint_gossip_tree_panel
+from tui.screens.members.node_table import node_table_height, paint_node_table
 from tui.screens.observed.groups import group_panels_total_height, paint_membership_groups
-from tui.screens.overview.membership_panel import membership_panel_height, paint_membership_panel
+from tui.screens.overview.membership_panel import TABLE_MIN_WIDTH
 from tui.screens.panels.matrix_tiles import FIXED_ROWS, narrowest_matrix_width, paint_matrix_panel
 from tui.status.state.system import engine_info
 
@@ -36,7 +37,7 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
         return frame
     box, table = box.split_bottom(_table_height(scene, box))
     if table.height:
-        paint_membership_panel(frame, scene, table, None, paged=True)
+        paint_node_table(frame, scene, table)
     if width >= _SIDE_BY_SIDE_WIDTH:
         matrix, rest = box.split_left(box.width - max(_SIDE_WIDTH_MIN, box.width * 9 // 25))
     elif table.height and box.height < FIXED_ROWS + len(scene.view.nodes) + _TREE_HEIGHT_MIN:
@@ -56,9 +57,9 @@ def _table_height(scene: Scene, box: Box) -> int:
     """Return the rows for the figures of masterless nodes. An external system has that table on
     its Overview.
     """
-    if engine_info(scene.view) is not None or not scene.view.nodes:
+    if engine_info(scene.view) is not None or not scene.view.nodes or box.width < TABLE_MIN_WIDTH:
         return 0
-    rows = membership_panel_height(scene, box.width)
+    rows = node_table_height(scene)
     spare = box.height - FIXED_ROWS - len(scene.view.nodes)
     if box.width < _TABLE_FROM.width or box.height < _TABLE_FROM.height:
         tree = _TREE_HEIGHT_MIN if box.width < _SIDE_BY_SIDE_WIDTH else 0

@@ -5,7 +5,7 @@ slot is omitted, so that a plot changes once per slot and does not flicker. Perc
 from the merged histograms of all nodes, because a mean or maximum of per-node percentiles is not a
 percentile. Missing data appears as a gap, never as zero.
 
-Repainting a plot takes several milliseconds. Plots on the same screen therefore advance in
+Repainting a line chart takes several milliseconds. Two of them on one screen therefore advance in
 different frames, staggered by their position (`plot_index`).
 """
 
@@ -18,12 +18,13 @@ from operator import attrgetter
 from typing import Final, Literal
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from cluster.config import MembershipConfig
 from cluster.values.snapshot import DurationBuckets, percentile_us
 from tui.view.format import counted, duration
 from tui.view.memo import IdentityCache
-from tui.view.model import ClusterSample, ClusterView, Sample
+from tui.view.model import ClusterSample, ClusterView, Disagreement, Sample
 from tui.view.series import (
     Series,
     aggregate_by_time_slot,
@@ -77,6 +78,20 @@ class MemberChange(Struct, frozen=True):
     open: bool = False
 
 
+def relabel_if_split(view: ClusterView, period: Disagreement, now: int) -> Disagreement:
+    """Relabel a membership disagreement as a network split if a split caused it.
+
+    The original label would mislead, because each side of a split reports the other side as failed.
+    """
+    in_split = any(
+        incident.fault == "partition"
+        and incident.began <= (period.ended or now)
+        and period.began <= (incident.stage("back").began or incident.ended or now)
+        for incident in view.incidents
+    )
+    return replace(period, text="network split") if period.cut_off and in_split else period
+
+
 def membership_changes(view: ClusterView, now: int) -> list[MemberChange]:
     """Return the membership changes of the last fifteen minutes, oldest first."""
     recent: list[MemberChange] = []
@@ -84,9 +99,8 @@ def membership_changes(view: ClusterView, now: int) -> list[MemberChange]:
         if now - SPAN_US_MAX < disagreement.began <= now:
             has_ended = bool(disagreement.ended) and disagreement.ended <= now
             took = (disagreement.ended if has_ended else now) - disagreement.began
-            recent.append(
-                MemberChange(disagreement.began, max(0, took), disagreement.text, not has_ended)
-            )
+            text = relabel_if_split(view, disagreement, now).text
+            recent.append(MemberChange(disagreement.began, max(0, took), text, not has_ended))
     return recent
 
 
@@ -265,7 +279,7 @@ def _column_duration_us(columns: int) -> int:
 # --- latency -------------------------------------------------------------------------------------
 
 RequestKind = Literal["put", "get"]
-_PERCENTILES: Final = ((99, "p99", "owner1"), (95, "p95", "owner4"), (50, "p50", "owner0"))
+_PERCENTILES: Final = ((99, "p99", "accent"), (95, "p95", "muted"), (50, "p50", "good"))
 _CURVES: Final = IdentityCache[list[Curve]](64)
 """Cache of the curves of the last few frames."""
 
@@ -366,7 +380,8 @@ def _mean_ok_and_failed_rates(samples: Sequence[Sample]) -> Sequence[float]:
 
 # --- messages ------------------------------------------------------------------------------------
 
-_ROLES: Final = ("owner0", "owner1", "owner2", "owner3", "owner4", "owner7")
+_ROLES: Final = {"members": "gossip", "other": "muted"}
+"""The colours of the families that carry no data. Red and amber would mean trouble."""
 
 
 def traffic_unit(view: ClusterView) -> TrafficUnit:
@@ -394,10 +409,10 @@ def traffic_curves(view: ClusterView, now: int, columns: int, plot_index: int = 
 
 def _traffic_curves(node_rates: list[MetricsPerSlot], columns: int) -> list[Curve]:
     curves: list[Curve] = []
-    for index, ((label, _), role) in enumerate(zip(FAMILIES, _ROLES, strict=True)):
+    for index, (label, _) in enumerate(FAMILIES):
         values = _sum_across_nodes(node_rates, index, columns)
         if any(values):
-            curves.append(Curve(label, tuple(values), role))
+            curves.append(Curve(label, tuple(values), _ROLES.get(label, "accent")))
     curves.sort(key=lambda curve: -sum(value or 0.0 for value in curve.values))
     return curves
 

@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from cluster.values.members import NodeId
 from tests.tui.picture import assert_golden_body, assert_known_roles
+from tests.tui.screens.overview.simulated import SimulatedCluster
 from tests.tui.story import (
     BACK,
     DEAD,
@@ -188,3 +189,21 @@ def test_table_has_the_figures_of_any_selected_node_on_a_small_screen(count: int
     for name in scene.view.nodes:
         table = text(paint(replace(scene, selected=name), 80, 24)).partition("│ node  state")[2]
         assert re.search(f"hints.*▸{name} ", table, re.DOTALL)
+
+
+def test_the_table_does_not_repeat_the_matrix() -> None:
+    table = text(paint(scene_at(DEAD), 120, 36)).partition("│ node  state")[2]
+    rows = [row for row in table.splitlines() if re.match(r"│[ ▸]n\d", row)]
+    assert [row.count("●") + row.count("✕") for row in rows] == [1] * 5
+
+
+@pytest.mark.wording
+def test_nodes_that_decide_by_themselves_are_not_drawn_as_a_tree() -> None:
+    scene = SimulatedCluster().run("kill n4", 3).scene
+    change = latest_membership_change(scene)
+    assert change is not None
+    assert {belief.via for belief in change.holders.values()} == {"timer"}
+    panel = " ".join(line[77:].strip("│ ") for line in paint(scene, 120, 36).lines())
+    assert "Gossip tree" not in panel
+    assert "predicted" not in panel
+    assert re.search("Suspicion.*Verdict.*n1, n2, n3 and n5 declared n4 dead when their own", panel)
