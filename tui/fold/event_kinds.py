@@ -17,8 +17,10 @@ from cluster.facts import (
     RingChanged,
     SuspicionConfirmed,
     SuspicionRaised,
+    TreeCompared,
 )
 from cluster.values.members import MemberState, NodeId
+from cluster.values.snapshot import RingTable
 from tui.view.model import NodeView
 
 
@@ -48,20 +50,26 @@ def classify_event(fact: Fact, reporter: NodeView | None) -> EventKindAndNode:
             return EventKindAndNode("probe", payload.target)
         case FaultInjected() | FaultHealed():
             return _classify_fault(payload, "link" if payload.subject == fact.node else "fault")
-        case RingChanged() if not payload.ring.led:
-            return EventKindAndNode("ring", amount=len(payload.ring.members))
         case RingChanged():
-            return EventKindAndNode("slots")
+            return _classify_ring(payload.ring)
         case HintStored():
             return EventKindAndNode("hints.stored", payload.target)
         case HintsDelivered():
             return EventKindAndNode("hints.delivered", payload.target)
+        case TreeCompared() if payload.keys_repaired:
+            return EventKindAndNode("aae.repair")
         case MasterChosen() if payload.master != fact.node:
             return EventKindAndNode("follows", NodeId(payload.master), amount=payload.term)
         case OperationFinished():
             return EventKindAndNode("read.failed" if payload.kind == "get" else "write.failed")
         case _:
             return EventKindAndNode(str(payload.__struct_config__.tag))
+
+
+def _classify_ring(ring: RingTable) -> EventKindAndNode:
+    if ring.led:
+        return EventKindAndNode("slots")
+    return EventKindAndNode("ring", amount=len(ring.members))
 
 
 def _classify_fault(payload: FaultInjected | FaultHealed, scope: str) -> EventKindAndNode:

@@ -108,13 +108,9 @@ def describe_member_change(payload: MemberChanged, fact: Fact, before: ViewDraft
         case MemberState.ALIVE:
             return _describe_member_alive(payload, old, source)
         case MemberState.SUSPECT:
-            if polled:
-                return Phrase(f"suspects {name}{source}", "warn")
-            if payload.via == "probe":
+            if payload.via == "probe" and not polled:
                 return None  # The node's SuspicionRaised has more details.
-            return Phrase(
-                f"suspects {name} in incarnation {payload.claim.incarnation}{source}", "warn"
-            )
+            return Phrase(f"suspects {name}{source}", "warn")
         case MemberState.DEAD:
             secondhand = polled or by_gossip
             text = f"marked {name} as dead{source}" if secondhand else f"declared {name} dead"

@@ -1,28 +1,39 @@
 """The Events panel and the Events tab.
 
 The panel summarizes the log: it merges the reports of several nodes and keeps the most informative rows.
-The tab lists all merged rows, and marks those about the selected node. It lists the single reports
-while a filter is set or the user steps through the facts.
+The tab lists all merged rows under the stages of their incidents, and marks those about the selected
+node. It lists the single reports while a filter is set or the user steps through the facts.
 """
 
 from __future__ import annotations
 
-from typing import Final
+from itertools import groupby
+from typing import Final, NamedTuple
 
-from tui.draw.frame import Frame
-from tui.draw.panel import Box, first_fitting, paint_panel
+from cluster.analysis.incidents.model import Incident, IncidentStage, StageName
+from tui.draw.frame import Frame, NextColumn
+from tui.draw.panel import Box, first_fitting, fit, paint_panel
 from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.chrome.layout import body_box
 from tui.screens.chrome.painter import paint_chrome
+from tui.screens.events.stage_groups import StageGroup, group_by_stage
 from tui.screens.panels.event_list import (
     can_user_inject_faults,
     merged_event_rows,
     paint_event_rows,
 )
 from tui.screens.panels.parts import filtered_lines, hidden_rows_text, uses_rooms
-from tui.screens.panels.stages import recent_incident
-from tui.status.state.system import engine_info
+from tui.screens.panels.stages import (
+    fault_label,
+    format_stage_duration,
+    incident_stages,
+    recent_incident,
+    stage_state,
+    stage_symbol,
+    stage_titles,
+)
+from tui.status.health.incidents import detected_before_first_poll
 from tui.status.text.event_rows import EventRow, format_log_line, most_informative_rows
 from tui.view.format import NAME, counted, duration
 from tui.view.memo import IdentityCache
@@ -31,6 +42,10 @@ from tui.view.model import EVENTS_MAX, EventLine
 _FAULT_NOUNS: Final = {"kill": "kill", "partition": "split", "pause": "pause"}
 _ROOM_CRASHES: Final = ("rooms.crashed", "rooms.restarted", "rooms.escalated")
 _HIGHLIGHTS: Final[IdentityCache[list[EventRow]]] = IdentityCache(8)
+_LINES: Final[IdentityCache[list[_Line]]] = IdentityCache(8)
+_CHIP_COLOURS: Final = {"running": ("badge", "warn"), "failed": ("badge", "bad")}
+_CLOCK_FROM_WIDTH: Final = 96
+"""Columns from which a row has both its clock time and its offset from the fault."""
 
 
 def paint_events_panel(frame: Frame, scene: Scene, box: Box) -> None:
@@ -74,31 +89,59 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
     return frame
 
 
+class _Line(NamedTuple):
+    """One line of the tab: a row of a group, or the group's heading."""
+
+    group: StageGroup
+    row: EventRow | None
+
+
+def _lines_under_headings(scene: Scene) -> list[_Line]:
+    """Return the merged rows. If they include an incident, each group starts with a heading."""
+    rows = merged_event_rows(scene)
+
+    def lay_out() -> list[_Line]:
+        groups = group_by_stage(scene, rows)
+        heading: list[EventRow | None] = [None] if any(group.stage for group in groups) else []
+        return [_Line(group, row) for group in groups for row in (*heading, *group.rows)]
+
+    progress = tuple(
+        (incident.began, incident.ended, *(stage.began for stage in incident.stages))
+        for incident in scene.view.incidents
+    )
+    return _LINES.get(rows, progress, lay_out)
+
+
+def _single_reports(scene: Scene, known: list[EventLine]) -> list[_Line]:
+    by_user, group = can_user_inject_faults(scene), StageGroup(None, None, [])
+    return [
+        _Line(group, EventRow((line,), (format_log_line(line, faults_by_user=by_user),)))
+        for line in filtered_lines(scene, known)
+    ]
+
+
 def _paint_log(frame: Frame, scene: Scene, box: Box) -> None:
-    """Draw the rows of the log, newest last, scrolled back by `scene.scroll`."""
+    """Draw the lines of the log, newest last, scrolled back by `scene.scroll`."""
     known = [line for line in scene.view.events if line.at <= scene.now]
-    by_user = can_user_inject_faults(scene)
     is_unmerged = bool(scene.filter) or (scene.line is not None and scene.line.fact is not None)
     if is_unmerged:
-        lines = filtered_lines(scene, known)
-        rows = [
-            EventRow((line,), (format_log_line(line, faults_by_user=by_user),)) for line in lines
-        ]
+        lines = _single_reports(scene, known)
         note = hidden_rows_text(len(lines), len(known))
     else:
-        rows = merged_event_rows(scene)
+        lines = _lines_under_headings(scene)
         note = "/ searches the single reports" * scene.takes_keys
     count = max(0, box.height - 2)
-    frame.scroll_max = max(0, len(rows) - count)
+    frame.scroll_max = max(0, len(lines) - count)
     later = min(scene.scroll, frame.scroll_max)
-    shown = rows[max(0, len(rows) - later - count) : len(rows) - later]
+    shown = lines[max(0, len(lines) - later - count) : len(lines) - later]
+    if len(shown) > 1 and shown[0].group.stage:  # The first rows keep their heading.
+        shown[0] = shown[0]._replace(row=None)
+    has_rooms = any(line.row and line.row.kind.startswith("room") for line in shown)
     notes = [
         (note, "notice" if scene.filter else "muted"),
         (f"{counted(later, 'later line')} below" * bool(later), "notice"),
+        ("a room is a named process with state" * has_rooms, "muted"),
     ]
-    missed = f", {scene.view.lost:,} missed" if scene.view.lost else ""
-    received = f"{counted(scene.view.facts, 'fact')} received"
-    is_polled = engine_info(scene.view) is not None
     subtitle = "newest last"
     if len(scene.view.events) >= EVENTS_MAX:  # A full log has dropped its oldest lines.
         subtitle = f"of the last {duration(scene.now - scene.view.events[0].at)}"
@@ -107,18 +150,71 @@ def _paint_log(frame: Frame, scene: Scene, box: Box) -> None:
         box,
         "Single reports" if is_unmerged else "Events",
         subtitle=subtitle,
-        status=[counted(len(known), "event") + missed if is_polled else received + missed],
-        status_role="warn" if missed else "muted",
+        status=[f"{counted(scene.view.lost, 'report')} missed"] * bool(scene.view.lost),
+        status_role="warn",
         legend=[[entry] for entry in notes if entry[0]],
     )
-    incident = recent_incident(scene)
-    origin = incident.began if incident is not None and box.width >= 100 else 0
-    paint_event_rows(frame, scene, inner, shown, origin_us=origin, show_ms=box.width >= 70)
-    for y, row in enumerate(shown, start=inner.y):
-        if scene.selected and any(_involves_node(line, scene.selected) for line in row.lines):
-            frame.text(inner.x - 1, y, SETS[scene.glyphs].here, "selection", bold=True)
+    _paint_lines(frame, scene, inner, shown, clock_decimals=3 if is_unmerged else 0)
     if not shown:
         _paint_empty_message(frame, scene, inner)
+
+
+def _paint_lines(
+    frame: Frame, scene: Scene, box: Box, lines: list[_Line], *, clock_decimals: int
+) -> None:
+    y, previous = box.y, None
+    for _, run in groupby(lines, key=lambda line: id(line.group)):
+        group_lines = list(run)
+        group, rows = group_lines[0].group, [line.row for line in group_lines if line.row]
+        incident = None if group.incident is None else scene.view.incidents[group.incident]
+        if len(rows) < len(group_lines):
+            heading = Box(box.x, y, box.width, 1)
+            x = _paint_heading(frame, scene, heading, incident, group.stage)
+            if incident is not None and incident is not previous:
+                label = first_fitting([f" {fault_label(scene, incident)}"], box.right - x - 2)
+                frame.text_right(box.right, y, label, "title", bold=True)
+            y, previous = y + 1, incident
+        paint_event_rows(
+            frame,
+            scene,
+            Box(box.x + 1, y, box.width - 1, len(rows)),
+            rows,
+            origin_us=incident.began if incident is not None else 0,
+            clock_decimals=clock_decimals
+            if clock_decimals or box.width >= _CLOCK_FROM_WIDTH
+            else None,
+        )
+        for row in rows:
+            if scene.selected and any(_involves_node(line, scene.selected) for line in row.lines):
+                frame.text(box.x - 1, y, SETS[scene.glyphs].here, "selection", bold=True)
+            y += 1
+
+
+def _paint_heading(
+    frame: Frame, scene: Scene, box: Box, incident: Incident | None, name: StageName | None
+) -> NextColumn:
+    """Draw a rule that starts with a stage's chip and its duration."""
+    frame.text(box.x, box.y, SETS[scene.glyphs].line * box.width, "rule")
+    stages = incident_stages(scene, incident) if incident else []
+    stage = next((stage for stage in stages if stage.name == name), None)
+    if incident is None or stage is None:
+        return frame.text(box.x, box.y, fit("Outside an incident ", box.width), "faint")
+    role, fill = _CHIP_COLOURS.get(stage_state(stage), ("title", "done.bg"))
+    chip = fit(f" {stage_symbol(scene, stage)} {stage_titles(scene, [stage])[0]} ", box.width)
+    x = frame.text(box.x, box.y, chip, role, bg=fill, bold=True)
+    note = _stage_note(scene, incident, stage)
+    return frame.text(x, box.y, first_fitting([f" {note} "] * bool(note), box.right - x), "muted")
+
+
+def _stage_note(scene: Scene, incident: Incident, stage: IncidentStage) -> str:
+    if stage.overtaken:
+        return "cut short"
+    took = format_stage_duration(scene, stage)
+    if not stage.began or not took or detected_before_first_poll(scene.view, incident):
+        return ""
+    if stage.name == "one view":
+        return f"{duration(stage.ended - incident.began)} after the incident began"
+    return f"took {took}" if stage.ended else f"for {took} so far"
 
 
 def _involves_node(line: EventLine, name: str) -> bool:

@@ -11,8 +11,10 @@ from tui.draw.panel import Box, first_fitting, fit
 from tui.glyphs import SETS, Glyphs
 from tui.scene import Scene, format_clock
 from tui.screens.panels.parts import filtered_lines, link_for_event_line
+from tui.status.text.event_briefs import brief_texts
 from tui.status.text.event_rows import EventRow, merge_lines
 from tui.view.memo import IdentityCache
+from tui.view.model import EventLine
 from tui.view.text_width import text_width
 
 OFFSET_MAX_US: Final = 600_000_000
@@ -23,6 +25,7 @@ _CLAUSE_MIN: Final = 18
 """Columns from which the first clauses of a sentence can stand alone."""
 _SYMBOLS_FROM_WIDTH: Final = 36
 """Columns below which the sentences need the room of the state symbols."""
+_REPAIRS: Final = ("hints.stored", "aae.repair")
 _ROWS: Final[IdentityCache[list[EventRow]]] = IdentityCache(8)
 
 
@@ -33,7 +36,7 @@ def can_user_inject_faults(scene: Scene) -> bool:
 
 def merged_event_rows(scene: Scene) -> list[EventRow]:
     """Return the rows of the cluster-wide event log, up to the time being displayed. Routine
-    maintenance events are included only if a filter is active.
+    maintenance events are included only if a filter is active, or if they repair a failure.
     """
     events = scene.view.events
     end = len(events)
@@ -43,10 +46,14 @@ def merged_event_rows(scene: Scene) -> list[EventRow]:
     sampled, by_user = scene.view.sample is not None, can_user_inject_faults(scene)
 
     def merge() -> list[EventRow]:
-        lines = filtered_lines(scene, (e for e in events[:end] if scene.filter or not e.upkeep))
+        lines = filtered_lines(scene, (e for e in events[:end] if scene.filter or _is_notable(e)))
         return merge_lines(lines, scene.view.nodes, faults_by_user=by_user, nodes_sampled=sampled)
 
     return _ROWS.get(events, (end, scene.filter, by_user, len(scene.view.nodes), sampled), merge)
+
+
+def _is_notable(line: EventLine) -> bool:
+    return not line.upkeep or line.kind in _REPAIRS
 
 
 def format_time_offset(at_us: int, origin_us: int) -> str:
@@ -74,20 +81,20 @@ def paint_event_rows(
     rows: Sequence[EventRow],
     *,
     origin_us: int = 0,
-    show_ms: bool = False,
+    clock_decimals: int | None = None,
 ) -> None:
     """Draw event log rows from the top of a box.
 
-    Events after the time `origin_us` show how much later they happened. With `show_ms`, every row
-    shows its clock time with milliseconds, and the offset has its own column.
+    Events after the time `origin_us` show how much later they happened. With `clock_decimals`, every
+    row shows its clock time too, and the offset has its own column.
     """
     glyphs = SETS[scene.glyphs]
     rows = rows[: box.height]
     offsets = [format_time_offset(row.at, origin_us) for row in rows]
-    if show_ms:
-        columns = 9 if any(offsets) else 0
+    if clock_decimals is not None:
+        columns = 9 if origin_us else 0
         times = [
-            f"{format_clock(scene, row.at, 3)}{offset:>{columns}}"
+            f"{format_clock(scene, row.at, clock_decimals)}{offset:>{columns}}"
             for row, offset in zip(rows, offsets, strict=True)
         ]
     else:
@@ -107,13 +114,21 @@ def paint_event_rows(
         x = frame.text(box.x, y, time.rjust(time_width), "faint")
         frame.add_hitbox(box.x, y, time_width, 1, link_for_event_line(scene, row.lines[0]))
         x = (frame.text(x + 2, y, *_event_symbol_and_colour(glyphs, row)) if has_symbols else x) + 1
-        text = first_fitting(row.texts, room) or drop_clauses_to_fit(row.texts[-1], room)
-        frame.text(x, y, text, "muted" if row.lines[0].upkeep or row.tone == "muted" else "")
+        text = first_fitting(row.texts, room) or _shortened_text(row, room)
+        frame.text(x, y, text, "" if _is_notable(row.lines[0]) and row.tone != "muted" else "muted")
         reporters = {line.node for line in row.lines}
         node = row.lines[0].node if len(reporters) == 1 else row.lines[0].subject
         node = node if node in scene.view.nodes else row.lines[0].subject
         if node in scene.view.nodes:
             frame.add_hitbox(x, y, text_width(text), 1, node)
+
+
+def _shortened_text(row: EventRow, width: int) -> str:
+    """Return the row's first clauses if they fit, and otherwise a wording for narrow panels."""
+    clauses = drop_clauses_to_fit(row.texts[-1], width)
+    if not clauses.endswith("…"):
+        return clauses
+    return next((text for text in brief_texts(row.lines) if text_width(text) <= width), clauses)
 
 
 def drop_clauses_to_fit(text: str, width: int) -> str:

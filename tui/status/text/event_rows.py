@@ -10,9 +10,11 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Sequence
 from typing import Final, NamedTuple
 
+from msgspec.structs import replace
+
 from cluster.config import TimeUs
 from cluster.values.members import NodeId, natural_sort_key
-from tui.view.format import Tone, joined
+from tui.view.format import Tone, joined, singular_or_plural
 from tui.view.model import LAB, OBSERVER, EventLine
 
 MERGE_US: Final = 2_000_000
@@ -50,13 +52,13 @@ class _MergedLineTemplates(NamedTuple):
     """The message templates for a kind of log line that can be merged with similar lines."""
 
     text: str
-    """A sentence with the fields `nodes` (the reporters), `subjects` and `amount`."""
+    """A sentence with the fields `nodes` (the reporters), `subjects`, `amount` and `often`. The last
+    one stands for a count, which the log lacks because it limits the rate of some lines.
+    """
     singular: str = ""
     """The sentence for one reporter, if it differs."""
     per_subject: bool = True
     """False if the lines are merged regardless of their subjects."""
-    brief: str = ""
-    """A shorter sentence with the field `subjects`, for a row in which no other variant fits."""
     repeats: bool = False
     """Whether the line can recur throughout a fault, so that one row stands for all its occurrences."""
 
@@ -66,16 +68,8 @@ _SUMMARIES: Final[dict[str, _MergedLineTemplates]] = {
     "fault.end.loss": _MergedLineTemplates("Packet loss ended on {subjects}", per_subject=False),
     "probe": _MergedLineTemplates("{subjects} missed probes from {nodes}"),
     "suspect": _MergedLineTemplates("{nodes} suspect {subjects}", "{nodes} suspects {subjects}"),
-    "confirmed": _MergedLineTemplates(
-        "{nodes} received confirmations against {subjects}",
-        brief="Suspicion of {subjects} confirmed",
-    ),
-    "dead": _MergedLineTemplates(
-        "{nodes} declared {subjects} dead", brief="{subjects} declared dead"
-    ),
-    "removed": _MergedLineTemplates(
-        "{nodes} removed {subjects} from the cluster", brief="{subjects} removed"
-    ),
+    "dead": _MergedLineTemplates("{nodes} declared {subjects} dead"),
+    "removed": _MergedLineTemplates("{nodes} removed {subjects} from the cluster"),
     "left": _MergedLineTemplates("{nodes} learned that {subjects} left"),
     "forgotten": _MergedLineTemplates("{nodes} forgot {subjects} permanently"),
     "rejoined": _MergedLineTemplates("{nodes} saw {subjects} rejoin"),
@@ -86,14 +80,15 @@ _SUMMARIES: Final[dict[str, _MergedLineTemplates]] = {
     "ring": _MergedLineTemplates("{nodes} switched to a ring of {amount} nodes"),
     "owner.filled": _MergedLineTemplates("{nodes} finished receiving partitions"),
     "hints.stored": _MergedLineTemplates(
-        "{nodes} stored hints for {subjects}", brief="Hints stored for {subjects}"
+        "{nodes} kept the writes for {subjects} as hints", repeats=True
     ),
     "hints.delivered": _MergedLineTemplates(
         "{nodes} delivered hints to {subjects}", per_subject=False
     ),
-    "rr.repair": _MergedLineTemplates("{nodes} performed read repair", repeats=True),
-    "read.failed": _MergedLineTemplates("Read attempts on {nodes} failed", repeats=True),
-    "write.failed": _MergedLineTemplates("Write attempts on {nodes} failed", repeats=True),
+    "aae.repair": _MergedLineTemplates("{nodes} repaired keys by anti-entropy", repeats=True),
+    "rr.repair": _MergedLineTemplates("{nodes} performed read repair{often}", repeats=True),
+    "read.failed": _MergedLineTemplates("Read attempts on {nodes} failed{often}", repeats=True),
+    "write.failed": _MergedLineTemplates("Write attempts on {nodes} failed{often}", repeats=True),
     "follows": _MergedLineTemplates(
         "{nodes} now follow {subjects}", "{nodes} now follows {subjects}"
     ),
@@ -103,6 +98,15 @@ _SUMMARIES: Final[dict[str, _MergedLineTemplates]] = {
     "rooms.won": _MergedLineTemplates("{nodes} merged rooms that ran twice", per_subject=False),
     "rooms.lost": _MergedLineTemplates("{nodes} stopped rooms that ran twice", per_subject=False),
 }
+_COLLAPSED: Final = {
+    "probe": "{subjects} missed probes",
+    "suspect": "{subjects} {was} suspected",
+    "hints.stored": "The writes for {subjects} were kept as hints",
+    "alive": "{subjects} {was} marked as alive again",
+}
+_COLLAPSED_FROM: Final = 3
+"""Number of rows of one kind from which they are collapsed."""
+_STARTS: Final = ("fault.begin.start", "fault.end.kill")
 _OWN_ACTIONS: Final = {
     "fault.begin.kill": "You killed {}",
     "fault.begin.wipe": "You wiped {}",
@@ -113,7 +117,7 @@ _OWN_ACTIONS: Final = {
     "fault.end.kill": "You restarted {}",
     "fault.end.pause": "You resumed {}",
 }
-_ACCUSATIONS: Final = ("probe", "suspect", "confirmed", "dead")
+_ACCUSATIONS: Final = ("probe", "suspect", "dead")
 _STATE_CHANGES: Final = ("suspect", "dead", "removed", "alive", "rejoined")
 _UNDONE_KINDS: Final[dict[str, tuple[str, ...]]] = {
     **dict.fromkeys(("alive", "rejoined"), _ACCUSATIONS),
@@ -149,16 +153,36 @@ def merge_lines(
     nodes_sampled: bool = False,
 ) -> list[EventRow]:
     """Merge chronologically ordered log lines into rows. Each row takes the position of its first
-    line.
+    line. The confirmations of a suspicion get no row, because the suspicion's row names its nodes.
 
     Set `nodes_sampled` if only a sample of the nodes reports events, so that counts of reporting nodes
     are labelled accordingly.
     """
-    groups = _merge_groups_across_nodes(_group_same_event_lines(lines))
+    groups = _merge_groups_across_nodes(_group_same_event_lines(_with_causes_first(lines)))
     return [
         EventRow(tuple(group), _merged_text_variants(group, nodes, faults_by_user, nodes_sampled))
         for group in groups
     ]
+
+
+def _with_causes_first(lines: Iterable[EventLine]) -> list[EventLine]:
+    """Move each start command before the node's own first line. The lab reports the command only
+    when the process is ready, which is after its peers have seen it.
+    """
+    ordered: list[EventLine] = []
+    started: dict[NodeId, EventLine] = {}
+    for line in lines:
+        if line.kind == "node.start":
+            started[line.node] = line
+        elif line.kind.startswith("fault."):
+            start = started.pop(line.subject, None)
+            if line.kind in _STARTS and start is not None and line.at - start.at <= MERGE_US:
+                place = next(i for i, other in enumerate(ordered) if other.at >= start.at)
+                ordered.insert(place, replace(line, at=start.at))
+                continue
+        if line.kind != "confirmed":
+            ordered.append(line)
+    return ordered
 
 
 def _group_same_event_lines(lines: Iterable[EventLine]) -> list[list[EventLine]]:
@@ -263,18 +287,37 @@ def _merged_text_variants(
 
     if first.kind == "fault.begin.loss" and first.amount:  # Older recordings have no figure.
         template = "{amount} % packet loss began on {subjects}"
-    if summary.repeats and len(lines) > 1:
-        template += " repeatedly"  # The log limits the rate of these lines, so it has no count.
     texts = (
         template.format(
             nodes=reporter_names(most_reporters),
             subjects="each other" if mutual else joined(subjects, most_subjects),
             amount=first.amount,
+            often=" repeatedly" if len(lines) > 1 else "",
         )
         for most_reporters, most_subjects in ((5, 5), (1, 5), (1, 1))
     )
-    brief = [summary.brief.format(subjects=joined(subjects, 1))] if summary.brief else []
-    return tuple(dict.fromkeys((*alone, *texts, *brief)))
+    return tuple(dict.fromkeys((*alone, *texts)))
+
+
+def collapse_similar_rows(rows: Sequence[EventRow]) -> list[EventRow]:
+    """Replace many rows of one kind with a row that names only their subjects. When a split begins
+    or heals, nodes accuse and clear each other in many combinations.
+    """
+    collapsed = list(rows)
+    for kind, template in _COLLAPSED.items():
+        similar = [row for row in collapsed if row.kind == kind]
+        if len(similar) < _COLLAPSED_FROM:
+            continue
+        lines = sorted((line for row in similar for line in row.lines), key=lambda line: line.at)
+        subjects = sorted({line.subject for line in lines}, key=natural_sort_key)
+        was = singular_or_plural(subjects, "was", "were")
+        texts = (template.format(subjects=joined(subjects, most), was=was) for most in (5, 1))
+        kept = similar[0]
+        if kind == "alive":  # The row must follow every suspicion that it ends.
+            kept, lines = similar[-1], lines[::-1]
+        collapsed = [row for row in collapsed if row is kept or row.kind != kind]
+        collapsed[collapsed.index(kept)] = EventRow(tuple(lines), tuple(texts))
+    return collapsed
 
 
 def most_informative_rows(rows: Sequence[EventRow], count: int) -> list[EventRow]:
@@ -285,16 +328,23 @@ def most_informative_rows(rows: Sequence[EventRow], count: int) -> list[EventRow
     if count <= 0 or not rows:
         return []
     since = rows[-1].at - HIGHLIGHT_US
+    cleared = {line.subject: line.at for row in rows if row.kind == "alive" for line in row.lines}
 
     def importance_key(index: int) -> tuple[int, int]:
         row = rows[index]
         if row.at < since:
             return 0, index
+        if row.kind == "suspect" and all(_is_cleared_at_once(line, cleared) for line in row.lines):
+            return 1, index
         if row.kind in ("rooms.recovered", "slots") and row.tone != "good":
             return 2, index
         if row.kind in _IMPORTANT or row.kind.startswith("fault.") or row.tone == "bad":
             return 3, index
-        repeats_others = row.kind in ("probe", "confirmed") or row.kind.startswith("link.")
+        repeats_others = row.kind == "probe" or row.kind.startswith("link.")
         return 1 if repeats_others else 2, index
 
     return [rows[index] for index in sorted(sorted(range(len(rows)), key=importance_key)[-count:])]
+
+
+def _is_cleared_at_once(suspicion: EventLine, cleared: dict[NodeId, TimeUs]) -> bool:
+    return 0 <= cleared.get(suspicion.subject, -1) - suspicion.at <= MERGE_US

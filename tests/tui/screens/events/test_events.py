@@ -9,11 +9,14 @@ from msgspec.structs import replace
 
 from cluster.values.members import NodeId
 from tests.tui.picture import assert_golden_body, assert_known_roles
+from tests.tui.screens.overview.simulated import SimulatedCluster
 from tests.tui.story import BACK, DEAD, QUIET, SECOND, START, scene_at
 from tui.draw.frame import Frame
 from tui.draw.panel import Box
 from tui.scene import Scene
 from tui.screens.events.screen import paint, paint_events_panel
+from tui.screens.events.stage_groups import group_by_stage
+from tui.screens.panels.event_list import merged_event_rows, paint_event_rows
 from tui.view.model import EVENTS_MAX, ClusterView, EventLine
 
 
@@ -34,7 +37,7 @@ def test_extreme_sizes_do_not_raise(size: tuple[int, int]) -> None:
 def test_events_involving_the_selected_node_are_marked() -> None:
     lines = paint(scene_at(DEAD, selected=NodeId("n5")), 120, 36).lines()
     marked = [line for line in lines if line.startswith("│▸")]
-    assert any("that n5 also suspects n4" in line for line in marked)
+    assert any("n5 suspect n4" in line for line in marked)
     assert not any("You killed n4" in line for line in marked)
 
 
@@ -79,8 +82,11 @@ def test_the_panel_shows_clock_times_outside_an_incident() -> None:
 
 @pytest.mark.wording
 def test_routine_maintenance_reaches_the_panel_only_through_a_filter() -> None:
-    assert not any("hint" in line for line in panel(scene_at(DEAD), 20))
-    assert any("hint" in line for line in panel(scene_at(DEAD, filter="hint"), 20))
+    quiet = scene_at(QUIET)
+    routine = EventLine(QUIET, NodeId("n1"), "compared trees", "plain", upkeep=True)
+    scene = replace(quiet, view=replace(quiet.view, events=(routine,)))
+    assert not any("compared" in line for line in panel(scene, 20))
+    assert any("compared" in line for line in panel(replace(scene, filter="trees"), 20))
 
 
 def busy(lines: int) -> Scene:
@@ -108,3 +114,59 @@ def test_full_log_shows_the_period_that_it_covers(width: int) -> None:
 
 def text(scene: Scene, width: int) -> str:
     return "\n".join(paint(scene, width, 24).lines())
+
+
+def stages_by_kind(scene: Scene) -> dict[tuple[str, str], tuple[str, str]]:
+    """Return the subject of the incident and the stage, for each kind and subject of a row."""
+    return {
+        (row.kind, row.lines[0].subject): (
+            scene.view.incidents[group.incident].subject,
+            group.stage,
+        )
+        for group in group_by_stage(scene, merged_event_rows(scene))
+        for row in group.rows
+        if group.incident is not None and group.stage is not None
+    }
+
+
+def test_rows_stand_under_the_stages_of_their_own_incident() -> None:
+    cluster = SimulatedCluster(answers_per_s=10).run("pause n2", 4, "kill n4", 3, "start n4", 2)
+    stages = stages_by_kind(cluster.scene)
+    assert stages["fault.begin.pause", "n2"] == ("n2", "silent")
+    assert stages["fault.begin.kill", "n4"] == ("n4", "silent")
+    assert stages["dead", "n2"] == ("n2", "dead")
+    assert stages["dead", "n4"] == ("n4", "dead")
+    assert stages["hints.stored", "n4"] == ("n4", "hints")
+    assert stages["rejoined", "n4"] == ("n4", "back")
+    assert stages["hints.delivered", "n4"] == ("n4", "returned")
+    assert not any(kind == "met" and stage != "back" for (kind, _), (_, stage) in stages.items())
+
+
+@pytest.mark.wording
+def test_scrolled_rows_keep_their_heading() -> None:
+    lines = paint(scene_at(BACK), 120, 12).lines()
+    assert re.match(r"│  [✓▸] [A-Z].*───", lines[3])
+
+
+@pytest.mark.parametrize(
+    ("architecture", "steps"),
+    [
+        ("masterless", ("kill n4", 10, "start n4", 2, "add", 2)),
+        ("masterless", ("split n1,n2", 5, "heal", 2)),
+        ("masterless", ("cut n1 n2", 1, "wipe n3", "isolate n4", 5, "heal", "lose 5%", 2)),
+        ("failover", ("split n1,n2", 5, "heal", 2)),
+        ("majority", ("pause n1", 5, "resume n1", 2)),
+    ],
+)
+@pytest.mark.wording
+def test_every_row_fits_the_panel_of_the_overview(architecture: str, steps: tuple) -> None:
+    scene = (
+        SimulatedCluster(architecture=architecture, answers_per_s=4, partitions=16)
+        .run(*steps)
+        .scene
+    )
+    rows = merged_event_rows(scene)
+    frame = Frame(34, len(rows))
+    paint_event_rows(frame, scene, Box(0, 0, frame.width, frame.height), rows)
+    assert [line for line in frame.lines() if "…" in line] == []
+    assert [line for line in frame.lines() if re.search(r"\d nodes declared dead", line)] == []

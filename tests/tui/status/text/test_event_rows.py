@@ -4,9 +4,12 @@ text.
 
 from __future__ import annotations
 
+import re
+
 import pytest
 
 from cluster.values.members import NodeId
+from tui.status.text.event_briefs import brief_texts
 from tui.status.text.event_rows import HIGHLIGHT_US, MERGE_US, merge_lines, most_informative_rows
 from tui.view.model import LAB, EventLine
 
@@ -104,8 +107,34 @@ def test_a_count_of_sampled_nodes_says_so() -> None:
     assert merge_lines(lines, nodes, nodes_sampled=True)[0].texts == ("32 sampled nodes started",)
 
 
+def test_confirmations_of_a_suspicion_get_no_row() -> None:
+    assert sizes(line(0, "n1", "suspect", "n3"), line(1, "n2", "confirmed", "n3")) == [1]
+
+
+def test_a_restart_that_is_reported_late_precedes_its_effects() -> None:
+    lines = [
+        line(1, "n3", "node.start"),
+        line(2, "n1", "rejoined", "n3"),
+        line(3, LAB, "fault.end.kill", "n3"),
+    ]
+    rows = merge_lines(lines, NODES)
+    assert [(row.kind, row.at) for row in rows] == [
+        ("fault.end.kill", 1),
+        ("node.start", 1),
+        ("rejoined", 2),
+    ]
+
+
+def test_a_suspicion_that_was_refuted_at_once_is_not_highlighted() -> None:
+    lines = [
+        line(0, "n1", "alive", "n3"),
+        line(1, "n4", "suspect", "n3"),
+        line(2, "n4", "alive", "n3"),
+    ]
+    assert [row.kind for row in most_informative_rows(merge_lines(lines, NODES), 1)] == ["alive"]
+
+
 @pytest.mark.wording
-def test_confirmations_have_a_variant_for_a_narrow_panel() -> None:
-    lines = [line(number, f"n{number}", "confirmed", "n3") for number in range(4, 36)]
-    (row,) = merge_lines(lines, NODES, nodes_sampled=True)
-    assert row.texts[-1] == "Suspicion of n3 confirmed"
+def test_a_short_row_says_who_declared_several_nodes_dead() -> None:
+    lines = [line(0, node, "dead", subject) for node in NODES[:2] for subject in NODES[2:]]
+    assert all(re.match("(n1 n2|2 nodes) (marked|lost) ", text) for text in brief_texts(lines))
