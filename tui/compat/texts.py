@@ -2,13 +2,20 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
+from itertools import groupby
 from typing import Final
 
 from cluster.values.findings import Finding
+from cluster.values.members import NodeId
 from cluster.values.snapshot import EngineInfo, ReportedFigure
 from cluster.values.versions import Context, ReplicaJson
+from tui.status.details.key_detail import is_mergeable, merge_causal_contexts, missing_values_reason
 from tui.status.details.next_steps import required_action_texts
 from tui.status.text.finding_text import describe_finding
+from tui.view.followed_key import includes
+from tui.view.format import StatusLine, counted, joined
+from tui.view.key_inspection import CopyRelation, KeyCopy, KeyInspection
 from tui.view.model import ClusterView
 
 
@@ -17,6 +24,62 @@ def replica_version(held: ReplicaJson) -> tuple[Context, frozenset[tuple[str, in
     of each stored value.
     """
     return held.context, frozenset((s.actor, s.counter) for s in held.siblings)
+
+
+def compare_with_replicas(copy: KeyCopy, copies: tuple[KeyCopy, ...]) -> CopyRelation:
+    """Compare one replica with all other replicas."""
+    if copy.held is None:
+        return "unknown"
+    context = copy.held.context
+    if not context:
+        return "nothing"
+    if includes(context, merge_causal_contexts(copies)):
+        return "newest"
+    others = [other.held.context for other in copies if other.held is not None]
+    overtaken = any(includes(other, context) and not includes(context, other) for other in others)
+    return "behind" if overtaken else "apart"
+
+
+def replica_summary(inspection: KeyInspection, owners: tuple[NodeId, ...]) -> StatusLine:
+    """Summarise the state of the key's replicas."""
+    if not inspection.key or inspection.why_not or not any(c.at for c in inspection.copies):
+        return missing_values_reason(inspection)
+    replicas: dict[CopyRelation, list[NodeId]] = defaultdict(list)
+    for copy in inspection.copies:
+        if copy.node in owners:
+            replicas[compare_with_replicas(copy, inspection.copies)].append(copy.node)
+    if not merge_causal_contexts(inspection.copies):
+        if silent := replicas["unknown"]:
+            text = f"No reachable node stores this key. It might exist, because {joined(silent)} did not respond."
+            return StatusLine(text, "warn")
+        return StatusLine("No node stores this key.", "plain")
+    newest = len(replicas["newest"])
+    count = f"{newest} of {counted(len(owners), 'replica')}"
+    parts = [f"{count} {'has' if newest == 1 else 'have'} the newest version."]
+    records = (copy.held for copy in inspection.copies if copy.held)
+    siblings = max((len(held.siblings) for held in records if not is_mergeable(held)), default=0)
+    if siblings > 1:
+        parts.append(f"Concurrent writes left {siblings} siblings.")
+    outdated = [  # In a split, these can be the replicas on the other side's ring.
+        copy.node
+        for copy in inspection.copies
+        if copy.node not in owners and compare_with_replicas(copy, inspection.copies) == "behind"
+    ]
+    problems = (
+        (replicas["behind"] + replicas["nothing"] or outdated, "missed a write"),
+        (replicas["apart"], "stored a version that conflicts with another"),
+        (replicas["unknown"], "did not respond"),
+    )
+    parts += [f"{joined(nodes)} {problem}." for nodes, problem in problems if nodes]
+    return StatusLine(" ".join(parts), "warn" if parts[1:] else "good", " ".join(parts[:2]))
+
+
+def format_ranges(numbers: list[int]) -> str:
+    """Format sorted numbers as ranges, such as "0–2 7 12–13"."""
+    # Consecutive numbers have the same distance from their indexes.
+    groups = groupby(enumerate(numbers), key=lambda item: item[1] - item[0])
+    runs = ([number for _, number in group] for _, group in groups)
+    return " ".join(f"{run[0]}–{run[-1]}" if run[1:] else f"{run[0]}" for run in runs)
 
 
 def required_action_text(view: ClusterView, now: int) -> str:

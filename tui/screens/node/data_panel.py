@@ -17,20 +17,26 @@ from tui.screens.panels.forecast import reported_config
 from tui.screens.panels.wrapping import wrap
 from tui.status.details.detail_labels import display_label
 from tui.status.details.node_detail import (
-    format_ranges,
     hint_counts_by_holder,
     partitions_by_replica_rank,
     room_count_and_names,
 )
-from tui.status.state.agreement import member_agreement
+from tui.status.state.agreement import is_live, member_agreement
+from tui.status.state.masters import architecture_of
 from tui.status.state.system import reports_metric
-from tui.view.format import age, counted, duration, format_partitions, join_spaced
+from tui.view.format import (
+    age,
+    counted,
+    duration,
+    format_partitions,
+    format_ring_share,
+    join_spaced,
+)
 from tui.view.model import NodeView
 from tui.view.text_width import text_width
 
-_LABEL_WIDTH: Final = 15
-"""Columns for the longest label of the Data panel and the gap after it."""
-_ORDINALS: Final = {1: "1st", 2: "2nd", 3: "3rd"}
+_LABEL_WIDTH: Final = 16
+"""Columns for the longest label beside the card and the gap after it."""
 
 
 class LabelledValue(NamedTuple):
@@ -73,27 +79,15 @@ def wrap_fields(fields: list[LabelledValue], width: int) -> list[LabelledValue]:
     ]
 
 
-def storage_summary(scene: Scene, node: NodeView) -> list[LabelledValue]:
-    """Return a short summary of the data that a node stores. The summary is shown when the screen
-    has no room for the Data panel.
-    """
-    rooms, _ = room_count_and_names(scene.view, node.name)
-    fields = [
-        *_replica_fields(scene, node),
-        *_hint_fields(scene, node),
-        *_transfer_and_fault_fields(node),
-    ]
-    return [*fields, LabelledValue("rooms", f"{rooms:,}")] if rooms else fields
-
-
 def storage_fields(scene: Scene, node: NodeView, width: int) -> list[LabelledValue]:
-    """Return the rows of the Data panel, with lists of partitions wrapped to `width`."""
+    """Return what the node stores, the most important first. Lists are shortened to `width`."""
     fields = [
         *_replica_fields(scene, node),
         *_hint_fields(scene, node),
         *_transfer_and_fault_fields(node),
     ]
-    if node.engine_info is None:
+    is_masterless = node.engine_info is None and architecture_of(scene.view) == "masterless"
+    if is_masterless and is_live(node, scene.now):
         fields.append(_anti_entropy_field(scene, node))
     count, rooms = room_count_and_names(scene.view, node.name)
     room = max(8, width - _LABEL_WIDTH)
@@ -103,12 +97,6 @@ def storage_fields(scene: Scene, node: NodeView, width: int) -> list[LabelledVal
         fields.append(
             LabelledValue(counted(count, "room"), names if len(names) <= room else f"{first} …")
         )
-    for rank, partitions in enumerate(
-        partitions_by_replica_rank(scene.view, node.name, scene.now), 1
-    ):
-        lines = wrap(format_ranges(partitions), room, max_lines=3, placeholder=" …")
-        label = f"{_ORDINALS.get(rank, f'{rank}th')} replica of"
-        fields += [LabelledValue("" if row else label, line) for row, line in enumerate(lines)]
     return fields
 
 
@@ -119,9 +107,8 @@ def _replica_fields(scene: Scene, node: NodeView) -> list[LabelledValue]:
         )
     owned = sum(map(len, partitions_by_replica_rank(scene.view, node.name, scene.now)))
     keys = f", {counted(node.keys, 'key')}" if owned else ""
-    return [
-        LabelledValue("replicas", f"{owned} of {node.ring.partitions * node.ring.replicas}{keys}")
-    ]
+    share = format_ring_share(node.ring, owned)
+    return [LabelledValue("owns", f"{share}{keys}")]
 
 
 def _hint_fields(scene: Scene, node: NodeView) -> list[LabelledValue]:
@@ -132,8 +119,6 @@ def _hint_fields(scene: Scene, node: NodeView) -> list[LabelledValue]:
             stored = f"{sum(hint.count for hint in node.hints):,} for {len(node.hints):,} nodes"
         age = duration(scene.now - min(hint.oldest_at for hint in node.hints))
         fields.append(LabelledValue("hints stored", f"{stored}, oldest {age}", "warn"))
-    elif node.engine_info is None:
-        fields.append(LabelledValue("hints stored", "none", "faint"))
     waiting = hint_counts_by_holder(scene.view, node.name, member_agreement(scene.view, scene.now))
     if waiting:
         holders = ", ".join(f"{count:,} on {name}" for name, count in waiting.items())
@@ -162,7 +147,7 @@ def _transfer_and_fault_fields(node: NodeView) -> list[LabelledValue]:
         remaining = f"{counted(node.drain.partitions, 'partition')} to transfer"
         fields.append(LabelledValue("draining", node.drain.waiting_on or remaining, "warn"))
     if node.faults:
-        fields.append(LabelledValue("link faults", f"this end: {', '.join(node.faults)}", "bad"))
+        fields.append(LabelledValue("link faults", f"at this end: {', '.join(node.faults)}", "bad"))
     return fields
 
 
@@ -200,7 +185,8 @@ def failure_detector_fields(scene: Scene) -> list[LabelledValue]:
         LabelledValue(
             "probe timeout", f"{duration(membership.probe_timeout_us)}, then indirect probes"
         ),
-        LabelledValue("suspicion timeout", f"{silent}; refused {refused}"),
+        LabelledValue("suspicion timeout", f"{silent} if the peer is silent"),
+        LabelledValue("", f"{refused} if its port is closed"),
         LabelledValue("removal from ring", f"after {duration(membership.evict_after_us)} dead"),
         LabelledValue(
             "gossip",

@@ -83,7 +83,7 @@ def paint_metrics_panel(
     slots = history_buckets(first_at, scene.now, columns, interval_us)
     seconds = max(1, round(min(slots.span_us, scene.now - first_at) / 1e6))
     span = [f"last {seconds} s" if samples else "no samples"]
-    inner = paint_panel(frame, box, "Metrics", tab="plots", status=span)
+    inner = paint_panel(frame, box, "Metrics", status=span)
     if columns < 1:
         return
     metrics = reported_metrics(scene, node)[: inner.height // chart_rows]

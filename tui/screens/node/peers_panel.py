@@ -32,7 +32,7 @@ def has_estimated_round_trips(node: NodeView) -> bool:
 
 def paint_peers_panel(frame: Frame, scene: Scene, box: Box, node: NodeView) -> None:
     live = is_live(node, scene.now)
-    inner = paint_panel(frame, box, "Peers", tab="matrix", status=["last report"] * (not live))
+    inner = paint_panel(frame, box, "Peers", status=["last report"] * (not live))
     if inner.height < 1 or inner.width < 29:
         return
     peers = [peer for peer in scene.view.nodes.values() if peer.name != node.name]
@@ -102,7 +102,7 @@ def _rtt_cell(
     scene: Scene, node: NodeView, peer: NodeView, traffic: LinkTraffic | None, *, wide: bool
 ) -> StyledSpan:
     if traffic is not None and traffic.lost * 2 > traffic.sent:
-        return f"{traffic.lost} lost", "bad"
+        return "no reply", "bad"
     if _considers_alive(node, peer):
         if peer.name in node.round_trips:
             about = "~" if has_estimated_round_trips(node) and not wide else ""

@@ -1,4 +1,4 @@
-"""The node screen: one node's addresses, metrics, peers, data and events.
+"""The node screen: one node's card, metrics, peers and events.
 
 Every figure comes from the node's own reports. The verdict line describes this node, not the cluster.
 """
@@ -9,20 +9,18 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.values.members import UNKNOWN_ADDRESS, NodeId
-from cluster.values.snapshot import PORT_LABEL, SHELL_LABEL
+from cluster.values.members import NodeId
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, RemainingBox, fit, paint_panel
 from tui.scene import Scene
 from tui.screens.chrome.layout import body_box
 from tui.screens.chrome.painter import paint_chrome
+from tui.screens.node.card_panel import paint_card_panel
 from tui.screens.node.data_panel import (
     LabelledValue,
     external_system_fields,
     failure_detector_fields,
     paint_fields_panel,
-    storage_fields,
-    storage_summary,
     wrap_fields,
 )
 from tui.screens.node.metrics_panel import paint_metrics_panel, reported_metrics
@@ -30,14 +28,10 @@ from tui.screens.node.peers_panel import paint_peers_panel
 from tui.screens.node.processes_panel import PROCESSES_HEIGHT_MIN, paint_processes_panel
 from tui.screens.observed.ranges import paint_node_rings_panel
 from tui.screens.panels.event_list import can_user_inject_faults, paint_event_rows
-from tui.screens.panels.wrapping import wrap_items
 from tui.status.details.node_detail import summarize_node
-from tui.status.state.agreement import is_live
-from tui.status.state.system import engine_info, reports_metric
+from tui.status.state.system import engine_info
 from tui.status.text.event_rows import merge_lines
-from tui.view.format import age
 from tui.view.model import EventLine, NodeView
-from tui.view.text_width import text_width
 
 _WIDE: Final = 100
 _EVENTS_HEIGHT_MIN: Final = 4
@@ -55,7 +49,7 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
     # A node that has never responded doesn't know which system it belongs to.
     node = replace(scene.view.nodes[name], telling=engine_info(scene.view))
     paint_chrome(frame, scene, "node", name, summarize_node(scene.view, name, scene.now))
-    box = _paint_address_panel(frame, scene, box, node)
+    box = paint_card_panel(frame, scene, box, node)
     if node.processes:
         box, processes = box.split_bottom(
             max(PROCESSES_HEIGHT_MIN - 2 * (width < _WIDE), box.height // 3)
@@ -82,18 +76,17 @@ def _paint_wide_layout(frame: Frame, scene: Scene, box: Box, node: NodeView) -> 
     metrics, events = left.split_top(charts * chart_rows + 2 if charts else 0)
     paint_metrics_panel(frame, scene, metrics, node, chart_rows=chart_rows)
     details = wrap_fields(external_system_fields(node), right.width - 4)
-    data = storage_fields(scene, node, right.width - 4)
     settings = failure_detector_fields(scene)
     peer_rows = max(4, len(scene.view.nodes) + 2)
     # Details that don't fit below the peers continue in the rows that the events don't need.
-    room = right.height - min(7, peer_rows) - 2 - (len(data) + 2) * bool(data)
+    room = right.height - min(7, peer_rows) - 2
     if len(details) > room > 0:
         count = sum(bool(field.label) for field in details[: room + 1]) - 1
         details = wrap_fields(external_system_fields(node)[:count], right.width - 4)
         events = _paint_overflow_fields(frame, events, external_system_fields(node)[count:])
     events = _paint_ring_ownership(frame, scene, events, node)
     _paint_events(frame, scene, events, node)
-    sections = {"Details": details, "Data": data, "Failure detector": settings}
+    sections = {"Details": details, "Failure detector": settings}
     panels = [(title, fields) for title, fields in sections.items() if fields]
     needed = sum(len(fields) + 2 for _, fields in panels)
     spare = max(0, right.height - needed - peer_rows) // (len(panels) + 1)
@@ -138,72 +131,6 @@ def _paint_ring_ownership(frame: Frame, scene: Scene, box: Box, node: NodeView) 
     return rest
 
 
-def _paint_address_panel(frame: Frame, scene: Scene, box: Box, node: NodeView) -> RemainingBox:
-    """Draw the panel with the node's addresses, and return the area below it."""
-
-    def field_width(field: LabelledValue) -> int:
-        return len(field.label) + 1 + text_width(field.value)
-
-    lines = wrap_items(_address_fields(node), field_width, box.width - 4, gap=3)
-    if box.width < _WIDE:
-        lines += wrap_items(storage_summary(scene, node), field_width, box.width - 4, gap=3)[:2]
-    panel, below = box.split_top(len(lines) + 2)
-    details = _uptime_and_health_labels(scene, node)
-    address = "HTTP address" if node.engine_info is None else "address"
-    address = "shell command" if SHELL_LABEL in dict(node.extras) else address
-    copies = scene.takes_keys and node.window not in ("", UNKNOWN_ADDRESS)
-    inner = paint_panel(
-        frame,
-        panel,
-        f"Node {node.name}",
-        status=[" · ".join(details[:count]) for count in range(len(details), 0, -1)],
-        legend=[[("y", "accent"), (f" copies the {address}", "muted")]] * copies,
-    )
-    for y, line in enumerate(lines[: inner.height], inner.y):
-        x = inner.x
-        for field in line:
-            x = frame.text(x, y, fit(f"{field.label} ", max(0, inner.right - x)), "muted")
-            x = frame.text(x, y, fit(field.value, max(0, inner.right - x)), field.role) + 3
-    return below
-
-
-def _address_fields(node: NodeView) -> list[LabelledValue]:
-    if node.engine_info is None:
-        return [
-            LabelledValue(
-                "HTTP address",
-                node.window or "unknown",
-                "accent" if node.window else "faint",
-            ),
-            LabelledValue(
-                "gossip address", node.gossip or "unknown", "" if node.gossip else "faint"
-            ),
-        ]
-    known = dict.fromkeys(a for a in (node.window, node.gossip) if a not in ("", UNKNOWN_ADDRESS))
-    first, *others = known or ["unknown"]
-    fields = [
-        LabelledValue("address", first, "accent"),
-        *(LabelledValue("peer address", each) for each in others),
-    ]
-    extras = (extra for extra in node.extras if extra[0] in (PORT_LABEL, SHELL_LABEL))
-    return fields + [LabelledValue(*extra, "accent") for extra in extras]
-
-
-def _uptime_and_health_labels(scene: Scene, node: NodeView) -> list[str]:
-    parts: list[str] = []
-    if node.started_at and is_live(node, scene.now) and reports_metric(scene.view, "uptime"):
-        parts.append(f"uptime {age(scene.now - node.started_at)}")
-    if node.engine_info is None:
-        parts.append(f"incarnation {node.incarnation}")
-    elif node.incarnation:
-        parts.append(f"rejoined {node.incarnation}×")
-    if node.flaps:
-        parts.append(f"flapped {node.flaps}×")
-    if node.health:
-        parts.append(f"health score {node.health}")
-    return parts
-
-
 def node_events(scene: Scene, name: NodeId) -> list[EventLine]:
     """Return the events that a node reported or that are about it, oldest first."""
     return [
@@ -214,7 +141,7 @@ def node_events(scene: Scene, name: NodeId) -> list[EventLine]:
 
 
 def _paint_events(frame: Frame, scene: Scene, box: Box, node: NodeView) -> None:
-    inner = paint_panel(frame, box, "Events", tab="events", subtitle="from or about this node")
+    inner = paint_panel(frame, box, "Events", subtitle="from or about this node")
     if inner.height < 1:
         return
     rows = merge_lines(

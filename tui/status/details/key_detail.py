@@ -1,7 +1,6 @@
-"""Compares the replicas of one key, and builds the key's history.
+"""Formats the versions and values of one key, and builds the key's history.
 
-Versions are compared by their causal contexts, never by clocks. A dot identifies one write: n1:3 is
-the third write of the key that n1 coordinated.
+A dot identifies one write: n1:3 is the third write of the key that n1 coordinated.
 """
 
 from __future__ import annotations
@@ -10,7 +9,6 @@ import re
 from base64 import b64decode
 from binascii import Error as Base64Error
 from codecs import getincrementaldecoder
-from collections import defaultdict
 from operator import attrgetter
 from typing import Final, NamedTuple
 
@@ -30,9 +28,9 @@ from cluster.values.members import NodeId
 from cluster.values.snapshot import RingTable
 from cluster.values.versions import Context, ReplicaJson, SiblingJson, join_contexts, node_of_actor
 from tui.status.stories.trace_index import TraceIndex
-from tui.view.followed_key import FollowedKey, includes
-from tui.view.format import StatusLine, Tone, counted, join_spaced, joined, latency
-from tui.view.key_inspection import CopyRelation, KeyCopy, KeyInspection
+from tui.view.followed_key import FollowedKey
+from tui.view.format import StatusLine, Tone, counted, join_spaced, latency
+from tui.view.key_inspection import KeyCopy, KeyInspection
 from tui.view.key_operation import printable_text
 from tui.view.trace import Trace
 
@@ -47,20 +45,6 @@ def merge_causal_contexts(copies: tuple[KeyCopy, ...]) -> Context:
         if copy.held is not None:
             known = join_contexts(known, copy.held.context)
     return known
-
-
-def compare_with_replicas(copy: KeyCopy, copies: tuple[KeyCopy, ...]) -> CopyRelation:
-    """Compare one replica with all other replicas."""
-    if copy.held is None:
-        return "unknown"
-    context = copy.held.context
-    if not context:
-        return "nothing"
-    if includes(context, merge_causal_contexts(copies)):
-        return "newest"
-    others = [other.held.context for other in copies if other.held is not None]
-    overtaken = any(includes(other, context) and not includes(context, other) for other in others)
-    return "behind" if overtaken else "apart"
 
 
 def is_mergeable(held: ReplicaJson) -> bool:
@@ -124,44 +108,15 @@ def key_hash_partition_and_owners(
     return key_hash(raw), partition, tuple(ring.members[i] for i in ring.owners[partition])
 
 
-def replica_summary(inspection: KeyInspection, owners: tuple[NodeId, ...]) -> StatusLine:
-    """Summarise the state of the key's replicas."""
+def missing_values_reason(inspection: KeyInspection) -> StatusLine:
+    """Say why there are no values to show for the inspected key."""
     if not inspection.key:
         return StatusLine("No key is selected yet.", "plain")
     if inspection.why_not:
         return StatusLine(inspection.why_not, "muted")
-    if not any(copy.at for copy in inspection.copies):
-        if inspection.copies:
-            return StatusLine("No node responded.", "warn")
-        return StatusLine("Querying the nodes…", "plain")
-    replicas: dict[CopyRelation, list[NodeId]] = defaultdict(list)
-    for copy in inspection.copies:
-        if copy.node in owners:
-            replicas[compare_with_replicas(copy, inspection.copies)].append(copy.node)
-    if not merge_causal_contexts(inspection.copies):
-        if silent := replicas["unknown"]:
-            text = f"No reachable node stores this key. It might exist, because {joined(silent)} did not respond."
-            return StatusLine(text, "warn")
-        return StatusLine("No node stores this key.", "plain")
-    newest = len(replicas["newest"])
-    count = f"{newest} of {counted(len(owners), 'replica')}"
-    parts = [f"{count} {'has' if newest == 1 else 'have'} the newest version."]
-    records = (copy.held for copy in inspection.copies if copy.held)
-    siblings = max((len(held.siblings) for held in records if not is_mergeable(held)), default=0)
-    if siblings > 1:
-        parts.append(f"Concurrent writes left {siblings} siblings.")
-    outdated = [  # In a split, these can be the replicas on the other side's ring.
-        copy.node
-        for copy in inspection.copies
-        if copy.node not in owners and compare_with_replicas(copy, inspection.copies) == "behind"
-    ]
-    problems = (
-        (replicas["behind"] + replicas["nothing"] or outdated, "missed a write"),
-        (replicas["apart"], "stored a version that conflicts with another"),
-        (replicas["unknown"], "did not respond"),
-    )
-    parts += [f"{joined(nodes)} {problem}." for nodes, problem in problems if nodes]
-    return StatusLine(" ".join(parts), "warn" if parts[1:] else "good", " ".join(parts[:2]))
+    if inspection.copies:
+        return StatusLine("No node responded.", "warn")
+    return StatusLine("Querying the nodes…", "plain")
 
 
 def query_unavailable_reason(is_connected: bool, shows_present: bool, simulated: bool) -> str:
@@ -272,9 +227,9 @@ def _events_for_stored_values(copies: tuple[KeyCopy, ...]) -> list[KeyEvent]:
         replaced_on = [c.node for c in copies
                 if c.held and c.node not in holders and c.held.context.get(dot[0], 0) >= dot[1]]  # fmt: skip
         newer = f", since replaced on {join_spaced(replaced_on)}" if replaced_on else ""
-        text = f"{value_text(sibling)} written{newer}"
-        tone = "muted" if replaced_on else "plain"
         label = f"{sibling.replica}:{sibling.counter}"
+        text = f"{sibling.replica} wrote {value_text(sibling)} as version {label}{newer}"
+        tone = "muted" if replaced_on else "plain"
         events.append(KeyEvent(sibling.written_at, NodeId(sibling.replica), text, tone, label))
     return events
 
@@ -293,13 +248,13 @@ def _events_for_holders(sibling: SiblingJson, followed: FollowedKey) -> list[Key
     while sightings:
         line = [each for each in sightings if each[0] <= sightings[0][0] + SAME_LINE_US]
         sightings = sightings[len(line) :]
-        text = f"{value_text(sibling)} seen on {join_spaced([name for _, name in line])}"
+        text = f"{value_text(sibling)} was seen on {join_spaced([name for _, name in line])}"
         label = f"{sibling.replica}:{sibling.counter}"
         events.append(KeyEvent(line[-1][0], NodeId(sibling.replica), text, dot=label))
     return events
 
 
-_OUTCOMES: Final = {"maybe written": "outcome unknown"}
+_OUTCOMES: Final = {"ok": "saved", "not written": "refused", "maybe written": "outcome unknown"}
 
 
 def _event_for_fact(fact: Fact) -> KeyEvent | None:
@@ -311,19 +266,21 @@ def _event_for_fact(fact: Fact) -> KeyEvent | None:
         case OperationFinished(kind="get", siblings=siblings):
             if siblings < 2:
                 return None
-            return KeyEvent(at, node, f"a read returned {siblings} siblings", "warn")
+            return KeyEvent(at, node, f"{node} returned {siblings} siblings to a read", "warn")
         case OperationFinished(kind=kind, outcome=outcome, replicas=replicas, took_us=took):
             tone: Tone = "plain" if outcome in ("ok", "absent") else "warn"
+            result = _OUTCOMES.get(outcome, outcome)
+            request = "" if kind == "put" else f" to the {kind}"
             acknowledgements = f", acknowledged by {join_spaced(replicas)}" if replicas else ""
-            text = f"{kind}: {_OUTCOMES.get(outcome, outcome)} after {latency(took)}"
+            text = f'{node} replied "{result}"{request} after {latency(took)}'
             return KeyEvent(at, node, text + acknowledgements, tone)
         case SiblingsKept(count=count):
             return KeyEvent(
-                at, node, f"concurrent write: keeps {counted(count, 'sibling')}", "warn"
+                at, node, f"{node} keeps concurrent writes as {counted(count, 'sibling')}", "warn"
             )
         case ReadRepaired(replicas=replicas):
-            return KeyEvent(at, node, f"read repair updated {join_spaced(replicas)}", "good")
+            return KeyEvent(at, node, f"{node} ran read repair on {join_spaced(replicas)}", "good")
         case HintStored(target=target):
-            return KeyEvent(at, node, f"stored a hint for {target}")
+            return KeyEvent(at, node, f"{node} stored a hint for {target}")
         case _:
             return None

@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from cluster.api.routes_kv import replica_to_json
 from cluster.outbox import format_key
+from cluster.store.ring import partition_of
 from cluster.values.members import NodeId
 from cluster.values.versions import (
     Context,
@@ -21,20 +22,20 @@ from cluster.values.versions import (
     Versions,
 )
 from tests.tui.picture import assert_golden_body, assert_known_roles
+from tests.tui.screens.overview.simulated import SimulatedCluster
 from tests.tui.status.diagnoses import figures
 from tests.tui.story import DEAD, N4, QUIET, SECOND, START, scene_at, view_at
 from tests.tui.traced import view as real_view
+from tui.compat.texts import compare_with_replicas, replica_summary
 from tui.dashboard.key_inspector import KeyInspector
 from tui.draw.frame import Frame
 from tui.scene import Scene
 from tui.screens.keys.screen import paint
 from tui.status.details.key_detail import (
     KEY_TARGET,
-    compare_with_replicas,
     format_context,
     key_hash_partition_and_owners,
     query_unavailable_reason,
-    replica_summary,
     truncate_key,
     value_text,
 )
@@ -243,10 +244,43 @@ def test_key_screen_paints_before_a_ring_is_known() -> None:
     assert "Querying the nodes" in text(shown)
 
 
+def cards(frame: Frame) -> dict[str, str]:
+    """Return the text of each node's card, and of the row below it."""
+    return {
+        hit.target: " ".join(
+            word for row in frame.chars[hit.y : hit.y + hit.height + 1]
+            for word in "".join(row[hit.x : hit.x + hit.width]).split()
+        )
+        for hit in sorted(frame.hits)
+        if isinstance(hit.target, str) and hit.y == 3
+    }  # fmt: skip
+
+
 def test_an_owner_that_is_dead_is_shown_dead() -> None:
-    assert N4 in view_at(DEAD).nodes
-    rows = [line for line in paint(scene(whole()), 120, 36).lines() if " replica " in line]
-    assert ["✕" in row for row in rows] == [name == N4 for name in owners()]
+    shown = cards(paint(scene(whole()), 120, 36))
+    assert [name for name, card in shown.items() if "✕" in card] == [N4]
+    assert {name for name, card in shown.items() if "blue" in card} == set(owners())
+
+
+@pytest.mark.parametrize("size", SIZES)
+def test_cards_show_the_values_and_versions_on_the_disks(size: tuple[int, int]) -> None:
+    cluster = SimulatedCluster().run(6, "split n4,n5", 8)
+    key, world = cluster.view.followed.key.encode(), cluster.session.simulation.world
+    shown = cards(paint(cluster.scene, *size))
+    values = set()
+    for name, host in world.hosts.items():
+        if record := host.disk.record(partition_of(key, world.config.ring.partitions), key):
+            (sibling,) = record.versions.siblings
+            values.add(sibling.value)
+            assert sibling.value.decode() in shown[name]
+            assert shown[name].endswith(format_context(record.versions.context))
+    assert len(values) == 2
+
+
+@pytest.mark.wording
+def test_one_sentence_explains_a_version_vector() -> None:
+    shown = text(paint(scene(forked()), 120, 36))
+    assert "n1:2 n5:1 means that the copy includes 2 writes coordinated by n1 and 1 by n5." in shown
 
 
 # --- the key prompt -----------------------------------------------------------------------------
@@ -292,12 +326,12 @@ def test_tab_lists_recent_keys_but_shows_none_that_the_user_did_not_choose() -> 
     assert not inspector.is_prompt_open
 
 
-def test_list_is_left_of_the_details_on_a_large_screen() -> None:
-    frame = paint(scene(replace(forked(), offered=("other", KEY))), 200, 55)
-    hits = {hit.target: hit for hit in frame.hits if isinstance(hit.target, str)}
-    listed = hits[KEY_TARGET + "other"], hits[KEY_TARGET + KEY]
-    assert listed[0].y + 1 == listed[1].y
-    assert all(hits[name].x > listed[1].x + listed[1].width for name in owners())
+@pytest.mark.parametrize(("typing", "rows"), [(None, 1), ("", 12)])
+def test_other_keys_take_one_row_until_the_prompt_opens(typing: str | None, rows: int) -> None:
+    offered = (KEY, *(f"quiz/answer{number}" for number in range(11)))
+    frame = paint(scene(replace(forked(), offered=offered, typing=typing)), 120, 36)
+    listed = [hit for hit in frame.hits if str(hit.target).startswith(KEY_TARGET)]
+    assert len({hit.y for hit in listed}) == rows
 
 
 def test_siblings_or_a_silent_replica_make_the_summary_a_warning() -> None:

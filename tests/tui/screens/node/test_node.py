@@ -14,6 +14,7 @@ from cluster.values.members import NodeId
 from cluster.values.snapshot import TransferRow, TreeComparison
 from tests.tui.picture import assert_golden_body, assert_known_roles
 from tests.tui.rooms_story import settled
+from tests.tui.screens.overview.simulated import SimulatedCluster
 from tests.tui.status.diagnoses import figures
 from tests.tui.story import (
     BACK,
@@ -35,13 +36,14 @@ from tests.tui.story import (
     story,
     view_at,
 )
+from tui.compat.texts import format_ranges
 from tui.draw.frame import Frame
 from tui.fold.fold import fold
 from tui.fold.nodes import apply_fault_healed, apply_fault_injected
 from tui.scene import Scene
 from tui.screens.node.screen import node_events, paint
+from tui.screens.panels.followed import followed_copies
 from tui.status.details.node_detail import (
-    format_ranges,
     link_traffic,
     partitions_by_replica_rank,
     summarize_node,
@@ -224,7 +226,7 @@ def test_round_trip_times_and_disk_rate_are_shown() -> None:
 
 @pytest.mark.wording
 def test_removed_node_owns_nothing_and_its_log_includes_the_removal() -> None:
-    for after, owns in ((3_200 * MS, " 41 of 192"), (14_000 * MS, " 0 of 192")):
+    for after, owns in ((3_200 * MS, " 41 of 64"), (14_000 * MS, " 0 of 64")):
         at = KILLED + after
         shown = "\n".join(paint(scene_at(at, removed_story, selected=N4), 120, 36).lines())
         assert owns in shown, shown
@@ -266,8 +268,8 @@ def test_event_text_does_not_decide_which_node_an_event_is_about() -> None:
 def test_both_addresses_are_labelled(width: int, height: int) -> None:
     node = view_at(QUIET).nodes[N5]
     shown = text(paint(of(QUIET, N5), width, height))
-    assert f"HTTP address {node.window}" in shown
-    assert f"gossip address {node.gossip}" in shown
+    assert f"HTTP address    {node.window}" in shown
+    assert f"gossip address  {node.gossip}" in shown
 
 
 @pytest.mark.parametrize(("width", "height"), [*SIZES, (200, 55)])
@@ -292,3 +294,13 @@ def test_packet_loss_is_shown_once_as_the_share_of_this_end() -> None:
     assert "this end: loss 29% with everyone" in text(paint(scene, 120, 36))
     assert "this end: loss 29%" in text(paint(scene, 80, 24))
     assert not apply_fault_healed(node, fact, FaultHealed("loss", N5)).faults
+
+
+@pytest.mark.parametrize("size", SIZES)
+def test_the_page_starts_with_the_card_of_its_node(size: tuple[int, int]) -> None:
+    scene = SimulatedCluster().run(6).scene
+    name, copy = next(item for item in followed_copies(scene).nodes.items() if item[1].values)
+    frame = paint(replace(scene, selected=name), *size)
+    (card,) = (hit for hit in frame.hits if hit.target == name and hit.y == 3)
+    rows = frame.chars[card.y : card.y + card.height]
+    assert copy.values[0] in "".join("".join(row[card.x : card.x + card.width]) for row in rows)

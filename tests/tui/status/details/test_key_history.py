@@ -99,13 +99,13 @@ def test_wording_of_the_history() -> None:
     assert any("2 older values replaced" in row for row in shown(scene()))
     lines = key_history(copies(), trace(), KEY, DEAD)
     assert [line.text for line in lines] == [
-        '"red" written',
-        "stored a hint for n4",
-        "put: ok after 2.3 ms, acknowledged by n1 n5",
-        '"green" written',
-        "concurrent write: keeps 2 siblings",
-        "a read returned 2 siblings",
-        "read repair updated n5",
+        'n1 wrote "red" as version n1:3',
+        "n1 stored a hint for n4",
+        'n1 replied "saved" after 2.3 ms, acknowledged by n1 n5',
+        'n5 wrote "green" as version n5:1',
+        "n5 keeps concurrent writes as 2 siblings",
+        "n1 returned 2 siblings to a read",
+        "n1 ran read repair on n5",
     ]
 
 
@@ -131,7 +131,7 @@ def test_replaced_values_are_counted() -> None:
 def test_replaced_value_names_the_replica_that_replaced_it() -> None:
     newer = KeyCopy(N4, DEAD, ReplicaJson("n4", True, {"n1.1f.1": 4}, ()))
     (red, _) = key_history((*copies(), newer), Trace(), KEY, DEAD)
-    assert red.text == '"red" written, since replaced on n4'
+    assert red.text == 'n1 wrote "red" as version n1:3, since replaced on n4'
 
 
 @pytest.mark.wording
@@ -139,7 +139,7 @@ def test_history_without_replicas_uses_the_trace_and_notes_sampling() -> None:
     past = replace(scene(), inspection=KeyInspection(KEY, why_not="This is the past."))
     rows = shown(past)
     assert any("Only a sample of operations" in row for row in rows)
-    assert any("n1" in row and "read repair updated n5" in row for row in rows)
+    assert any("n1 ran read repair on n5" in row for row in rows)
 
 
 @pytest.mark.wording
@@ -163,7 +163,7 @@ def test_long_history_drops_its_oldest_events_with_a_note() -> None:
     rows = shown(scene(doing), 80, 24)
     assert any("earlier events" in row for row in rows)
     (last,) = [row for row in rows if "12:15:05.319" in row]
-    assert "read repair updated n5" in last
+    assert "n1 ran read repair on n5" in last
 
 
 def test_long_key_is_matched_by_its_shortened_form() -> None:

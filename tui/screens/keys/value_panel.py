@@ -1,0 +1,140 @@
+"""The first panel of the Keys tab: the Overview's cards for one key, with each copy's version vector.
+
+╭ Value of cart on each node ──────────── partition 27 ─╮
+│                    n1          n2     ┃     n4        │
+│ value of cart    ✓ eggs      ✓ eggs   ┃   ✓ rice      │
+│ version vector    n2:3        n2:3    ┃  n2:2 n4:1    │
+│ The nodes disagree: cart is eggs or rice.             │
+╰───────────────────────────────────────────────────────╯
+
+If no values are available, the cards show only where the key belongs, and the caption says why.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from cluster.values.members import NodeId
+from cluster.values.rooms import room_name_from_key
+from tui.draw.frame import Frame, StyledSpan
+from tui.draw.panel import Box, RemainingBox, TextVariants, first_fitting, fit, paint_panel
+from tui.glyphs import SETS
+from tui.scene import Scene
+from tui.screens.overview.cards import card_labels, paint_cards
+from tui.screens.overview.columns import ColumnLayout, lay_out_columns
+from tui.screens.overview.columns_panel import paint_walls
+from tui.screens.panels.wrapping import wrap
+from tui.status.details.inspected_copies import explain_version_vector, inspected_copies
+from tui.status.details.key_copies import KeyCopies
+from tui.status.details.key_detail import format_context, missing_values_reason
+from tui.status.state.coverage import most_common_ring
+from tui.status.state.masters import architecture_of
+from tui.status.state.placement import PartitionLocation, locate_key
+from tui.status.text.external_systems import unavailable_reason
+from tui.view.key_inspection import KeyInspection
+from tui.view.key_operation import truncate_label
+from tui.view.text_width import text_width
+
+_LARGE_CARDS_FROM: Final = 28
+"""Rows of the tab from which the values are three rows high, and blank rows divide the panel."""
+_VECTOR_ROWS_MAX: Final = 3
+_CAPTION_ROWS_MAX: Final = 3
+_WIDTH_MIN: Final = 20
+
+ColumnTexts = dict[NodeId, list[str]]
+"""The lines below each node's card."""
+
+
+def paint_value_panel(
+    frame: Frame, scene: Scene, area: Box, inspection: KeyInspection
+) -> RemainingBox:
+    """Paint the panel at the top of the area, and return the rest of the area."""
+    key, ring = inspection.key, most_common_ring(scene.view.nodes, scene.now)
+    location = locate_key(scene.view, ring, key) if ring is not None and key else None
+    copies = inspected_copies(scene.view, inspection, scene.now)
+    owners = location.replicas if location is not None else ()
+    holders = [copy.node for copy in copies.nodes.values() if copy.values]
+    inner = area.inset(1, 1)
+    has_cards = bool(key and scene.view.nodes) and inner.width >= _WIDTH_MIN
+    layout = lay_out_columns(scene, inner, [*owners, *holders]) if has_cards else None
+    gap = int(area.height >= _LARGE_CARDS_FROM and bool(holders))
+    card_rows, labels, below = 0, (), {}
+    if layout is not None:
+        card_rows = len(card_labels(scene, copies, layout.gutter.width)) + 2 * gap
+        labels, below = ("version vector", "version"), _vector_lines(layout, copies)
+        if not copies.caption.text:
+            labels, below = (
+                ("stored on", "stores"),
+                _owner_lines(owners, is_led=bool(ring and ring.led)),
+            )
+    column_rows = card_rows + max(map(len, below.values()), default=0)
+    notes = _caption_lines(scene, inspection, copies, max(10, inner.width - 2))
+    box, rest = area.split_top(column_rows + gap + len(notes) + 2)
+    name = truncate_label(key, max(8, area.width - 40))
+    has_tick = any(copy.is_saved for copy in copies.nodes.values())
+    content = paint_panel(
+        frame,
+        box,
+        f"Copies of {name}" if key else "Copies",
+        subtitle=f"({SETS[scene.glyphs].yes} = saved)" if has_tick else "",
+        status=_location_label(location),
+    )
+    if layout is not None and column_rows <= content.height:
+        paint_cards(frame, scene, layout, copies, inner.split_top(card_rows)[0])
+        _paint_below_cards(frame, layout, inner.y + card_rows, labels, below)
+        paint_walls(frame, scene, layout, inner.y, column_rows)
+        content = content.split_top(column_rows + gap)[1]
+    for y, (text, role) in enumerate(notes[: content.height], content.y):
+        frame.text(content.x, y, fit(text, content.width), role)
+    return rest
+
+
+def _location_label(location: PartitionLocation | None) -> TextVariants:
+    if location is None:
+        return ()
+    return (
+        f"partition {location.partition}" if location.slot is None else f"slot {location.slot}",
+    )
+
+
+def _vector_lines(layout: ColumnLayout, copies: KeyCopies) -> ColumnTexts:
+    lines: ColumnTexts = {}
+    for column in layout.columns:
+        copy = copies.nodes.get(column.nodes[0])
+        if copy is not None and not column.counts_others:
+            text = format_context(copy.context)
+            lines[copy.node] = wrap(text, max(2, column.width), max_lines=_VECTOR_ROWS_MAX)
+    return lines
+
+
+def _owner_lines(owners: tuple[NodeId, ...], *, is_led: bool) -> ColumnTexts:
+    return {name: ["master" if is_led and name == owners[0] else "replica"] for name in owners}
+
+
+def _paint_below_cards(
+    frame: Frame, layout: ColumnLayout, y: int, labels: TextVariants, lines: ColumnTexts
+) -> None:
+    if any(lines.values()):
+        frame.text(layout.gutter.x, y, first_fitting(labels, layout.gutter.width), "faint")
+    for column in layout.columns:
+        for row, line in enumerate(
+            () if column.counts_others else lines.get(column.nodes[0], ()), y
+        ):
+            text = fit(line, column.width)
+            frame.text(column.x + (column.width - text_width(text)) // 2, row, text)
+
+
+def _caption_lines(
+    scene: Scene, inspection: KeyInspection, copies: KeyCopies, width: int
+) -> list[StyledSpan]:
+    caption = copies.caption if copies.caption.text else missing_values_reason(inspection)
+    sentences = [(caption.text, caption.tone)]
+    if unreported := unavailable_reason(scene.view, "copies"):
+        sentences = [(unreported, "muted")]
+    counts_one_key = architecture_of(scene.view) in ("masterless", "primary")
+    sentences.append((explain_version_vector(copies, counts_one_key=counts_one_key), "muted"))
+    if (room := room_name_from_key(inspection.key.encode())) is not None:
+        sentences.append((f"This key is the record of room {room}.", "muted"))
+    return [
+        (line, role) for text, role in sentences for line in wrap(text, width)[:_CAPTION_ROWS_MAX]
+    ]
