@@ -6,9 +6,10 @@ from collections.abc import Sequence
 from heapq import nlargest
 from typing import Final
 
-from cluster.facts import Fact, RoomExited
+from cluster.facts import Fact, NameClaimed, NameFenced, RoomExited
+from cluster.values.members import natural_sort_key
 from tui.draw.frame import ROOM, Frame, StyledSpan, StyledText
-from tui.draw.panel import Box, fit, paint_panel
+from tui.draw.panel import Box, first_fitting, fit, paint_panel
 from tui.fold.fold import describe_fact
 from tui.glyphs import SETS
 from tui.scene import Scene, format_clock
@@ -118,10 +119,9 @@ def paint_room_list(frame: Frame, scene: Scene, box: Box) -> None:
     )
     if not shown:
         return
-    node_x, state_x = inner.right - 35, inner.right - 28
+    node_x, state_x = inner.right - 34, inner.right - 21
     for x, heading in ((inner.x, "room"), (node_x, "node"), (state_x, "state")):
         frame.text(x, inner.y, heading, "muted")
-    frame.text_right(inner.right - 9, inner.y, "token", "muted")
     frame.text_right(inner.right, inner.y, "uptime", "muted")
     up = room_host_liveness(view, scene.now, member_agreement(view, scene.now))
     duplicates = _duplicated_room_names(scene)
@@ -140,9 +140,11 @@ def paint_room_list(frame: Frame, scene: Scene, box: Box) -> None:
         text, role = _state_text_and_colour(
             scene, place, node_up=bool(running), duplicate=room.name in duplicates
         )
-        frame.text(node_x, y, fit(place.node, 6), bg=bg)
+        hosts = [each.node for each in running] if room.name in duplicates else [place.node]
+        hosts.sort(key=natural_sort_key)
+        where = first_fitting((joined(hosts), join_spaced(hosts)), 12) or join_spaced(hosts, 1)
+        frame.text(node_x, y, fit(where, 12), bg=bg)
         frame.text(state_x, y, text, role, bg=bg)
-        frame.text_right(inner.right - 9, y, f"{place.token.number}", bg=bg)
         if running and place.since and place.state != "failed":
             frame.text_right(
                 inner.right, y, _format_uptime(scene.now - place.since), "muted", bg=bg
@@ -164,7 +166,10 @@ def paint_room_panel(frame: Frame, scene: Scene, box: Box) -> None:
     if room is None:
         return
     status = f"last handoff: {latency(room.lost_us)} down" if room.lost_us >= 0 else ""
-    inner = paint_panel(frame, box, room.name, subtitle=room.behaviour, status=(status,))
+    legend = [[("token: grows at each start; the highest wins", "muted")]]
+    inner = paint_panel(
+        frame, box, room.name, subtitle=room.behaviour, status=(status,), legend=legend
+    )
     up = room_host_liveness(view, now, member_agreement(view, now))
     lines: list[StyledText] = [
         [
@@ -206,8 +211,7 @@ def paint_moves_panel(frame: Frame, scene: Scene, box: Box) -> None:
     """Draw the Moves panel, which shows rooms that are moving between nodes and their downtime. The
     panel also lists recoveries from failures and recent room events.
     """
-    legend = [[("token: grows at each start; the highest wins", "muted")]]
-    inner = paint_panel(frame, box, "Moves", subtitle="and recoveries", legend=legend)
+    inner = paint_panel(frame, box, "Moves", subtitle="and recoveries")
     recoveries = [
         recovery for recovery in scene.view.rooms.recoveries
         if recovery.began <= scene.now and (recovery.times or recovery.basis != "believed dead")
@@ -224,7 +228,8 @@ def paint_moves_panel(frame: Frame, scene: Scene, box: Box) -> None:
 
     def recent_facts() -> list[Fact]:
         facts = (fact for room in by_name.values() for fact in room.trail)
-        return nlargest(_EVENTS_MAX, facts, key=lambda fact: fact.at)[::-1]
+        moves = (fact for fact in facts if not isinstance(fact.payload, NameClaimed | NameFenced))
+        return nlargest(_EVENTS_MAX, moves, key=lambda fact: fact.at)[::-1]
 
     _paint_lines(
         frame, rest, _event_lines(scene, _RECENT_FACTS.get(by_name, "", recent_facts), rest)
@@ -259,7 +264,7 @@ def _format_recovery(scene: Scene, recovery: RoomsRecovery, width: int) -> Style
     if restarted >= recovery.rooms:
         line += [(f"'s {rooms}", ""), (f" restarted within {duration(recovery.worst_us)}", "good")]
     elif recovery.basis == "believed dead":
-        line.append((f" declared dead: {restarted:,} of {rooms} restarted", "muted"))
+        line.append((f" was unreachable: {restarted:,} of {rooms} restarted", "muted"))
     else:
         role = "warn" if is_recovering(scene.view, scene.now, recovery) else "muted"
         line.append((f"'s {rooms}: {restarted:,} restarted", role))

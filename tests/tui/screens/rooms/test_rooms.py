@@ -30,6 +30,7 @@ from tests.tui.rooms_story import (
     twins,
     view_at,
 )
+from tests.tui.screens.overview.simulated import SimulatedCluster
 from tui.dashboard.selection import Selection, apply_click, apply_shortcut
 from tui.draw.frame import ROOM, Frame, style_by_id
 from tui.fold.fold import fold
@@ -209,7 +210,7 @@ def test_selected_room_shows_its_node_token_and_recent_events() -> None:
     assert "token 2" in shown
     assert "partition" in shown
     assert "took over room-6" in shown
-    assert "claimed room-6 with token 2, above n4's 1" in shown
+    assert shown.count("claimed room-6 with token 2") == 1, "only the room's own panel has tokens"
 
 
 @pytest.mark.wording
@@ -342,3 +343,28 @@ def test_unknown_start_time_is_not_drawn_as_a_duration(state: str, has_instance:
             screen = text(paint(replace(calm, view=view, room=selected), *size))
             assert room.name in screen
             assert duration(calm.now) not in screen
+
+
+@pytest.mark.parametrize("size", SIZES)
+def test_a_wall_divides_the_instances_of_each_duplicate(size: tuple[int, int]) -> None:
+    cluster = SimulatedCluster(rooms=12, answers_per_s=4).run(3, "split n2,n4", 6)
+    frame = paint(cluster.scene, *size)
+    (wall,) = (
+        y for y, line in enumerate(frame.lines()) if "━━━" in line and y > 2 and line[0] == "│"
+    )
+    bottom = next(y for y, line in enumerate(frame.lines()) if line.startswith("╰"))
+    tiles = [hit for hit in frame.hits if str(hit.target).startswith(ROOM) and hit.y < bottom]
+    drawn = [{hit.target for hit in tiles if (hit.y < wall) == above} for above in (True, False)]
+    hosts = cluster.session.simulation.world.hosts
+    running = [
+        {ROOM + room for name in side for room in hosts[name].node.rooms.running_processes}
+        for side in (("n1", "n3", "n5"), ("n2", "n4"))
+    ]
+    assert running[0] & running[1]
+    assert drawn in (running, running[::-1])
+
+
+@pytest.mark.parametrize("size", SIZES)
+@pytest.mark.wording
+def test_the_tab_says_what_a_room_is(size: tuple[int, int]) -> None:
+    assert "A room is a named process" in text(paint(scene("calm"), *size))
