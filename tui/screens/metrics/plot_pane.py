@@ -4,12 +4,13 @@
     │ 100 ms│          │                                │
     │       │     ⡠⠤⣀  │                     p99 8.2 ms │
     │   1 ms│⠤⠤⠤⠒⠉  ⠉⠒⠒⠤⠤⠤⠤⠤⠤⠤⠤⠤⠤⠤⠤⠤⠤⠤⠤⠤⠤⠤⠤⠤ p50 2.1 ms │
-    │       ───────────✕──◐─────────────────            │
+    │       ───────────✕ n4 killed ─────────            │
     │        14:21:07               14:22:07            │
     ╰───────────────────────────────────────────────────╯
 
 Each curve is labelled at its end, so the chart is readable without colour. A fault or its repair is
-a vertical line through the chart. Other timeline marks appear only on the time axis.
+a vertical line through the chart, with a label on the time axis. In a stack of charts, only the lowest
+one has that axis.
 """
 
 from __future__ import annotations
@@ -19,16 +20,17 @@ from collections.abc import Callable
 from functools import lru_cache
 from importlib import import_module
 from importlib.util import find_spec
+from itertools import pairwise
 from math import ceil
 from typing import Final, Literal, NamedTuple
 
 from msgspec import Struct
 
 from tui.draw.axis import ValueAxis
-from tui.draw.frame import DotRaster, Frame, style_by_id
-from tui.draw.panel import Box, dim_legend_entries, fit, paint_panel
+from tui.draw.frame import CellStyle, DotRaster, Frame, intern_style
+from tui.draw.panel import Box, dim_legend_entries, first_fitting, fit, paint_panel
 from tui.draw.sparkline import vertical_bar_glyphs
-from tui.glyphs import SETS, Glyphs, GlyphSet
+from tui.glyphs import SETS, GlyphSet
 from tui.scene import Scene, format_clock
 from tui.screens.panels.wrapping import wrap
 from tui.view.model import TimelineMark
@@ -196,11 +198,13 @@ def _parse_plotext_output(text: str, width: int, height: int) -> tuple[CurveSegm
 
 SCALE: Final = 1_000.0
 """The height of the canvas in plotext's units. It is large because plotext rounds its limits."""
-LEFT: Final = 7
-RIGHT: Final = 15
+LEFT: Final = 11
+RIGHT: Final = 18
 RIGHT_SMALL: Final = 8
-LEAST: Final = (24, 4)
-_LANES_NOTE: Final = "peak on the left, latest on the right"
+LEAST: Final = (28, 1)
+"""The smallest width of a panel's content, and the smallest height of its curves."""
+AXIS_ROWS: Final = 2
+TROUBLE_ROLES: Final = ("warn", "bad")
 
 
 class PlotLine(Struct, frozen=True):
@@ -244,11 +248,11 @@ class PlotPane(Struct, frozen=True):
     minimal: str = ""
     """A shorter form of `shortest` for the list of charts. Empty if there is none."""
     has_lanes: bool = False
-    """Whether each curve gets its own rows, if the chart is high enough. Unless the axis is
-    logarithmic, each curve then has its own scale too.
-    """
+    """Whether each curve gets its own rows, if the chart is high enough."""
     captions: tuple[Caption, ...] = ()
     """The captions, most important first. Those that have no room are left out."""
+    lanes_share_scale: bool = True
+    has_time_axis: bool = True
 
     @property
     def has_values(self) -> bool:
@@ -260,33 +264,36 @@ def plot_area_width(panel_width: int) -> int:
     return max(2, panel_width - 4 - LEFT - (RIGHT if panel_width >= 54 else RIGHT_SMALL))
 
 
-def _plot_height(panel: Box) -> int:
+def _plot_height(pane: PlotPane, panel: Box) -> int:
     """Return the number of rows left for the curves after the border, the time axis and its labels."""
-    return panel.height - 4
+    return panel.height - 2 - AXIS_ROWS * pane.has_time_axis
 
 
 def paint_pane(frame: Frame, scene: Scene, pane: PlotPane, box: Box) -> None:
     """Draw a chart. A box that is too small for the curves shows only the panel."""
-    note = pane.note or (_LANES_NOTE if _can_stack_curves(pane, _plot_height(box)) else "")
     status = (pane.shortest or pane.brief,) if box.width < 90 else (pane.brief, pane.shortest)
+    if _can_stack_curves(pane, _plot_height(pane, box)):
+        status = ()  # Each lane ends with its own figure.
     inner = paint_panel(
         frame,
         box,
         pane.title,
         subtitle=pane.subtitle,
         status=status,
-        legend=dim_legend_entries(note),
+        legend=dim_legend_entries(pane.note),
     )
-    if inner.width < LEAST[0] or inner.height < LEAST[1]:
+    if inner.width < LEAST[0] or _plot_height(pane, box) < LEAST[1]:
         return
     if not pane.has_values:
         frame.write_lines(inner.x, inner.y, wrap(pane.empty, inner.width)[: inner.height], "muted")
         return
-    area = Box(inner.x + LEFT, inner.y, plot_area_width(box.width), _plot_height(box))
+    area = Box(inner.x + LEFT, inner.y, plot_area_width(box.width), _plot_height(pane, box))
     _paint_axes(frame, scene, pane, area)
     if _can_stack_curves(pane, area.height):
         _paint_stacked_curves(frame, scene, pane, area, inner.right + 1)
+        _paint_faults(frame, scene, pane, area, inner.right + 1)
         return
+    _paint_faults(frame, scene, pane, area, inner.right + 1)
     for row, column, text, curve in render_pane_curves(pane, scene.glyphs, box):
         frame.text(area.x + column, area.y + row, text, pane.lines[curve].role)
     _paint_curve_labels(frame, scene, pane, area, inner.right + 1)
@@ -312,24 +319,35 @@ def _paint_stacked_curves(
 ) -> None:
     """Draw each curve as bars in its own rows, between its peak value and its label."""
     pitch = area.height // len(pane.lines)
-    for index, line in enumerate(reversed(pane.lines)):
-        base, peaks = area.bottom - 1 - index * pitch, max_per_column(line.values, area.width)
-        top = max(filter(None, peaks), default=0.0)
-        highest = base
-        for x, value in enumerate(peaks, area.x):
-            if value is not None:
-                height = (
-                    pane.axis.height_fraction(value) if pane.axis.decades else value / (top or 1)
-                )
-                height *= 1 - 0.125 / pitch  # Lanes must not touch.
-                # A bar that covers the line of a fault takes its colour.
-                role = line.role if frame.is_blank(x, base) else style_by_id(frame.inks[base][x]).fg
-                for up, char in enumerate(vertical_bar_glyphs(height, pitch, scene.glyphs)):
-                    frame.text(x, base - up, char, role)
-                    highest = min(highest, base - up)
-        peak = pane.number(float(f"{top:.2g}") if pane.axis.decades else top)
-        frame.text_right(area.x - 1, highest, fit(peak.replace(".0 ", " "), LEFT), line.role)
+    peaks = [max(filter(None, line.values), default=0.0) for line in pane.lines]
+    for index, (line, peak) in enumerate(zip(pane.lines, peaks, strict=True)):
+        top = area.bottom - (len(pane.lines) - index) * pitch
+        scale = max(peaks) if pane.lanes_share_scale else peak
+        frame.paste(
+            _render_lane(line.values, line.role, scale, (area.width, pitch), scene.glyphs),
+            area.x,
+            top,
+        )
+        text = pane.number(float(f"{peak:.2g}") if pane.axis.decades else peak).replace(".0 ", " ")
+        base = top + pitch - 1
+        frame.text_right(area.x - 1, base, first_fitting((f"max {text}", text), LEFT - 1), "muted")
         _paint_label(frame, area.right + 1, base, line.word, line, label_end_x)
+
+
+@lru_cache(maxsize=CACHED_MAX)
+def _render_lane(
+    values: Values, role: str, scale: float, size: tuple[int, int], glyphs: GlyphSet
+) -> Frame:
+    """Render one curve as bars. A zero never has the colour of trouble."""
+    width, rows = size
+    lane, ink = Frame(width, rows), intern_style(CellStyle(role))
+    zero_ink = intern_style(CellStyle("muted")) if role in TROUBLE_ROLES else ink
+    per_unit = (1 - 0.125 / rows) / (scale or 1)  # Lanes must not touch.
+    for x, value in enumerate(max_per_column(values, width)):
+        if value is not None:
+            for up, char in enumerate(vertical_bar_glyphs(value * per_unit, rows, glyphs), 1):
+                lane.chars[-up][x], lane.inks[-up][x] = char, ink if value else zero_ink
+    return lane
 
 
 def _paint_captions(frame: Frame, pane: PlotPane, area: Box) -> None:
@@ -346,7 +364,7 @@ def _paint_captions(frame: Frame, pane: PlotPane, area: Box) -> None:
 
 def render_pane_curves(pane: PlotPane, glyphs: GlyphSet, box: Box) -> tuple[CurveSegment, ...]:
     """Render the curves of a chart. This is the expensive step, and its result is cached."""
-    if not pane.has_values or _can_stack_curves(pane, _plot_height(box)):
+    if not pane.has_values or _can_stack_curves(pane, _plot_height(pane, box)):
         return ()
     heights = tuple(
         tuple(
@@ -356,12 +374,12 @@ def render_pane_curves(pane: PlotPane, glyphs: GlyphSet, box: Box) -> tuple[Curv
         for line in pane.lines
     )
     return render_curves(
-        plot_area_width(box.width), _plot_height(box), SCALE, heights, pane.kind, glyphs
+        plot_area_width(box.width), _plot_height(pane, box), SCALE, heights, pane.kind, glyphs
     )
 
 
 def _paint_axes(frame: Frame, scene: Scene, pane: PlotPane, area: Box) -> None:
-    """Draw the axes, their ticks and the timeline marks."""
+    """Draw the axes and their ticks."""
     glyphs = SETS[scene.glyphs]
     x, y, across, rows = area
     frame.write_lines(x - 1, y, [glyphs.upright] * rows, "border")
@@ -371,35 +389,27 @@ def _paint_axes(frame: Frame, scene: Scene, pane: PlotPane, area: Box) -> None:
         if row not in taken:
             taken.add(row)
             frame.text_right(x - 1, y + row, pane.number(tick).replace(".0 ", " "), "muted")
-    frame.text(x - 1, y + rows, glyphs.line * (across + 1), "border")
-    _paint_time_labels(frame, scene, pane, area)
-    latest: dict[int, list[TimelineMark]] = {}
+    if pane.has_time_axis:
+        frame.text(x - 1, y + rows, glyphs.line * (across + 1), "border")
+        _paint_time_labels(frame, scene, pane, area)
+
+
+def _paint_faults(frame: Frame, scene: Scene, pane: PlotPane, area: Box, label_end_x: int) -> None:
+    """Draw each fault and repair as a vertical line. A bar on that line takes its colour."""
+    glyphs, latest = SETS[scene.glyphs], dict[int, TimelineMark]()
     for mark in scene.view.marks:
         back = pane.end - mark.at
-        if 0 <= back < pane.span_us and mark.at <= scene.now:
-            latest.setdefault(across - 1 - back * across // pane.span_us, []).append(mark)
-    for column, marks in latest.items():
-        _paint_event_markers(frame, glyphs, marks, Box(x + column, y, 1, rows))
-
-
-def _paint_event_markers(
-    frame: Frame, glyphs: Glyphs, marks: list[TimelineMark], column: Box
-) -> None:
-    """Draw the event markers for one column of a chart. The last event gets a symbol on the time
-    axis. The last fault or repair gets a vertical line.
-    """
-    upright = [mark for mark in marks if mark.kind in ("fault", "heal")]
-    if upright:
-        role = "dead" if upright[-1].kind == "fault" else "good"
-        frame.write_lines(column.x, column.y, [glyphs.upright] * column.height, role)
-    glyph, role = {
-        "fault": (glyphs.dead, "dead"),
-        "heal": (glyphs.joining, "good"),
-        "suspect": (glyphs.suspect, "suspect"),
-        "dead": (glyphs.dead, "dead"),
-        "back": (glyphs.alive, "alive"),
-    }[marks[-1].kind]
-    frame.text(column.x, column.bottom, glyph, role, bold=True)
+        if mark.kind in ("fault", "heal") and 0 <= back < pane.span_us and mark.at <= scene.now:
+            latest[area.right - 1 - back * area.width // pane.span_us] = mark
+    columns = sorted(latest)
+    for x, next_x in pairwise((*columns, label_end_x)):
+        is_fault = latest[x].kind == "fault"
+        symbol, role = (glyphs.dead, "dead") if is_fault else (glyphs.joining, "good")
+        for y in range(area.y, area.bottom):
+            frame.text(x, y, frame.chars[y][x].strip() or glyphs.upright, role)
+        if pane.has_time_axis:
+            label = first_fitting((f"{symbol} {latest[x].label} ", symbol), next_x - x)
+            frame.text(x, area.bottom, label, role, bold=True)
 
 
 def _paint_time_labels(frame: Frame, scene: Scene, pane: PlotPane, area: Box) -> None:

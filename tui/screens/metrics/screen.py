@@ -1,7 +1,7 @@
 """The Metrics tab: latency, throughput, traffic and membership convergence.
 
-A wide terminal shows the four charts in a grid. A selected chart, or a narrow terminal, shows one
-large chart above a list of all four. A very wide terminal keeps the list on the left. If the source
+A wide terminal stacks the four charts above one time axis. A selected chart, or a small terminal, shows one
+large chart above a list of all four. A very wide terminal adds other metrics on the left. If the source
 has no data for a chart, another metric takes its place, and the panel's bottom border says why.
 """
 
@@ -23,10 +23,12 @@ from tui.screens.chrome.painter import paint_chrome
 from tui.screens.events.screen import paint_events_panel
 from tui.screens.metrics.plot_contents import (
     CHARTS,
+    charts_on_one_axis,
     secondary_charts,
     write_and_read_latency_charts,
 )
 from tui.screens.metrics.plot_pane import (
+    AXIS_ROWS,
     PlotPane,
     max_per_column,
     paint_pane,
@@ -40,9 +42,10 @@ from tui.screens.panels.wrapping import wrap
 from tui.status.details.metrics import PLOT_TARGET_PREFIX, PLOTS, PlotName
 
 WIDE: Final = 100
-"""Terminal width in columns from which two charts fit side by side."""
-TALL: Final = 20
-"""Rows from which two charts fit above each other."""
+"""Terminal width in columns from which all charts are shown, or two side by side."""
+TALL: Final = 24
+"""Rows from which the four charts fit above each other."""
+_STEM_ROWS_MIN: Final = 3
 BRIEF: Final = 24
 """Width in columns of a sparkline in the list below the chart."""
 _SIDEBAR_MIN_WIDTH: Final = 160
@@ -53,18 +56,24 @@ _SIDEBAR_ENTRY_ROWS: Final = 5
 class _Layout(NamedTuple):
     charts: Box
     metric_list: Box | None
-    is_grid: bool
+    is_stack: bool
+
+
+class _PlacedChart(NamedTuple):
+    name: PlotName
+    chart: PlotPane
+    box: Box
 
 
 def _choose_layout(scene: Scene, width: int, height: int) -> _Layout:
     body = body_box(width, height)
-    is_grid = not scene.plot and width >= WIDE and body.height >= TALL
-    if width >= _SIDEBAR_MIN_WIDTH and body.height >= TALL + 2:
+    is_stack = not scene.plot and width >= WIDE and body.height >= TALL
+    if width >= _SIDEBAR_MIN_WIDTH and body.height >= TALL:
         sidebar, charts = body.split_left(_SIDEBAR_WIDTH)
-        return _Layout(charts, sidebar, is_grid)
-    if is_grid or body.height < 15:
-        return _Layout(body, None, is_grid)
-    return _Layout(*body.split_bottom(len(PLOTS) + 2), is_grid=False)
+        return _Layout(charts, sidebar, is_stack)
+    if is_stack or body.height < 15:
+        return _Layout(body, None, is_stack)
+    return _Layout(*body.split_bottom(len(PLOTS) + 2), is_stack=False)
 
 
 def paint(scene: Scene, width: int, height: int) -> Frame:
@@ -87,7 +96,7 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
                 frame.text(x, box.bottom - 1, "─" * (box.right - 1 - x), "border")
             continue
         paint_pane(frame, scene, chart, box)
-        if layout.is_grid:
+        if layout.is_stack:
             frame.add_hitbox(*box, PLOT_TARGET_PREFIX + name)
     if layout.metric_list is not None:
         paint_list = _paint_sidebar if layout.charts.x else _paint_metric_list
@@ -107,38 +116,67 @@ def _fallback_panel_painters(scene: Scene) -> Iterator[Callable[[Frame, Scene, B
 
 
 def prerender_charts(scene: Scene, width: int, height: int) -> None:
-    """Render the curves of the grid in idle time, so that the next frame finds them in the cache."""
+    """Compute the stack in idle time, so that the next frame finds its curves in the caches."""
     layout = _choose_layout(scene, width, height)
-    if layout.is_grid:
+    if layout.is_stack:
         for _, chart, box in _lay_out_charts(scene, layout):
             render_pane_curves(chart, scene.glyphs, box)
 
 
-def _lay_out_charts(scene: Scene, layout: _Layout) -> Iterator[tuple[PlotName, PlotPane, Box]]:
-    area = layout.charts
-    if layout.is_grid:
-        rows = area.split_top(area.height // 2)
-        boxes = [box for row in rows for box in row.split_left(row.width // 2)]
-        cells = list(zip(PLOTS, boxes, strict=True))
-    else:
-        cells = [(_selected_plot_name(scene), area)]
-        if cells[0][0] == "latency" and area.width >= WIDE:
-            halves = (
-                area.split_top(area.height // 2) if area.x else area.split_left(area.width // 2)
-            )
-            charts = write_and_read_latency_charts(scene, plot_area_width(halves[0].width))
-            if all(chart.has_values for chart in charts):
-                yield from (("latency", *pair) for pair in zip(charts, halves, strict=True))
-                return
-    substituted = 0
-    for place, (name, box) in enumerate(cells):
-        chart = CHARTS[name](scene, plot_area_width(box.width), place)
-        if not chart.has_values:
-            others = secondary_charts(scene, plot_area_width(box.width), place)
-            if other := next(islice(others, substituted, None), None):
-                chart = replace(other, note=chart.empty)
-                substituted += 1
-        yield name, chart, box
+def _lay_out_charts(scene: Scene, layout: _Layout) -> list[_PlacedChart]:
+    area, columns = layout.charts, plot_area_width(layout.charts.width)
+    name = _selected_plot_name(scene)
+    if not layout.is_stack and name == "latency" and area.width >= WIDE:
+        halves = area.split_top(area.height // 2) if area.x else area.split_left(area.width // 2)
+        pair = write_and_read_latency_charts(scene, plot_area_width(halves[0].width))
+        if all(chart.has_values for chart in pair):
+            return [_PlacedChart(name, *each) for each in zip(pair, halves, strict=True)]
+    charts = (
+        charts_on_one_axis(scene, columns)
+        if layout.is_stack
+        else {name: CHARTS[name](scene, columns)}
+    )
+    others = secondary_charts(scene, columns)
+    for name, chart in charts.items():
+        if not chart.has_values and (other := next(others, None)):
+            charts[name] = replace(other, note=chart.empty)
+    if layout.is_stack:
+        return _stack_charts(charts, area)
+    return [_PlacedChart(name, charts[name], area)]
+
+
+def _stack_charts(charts: dict[PlotName, PlotPane], area: Box) -> list[_PlacedChart]:
+    """Stack the charts that have values. The other charts follow, two in a row."""
+    drawn = {name: chart for name, chart in charts.items() if chart.has_values}
+    empty = [name for name in charts if name not in drawn]
+    fixed = 2 * len(drawn) + AXIS_ROWS
+    rows = _divide_rows(list(drawn.values()), area.height * len(drawn) // len(charts) - fixed)
+    placed: list[_PlacedChart] = []
+    for (name, chart), count in zip(drawn.items(), rows, strict=True):
+        is_last = len(placed) == len(drawn) - 1
+        box, area = area.split_top(count + 2 + AXIS_ROWS * is_last)
+        placed.append(_PlacedChart(name, replace(chart, has_time_axis=is_last), box))
+    pairs = [empty[start : start + 2] for start in range(0, len(empty), 2)]
+    for done, names in enumerate(pairs):
+        row, area = area.split_top(area.height // (len(pairs) - done))
+        boxes = row.split_left(row.width // len(names))
+        placed += [
+            _PlacedChart(name, charts[name], box) for name, box in zip(names, boxes, strict=False)
+        ]
+    return placed
+
+
+def _divide_rows(charts: list[PlotPane], available: int) -> list[int]:
+    """Return the rows of each chart. The lanes of a chart grow together, and stems take the rest."""
+    rows = [len(chart.lines) if chart.has_lanes else _STEM_ROWS_MIN for chart in charts]
+    steps = [len(chart.lines) if chart.has_lanes else 1 for chart in charts]
+    while steps and sum(rows) + min(steps) <= available:
+        for index, step in enumerate(steps):
+            if sum(rows) + step <= available:
+                rows[index] += step
+    if rows:
+        rows[-1] += max(0, available - sum(rows))
+    return rows
 
 
 def _selected_plot_name(scene: Scene) -> PlotName:
@@ -173,7 +211,7 @@ def _paint_metric_list(frame: Frame, scene: Scene, box: Box, chart_width: int) -
     inner = paint_panel(frame, box, "Metrics")
     spark_width = BRIEF if inner.width >= 70 else 0
     for y, name in enumerate(PLOTS, inner.y):
-        chart = CHARTS[name](scene, chart_width, 0)
+        chart = CHARTS[name](scene, chart_width)
         _paint_title(
             frame, scene, inner.x, y, chart.title, selected=name == _selected_plot_name(scene)
         )
@@ -191,15 +229,18 @@ def _paint_metric_list(frame: Frame, scene: Scene, box: Box, chart_width: int) -
 
 
 def _paint_sidebar(frame: Frame, scene: Scene, box: Box, chart_width: int) -> None:
-    """Draw the selectable metrics, and below them as many other metrics as fit."""
-    spare = (box.height - 4) // _SIDEBAR_ENTRY_ROWS - len(PLOTS)
+    """Draw as many other metrics as fit. A list of the selectable metrics comes first, unless the
+    stack of charts shows them.
+    """
+    listed = PLOTS if scene.plot else ()
+    spare = (box.height - 4) // _SIDEBAR_ENTRY_ROWS - len(listed)
     others = list(islice(secondary_charts(scene, box.width - 4), max(0, spare)))
-    step = (box.height - (4 if others else 2)) // (len(PLOTS) + len(others))
-    upper, lower = box.split_top(len(PLOTS) * step + 2 if others else box.height)
+    step = min(2 * _SIDEBAR_ENTRY_ROWS, (box.height - 4) // max(1, len(listed) + len(others)))
+    upper, lower = box.split_top((len(listed) * step + 2) * bool(listed) if others else box.height)
     inner = paint_panel(frame, upper, "Metrics")
-    for place, name in enumerate(PLOTS):
+    for place, name in enumerate(listed):
         entry = Box(inner.x, inner.y + place * step, inner.width, step)
-        chart = CHARTS[name](scene, chart_width, 0 if scene.plot else place)
+        chart = CHARTS[name](scene, chart_width)
         _paint_sidebar_entry(frame, scene, chart, entry, selected=name == scene.plot)
         frame.add_hitbox(*entry, PLOT_TARGET_PREFIX + name)
     if others:

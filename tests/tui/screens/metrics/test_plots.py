@@ -37,6 +37,7 @@ from tui.glyphs import GlyphSet, ascii_only
 from tui.scene import Scene
 from tui.screens.metrics.plot_contents import CHARTS
 from tui.screens.metrics.plot_pane import (
+    LEFT,
     CurveSegment,
     PlotKind,
     paint_pane,
@@ -184,7 +185,7 @@ def test_curve_label_matches_the_value_in_its_table_row(size: tuple[int, int]) -
     text = "\n".join(paint(replace(scene_at(RECOVERED), plot="latency"), *size).lines())
     found: list[str] = re.findall(r"p99 ([0-9.]+ ms)", text)
     assert len(found) >= 2
-    assert found[0] == found[-1]
+    assert found[0] == re.findall(r"write p99 ([0-9.]+ ms)", text)[-1]
 
 
 def test_curves_stay_unchanged_until_the_next_slot_completes() -> None:
@@ -300,30 +301,63 @@ def test_axes_have_round_ticks_and_cover_every_value(values: list[float]) -> Non
     assert linear_axis(values).high >= max(values) * 0.998
 
 
-def test_faults_are_vertical_lines_in_every_time_plot() -> None:
-    frame = paint(scene_at(RECOVERED), 120, 36)
-    for upper in (3, 19):
-        for left in (11, 71):
-            upright = [
-                (x, y)
-                for y in range(upper, upper + 12)
-                for x in range(left, left + 36)
-                if style_by_id(frame.inks[y][x]).fg in ("dead", "good")
-            ]
-            assert {y for _, y in upright} >= set(range(upper, upper + 3))
+def roles_by_column(frame: Frame) -> list[set[tuple[int, str]]]:
+    """Return the columns and colour roles that each chart uses."""
+    return [
+        {
+            (x, style_by_id(frame.inks[y][x]).fg)
+            for y in range(hit.y + 1, hit.y + hit.height - 1)
+            for x in range(hit.x, hit.x + hit.width)
+        }
+        for hit in frame.hits
+        if str(hit.target).startswith(PLOT_TARGET_PREFIX)
+    ]
+
+
+@pytest.mark.parametrize("size", [(120, 36), (100, 30), (200, 55)])
+def test_all_charts_share_one_time_axis(size: tuple[int, int]) -> None:
+    frame = paint(scene_at(RECOVERED), *size)
+    charts = roles_by_column(frame)
+    assert len(charts) == len(PLOTS)
+    assert len({min(x for x, role in chart if role == "dead") for chart in charts}) == 1
+    assert sum(bool(re.search(r"\d\d:\d\d:\d\d", line)) for line in frame.lines()[2:-2]) == 1
+
+
+@pytest.mark.parametrize("plot", [None, *PLOTS])
+def test_a_healthy_cluster_has_no_red_or_amber_series(plot: PlotName | None) -> None:
+    frame = paint(replace(scene_at(QUIET), plot=plot), 200, 55)
+    roles = {style_by_id(ink).fg for row in frame.inks[2:-2] for ink in row}
+    assert roles <= {
+        "",
+        "accent",
+        "good",
+        "gossip",
+        "muted",
+        "faint",
+        "border",
+        "title",
+        "badge",
+        "selection",
+    }
+
+
+@pytest.mark.parametrize("size", [(120, 36), (80, 24)])
+@pytest.mark.wording
+def test_failures_are_said_to_count_after_retries(size: tuple[int, int]) -> None:
+    assert "after retries" in "\n".join(paint(scene_at(DEAD), *size).lines())
 
 
 @pytest.mark.parametrize("seconds", [3, 6, 12])
 def test_curves_use_the_full_width_from_the_first_seconds(seconds: int) -> None:
     scene, box = scene_at(START + seconds * SECOND), Box(0, 0, 60, 16)
-    chart = CHARTS["traffic"](scene, plot_area_width(box.width), 0)
+    chart = CHARTS["traffic"](scene, plot_area_width(box.width))
     lanes = Frame(box.width, box.height)
     paint_pane(lanes, scene, chart, box)
     rows = [
         row for row in lanes.lines() if any(f" {line.word} " in row[40:] for line in chart.lines)
     ]
     assert len(rows) == len(chart.lines)
-    assert all(" " not in row[9 : 9 + plot_area_width(box.width)] for row in rows)
+    assert all(" " not in row[2 + LEFT :][: plot_area_width(box.width)] for row in rows)
     used = {
         text.column + n
         for text in render_pane_curves(replace(chart, has_lanes=False), "braille", box)
@@ -340,8 +374,8 @@ def test_the_memory_curve_is_the_sum_of_all_nodes() -> None:
     assert curve.latest_value == pytest.approx(total, rel=0.05)
 
 
-def test_a_wide_terminal_lists_the_metrics_on_the_left() -> None:
-    frame = paint(scene_at(DEAD), 200, 55)
+def test_a_wide_terminal_lists_the_metrics_beside_an_enlarged_chart() -> None:
+    frame = paint(replace(scene_at(DEAD), plot="traffic"), 200, 55)
     assert {frame.target_at(5, y) for y in range(2, 53)} >= {
         PLOT_TARGET_PREFIX + name for name in PLOTS
     }
@@ -369,10 +403,8 @@ def test_keys_and_clicks_select_and_deselect_a_plot() -> None:
 
 def test_every_plot_is_a_click_target() -> None:
     frame = paint(scene_at(DEAD), 120, 36)
-    assert frame.target_at(20, 8) == f"{PLOT_TARGET_PREFIX}latency"
-    assert frame.target_at(90, 8) == f"{PLOT_TARGET_PREFIX}answers"
-    assert frame.target_at(20, 25) == f"{PLOT_TARGET_PREFIX}traffic"
-    assert frame.target_at(90, 25) == f"{PLOT_TARGET_PREFIX}agreement"
+    targets = dict.fromkeys(frame.target_at(60, y) for y in range(2, 34))
+    assert list(targets) == [PLOT_TARGET_PREFIX + name for name in PLOTS]
 
 
 @pytest.mark.parametrize("kind", ["line", "stem"])
