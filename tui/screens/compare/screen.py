@@ -1,7 +1,8 @@
 """The Compare tab: five architectures under the same fault schedule.
 
 The Availability panel has one strip per architecture on a common time axis. A strip's height is the
-share of operations that succeeded. The Results panel lists the measurements of each run. Simulated
+share of operations that succeeded. The Results panel gives each run one conclusion, and its
+measurements if there is room. Simulated
 clusters produce the results, so the live cluster is not affected.
 """
 
@@ -31,11 +32,20 @@ from tui.draw.outcome_strip import (
     paint_fault_markers,
     strip_of_buckets,
 )
-from tui.draw.panel import Box, TextVariants, first_fitting, fit, paint_badge, paint_panel
+from tui.draw.panel import (
+    Box,
+    TextVariants,
+    dim_legend_entries,
+    first_fitting,
+    fit,
+    paint_badge,
+    paint_panel,
+)
 from tui.glyphs import SETS
 from tui.scene import CompareState, Scene
 from tui.screens.chrome.layout import body_box
 from tui.screens.chrome.painter import paint_chrome
+from tui.screens.compare.conclusion import conclusion_of
 from tui.screens.glossary import find_glossary_terms
 from tui.screens.glossary.entry import definition_text
 from tui.screens.panels.wrapping import wrap
@@ -68,7 +78,16 @@ _STRIP_LEGEND: Final[dict[Outcome, str]] = {
     "lost": "lost writes",
 }
 _TABLE_WIDTH: Final = NAME + sum(HEAD.values())
-_VERDICT_MIN_WIDTH: Final = 70
+_DESIGNS: Final[dict[ArchitectureName, str]] = {
+    "single": "one server",
+    "primary": "a master with workers",
+    "failover": "a master with standbys",
+    "majority": "an elected master",
+    "masterless": "equal nodes",
+}
+_DESIGN_WIDTH: Final = max(map(len, _DESIGNS.values()))
+_ONE_LINE_WIDTH: Final = 80
+"""Columns from which the shortest wording of every conclusion fits in one line."""
 _SIDEBAR_MIN_WIDTH: Final = 160
 _SIDEBAR_WIDTH: Final = 48
 _COUNT: Final = len(ARCHITECTURES)
@@ -104,10 +123,8 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
             _paint_metric_definitions(frame, scene, measures)
         _paint_architectures(frame, scene, body, show_hint=True)
         return frame
-    row_height = 1 if body.height < 26 else 2 if body.height < 42 else 3
-    if row_height == 2 and body.height >= 27 and _result_entry_height(comparison, body.width) > 2:
-        row_height = 3
-    result_rows = 3 + _COUNT * row_height if body.height >= 16 else 0
+    row_height = 1 if body.height < 23 else 2 if body.height < 36 else 3
+    result_rows = 2 + (row_height > 1) + _COUNT * row_height if body.height >= 16 else 0
     strips, results = body.split_bottom(result_rows)
     _paint_availability(frame, scene, strips, comparison, ARCHITECTURES)
     _paint_results(frame, scene, results, comparison, row_height)
@@ -122,7 +139,7 @@ def render_comparison(comparison: Comparison, scene: Scene, width: int) -> Frame
     scene = replace(scene, compare=state, exported=True)
     about = wrap(comparison.about, width - 4)
     mark_rows = len(_fault_event_lines(scene, comparison, width - 4))
-    row_height = _result_entry_height(comparison, width)
+    row_height = 2 if width >= _ONE_LINE_WIDTH else 4
     names = [row.architecture for row in comparison.rows]
     heights = len(about) + 2, 4 + mark_rows + 2 * len(names), 3 + row_height * len(names)
     frame = Frame(width, sum(heights))
@@ -341,7 +358,7 @@ def result_cells(row: ArchitectureResult) -> list[StyledSpan]:
     """Return the text and the colour role of each measurement, in the column order of `HEAD`."""
     measures = row.measures
     share = measures.total.success_rate
-    lost = f"{measures.lost_count:,}/{measures.acknowledged:,}"
+    lost = f"{measures.lost_count:,} of {measures.acknowledged:,}"
     both = measures.dual_master_us
     return [
         (
@@ -351,23 +368,9 @@ def result_cells(row: ArchitectureResult) -> list[StyledSpan]:
         (format_duration(measures.longest_outage.duration_us), ""),
         (lost, "bad" if measures.lost_count else ""),
         (f"{measures.stale_count:,}", "warn" if measures.stale_count else ""),
-        (format_duration(both) if row.reigns else "–", "bad" if both else ""),
-        (
-            format_percent(row.moved_replicas_fraction, 1),
-            "warn" if row.moved_replicas_fraction > 0.5 else "",
-        ),
+        (format_duration(both) if both else "never" if row.reigns else "–", "bad" if both else ""),
+        (f"{row.moved.replicas_moved:,}", "warn" if row.moved_replicas_fraction > 0.5 else ""),
     ]
-
-
-def _result_entry_height(comparison: Comparison, panel_width: int) -> int:
-    """Return the height, in rows, of one architecture's entry in the results table. The height fits
-    the measurements and the longest written conclusion.
-    """
-    beside = panel_width - 4 - _TABLE_WIDTH - 3
-    width, above = (beside, 0) if beside >= _VERDICT_MIN_WIDTH else (panel_width - 4 - NAME, 1)
-    return above + max(
-        (len(wrap(row.verdict, max(2, width))) for row in comparison.rows), default=1
-    )
 
 
 def _paint_results(
@@ -378,32 +381,36 @@ def _paint_results(
     status = f"{SETS[scene.glyphs].yes} no acknowledged write lost" if complete else ""
     if losing:
         status = f"{SETS[scene.glyphs].no} {', '.join(losing)} lost writes"
-    legend: list[StyledText] = [
-        [("lost writes: lost/acknowledged", "muted")],
-        [("moved: replicas, counted at every move", "muted")],
-        [("clients don't retry", "muted")],
-    ]
+    notes = ["outage: longest time without a success", "moved: replicas that changed nodes"]
+    legend = dim_legend_entries("clients don't retry", *notes * (row_height > 1))
     role = "bad" if losing else "good"
     inner = paint_panel(frame, box, "Results", status=(status,), status_role=role, legend=legend)
     if not inner.height:
         return
-    spare = inner.width - _TABLE_WIDTH
-    padding = max(0, spare // len(HEAD)) if spare - 3 < _VERDICT_MIN_WIDTH else 0
-    edges: dict[str, int] = {}
-    x = inner.x + NAME
-    for heading, width in HEAD.items():
-        x += width + padding
-        if x <= inner.right:
-            edges[heading] = x
-            frame.text_right(x, inner.y, heading, "muted")
-    beside = inner.right - x - 3 >= _VERDICT_MIN_WIDTH
-    verdict_x, skipped = (x + 3, 0) if beside else (inner.x + NAME, 1)
+    edges = _paint_table_header(frame, inner) if row_height > 1 else []
     for index, result in enumerate(comparison.rows):
-        y = inner.y + 1 + index * row_height
+        y = inner.y + bool(edges) + index * row_height
         frame.text(inner.x, y, result.architecture, "title", bold=True)
-        for edge, (text, role) in zip(edges.values(), result_cells(result), strict=False):
-            frame.text_right(edge, y, text, role, bold=role == "bad")
-        if row_height > skipped:
-            width = max(2, inner.right - verdict_x)
-            lines = wrap(result.verdict, width, max_lines=row_height - skipped, placeholder="…")
-            frame.write_lines(verdict_x, y + skipped, lines, "muted")
+        if edges and inner.width >= _TABLE_WIDTH + _DESIGN_WIDTH:
+            frame.text(inner.x + NAME, y, _DESIGNS[result.architecture], "muted")
+        for edge, (text, role) in zip(edges, result_cells(result), strict=False):
+            frame.text_right(edge, y, text, role or "muted")
+        texts, role = conclusion_of(result, comparison.schedule)
+        room = max(2, inner.width - NAME)
+        lines = wrap(
+            first_fitting(texts, room) or texts[-1], room, max_lines=max(1, row_height - 1)
+        )
+        frame.write_lines(inner.x + NAME, y + (row_height > 1), lines, role)
+
+
+def _paint_table_header(frame: Frame, box: Box) -> list[int]:
+    """Draw the headings that fit, and return the right edge of each."""
+    spare = box.width - _TABLE_WIDTH
+    indent = _DESIGN_WIDTH if spare >= _DESIGN_WIDTH else 0
+    x, edges = box.x + NAME + indent, list[int]()
+    for heading, width in HEAD.items():
+        x += width + max(0, (spare - indent) // len(HEAD))
+        if x <= box.right:
+            edges.append(x)
+            frame.text_right(x, box.y, heading, "muted")
+    return edges

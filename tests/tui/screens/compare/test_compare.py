@@ -37,6 +37,7 @@ from tui.glyphs import ascii_only
 from tui.scene import CompareState, Scene
 from tui.screens.chrome.footer import build_footer_parts
 from tui.screens.chrome.layout import body_box
+from tui.screens.compare.conclusion import conclusion_of
 from tui.screens.compare.screen import paint, render_comparison, result_cells
 
 LASTING = 18 * SECOND
@@ -76,7 +77,7 @@ def row(name: ArchitectureName) -> ArchitectureResult:
     return ArchitectureResult(
         architecture=name,
         measures=measures,
-        during=OutcomeCounts(FAULT_US[0]),
+        during=OutcomeCounts(FAULT_US[0], DURING[name], 20 - DURING[name]),
         asked=(),
         moved=KeyMoves(replicas=192, replicas_moved=265 if name == "primary" else 0),
         discards=(),
@@ -155,7 +156,7 @@ def test_strips_share_one_time_axis_with_the_fault_marks() -> None:
     assert abs(top.index("▼") - first) <= 1
     assert abs(top.index("▲") - last) <= 1
     assert failover.index("▁") == first
-    assert any("failover" in line and "212/1,302" in line for line in lines)
+    assert any("failover" in line and "212 of 1,302" in line for line in lines)
 
 
 @pytest.mark.parametrize("size", [(80, 24), (120, 36), (200, 55)])
@@ -173,10 +174,31 @@ def test_every_schedule_is_clickable_and_no_text_is_cut(
 
 
 @pytest.mark.parametrize("width", [54, 118])
-def test_an_exported_comparison_contains_the_whole_verdict(width: int) -> None:
-    long = replace(row("failover"), verdict=" ".join(f"word{n}" for n in range(40)))
-    frame = render_comparison(replace(comparison(), rows=(long,)), scene_of(WHOLE), width)
-    assert set(long.verdict.split()) <= set(" ".join(frame.lines()).split())
+def test_an_exported_comparison_contains_every_conclusion(width: int) -> None:
+    words = " ".join(render_comparison(comparison(), scene_of(WHOLE), width).lines()).split()
+    shown = " ".join(word for word in words if word != "│")
+    for result in comparison().rows:
+        assert any(text in shown for text in conclusion_of(result, "split-2-3")[0])
+
+
+@pytest.mark.parametrize("size", [*SIZES, (200, 55)])
+def test_each_design_has_one_conclusion(size: tuple[int, int]) -> None:
+    lines = paint(scene_of(WHOLE), *size).lines()
+    for result in comparison().rows:
+        texts, _ = conclusion_of(result, "split-2-3")
+        assert sum(any(text in line for text in texts) for line in lines) == 1
+
+
+def test_only_a_design_without_any_problem_has_a_green_conclusion() -> None:
+    good = row("masterless")
+    problems = ({"stale_count": 1}, {"lost_count": 1}, {"unread": 1}, {"unexplained_count": 1})
+    results = [
+        good,
+        row("single"),
+        *(replace(good, measures=replace(good.measures, **each)) for each in problems),
+    ]
+    roles = [conclusion_of(result, "split-2-3")[1] for result in results]
+    assert roles == ["good", "warn", "warn", "bad", "bad", "bad"]
 
 
 def test_no_size_raises() -> None:
