@@ -10,7 +10,7 @@ from tui.draw.frame import Button, ClickRegion, Frame, GlossaryTermPosition, Scr
 from tui.names import Action, ScreenName
 from tui.recording.playback import Player
 from tui.screens.chrome.layout import body_box
-from tui.screens.recovery.stage_selection import drawn_stage_messages
+from tui.screens.recovery.stage_selection import drawn_stage_messages, with_story_of_drawn_stage
 from tui.status.details.key_detail import KEY_TARGET, truncate_key
 from tui.status.stories.story import TraceFilter
 
@@ -310,11 +310,16 @@ class LinkNavigator:
 
     def _open_messages_tab_for_stage(self) -> None:
         selection, (view, now) = self._state.selection, self._feed.shown_view_and_time()
-        link = drawn_stage_messages(Scene(view, now, selection.selected, stage=selection.stage))
+        scene = Scene(
+            view, now, selection.selected, stage=selection.stage, story_selection=selection.look
+        )
+        link = drawn_stage_messages(scene)
         if link is None:
             self._state.show_notice("This stage has no messages, because it hasn't happened.")
-        else:
-            self.follow_link(link)
+            return
+        self.follow_link(link)
+        trace = with_story_of_drawn_stage(scene, self._feed.shown_view_and_time()[0])
+        self._state.selection = replace(self._state.selection, look=trace)
 
     def _go_back(self) -> None:
         if not self._trail:

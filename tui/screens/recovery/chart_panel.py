@@ -28,7 +28,7 @@ def paint_chart_panel(
     recovery = find_recovery(scene, incident, recent_only=False)
     omitted = paint_chart(frame, scene, box.inset(2, 1), incident, stages, recovery)
     subtitle = "on one time axis" if incident is not None else ""
-    legend = _legend(scene, incident, stages, omitted)
+    legend = [*_omission_legend(omitted), *_legend(scene, incident, stages)]
     paint_panel(
         frame, box, "Stages", subtitle=subtitle, status=_status(scene, incident), legend=legend
     )
@@ -42,15 +42,15 @@ def paint_selectable_chart(
     stages: list[IncidentStage],
     drawn: int,
     reserved_rows: int,
-) -> list[StyledText]:
+) -> tuple[list[StyledText], list[StyledText]]:
     """Draw the panel with the stage at the index `drawn` marked, and leave its last rows empty.
-    Return the legend, which the caller draws.
+    Return the legend about omitted stages and the legend of the columns, which the caller draws.
     """
     subtitle = f"{format_key_label('←→', scene)} draws another stage" if scene.takes_keys else ""
     inner = paint_panel(frame, box, "Stages", subtitle=subtitle, status=_status(scene, incident))
     chart, _ = inner.split_bottom(reserved_rows)
     omitted = paint_chart(frame, scene, chart, incident, stages, drawn=drawn)
-    return _legend(scene, incident, stages, omitted)
+    return _omission_legend(omitted), _legend(scene, incident, stages)
 
 
 def _status(scene: Scene, incident: Incident | None) -> list[str]:
@@ -64,10 +64,14 @@ def _status(scene: Scene, incident: Incident | None) -> list[str]:
     return [f"incident {number} of {len(incidents)}: {title}", title]
 
 
+def _omission_legend(omitted: int) -> list[StyledText]:
+    return dim_legend_entries(f"{counted(omitted, 'stage')} not in view") if omitted else []
+
+
 def _legend(
-    scene: Scene, incident: Incident | None, stages: list[IncidentStage], omitted: int
+    scene: Scene, incident: Incident | None, stages: list[IncidentStage]
 ) -> list[StyledText]:
-    notes = [f"{counted(omitted, 'stage')} not in view"] if omitted else []
+    notes: list[str] = []
     ends = [stage.ended for stage in stages if stage.ended] or [scene.now]
     interval_us = max(poll_interval_us(scene.view, end) for end in ends)
     if interval_us:

@@ -24,10 +24,12 @@ from tui.status.state.coverage import most_common_ring
 from tui.status.state.masters import architecture_of
 from tui.status.state.system import engine_info, reports_metric
 from tui.view.format import counted, format_partitions
+from tui.view.memo import IdentityCache
 from tui.view.model import MOMENT_US, ClusterSample
 from tui.view.series import Series
 
 SPANS_S: Final = (2, 3, 4, 5, 6, 8, 10, 12, 15, 20, 25, 30, 40, 50, 60, 80, 100, 120, 180, 240, 300)
+_GRAPH_COUNTS: Final = IdentityCache[int](2)
 
 
 def incident_time_axis(incident: Incident, now: int, x: int, width: int) -> TimeAxis:
@@ -244,4 +246,8 @@ def graph_count(scene: Scene, incident: Incident | None) -> int:
     """Return the number of graphs that the chart of an incident has."""
     if incident is None:
         return 0
-    return len(impact_metrics(scene, incident_time_axis(incident, scene.now, 0, 1), incident))
+    axis = incident_time_axis(incident, scene.now, 0, 1)
+    key = axis, incident.sides
+    return _GRAPH_COUNTS.get(
+        scene.view.history, key, lambda: len(impact_metrics(scene, axis, incident))
+    )

@@ -10,7 +10,7 @@ from __future__ import annotations
 from typing import Final
 
 from cluster.analysis.incidents.model import Incident, IncidentStage
-from tui.draw.frame import Frame, StyledVariants
+from tui.draw.frame import Frame, StyledText, StyledVariants
 from tui.draw.panel import Box, paint_panel
 from tui.scene import Scene
 from tui.screens.observed.picture import is_diagram_worth_showing, paint_cluster_panel
@@ -34,7 +34,7 @@ from tui.screens.recovery.panel import (
 )
 from tui.screens.recovery.picture_panel import Shortcut, paint_bottom_border, paint_picture_panel
 from tui.screens.recovery.side_rings import netsplit_sides_with_rings, paint_ring_per_netsplit_side
-from tui.screens.recovery.sides import netsplit_summary_line, netsplit_title_and_lines, paint_lines
+from tui.screens.recovery.sides import netsplit_summary_line, paint_lines
 from tui.screens.recovery.stage_selection import drawn_stage_index
 
 PICTURE_WIDTH_MIN: Final = 80
@@ -80,19 +80,24 @@ def paint_picture_layout(
         top, bottom = body.split_top(_picture_rows(body.height - needed, incident))
         if is_large:
             bottom = _paint_rings(frame, scene, bottom)
-        _paint_chart_and_notes(frame, scene, bottom, incident, stages, [])
+        _paint_chart_and_notes(frame, scene, bottom, incident, stages, shortcuts=[], checks=[])
     else:
         top, strip = body.split_bottom(recovery_panel_height(scene, body.width, _STRIP_ROWS))
         drawn = drawn_stage_index(scene, incident, stages)
         paint_incident_panel(frame, scene, strip, incident, tab=None, drawn=drawn)
-    legend = checks_legend(scene, displayed_checks(scene, failures_first=True))
+    legend = _checks_in_border(scene)
     if has_aside:
         aside, top = top.split_left(min(ASIDE_WIDTH_MAX, body.width - PICTURE_WIDTH_MIN))
-        _paint_aside(frame, scene, aside, incident)
+        _paint_aside(frame, scene, aside)
         legend = []
     paint_picture_panel(
         frame, scene, top, incident, stages, legend=legend, has_second_page=has_second_page
     )
+
+
+def _checks_in_border(scene: Scene) -> list[StyledText]:
+    """Return the checks for a border, which has room for few. The violated ones come first."""
+    return checks_legend(scene, sorted(displayed_checks(scene), key=lambda c: c.mark != "no"))
 
 
 def _picture_rows(available: int, incident: Incident | None) -> int:
@@ -123,19 +128,19 @@ def _paint_chart_page(
     checks_rows = min(spare, len(displayed_checks(scene)) + 2) if spare >= _PANEL_ROWS_MIN else 0
     upper, checks = body.split_bottom(checks_rows)
     chart, clients = upper.split_bottom(clients_rows)
-    _paint_chart_and_notes(frame, scene, chart, incident, stages, shortcuts)
+    legend = [] if checks_rows else _checks_in_border(scene)
+    if shortcuts:  # The first page has the first check.
+        legend = legend[1:]
+    _paint_chart_and_notes(
+        frame, scene, chart, incident, stages, shortcuts=shortcuts, checks=legend
+    )
     paint_clients_panel(frame, scene, clients)
     paint_checks_panel(frame, scene, checks)
 
 
-def _paint_aside(frame: Frame, scene: Scene, box: Box, incident: Incident | None) -> None:
-    """Draw the checks and the clients, and the sides of a split if rows remain."""
+def _paint_aside(frame: Frame, scene: Scene, box: Box) -> None:
     clients_rows = min(clients_panel_height(scene), box.height - _PANEL_ROWS_MIN)
     checks_rows = len(displayed_checks(scene)) + 2
-    title, lines = netsplit_title_and_lines(scene, incident)
-    if lines and box.height - clients_rows - _PANEL_ROWS_MIN >= len(lines) + 2:
-        box, sides = box.split_bottom(len(lines) + 2)
-        paint_lines(frame, paint_panel(frame, sides, title), lines)
     if clients_rows < _PANEL_ROWS_MIN:
         clients_rows = 0
     elif box.height - checks_rows >= 2 * clients_rows - 3:
@@ -180,7 +185,9 @@ def _paint_chart_and_notes(
     box: Box,
     incident: Incident | None,
     stages: list[IncidentStage],
+    *,
     shortcuts: list[Shortcut],
+    checks: list[StyledText],
 ) -> None:
     """Draw the chart, the notes and the other incidents. Without room for more panels, the notes are
     in the chart's last rows, and the other incidents are in its border.
@@ -204,10 +211,10 @@ def _paint_chart_and_notes(
     else:
         _, notes = box.inset(2, 1).split_bottom(note_rows)
     drawn = drawn_stage_index(scene, incident, stages)
-    legend = paint_selectable_chart(frame, scene, box, incident, stages, drawn, note_rows)
-    if others:
-        legend = [*incidents_legend(scene, others), *legend]
-    paint_bottom_border(frame, scene, box, legend, shortcuts)
+    omitted, legend = paint_selectable_chart(frame, scene, box, incident, stages, drawn, note_rows)
+    history_entries = incidents_legend(scene, others) if others else []
+    entries = [*omitted, *history_entries, *checks, *legend]
+    paint_bottom_border(frame, scene, box, entries, shortcuts)
     _paint_notes(frame, scene, notes, incident, stages)
 
 

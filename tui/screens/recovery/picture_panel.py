@@ -54,7 +54,8 @@ def paint_picture_panel(
     status, subtitle = _period_texts(scene, incident, stage), ""
     if incident is not None and has_happened and has_second_page:  # The chart might be hidden.
         room = box.width - len(title) - len(status[0]) - _TITLE_MARGIN
-        subtitle = first_fitting(describe_stage_status(scene, incident, stage)[0], room)
+        variants, _ = describe_stage_status(scene, incident, stage)
+        subtitle = first_fitting([f"· {text}" for text in variants if text], room)
     paint_panel(
         frame,
         box,

@@ -11,7 +11,6 @@ from tui.draw.panel import Box, TextVariants, first_fitting, fit
 from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.panels.parts import uses_rooms
-from tui.status.health.rooms import check_rooms
 from tui.status.state.assessment import Service, Side, assess
 from tui.status.state.masters import architecture_of
 from tui.status.state.system import engine_info
@@ -79,9 +78,7 @@ def _describe_merge_after_netsplit(scene: Scene, incident: Incident | None) -> l
     if incident is None or not incident.sides or not incident.stage("back").began:
         return []
     if architecture_of(scene.view) != "masterless":
-        if not incident.discarded:
-            return []
-        return [f"{counted(incident.discarded, 'key')} lost acknowledged writes"]
+        return []  # A master discards instead of merging, which the outcome reports.
 
     def count(names: tuple[str, ...], noun: str) -> str:
         return "at least " * (len(names) == CONFLICTS_MAX) + counted(len(names), noun)
@@ -99,22 +96,10 @@ def netsplit_summary_line(scene: Scene, incident: Incident | None, width: int) -
     if not uses_rooms(scene):
         merge = merge[:2]  # The last item counts the rooms.
     merged = [f"Merge: {', '.join(merge[:count])}." for count in range(len(merge), 0, -1)]
+    if merge and incident is not None and (keys := incident.sibling_keys):
+        named = f"{merge[1]} ({', '.join(keys[:2])}{', …' * (len(keys) > 2)})"
+        merged.insert(0, f"Merge: {', '.join([merge[0], named, *merge[2:]])}.")
     return first_fitting(_summarize_netsplit_sides(scene) or merged, width)
-
-
-def netsplit_title_and_lines(
-    scene: Scene, incident: Incident | None
-) -> tuple[str, list[StyledVariants]]:
-    """Return the title and the rows that describe a current split, or the merge after a split."""
-    if sides := assessed_sides(scene):
-        lines = [line for side in sides for line in describe_netsplit_side(scene, side)]
-        if rooms := len(check_rooms(scene.view, scene.now).duplicated):
-            lines.append(([f"{counted(rooms, 'room runs', 'rooms run')} on both sides"], "bad"))
-        return "Sides", lines
-    rows = [[clause] for clause in _describe_merge_after_netsplit(scene, incident)]
-    if rows and incident is not None and (keys := incident.sibling_keys):
-        rows[1].insert(0, f"{rows[1][0]}: {', '.join(keys[:2])}{', …' * (len(keys) > 2)}")
-    return "Merge", [(variants, "") for variants in rows]
 
 
 def paint_lines(frame: Frame, box: Box, lines: list[StyledVariants]) -> None:

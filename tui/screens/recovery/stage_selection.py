@@ -4,13 +4,27 @@ from __future__ import annotations
 
 from typing import Final
 
+from msgspec.structs import replace
+
 from cluster.analysis.incidents.model import ALL_STAGES, Incident, IncidentStage, StageName
+from cluster.config import SECOND
 from tui.draw.frame import ScreenLink
 from tui.scene import Scene, StageSelection
 from tui.screens.panels.stages import current_stage_index, displayed_incident, incident_stages
+from tui.status.stories.story_selection import STORY_TARGET, TraceSelection, apply_trace_click
+from tui.view.model import ClusterView
 
 STAGE_TARGET: Final = "stage/"
 """Prefix of a stage's name in a click target."""
+_STORIES: Final[dict[StageName, str]] = {
+    "silent": "detection",
+    "suspected": "detection",
+    "dead": "detection",
+    "hints": "hint",
+    "rebuilt": "fetch",
+    "trees clean": "treeroots",
+}
+"""The entries of the Messages tab's story list that show the work of a stage."""
 
 
 def selection_of(incident: Incident | None, name: StageName) -> StageSelection:
@@ -65,3 +79,19 @@ def drawn_stage_messages(scene: Scene) -> ScreenLink | None:
     if incident is None or not stage.began or stage.skipped:
         return None
     return ScreenLink("flow", incident.subject, at=stage.ended)
+
+
+def with_story_of_drawn_stage(scene: Scene, view_at_end: ClusterView) -> TraceSelection:
+    """Return the state of the Messages tab that shows the drawn stage's story, if one was traced."""
+    incident = displayed_incident(scene)
+    stages = incident_stages(scene, incident)
+    stage = stages[drawn_stage_index(scene, incident, stages)]
+    unpinned = replace(scene.story_selection, story=None, step=None, only=None)
+    if incident is None or stage.name not in _STORIES:
+        return unpinned
+    pinned = apply_trace_click(unpinned, STORY_TARGET + _STORIES[stage.name], view_at_end)
+    if pinned is None or pinned.story is None:
+        return unpinned
+    # The list can have the story of another incident. A failed probe can precede its fault.
+    is_own = incident.began - SECOND <= pinned.story.began <= (stage.ended or scene.now)
+    return pinned if is_own else unpinned

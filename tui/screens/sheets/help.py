@@ -29,8 +29,8 @@ _ABOUT: Final[dict[ScreenName, str]] = {
     "membership change spread.",
     "flow": "A sequence diagram of one operation or failure, with time running down. Requests are solid, "
     "replies are dashed, and a lost message ends in a cross.",
-    "recovery": "The stages of the latest failure, with the duration of each and what a running stage is "
-    "waiting for.",
+    "recovery": "The stages of the latest failure, with the duration of each, what a finished stage achieved, and "
+    "what a running stage is waiting for.",
     "events": "The events that the nodes reported and the faults that were injected, with the newest last.",
     "compare": "Five simulated architectures under the same faults and clients. The height of a strip is "
     "the share of requests that succeeded.",

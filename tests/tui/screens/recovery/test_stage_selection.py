@@ -5,9 +5,14 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
+from cluster.config import SECOND
+from cluster.sim.interactive.commands import Setup
+from cluster.sim.interactive.session import InteractiveSim
+from cluster.values.fault_actions import parse_fault
 from tests.tui.story import DEAD, RECOVERED, SUSPECTED, scene_at
 from tui.dashboard.selection import Selection, apply_click, apply_shortcut
 from tui.draw.frame import Button, ScreenLink
+from tui.fold.fold import fold
 from tui.keys import resolve_action
 from tui.names import Action
 from tui.scene import Scene
@@ -17,7 +22,9 @@ from tui.screens.recovery.stage_selection import (
     STAGE_TARGET,
     drawn_stage_index,
     drawn_stage_messages,
+    with_story_of_drawn_stage,
 )
+from tui.view.model import ClusterView
 
 ON_TAB = Selection(screen="recovery")
 SIZES = [(80, 24), (100, 36), (120, 24), (120, 36), (200, 55)]
@@ -86,6 +93,25 @@ def test_the_messages_of_a_stage_are_one_click_away(size: tuple[int, int]) -> No
     assert Button("only") in [hit.target for hit in paint(scene, *size).hits]
     ended = incident.stage("dead").ended
     assert drawn_stage_messages(scene) == ScreenLink("flow", incident.subject, at=ended)
+
+
+@pytest.mark.slow
+def test_the_messages_of_the_detection_are_those_of_the_drawn_incident() -> None:
+    simulation = InteractiveSim(Setup(1, 3, rooms=0, answers_per_s=0))
+    view, world = ClusterView(), simulation.world
+    for seconds, command in ((4, "kill n2"), (2, "")):
+        world.run(world.now + seconds * SECOND)
+        view = fold(view, simulation.take_facts())
+        if command:
+            simulation.apply_action(parse_fault(command))
+    stage = apply_click(ON_TAB, f"{STAGE_TARGET}dead", view).stage
+    story = with_story_of_drawn_stage(Scene(view, world.now, stage=stage), view).story
+    assert story is not None
+    assert (story.subject, story.about) == ("accusation", "n2")
+    (incident,) = view.incidents
+    later = replace(view, incidents=(replace(incident, began=incident.began + 5 * SECOND),))
+    stage = apply_click(ON_TAB, f"{STAGE_TARGET}dead", later).stage
+    assert with_story_of_drawn_stage(Scene(later, world.now, stage=stage), later).story is None
 
 
 def test_a_skipped_stage_has_no_messages() -> None:
