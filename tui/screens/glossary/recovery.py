@@ -22,7 +22,7 @@ ENTRIES: Final = (
       "A failure passes through stages, from the first missed probe until all nodes agree. Stages can overlap.",
       describe_incidents, screens=_RECOVERY,
       external_definition="A failure passes through stages, from the node's last response until all nodes agree. Stages can overlap."),
-    E(("draws another stage", "current stage", "running since", "not started"),
+    E(("draws another stage", "current stage", "PgDn chart", "PgUp picture", "running since", "not started"),
       "The picture shows the selected stage, or else the running one. Its times count from the start of the incident.",
       screens=("recovery",)),
     E(("Clients", "writes through each node", "write attempts, before retries", "s shown", "refused or timed out", "refused", "retried"),
