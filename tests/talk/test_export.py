@@ -167,6 +167,8 @@ async def test_export_is_one_page_that_fits_a_phone(html: str, tmp_path: Path) -
         shown = await browser.open(file.as_uri(), size=(375, 700), phone=True)
         await shown.until(f"{visible} === 3")
         assert await shown.evaluate("document.documentElement.scrollWidth") == 375
+        widths = "[...document.querySelectorAll('figure svg')].map(e => e.clientWidth)"
+        assert 0 < max(await shown.evaluate(widths)) <= 375
         await shown.evaluate("document.querySelectorAll('nav a')[1].click()")
         assert await shown.evaluate("document.querySelector(':target').id") == "slide-3"
         printed = await shown.send("Page.printToPDF")

@@ -96,7 +96,7 @@ def test_final_design_is_drawn_whole_in_parts_and_again_at_the_end() -> None:
         slide.number: [each.subject for each in diagrams_of(slide) if each.kind == "architecture"]
         for slide in main_slides()
     }
-    assert drawn[18] == ["masterless", "sloppy-quorum", "healed"]
+    assert drawn[18] == ["masterless", "sloppy-quorum", "healed", "masterless"]
     assert (drawn[19], drawn[20], drawn[24]) == (
         ["home", "join"],
         ["duplicate", "merge"],
