@@ -14,10 +14,10 @@ from collections.abc import Mapping
 from typing import Final
 
 from cluster.analysis.incidents.member_views import changed_names
+from cluster.analysis.incidents.sides import connected_components
 from cluster.values.members import MemberState, NodeId
 from tui.status.state.agreement import (
     RECENT_US,
-    connected_components,
     considered_dead_by,
     is_live,
     summarize_opinions,

@@ -48,7 +48,9 @@ from cluster.values.snapshot import FollowedMaster, LostPartitions, RingTable, T
 
 RECENT_US: Final = 3_000_000
 """Microseconds without a fact from a node, after which the node's opinions are ignored."""
-FAULTS_MAX: Final = 64
+FAULTS_MAX: Final = 512
+CUTTING: Final[tuple[FaultKind, ...]] = ("partition", "isolate", "cut")
+"""Kinds of injected fault that drop all packets of a link."""
 MISSES_MAX: Final = 4
 """Maximum number of missed probes that are stored per observer and target. This is slightly more
 than the number of probes that lead to one suspicion.
@@ -163,6 +165,8 @@ class ObservedNode(Struct, frozen=True):
     """Whether the node requested pages of a full copy of the data in its last reporting interval."""
     links: LinkEvidence = LinkEvidence()
     """The missed probes that no injected fault explains."""
+    accused: frozenset[NodeId] | None = None
+    """The result of `accused_members`, which each frame needs. Earlier releases didn't record it."""
 
     @property
     def fails_polls(self) -> bool:
@@ -185,6 +189,16 @@ class ObservedNode(Struct, frozen=True):
         """Return whether this node considers a member suspect, dead or removed."""
         return name in self.opinions and self.opinions[name].reports_failure
 
+    def accused_members(self) -> frozenset[NodeId]:
+        """Return the members that this node considers suspect, dead or removed."""
+        return _accused_in(self.opinions) if self.accused is None else self.accused
+
+
+def _accused_in(opinions: Mapping[NodeId, PeerStatus]) -> frozenset[NodeId]:
+    return frozenset(
+        [name for name, each in opinions.items() if _SUSPECT <= each.state <= _REMOVED]
+    )
+
 
 _UNKNOWN: Final = ObservedNode()
 
@@ -198,6 +212,20 @@ class ActiveFault(Struct, frozen=True):
     at: int
     id: FactId
     direction: Direction = "both"
+
+    @property
+    def is_reported_by_node(self) -> bool:
+        """Whether this is a rule in the subject's own transport, and not a command of a launcher."""
+        return self.id.node == self.subject
+
+    def ends_among(self, names: frozenset[NodeId]) -> tuple[frozenset[NodeId], frozenset[NodeId]]:
+        """Return the nodes at the subject's end of the affected links, and those at the other end."""
+        if self.kind == "partition":
+            return names.difference(self.peers), names.intersection(self.peers)
+        near = names & {self.subject}
+        if self.kind == "isolate" or not self.peers:
+            return near, names - near
+        return near, names.intersection(self.peers) - near
 
     def affects_link(self, one: NodeId, other: NodeId) -> bool:
         if self.kind == "partition":
@@ -222,6 +250,8 @@ class ObservedCluster(Struct, frozen=True, dict=True):
     """Lower bound on the time of each live node's latest fact. It avoids a scan for silent nodes
     after every fact.
     """
+    healed_at: int = 0
+    """Time at which an injected cut last ended, in microseconds."""
 
     def node(self, name: NodeId) -> ObservedNode:
         """Return the state of the named node, or a default state if the node is unknown."""
@@ -235,9 +265,10 @@ class ObservedCluster(Struct, frozen=True, dict=True):
         node = self.node(name)
         return max(node.started_at, node.links.stalled_at) <= at
 
-    @property
-    def has_partition_fault(self) -> bool:
-        return any(fault.kind == "partition" for fault in self.faults)
+    @cached_property
+    def cuts(self) -> tuple[ActiveFault, ...]:
+        """The active faults that drop all packets of some links, oldest first."""
+        return tuple(fault for fault in self.faults if fault.kind in CUTTING)
 
     @cached_property
     def injected_network_fault(self) -> FaultKind | None:
@@ -357,7 +388,9 @@ class ObservedCluster(Struct, frozen=True, dict=True):
             oldest = min(oldest, node.at)
         if is_live != (name in living):
             living = living | {name} if is_live else living - {name}
-        after = ObservedCluster(self.at, {**self.nodes, name: node}, self.faults, living, oldest)
+        after = ObservedCluster(
+            self.at, {**self.nodes, name: node}, self.faults, living, oldest, self.healed_at
+        )
         if "by_subject" in vars(self._move_status_index_to(after)):
             old = self.nodes.get(name) if name in self.live_nodes else None
             after.by_subject.update_node(name, old, node, changed_peer, is_live=is_live)
@@ -374,7 +407,7 @@ class ObservedCluster(Struct, frozen=True, dict=True):
             silent = {name for name, since in last_fact_at.items() if since < recent}
             living = living - silent if silent else living
         after = self._move_status_index_to(
-            ObservedCluster(at, self.nodes, self.faults, living, oldest)
+            ObservedCluster(at, self.nodes, self.faults, living, oldest, self.healed_at)
         )
         if "by_subject" in vars(after) and living is not self.live_nodes:
             for name in self.live_nodes - living:
@@ -383,9 +416,14 @@ class ObservedCluster(Struct, frozen=True, dict=True):
         return after
 
     def with_faults(self, faults: tuple[ActiveFault, ...]) -> ObservedCluster:
-        return self._move_status_index_to(
-            ObservedCluster(self.at, self.nodes, faults, self.live_nodes, self.oldest)
-        )
+        return self._move_status_index_to(replace(self, faults=faults))
+
+    def after_heal(self, heal: FaultHealed, at: TimeUs) -> ObservedCluster:
+        """Return a copy of the cluster state without the faults that `heal` ends."""
+        after = replace(self, faults=_faults_after(self.faults, heal))
+        if after.cuts != self.cuts:
+            after = replace(after, healed_at=at)
+        return self._move_status_index_to(after)
 
 
 def apply_fact_to_cluster(
@@ -407,8 +445,7 @@ def apply_fact_to_cluster(
             )
             return cluster.with_faults((*cluster.faults, fault)[-FAULTS_MAX:])
         case FaultHealed():
-            active = (fault for fault in cluster.faults if not ends_fault(fault, payload))
-            return cluster.with_faults(tuple(f for f in active if not _is_cut_ended_by(f, payload)))
+            return cluster.after_heal(payload, fact.at)
         case SnapshotTaken(link_faults=link_faults) if link_faults:
             cluster = _with_earlier_faults(cluster, fact, link_faults)
             return _apply_node_fact(_add_new_node_to_split_side(cluster, fact), fact, payload)
@@ -443,6 +480,28 @@ def apply_election_fact(
     return cluster.with_node(fact.node, replace(node, elected=elected))
 
 
+def _faults_after(faults: tuple[ActiveFault, ...], heal: FaultHealed) -> tuple[ActiveFault, ...]:
+    """Return the faults that stay after a heal. A node can be the subject of several cuts, and the
+    heal of one command leaves the others in effect.
+    """
+    commands = [f for f in faults if f.kind == heal.kind and not f.is_reported_by_node]
+    same = (f for f in commands if (f.subject, {*f.peers}) == (heal.subject, {*heal.peers}))
+    command = next(same, None) if heal.kind in CUTTING else None
+    names_links = heal.kind == "cut" and bool(heal.peers)
+    kept: list[ActiveFault] = []
+    for fault in faults:
+        if fault is command or _is_cut_ended_by(fault, heal):
+            continue
+        if not ends_fault(fault, heal):
+            kept.append(fault)
+        elif names_links and fault.is_reported_by_node:
+            if peers := tuple(peer for peer in fault.peers if peer not in heal.peers):
+                kept.append(replace(fault, peers=peers))
+        elif names_links or (command is not None and fault in commands):
+            kept.append(fault)
+    return tuple(kept)
+
+
 def ends_fault(fault: ActiveFault, heal: FaultHealed) -> bool:
     """Return whether the event `heal` ends the active fault `fault`.
 
@@ -460,7 +519,7 @@ def _is_cut_ended_by(fault: ActiveFault, heal: FaultHealed) -> bool:
 
     The node that reported such a cut also reports the end of the cut shortly afterwards.
     """
-    if fault.kind != "cut" or fault.id.node != fault.subject:
+    if fault.kind != "cut" or not fault.is_reported_by_node:
         return False
     if heal.kind == "isolate":
         return heal.subject in (fault.subject, *fault.peers)
@@ -514,6 +573,7 @@ def _apply_node_fact(
         return cluster
     about = affected_member(payload) if fact.epoch == node.epoch else None
     if fact.epoch > node.epoch:
+        cluster = _without_cuts_of_earlier_process(cluster, fact)
         node = ObservedNode(
             epoch=fact.epoch,
             started_at=fact.at,
@@ -556,6 +616,15 @@ def _apply_node_fact(
     return cluster.with_node(fact.node, node, about)
 
 
+def _without_cuts_of_earlier_process(cluster: ObservedCluster, fact: Fact) -> ObservedCluster:
+    """Remove the cuts that a restarted node had reported, because a process keeps them in memory."""
+    own = (cut for cut in cluster.cuts if cut.id.node == fact.node)
+    ended = [cut for cut in own if cut.id.epoch < fact.epoch]
+    if not ended:
+        return cluster
+    return cluster.with_faults(tuple(fault for fault in cluster.faults if fault not in ended))
+
+
 def _apply_missed_probe(
     node: ObservedNode, fact: Fact, target: NodeId, faults: Iterable[ActiveFault]
 ) -> ObservedNode:
@@ -594,6 +663,7 @@ def _apply_snapshot(node: ObservedNode, fact: Fact, payload: SnapshotTaken) -> O
         external=payload.engine_info is not None,
         started_at=payload.started_at or node.started_at,
         opinions=opinions,
+        accused=_accused_in(opinions),
         last_heard={peer.claim.name: peer.last_contact for peer in peers},
         hints={depth.target: depth.count for depth in payload.hints},
         pending_partitions=len(payload.receiving),
@@ -672,7 +742,10 @@ def _apply_member_update(
         new = new._replace(since=old.since, due=new.due or old.due, suspected_at=old.suspected_at)
     elif old is not None and old.reports_failure and new.reports_failure and old.epoch == new.epoch:
         new = new._replace(suspected_at=old.suspected_at or old.since)
-    return replace(node, opinions={**node.opinions, name: new})
+    accused = node.accused_members()
+    if new.reports_failure != (name in accused):
+        accused ^= {name}
+    return replace(node, opinions={**node.opinions, name: new}, accused=accused)
 
 
 class PeerStatusIndex:

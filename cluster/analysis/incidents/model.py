@@ -4,7 +4,7 @@ one fault of every link. An incident lasts until the cluster has fully recovered
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import Final, Literal, get_args
 
 from msgspec import Struct
@@ -256,6 +256,23 @@ class Incident(Struct, frozen=True):
         """Whether the failed member has returned and every live node considers it alive."""
         back = self.stage("back")
         return bool(back.ended) and not back.overtaken
+
+
+def open_network_incident(incidents: Iterable[Incident]) -> Incident | None:
+    """Return the open incident about a fault of every link, if there is one."""
+    return next((each for each in incidents if not each.ended and each.is_network_wide), None)
+
+
+def latest_split_incident(incidents: Sequence[Incident]) -> Incident | None:
+    return next((incident for incident in reversed(incidents) if incident.sides), None)
+
+
+def unhealed_split_incident(incidents: Sequence[Incident]) -> Incident | None:
+    """Return the incident of a split whose sides are still apart, if there is one."""
+    split = latest_split_incident(incidents)
+    if split is None or split.ended or split.stage("back").began:
+        return None
+    return split
 
 
 def one_incident_per_node(incidents: Iterable[Incident]) -> list[Incident]:

@@ -6,6 +6,7 @@ together. Convergence follows the rule in `stages`.
 
 from __future__ import annotations
 
+from cluster.analysis.incidents.sides import groups_after_cuts
 from cluster.analysis.incidents.unreliable_links import count_culprits
 from cluster.analysis.incidents.update import UNNOTICED_US, IncidentUpdate
 from cluster.analysis.incidents.wait_text import format_names
@@ -15,8 +16,9 @@ from cluster.values.members import NOBODY
 
 def update_network_stages(update: IncidentUpdate) -> None:
     cluster, now = update.cluster, update.fact.at
-    live = cluster.live_nodes
-    accusers = [name for name in live if any(map(cluster.node(name).suspects, live))]
+    # The accusations across an injected split belong to the incident of that split.
+    groups = groups_after_cuts(cluster.cuts, cluster.live_nodes)
+    accusers = [n for group in groups for n in group if cluster.node(n).accused_members() & group]
     if accusers:
         update.begin_stage("suspected", now, NOBODY)
     healed_at = _heal_time(update)

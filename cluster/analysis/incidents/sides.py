@@ -1,68 +1,314 @@
-"""Finds the sides of a network split, from the injected faults or from the nodes' opinions."""
+"""Decides the sides of a network split. The incidents and every screen read this one result.
+
+Two live nodes are on the same side if a chain of working links between live nodes connects them, so
+one cut link is no split. A link doesn't work in two cases:
+
+- Injected faults drop its packets in both directions. This is known before any node notices it.
+- A node at one of its ends accuses the other node. Accusations divide a group only if two of its
+  nodes accuse each other, because a node that hasn't learned of a peer's return is only out of date.
+
+Packet loss or a delay on every link causes accusations too. A new split then needs more evidence: the
+links between its sides stay silent, and at least half of the nodes are on a side that doesn't accuse
+them. Otherwise, the network is unreliable rather than split.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Set as AbstractSet
+from functools import lru_cache
+from typing import Final, NamedTuple
 
-from cluster.analysis.incidents.member_views import ObservedCluster, PeerStatus
-from cluster.analysis.incidents.model import SplitSides
+from cluster.analysis.incidents.member_views import ActiveFault, ObservedCluster, PeerStatus
+from cluster.analysis.incidents.model import (
+    Incident,
+    SplitSides,
+    open_network_incident,
+    unhealed_split_incident,
+)
 from cluster.config import TimeUs
 from cluster.values.members import MemberState, NodeId, natural_sort_key
 
+HEAL_GRACE_US: Final = 3_000_000
+"""Microseconds after a network fault is healed during which the suspicions that it caused are
+ignored.
+"""
+STALE_GOSSIP_US: Final = 1_000_000
+"""Microseconds after a network fault is healed during which gossip can still spread old suspicions.
+"""
+SILENCE_US: Final = 4_000_000
+"""Microseconds without a packet after which loss no longer explains the silence of a link."""
 
-def split_sides_from_faults(cluster: ObservedCluster) -> SplitSides:
-    """Return the sides into which the active partitions and isolations divide the nodes."""
-    faults = [fault for fault in cluster.faults if fault.kind in ("partition", "isolate")]
-    groups: dict[tuple[bool, ...], list[NodeId]] = {}
-    for name, node in cluster.nodes.items():
-        if node.epoch and not node.departed:
-            key = (name in f.peers if f.kind == "partition" else name == f.subject for f in faults)
-            groups.setdefault(tuple(key), []).append(name)
-    return _sort_live_sides(cluster, groups.values())
+_Group = frozenset[NodeId]
 
 
-def detect_split_from_gossip(
-    cluster: ObservedCluster, reporter: NodeId, since: TimeUs
-) -> SplitSides:
-    """Return the sides of a split, if `reporter` and another live node have declared each other
-    dead after the time `since`. A node that merely hasn't learned of a peer's return forms no side.
+class Split(NamedTuple):
+    """The division of a cluster. All fields are empty if the network isn't split."""
+
+    sides: SplitSides = ()
+    """The sides, largest first. Each has a live node, and the stopped nodes that reach only that side."""
+    placement: SplitSides = ()
+    """The sides in the same order, for pictures, which need a place for every stopped node. A node
+    that reaches several sides is on the largest one. The nodes that reach none follow as further groups.
     """
+    is_injected: bool = False
+    """Whether the injected cuts alone divide the live nodes."""
+    declared_at: TimeUs = 0
+    """The latest time at which two nodes on different sides had declared each other dead, or 0."""
 
-    def accusation(observer: NodeId, name: NodeId) -> PeerStatus | None:
-        opinion = cluster.node(observer).opinions.get(name)
-        is_current = opinion is not None and opinion.epoch >= cluster.node(name).epoch
-        return opinion if opinion and is_current and opinion.reports_failure else None
 
-    def has_declared(observer: NodeId, name: NodeId) -> bool:
-        opinion = accusation(observer, name)
-        return opinion is not None and opinion.state >= MemberState.DEAD and opinion.since > since
+NO_SPLIT: Final = Split()
 
+
+def find_split(cluster: ObservedCluster, incidents: Sequence[Incident] = ()) -> Split:
+    """Return the current split. `incidents` tell which faults of the network are already known."""
+    connected = groups_after_cuts(cluster.cuts, cluster.live_nodes)
+    is_injected = len(connected) > 1
+    accusations = _accusations(cluster)
+    if not is_injected and not accusations:
+        return NO_SPLIT
+    is_lossy = _is_network_unreliable(cluster, incidents)
+    known = _sides_of_open_split(incidents)
+    evidence = _current_accusations(cluster, accusations, is_injected=is_injected)
+    if is_lossy:
+        evidence = _unexplained_by_loss(cluster, evidence, known)
+    groups: list[_Group] = []
+    for group in connected:
+        parts = _divide_by_accusations(cluster, group, evidence)
+        if is_lossy and not _is_clear_despite_loss(parts, accusations):
+            parts = _divide_by_accusations(cluster, group, _across(known, evidence))
+        groups += parts
+    if len(groups) < 2:
+        return NO_SPLIT
+    sides, placement = _with_stopped_nodes(cluster, groups)
+    return Split(sides, placement, is_injected, _last_mutual_declaration(groups, accusations))
+
+
+# --- injected cuts -------------------------------------------------------------------------------
+
+
+def is_split_by_cuts(cluster: ObservedCluster) -> bool:
+    """Return whether the injected cuts alone divide the live nodes."""
+    return len(groups_after_cuts(cluster.cuts, cluster.live_nodes)) > 1
+
+
+@lru_cache(maxsize=8)
+def groups_after_cuts(cuts: tuple[ActiveFault, ...], names: _Group) -> tuple[_Group, ...]:
+    """Return the groups of nodes that the injected cuts leave connected."""
+    if not cuts:
+        return (names,)
+    return tuple(map(frozenset, connected_components(_severed_peers(cuts, names))))
+
+
+@lru_cache(maxsize=8)
+def _severed_peers(cuts: tuple[ActiveFault, ...], names: _Group) -> Mapping[NodeId, _Group]:
+    """Return the peers with which each node can exchange no packet in either direction."""
+    unreachable: dict[NodeId, set[NodeId]] = {name: set() for name in sorted(names)}
+    for cut in cuts:
+        near, far = cut.ends_among(names)
+        if cut.direction != "in":
+            for name in near:
+                unreachable[name] |= far
+        if cut.direction != "out":
+            for name in far:
+                unreachable[name] |= near
+    return {
+        name: frozenset(peer for peer in peers if name in unreachable[peer])
+        for name, peers in unreachable.items()
+    }
+
+
+# --- the nodes' views of each other --------------------------------------------------------------
+
+_Accusations = dict[tuple[NodeId, NodeId], PeerStatus]
+"""The opinions that mark a live node as suspect, dead or removed, by observer and accused node."""
+
+
+def _accusations(cluster: ObservedCluster) -> _Accusations:
+    """Return the accusations between live nodes, or nothing if no two nodes accuse each other."""
     live = cluster.live_nodes
-    if reporter not in live or cluster.node(reporter).external:
-        return ()
-    if not any(has_declared(reporter, n) and has_declared(n, reporter) for n in live):
-        return ()
-    accused = {name: {other for other in live if accusation(name, other)} for name in live}
-    return split_sides_from_faults(cluster) or _sort_live_sides(
-        cluster, connected_components(accused)
+    accused = {name: cluster.nodes[name].accused_members() & live for name in live}
+    if not any(name in accused[peer] for name, peers in accused.items() for peer in peers):
+        return {}
+    found: _Accusations = {}
+    for name, peers in accused.items():
+        for peer in peers:
+            opinion = cluster.nodes[name].opinions[peer]
+            is_current = opinion.epoch >= cluster.nodes[peer].epoch
+            if is_current or _has_accused_since_its_start(cluster, peer, name, opinion.state):
+                found[name, peer] = opinion
+    return found
+
+
+def _has_accused_since_its_start(
+    cluster: ObservedCluster, observer: NodeId, peer: NodeId, state: MemberState
+) -> bool:
+    """Return whether a restarted node has itself failed to reach a peer, which still accuses the
+    node's previous process.
+    """
+    node = cluster.nodes[observer]
+    opinion = node.opinions.get(peer)
+    if opinion is None or not opinion.reports_failure or opinion.epoch < cluster.nodes[peer].epoch:
+        return False
+    if node.external and opinion.state < min(state, MemberState.DEAD):
+        return False
+    return opinion.since > node.started_at > 0
+
+
+def _current_accusations(
+    cluster: ObservedCluster, accusations: _Accusations, *, is_injected: bool
+) -> _Accusations:
+    """Return the accusations that show that a link is failing now.
+
+    A suspicion reveals a split early, but is too weak to add a side to one that is already certain.
+    """
+    is_just_healed = cluster.at < cluster.healed_at + HEAL_GRACE_US
+    stale_until = cluster.healed_at + STALE_GOSSIP_US if is_just_healed else 0
+    recent = {link: each for link, each in accusations.items() if each.since >= stale_until}
+    declared = {link: each for link, each in recent.items() if each.state >= MemberState.DEAD}
+    if is_injected or len(_divide_by_accusations(cluster, cluster.live_nodes, declared)) > 1:
+        return declared
+    for (name, peer), opinion in recent.items():
+        node = cluster.nodes[name]
+        if not node.external and node.last_heard.get(peer, 0) <= opinion.since:
+            declared[name, peer] = opinion
+    return declared
+
+
+def _divide_by_accusations(
+    cluster: ObservedCluster, group: _Group, evidence: _Accusations
+) -> list[_Group]:
+    """Divide nodes that the injected cuts leave connected. A node that knows no member yet would
+    connect all parts, so it belongs to none.
+    """
+    inside = [link for link in evidence if group.issuperset(link)]
+    if not any((peer, name) in evidence for name, peer in inside):
+        return [group]
+    severed = _severed_peers(cluster.cuts, cluster.live_nodes)
+    informed = sorted(name for name in group if cluster.nodes[name].opinions)
+    unreachable = {name: set(severed[name]) for name in informed}
+    for name, peer in inside:
+        unreachable[name].add(peer)
+    parts = connected_components(unreachable)
+    return list(map(frozenset, parts)) if len(parts) > 1 else [group]
+
+
+def _last_mutual_declaration(groups: list[_Group], accusations: _Accusations) -> TimeUs:
+    side_of = {name: group for group in groups for name in group}
+    latest = 0
+    for (name, peer), opinion in accusations.items():
+        reverse = accusations.get((peer, name))
+        if reverse is None or side_of.get(name) is side_of.get(peer):
+            continue
+        if min(opinion.state, reverse.state) >= MemberState.DEAD:
+            latest = max(latest, min(opinion.since, reverse.since), 1)
+    return latest
+
+
+# --- splits during a fault of every link ---------------------------------------------------------
+
+_SideIndexes = Mapping[NodeId, int]
+
+
+def _is_network_unreliable(cluster: ObservedCluster, incidents: Sequence[Incident]) -> bool:
+    """Return whether a fault of every link is in effect, or has only just ended."""
+    incident = open_network_incident(incidents)
+    if incident is None:
+        return False
+    healed_at = incident.stage("back").began
+    return not healed_at or cluster.at < healed_at + HEAL_GRACE_US
+
+
+def _sides_of_open_split(incidents: Sequence[Incident]) -> _SideIndexes:
+    incident = unhealed_split_incident(incidents)
+    sides = incident.sides if incident is not None else ()
+    return {name: index for index, side in enumerate(sides) for name in side}
+
+
+def _across(known: _SideIndexes, evidence: _Accusations) -> _Accusations:
+    return {(a, b): each for (a, b), each in evidence.items() if known.get(a) != known.get(b)}
+
+
+def _unexplained_by_loss(
+    cluster: ObservedCluster, evidence: _Accusations, known: _SideIndexes
+) -> _Accusations:
+    """Return the accusations across a known split, and the declarations over silent links."""
+    kept = _across(known, evidence)
+    for (name, peer), opinion in evidence.items():
+        is_silent = cluster.nodes[name].last_heard.get(peer, 0) + SILENCE_US <= cluster.at
+        if is_silent and opinion.state >= MemberState.DEAD:
+            kept[name, peer] = opinion
+    return kept
+
+
+def _is_clear_despite_loss(parts: list[_Group], accusations: _Accusations) -> bool:
+    """Return whether at least half of the nodes have peers in their part, and none accuses them."""
+    trusted = 0
+    for part in parts:
+        if len(part) > 1:
+            trusted += len(part - {peer for name, peer in accusations if name in part})
+    return 2 * trusted >= sum(map(len, parts))
+
+
+# --- stopped nodes -------------------------------------------------------------------------------
+
+
+def _with_stopped_nodes(
+    cluster: ObservedCluster, groups: list[_Group]
+) -> tuple[SplitSides, SplitSides]:
+    """Return `Split.sides` and `Split.placement` for these groups of live nodes."""
+    members = frozenset(name for name, node in cluster.nodes.items() if not node.departed)
+    members |= cluster.live_nodes
+    sides = {group: set(group) for group in groups}
+    undecided: dict[NodeId, list[_Group]] = {}
+    for name in members.difference(*groups):
+        reached = _sides_reached_by(cluster, name, groups, members)
+        if len(reached) == 1 and cluster.nodes[name].epoch:
+            sides[reached[0]].add(name)
+        else:
+            undecided[name] = reached
+    order = sorted(groups, key=lambda group: _largest_first(sides[group]))
+    placed = {group: set(sides[group]) for group in order}
+    for name, reached in undecided.items():
+        if reached:
+            placed[min(reached, key=order.index)].add(name)
+    unreached = frozenset(name for name, reached in undecided.items() if not reached)
+    further = groups_after_cuts(cluster.cuts, unreached) if unreached else ()
+    return (
+        _in_name_order(sides[group] for group in order),
+        _in_name_order((*placed.values(), *sorted(further, key=_largest_first))),
     )
 
 
-def _sort_live_sides(cluster: ObservedCluster, groups: Iterable[Collection[NodeId]]) -> SplitSides:
-    """Sort the groups that have a live node. Return no sides unless there are at least two."""
-    live = [g for g in groups if not cluster.live_nodes.isdisjoint(g)]
-    sides = [tuple(sorted(group, key=natural_sort_key)) for group in live]
-    sides.sort(key=lambda side: (-len(side), natural_sort_key(side[0])))
-    return tuple(sides) if len(sides) > 1 else ()
+def _sides_reached_by(
+    cluster: ObservedCluster, name: NodeId, groups: list[_Group], members: _Group
+) -> list[_Group]:
+    """Return the sides to which a stopped node has an uncut link. If there are several, omit those
+    that it had accused before it stopped.
+    """
+    severed = _severed_peers(cluster.cuts, members)[name]
+    reached = [group for group in groups if not group <= severed]
+    accused = cluster.nodes[name].accused_members()
+    return [group for group in reached if not group <= accused | severed] or reached
 
 
-def connected_components(unreachable_peers: Mapping[NodeId, set[NodeId]]) -> list[set[NodeId]]:
+def _largest_first(side: Collection[NodeId]) -> tuple[int, object]:
+    return -len(side), min(map(natural_sort_key, side))
+
+
+def _in_name_order(groups: Iterable[Collection[NodeId]]) -> SplitSides:
+    return tuple(tuple(sorted(group, key=natural_sort_key)) for group in groups)
+
+
+def connected_components(
+    unreachable_peers: Mapping[NodeId, AbstractSet[NodeId]],
+) -> list[set[NodeId]]:
     """Group the nodes into connected components. `unreachable_peers` maps each node to the peers that it can't
     reach. A peer without its own entry is ignored, such as a restarted node that knows no members.
     """
     cut_off_by: dict[NodeId, set[NodeId]] = {name: set() for name in unreachable_peers}
     for name, others in unreachable_peers.items():
-        for other in others.intersection(cut_off_by):
+        for other in others & cut_off_by.keys():
             cut_off_by[other].add(name)
     groups: list[set[NodeId]] = []
     remaining = dict.fromkeys(unreachable_peers)

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from cluster.analysis.incidents.member_views import PeerStatus
 from cluster.analysis.incidents.model import Incident
-from cluster.analysis.incidents.sides import split_sides_from_faults
+from cluster.analysis.incidents.sides import find_split, is_split_by_cuts
 from cluster.analysis.incidents.update import UNNOTICED_US, IncidentUpdate
 from cluster.analysis.incidents.wait_text import format_names
 from cluster.facts import HintsDelivered, NameWon, PartitionFilled, SiblingsKept
@@ -66,7 +66,7 @@ def update_split_stages(update: IncidentUpdate) -> None:
     if not update["back"].ended:
         _update_detection_stages(update, crossings)
     if not update["back"].began and _is_split_healed(update, crossings):
-        if len({side_of[name] for name in live}) < 2 and cluster.has_partition_fault:
+        if len({side_of[name] for name in live}) < 2 and cluster.cuts:
             update.finish(update.fact.at)  # The other sides have stopped, so nothing rejoins.
             return
         update.begin_stage("back", update.fact.at, NOBODY)
@@ -114,15 +114,16 @@ def _is_split_healed(update: IncidentUpdate, views: list[_StatusAcrossSplit]) ->
     cluster, fault = update.cluster, update.incident.fault
     since = update["dead"].began
     reached = [o.state is ALIVE and o.since > since for _, _, o in views]
-    if split_sides_from_faults(
-        cluster
-    ):  # Another tool can heal the links without ending the fault.
+    if is_split_by_cuts(cluster):  # Another tool can heal the links without ending the fault.
         return bool(since and reached) and all(reached)
-    if fault == "cut" and not any(each.kind == "cut" for each in cluster.faults):
+    if fault in ("partition", "isolate") or (fault == "cut" and not cluster.cuts):
         return True
     nodes = [map(cluster.node, side) for side in update.incident.sides]
     running_sides = sum(any(n.present and n.reachable for n in side) for side in nodes)
-    return fault in ("partition", "isolate") or any(reached) or running_sides < 2
+    if running_sides < 2:
+        return True
+    # If only two of three sides have met again, the split continues.
+    return any(reached) and not find_split(cluster).declared_at
 
 
 def _update_hints_stage(update: IncidentUpdate, hint_counts: dict[NodeId, int]) -> None:

@@ -11,6 +11,7 @@ from cluster.analysis.incidents.member_views import ObservedCluster
 from cluster.analysis.incidents.model import (
     Incident,
     IncidentStage,
+    Milestone,
     StageName,
     WaitCode,
 )
@@ -192,3 +193,30 @@ class IncidentUpdate:
         if observer != self.fact.node:
             return ()
         return (self.fact.id, *self.fact.causes)[:CAUSES_MAX]
+
+
+def close_previous_incident(
+    incident: Incident, cluster: ObservedCluster, fact: Fact, boot_epoch: int
+) -> Incident:
+    """Close a member's previous incident, because the member has failed again. `boot_epoch` identifies
+    the boot in which the new failure occurred.
+    """
+    update = IncidentUpdate(incident, cluster, fact)
+    back = incident.stage("back")
+    if back.open and incident.epoch < boot_epoch > cluster.node(incident.subject).epoch:
+        # Nodes keep their facts in memory, so the only trace of the intermediate epoch is that
+        # other nodes saw it alive.
+        update.end_stage("back", back.began)
+        update.finish(back.began)
+        closed = update.to_incident()
+        # The counts include events of the next failure, so reset them.
+        milestones = (
+            replace(milestone, count=0)
+            if milestone.at <= closed.ended
+            else Milestone(milestone.name)
+            for milestone in closed.milestones
+        )
+        return replace(closed, milestones=tuple(milestones))
+    update.finish(fact.at, false_alarm=incident.false_alarm)
+    closed = update.to_incident()
+    return replace(closed, interrupted=True) if incident.stage("back").began else closed

@@ -10,6 +10,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from cluster.analysis.incidents.log import IncidentLog
 from cluster.facts import (
     Fact,
     FactsLost,
@@ -166,7 +167,7 @@ def began_again(*restarted: NodeId, refused_at: int = 0) -> ClusterView:
         rows[name] = replace(node, beliefs=beliefs, other_secrets=drops, started_at=began)
         if name in restarted:
             rows[name] = replace(rows[name], epoch=node.epoch + 1, started_at=three.at - 5 * SECOND)
-    return replace(three, nodes=rows)
+    return replace(three, nodes=rows, casebook=IncidentLog())  # The log has the old member lists.
 
 
 def two_of_one_name() -> ClusterView:
@@ -282,7 +283,7 @@ def _marked_dead_while_running() -> Moment:
             for other, belief in node.beliefs.items()
         }
         view = changed(view, name, beliefs=beliefs, started_at=node.started_at - 60 * SECOND)
-    return _latest(view)
+    return _latest(replace(view, casebook=IncidentLog()))
 
 
 def _new_disks() -> Moment:

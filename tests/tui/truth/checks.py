@@ -15,6 +15,7 @@ from cluster.values.fault_actions import FaultAction, FaultRequest, toggle_if_re
 from cluster.values.faults import ORDERS
 from cluster.values.members import NodeId
 from tests.tui.truth.run import Run
+from tests.tui.truth.sides_checks import sides_match_links
 from tui.footer import footer_actions
 from tui.keys import BY_ACTION, node_to_restart, undo_fault_command
 from tui.names import ScreenName
@@ -319,6 +320,7 @@ def press(run: Run, scene: Scene, action: str, label: str) -> Faults:
 CHECKS: Final[tuple[Callable[[Run, Scene], Faults], ...]] = (
     node_states, ring_health, replica_counts, hint_counts, stages, one_incident_per_split,
     stranded_data, sides_of_a_split, finished_incident, headline, no_write_lost, painted_figures, footer_keys,
+    sides_match_links,
 )  # fmt: skip
 
 

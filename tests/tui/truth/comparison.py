@@ -40,6 +40,7 @@ _SERVED: Final = re.compile("Clients can read and write|Still serving|Healthy")
 _ALL_FAIL: Final = re.compile("All (?:reads and writes|requests|writes) fail")
 _GREEN_REQUESTS: Final = re.compile(r"✓[^✓◐◌✕│─]*(?:failed|served|succeeded)")
 _SUCCESS_RATE: Final = re.compile(r"[\d.]+% (?:of \w+ )?(?:succe|served|answered)\w*(?! since)\b")
+_LASTING_US: Final = 4_000_000
 _LABELLED_MAX: Final = 9
 """The most nodes for which the Overview has room for a label on each."""
 _RESOURCE_ALARMS: Final = ("rabbitmq-memory-alarm", "rabbitmq-disk-alarm")
@@ -355,11 +356,24 @@ CHECKS: Final = (
 )  # fmt: skip
 
 
+def _is_split_without_incident(out: Outputs) -> bool:
+    """The incidents of an external system are those of its single nodes."""
+    if out.json["architecture"] is None:
+        return False
+    has_badge = any("NETWORK SPLIT" in banner.badge for banner in out.banners.values())
+    return has_badge and not any(i["sides"] and not i["ended"] for i in out.json["incidents"])
+
+
 def contradictions(views: list[tuple[ClusterView, int]]) -> list[str]:
     """Return the first contradiction that each check finds in the views, each with its time."""
     found: dict[str, str] = {}
+    explained_at = 0
     for number, (view, now) in enumerate(views):
         out = Outputs(view, now)
+        if not explained_at or not view.nodes or not _is_split_without_incident(out):
+            explained_at = now
+        elif now - explained_at > _LASTING_US:
+            found.setdefault("split", f"view {number}: a lasting split has no incident with sides")
         for check in CHECKS if view.nodes else ():
             for text in check(out):
                 found.setdefault(check.__name__, f"{check.__name__}, view {number}: {text}")

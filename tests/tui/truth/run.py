@@ -32,6 +32,7 @@ view's history is sampled at the same interval.
 FORMED_US: Final = 5 * SECOND
 FAULTS_US: Final = 14 * SECOND
 RECOVERY_US: Final = 6 * SECOND
+LIGHT_LOSS_PER_MILLE: Final = 100
 ARCHITECTURES: Final[tuple[ArchitectureName, ...]] = get_args(ArchitectureName)
 
 
@@ -54,6 +55,8 @@ class Truth(NamedTuple):
     has_faults: bool
     followed: dict[NodeId, Versions]
     """The record of the followed key on each disk that has one."""
+    has_weak_links: bool
+    """Whether a one-way cut, a delay or more than light loss can divide nodes whose links aren't cut."""
 
 
 def setup_of(seed: int) -> Setup:
@@ -122,7 +125,22 @@ class Run:
         # These schedules drop packets even when no other fault is active.
         is_lossy = self.simulation.setup.faults in LOSSY_SCHEDULES
         has_faults = is_lossy or bool(self.active_faults())
-        return Truth(self.world.now, running, frozenset(sides), has_faults, self._followed())
+        return Truth(
+            self.world.now,
+            running,
+            frozenset(sides),
+            has_faults,
+            self._followed(),
+            self._has_weak_links(),
+        )
+
+    def _has_weak_links(self) -> bool:
+        for fault in self.active_faults():
+            is_one_way = fault.kind == "cut" and not fault.amount
+            is_heavy_loss = fault.kind == "loss" and fault.amount > LIGHT_LOSS_PER_MILLE
+            if is_one_way or is_heavy_loss or fault.kind == "delay":
+                return True
+        return False
 
     def _followed(self) -> dict[NodeId, Versions]:
         key = self.simulation.copies.key.encode()

@@ -32,7 +32,8 @@ NETWORK_FAULTS = {
     "rooms": Scenario(("lose 40%", 4, "pause n3", "kill n4", 5), partitions=16, rooms=3),
     "kill-during-loss": Scenario(("lose 40%", 3, "kill n3", 4, "start n3", 3), partitions=16),
 }
-SIMULATED = NETWORK_FAULTS | EXAMPLES
+CUTS_DURING_LOSS = Scenario(("lose 1%", 2, "cut n3,n1", "cut n3,n2", 7), nodes=3, partitions=16)
+SIMULATED = NETWORK_FAULTS | EXAMPLES | {"cuts-during-loss": CUTS_DURING_LOSS}
 QUICK = ("loss", "outage", "redis/dead_master_loads_data", "rabbitmq/alarms")
 
 

@@ -428,7 +428,7 @@ class _Layout(NamedTuple):
         if entry.rule.state != "NETWORK SPLIT":
             absent = [name for name in entry.finding.nodes if assessment.side_of(name) is None]
             return absences_text(self.view, dict.fromkeys(absent, "down"))
-        if len(assessment.sides) != 2 or self.view.casebook.network_fault:
+        if len(assessment.sides) != 2:
             return (
                 f"The network is split {len(assessment.sides)} ways" if assessment.is_split else ""
             )

@@ -15,10 +15,22 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from cluster.analysis.incidents.log import IncidentLog
-from cluster.analysis.incidents.member_views import RECENT_US, ActiveFault
-from cluster.analysis.incidents.sides import connected_components
+from cluster.analysis.incidents.member_views import (
+    RECENT_US,
+    ObservedCluster,
+    ObservedNode,
+    PeerStatus,
+)
+from cluster.analysis.incidents.sides import (
+    HEAL_GRACE_US,
+    NO_SPLIT,
+    STALE_GOSSIP_US,
+    Split,
+    find_split,
+)
 from cluster.config import TimeUs
 from cluster.values.faults import FAULTS
 from cluster.values.members import MemberState, NodeId
@@ -75,9 +87,7 @@ class MemberViews(Struct, frozen=True):
     differing: dict[NodeId, tuple[NodeId, ...]]
     """For each live observer, the nodes about which it disagrees with the majority."""
     sides: NodeGroups = ()
-    """Groups of nodes that consider each other dead, largest first. Empty unless the cluster is
-    split.
-    """
+    """The `network_groups`, once nodes in two of them consider each other dead."""
     columns: tuple[dict[NodeId, OpinionsAboutNode], ...] = ()
     """For each group in `network_groups`, the opinions within that group. Empty for a group of one node."""
     isolated: frozenset[NodeId] = frozenset()
@@ -92,10 +102,9 @@ class MemberViews(Struct, frozen=True):
     healed.
     """
     network_groups: NodeGroups = ()
-    """Groups of nodes that can't reach each other, largest first. The groups come from injected
-    faults if there are any, and otherwise from mutual suspicions. They equal `sides` unless `sides`
-    is empty.
-    """
+    """The live observers on each side of `split`, largest first. Empty unless the cluster is split."""
+    split: Split = NO_SPLIT
+    """The sides as `cluster.analysis` has decided them, with the stopped nodes."""
 
     def opinions_on_netsplit_side_of(self, name: NodeId) -> dict[NodeId, OpinionsAboutNode]:
         """Return the membership opinions that are relevant to the named node.
@@ -227,38 +236,68 @@ def compare_member_lists(
     observers = live_observers(nodes, now)
     subjects = summarize_all_opinions(nodes, observers)
     differing = _find_disagreements(nodes, observers, subjects)
-    split = find_split_sides(nodes, observers, subjects)
+    split = _split_of(nodes, observers, incident_log)
+    groups = _live_sides(split, observers)
+    if not groups:
+        split = NO_SPLIT
+    sides = groups if split.declared_at else ()
     # This exception applies only to external clusters. Masterless nodes act on the majority
     # opinion.
-    isolated = (side[0] for side in split if len(side) == 1)
+    isolated = (side[0] for side in sides if len(side) == 1)
     cut_off = frozenset(name for name in isolated if nodes[name].engine_info is not None)
     # In a system without failure detection, "dead" only means that two nodes are disconnected.
     accused = (nodes[name] for name in observers if subjects[name].accusers)
     cut_off |= {node.name for node in accused if node.engine_info and not node.engine_info.suspects}
     healed_at = last_heal_time(incident_log, now)
     suspicions = suspicions_of_running_nodes(nodes, observers, subjects, now, healed_at)
-    if healed_at and not any(suspicions.values()):
-        split = ()
-    cut = groups_split_by_faults(nodes, observers, incident_log.lives.faults)
-    groups = _intersect_groupings(cut, split) or _netsplit_groups_from_suspicions(
-        nodes, observers, suspicions
-    )
-    split = split and groups
     columns = tuple(summarize_all_opinions(nodes, side) if len(side) > 1 else {} for side in groups)
-    return MemberViews(observers, subjects, differing, split, columns, cut_off, suspicions, groups)
+    return MemberViews(
+        observers, subjects, differing, sides, columns, cut_off, suspicions, groups, split
+    )
+
+
+def _split_of(
+    nodes: Mapping[NodeId, NodeView], observers: tuple[NodeId, ...], incident_log: IncidentLog
+) -> Split:
+    """Return the split to show. An external system is split only once its own nodes report that."""
+    cluster = incident_log.lives
+    if not cluster.nodes:
+        cluster = replace(cluster_of_member_lists(nodes, observers), faults=cluster.faults)
+    split = find_split(cluster, incident_log.incidents)
+    if not split.declared_at and any(nodes[name].engine_info for name in observers):
+        return NO_SPLIT
+    return split
+
+
+def cluster_of_member_lists(
+    nodes: Mapping[NodeId, NodeView], observers: Iterable[NodeId]
+) -> ObservedCluster:
+    """Return the input of `find_split` for nodes that come without an incident log."""
+    observed = {
+        name: ObservedNode(
+            epoch=node.epoch,
+            started_at=node.started_at,
+            departed=node.departed,
+            opinions={n: PeerStatus(b.state, b.epoch, b.since) for n, b in node.beliefs.items()},
+            external=node.engine_info is not None,
+        )
+        for name, node in nodes.items()
+    }
+    at = max((node.reported_at for node in nodes.values()), default=0)
+    return ObservedCluster(at, observed, live_nodes=frozenset(observers))
+
+
+def _live_sides(split: Split, observers: tuple[NodeId, ...]) -> NodeGroups:
+    """Return the observers on each side, largest group first, or nothing if only one side has any."""
+    groups = [tuple(name for name in observers if name in side) for side in split.sides]
+    groups = [group for group in groups if group]
+    if len(groups) < 2:
+        return ()
+    return tuple(sorted(groups, key=lambda group: (-len(group), observers.index(group[0]))))
 
 
 RECENT_REPORT_US: Final = 1_000_000
 """A running node that reported within this time counts as present, whatever others believe of it."""
-
-
-HEAL_GRACE_US: Final = 3_000_000
-"""Microseconds after a network fault is healed during which the suspicions that it caused are
-ignored.
-"""
-STALE_GOSSIP_US: Final = 1_000_000
-"""Microseconds after a network fault is healed during which gossip can still spread old suspicions.
-"""
 
 
 def last_heal_time(incident_log: IncidentLog, now: int) -> TimeUs:
@@ -308,63 +347,6 @@ def suspicions_of_running_nodes(
                 and not (healed_at and b.since < healed_at + STALE_GOSSIP_US)
             )  # fmt: skip
     return accusers_by_node
-
-
-def _netsplit_groups_from_suspicions(
-    nodes: Mapping[NodeId, NodeView],
-    observers: tuple[NodeId, ...],
-    suspicions: Mapping[NodeId, tuple[NodeId, ...]],
-) -> NodeGroups:
-    """Return the groups of running nodes that suspect each other, largest first."""
-    if not any(a in suspicions.get(b, ()) for a, by in suspicions.items() for b in by):
-        return ()
-    cut: dict[NodeId, set[NodeId]] = {name: set() for name in observers if nodes[name].beliefs}
-    for name, accusers in suspicions.items():
-        for other in accusers:
-            cut[other].add(name)
-    return _sort_groups(connected_components(cut), list(cut))
-
-
-def groups_split_by_faults(
-    nodes: Mapping[NodeId, NodeView], observers: tuple[NodeId, ...], faults: Sequence[ActiveFault]
-) -> NodeGroups:
-    """Return the groups into which injected network faults divide the nodes.
-
-    The groups are known even before any node detects the split. The result is always empty for an
-    external cluster.
-    """
-    cuts = [fault for fault in faults if fault.kind in ("partition", "isolate")]
-    if not cuts or any(nodes[name].engine_info is not None for name in observers):
-        return ()
-    cut: dict[NodeId, set[NodeId]] = {name: set() for name in observers}
-    for fault in cuts:
-        far_side = {name for name in observers if name in fault.peers}
-        if fault.kind == "isolate":
-            far_side = {*observers} - {fault.subject}
-        for name in cut.keys() - far_side:
-            cut[name] |= far_side
-    return _sort_groups(connected_components(cut), list(cut))
-
-
-def _intersect_groupings(fault_groups: NodeGroups, split_groups: NodeGroups) -> NodeGroups:
-    """Combine two groupings, so that nodes share a group only if they do so in both."""
-    if not fault_groups or not split_groups:
-        return fault_groups or split_groups
-    order = [name for group in fault_groups for name in group]
-    pairs = [
-        {*cut_group} & {*split_group} for cut_group in fault_groups for split_group in split_groups
-    ]
-    return _sort_groups([group for group in pairs if group], order)
-
-
-def _sort_groups(groups: list[set[NodeId]], order: list[NodeId]) -> NodeGroups:
-    """Sort groups of nodes from largest to smallest, and sort each group's members by `order`.
-    Return an empty tuple if there is only one group.
-    """
-    if len(groups) < 2:
-        return ()
-    ordered = [tuple(name for name in order if name in group) for group in groups]
-    return tuple(sorted(ordered, key=lambda group: (-len(group), order.index(group[0]))))
 
 
 def summarize_all_opinions(
@@ -519,20 +501,6 @@ def split_sides(view: ClusterView, now: int) -> NodeGroups:
     learned of a peer's return is only out of date, and does not form a side.
     """
     return member_agreement(view, now).sides
-
-
-def find_split_sides(
-    nodes: Mapping[NodeId, NodeView],
-    observers: tuple[NodeId, ...],
-    opinions: Mapping[NodeId, OpinionsAboutNode],
-) -> NodeGroups:
-    """Return the sides of a split among `nodes`, without requiring a `ClusterView`."""
-    live = [name for name in observers if nodes[name].beliefs]
-    accused = [name for name in live if opinions[name].accusers]
-    cut = {name: considered_dead_by(nodes, name, accused) for name in live}
-    if not any(a in cut[b] for a in accused for b in cut[a]):
-        return ()
-    return _sort_groups(connected_components(cut), live)
 
 
 def considered_dead_by(

@@ -120,6 +120,8 @@ class Assessment(Struct, frozen=True, kw_only=True):
     replica_counts: tuple[int, ...]
     """The number of partitions with 0, 1, ... N such holders. Empty if there is no ring."""
     health: RingHealth
+    divided: Partitions
+    """The partitions that have owners on several sides of a split."""
     hints: dict[NodeId, int]
     """The number of pending hints for each node."""
     unreadable: Partitions
@@ -251,6 +253,7 @@ def _assess(view: ClusterView, now: int) -> Assessment:
     sides.sort(key=lambda side: natural_sort_key(side.nodes[0]))
 
     replicas = replicas_on_best_side(view.nodes, membership, now, inferred)
+    divided = _divided_partitions(sides)
     unreadable = _all_partitions(len(replicas))
     for side in sides:
         unreadable -= side.readable
@@ -276,7 +279,8 @@ def _assess(view: ClusterView, now: int) -> Assessment:
         sides=tuple(sides),
         replicas=replicas,
         replica_counts=replica_histogram(ring, replicas),
-        health=_rate_ring(ring, replicas, write_quorum, _divided_partitions(sides)),
+        health=_rate_ring(ring, replicas, write_quorum, divided),
+        divided=divided,
         hints=dict(hints),
         unreadable=unreadable,
         unreachable=_partitions_without_holder(replicas),

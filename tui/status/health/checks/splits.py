@@ -8,14 +8,13 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.analysis.incidents.sides import split_sides_from_faults
 from cluster.values.findings import Finding
 from cluster.values.members import MemberState, NodeId
 from tui.status.health.checks.masters import term_suffix
 from tui.status.health.incidents import down_since_first_poll, split_sides_text
 from tui.status.health.secrets import find_secret_mismatch, lone_node_secret_mismatch
 from tui.status.health.statements import SHORT_NAMES_MAX, info_finding
-from tui.status.state.agreement import MemberViews, NodeGroups
+from tui.status.state.agreement import MemberViews, NodeGroups, member_agreement
 from tui.status.state.assessment import Assessment, Side
 from tui.status.state.system import engine_info
 from tui.status.text.external_systems import (
@@ -59,22 +58,14 @@ def check_split(assessment: Assessment) -> Iterator[Finding]:
         return
     groups = tuple(side.nodes for side in assessment.sides)
     if not _is_detected(membership):
-        yield _without_culprit(view, _undetected_split_finding(view, now, groups), len(groups))
+        yield _undetected_split_finding(view, now, groups)
         has_quorum = any(side.service != "no-quorum" for side in assessment.sides)
         if assessment.architecture == "majority" and not has_quorum:
             yield _total_outage_finding(assessment, list(chain(*groups)))
         return
-    yield _without_culprit(view, split_sides_finding(view, now, groups), len(groups))
+    yield split_sides_finding(view, now, groups)
     if not assessment.is_external:
         yield from split_service_findings(assessment)
-
-
-def _without_culprit(view: ClusterView, split: Finding, side_count: int) -> Finding:
-    """Omit the sides if only a fault of every link has formed them, because they are arbitrary."""
-    if not view.casebook.network_fault or split_sides_from_faults(view.casebook.lives):
-        return split
-    text = f"The network is split {side_count} ways"
-    return replace(split, impact=text, summary=text, short=text)
 
 
 def _is_detected(membership: MemberViews) -> bool:
@@ -121,7 +112,7 @@ def _undetected_split_finding(view: ClusterView, now: int, groups: NodeGroups) -
     if began := _split_began(view, groups):
         text += f" ({duration(now - began)})"
     subcode = "split"
-    if any(fault.kind in ("partition", "isolate") for fault in view.casebook.lives.faults):
+    if member_agreement(view, now).split.is_injected:
         subcode = "cut-off"
     return info_finding("several-failed", text, short, subcode=subcode, nodes=chain(*groups))
 
@@ -157,7 +148,7 @@ def split_service_findings(assessment: Assessment) -> Iterator[Finding]:
         if rejecting or not _can_writes_time_out(assessment):
             yield _quorum_service_finding(assessment, accepting, rejecting)
         yield from _partial_read_findings(assessment)
-        yield info_finding("no-arbiter", "No node acts as master")
+        yield info_finding("no-arbiter", "No side takes precedence over another")
         return
     if not accepting:
         yield _total_outage_finding(assessment, rejecting)

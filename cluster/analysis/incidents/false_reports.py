@@ -1,0 +1,123 @@
+"""Recognizes the accusations that show no failure.
+
+An isolated node soon accuses every other member, and spreads these accusations when it reconnects.
+A member that no other node accuses hasn't failed, and gets no incident.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping, Sequence
+from typing import Final, NamedTuple
+
+from cluster.analysis.incidents.member_views import (
+    ObservedCluster,
+    PeerStatus,
+)
+from cluster.analysis.incidents.model import (
+    Incident,
+)
+from cluster.analysis.incidents.update import UNNOTICED_US
+from cluster.config import TimeUs
+from cluster.values.members import MemberState, NodeId
+
+INJECTED: Final = ("kill", "pause", "isolate")
+"""Kinds of injected fault that are certain to make a single node fail."""
+
+
+class MembersWithOpenIncident(NamedTuple):
+    """The members that have an open incident.
+
+    If only these failed members report another member as down, their reports don't open a new
+    incident.
+    """
+
+    failed: frozenset[NodeId] = frozenset()
+    certain: frozenset[NodeId] = frozenset()
+    """Members whose incident is confirmed."""
+
+
+def members_with_open_incident(incidents: Sequence[Incident]) -> MembersWithOpenIncident:
+    open_ = [incident for incident in incidents if not incident.ended]
+    failed = frozenset([name for incident in open_ for name in incident.subjects])
+    certain = frozenset([name for i in open_ if i.confirmed for name in i.subjects])
+    return MembersWithOpenIncident(failed, certain)
+
+
+def without_false_positives(
+    incidents: tuple[Incident, ...],
+    subjects: Collection[NodeId],
+    failing: MembersWithOpenIncident,
+    cluster: ObservedCluster,
+) -> tuple[Incident, ...]:
+    """Check the open incidents of `subjects`, and discard those whose member didn't really fail."""
+    kept: list[Incident] = []
+    for incident in incidents:
+        is_checked = not incident.ended and incident.subject in subjects
+        if not is_checked or not _is_false_positive(incident, incidents, failing, cluster):
+            kept.append(incident)
+    return tuple(kept)
+
+
+def _is_false_positive(
+    incident: Incident,
+    incidents: tuple[Incident, ...],
+    failing: MembersWithOpenIncident,
+    cluster: ObservedCluster,
+) -> bool:
+    """Return whether an incident should be discarded because the member didn't really fail.
+
+    That is the case if the member left gracefully, or if only nodes that have failed themselves
+    report it as down.
+    """
+    if incident.fault in INJECTED or incident.sides or incident.is_network_wide:
+        return False
+    views = cluster.status_by_observer(incident.subject)
+    has_left = MemberState.LEFT in [opinion.state for opinion in views.values()]
+    return has_left or is_suspected_only_by_failed_nodes(incident, incidents, failing, views)
+
+
+def is_suspected_only_by_failed_nodes(
+    incident: Incident,
+    incidents: tuple[Incident, ...],
+    failing: MembersWithOpenIncident,
+    opinions: Mapping[NodeId, PeerStatus],
+) -> bool:
+    """Return whether only failed nodes claim that the member is down, which makes the claim
+    unreliable.
+
+    A report from a healthy node also counts as unreliable if that node only learned it from a
+    failed node through gossip.
+    """
+    if incident.confirmed:
+        return False
+    accusing = {n: o for n, o in opinions.items() if o.reports_failure}
+    if not accusing:
+        return False
+    sources: dict[NodeId, int] = {}
+    for name, opinion in accusing.items():
+        accuser = opinion.accuser or name
+        sources[accuser] = min(opinion.since, sources.get(accuser, opinion.since))
+    if incident.subject not in sources and all(
+        accuser in failing.certain or _had_confirmed_failure(accuser, since, incidents)
+        for accuser, since in sources.items()
+    ):
+        return True
+    trusting = len(opinions) - len(accusing) + 1
+    return trusting > len(accusing) and accusing.keys() <= failing.failed
+
+
+def _had_confirmed_failure(node_id: NodeId, at: TimeUs, incidents: tuple[Incident, ...]) -> bool:
+    """Return whether the node `node_id` had a confirmed failure at the time `at`.
+
+    A failing node can wrongly suspect other members, and those suspicions spread after it returns.
+    A member that was removed from the ring still counts as failing, even though its incident has
+    ended.
+    """
+    return any(
+        node_id in i.subjects
+        and i.confirmed
+        and i.began <= at
+        and (not i.stage("back").began or at <= i.ended + UNNOTICED_US)
+        for i in incidents
+        if i.ended
+    )

@@ -1,0 +1,304 @@
+"""Opens the incidents of single members. `opening_network` opens those of the network.
+
+An incident opens when a kill, pause or isolation is injected, when a process disappears without
+leaving gracefully, or when a node first accuses a member. The incident of a removed member is
+reopened if the member returns. If a member returns and fails again before the cluster has
+recovered, its first incident ends as interrupted and a second one opens.
+
+While a split or a fault of every link is open, only a node that stops running gets an incident of its
+own.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Final
+
+from msgspec.structs import replace
+
+from cluster.analysis.incidents.false_reports import (
+    INJECTED,
+    is_suspected_only_by_failed_nodes,
+    members_with_open_incident,
+)
+from cluster.analysis.incidents.member_views import (
+    ObservedCluster,
+    PeerStatus,
+)
+from cluster.analysis.incidents.model import (
+    STAGES,
+    Incident,
+    IncidentStage,
+    latest_split_incident,
+    open_network_incident,
+    unhealed_split_incident,
+)
+from cluster.analysis.incidents.opening_network import open_fault_of_every_link, open_split
+from cluster.analysis.incidents.update import (
+    close_previous_incident,
+)
+from cluster.config import TimeUs
+from cluster.facts import (
+    Fact,
+    FaultHealed,
+    FaultInjected,
+    MemberChanged,
+    NodeStarted,
+    ProcessObserved,
+    PulseReported,
+    SnapshotTaken,
+    SuspicionRaised,
+)
+from cluster.values.members import SUSPECT, MemberState, NodeId
+
+_OPENING: Final = frozenset((
+    FaultHealed, FaultInjected, MemberChanged, NodeStarted, ProcessObserved, SnapshotTaken,
+    SuspicionRaised,
+))  # fmt: skip
+"""Payload types that can open or reopen the incident of a member."""
+
+
+def open_incidents(
+    incidents: tuple[Incident, ...], cluster: ObservedCluster, fact: Fact
+) -> tuple[Incident, ...]:
+    """Return the incidents after those that a fact opens, reopens or replaces. The fact must already
+    have been applied to `cluster`. If nothing changes, the result is the same object.
+    """
+    if isinstance(fact.payload, PulseReported):
+        return _open_after_status_report(incidents, cluster, fact)
+    if type(fact.payload) not in _OPENING:
+        return incidents
+    incidents = _reopen_for_rejoined_members(incidents, cluster)
+    if isinstance(fact.payload, FaultInjected | SnapshotTaken):
+        incidents = open_fault_of_every_link(incidents, cluster)
+    incidents = open_split(incidents, cluster, fact)
+    return _open_member_incidents(incidents, cluster, fact)
+
+
+def _open_after_status_report(
+    incidents: tuple[Incident, ...], cluster: ObservedCluster, fact: Fact
+) -> tuple[Incident, ...]:
+    if cluster.node(fact.node).links.lost:
+        incidents = open_fault_of_every_link(incidents, cluster)
+    incidents = open_split(incidents, cluster, fact)
+    if open_network_incident(incidents):
+        # A node that has stopped still counted as live when it was accused.
+        for name in sorted(cluster.nodes.keys() - cluster.live_nodes):
+            incidents = _open_suspicion_incident(incidents, cluster, fact, name)
+    return incidents
+
+
+def _open_member_incidents(
+    incidents: tuple[Incident, ...], cluster: ObservedCluster, fact: Fact
+) -> tuple[Incident, ...]:
+    payload = fact.payload
+    match payload:
+        case FaultInjected(kind="isolate") if unhealed_split_incident(incidents):
+            return incidents  # The node is one of its sides.
+        case FaultInjected(kind="kill" | "pause" | "isolate"):
+            return _open_fault_incident(incidents, cluster, fact, payload.subject, payload.kind)
+        case FaultInjected(kind="wipe"):
+            return tuple(_with_wipe(incident, payload.subject) for incident in incidents)
+        case ProcessObserved(state="gone" | "paused"):
+            return _open_fault_incident(incidents, cluster, fact, payload.subject, "")
+        case SuspicionRaised():
+            return _open_suspicion_incident(incidents, cluster, fact, payload.subject)
+        case MemberChanged(claim=claim) if claim.name != fact.node and payload.via != "boot":
+            return _open_suspicion_incident(incidents, cluster, fact, claim.name)
+        case SnapshotTaken():
+            for claim in (member.claim for member in payload.members):
+                if claim.state in (MemberState.SUSPECT, MemberState.DEAD):
+                    incidents = _open_suspicion_incident(incidents, cluster, fact, claim.name)
+            return incidents
+        case _:
+            return incidents
+
+
+def _with_wipe(incident: Incident, name: NodeId) -> Incident:
+    if incident.ended or not incident.is_failure_of(name):
+        return incident
+    return replace(incident, wiped=True)
+
+
+def _open_fault_incident(
+    incidents: tuple[Incident, ...],
+    cluster: ObservedCluster,
+    fact: Fact,
+    subject: NodeId,
+    fault_kind: str,
+) -> tuple[Incident, ...]:
+    node = cluster.node(subject)
+    for index, incident in enumerate(incidents):
+        if (
+            incident.is_failure_of(subject)
+            and not incident.ended
+            and incident.epoch >= node.epoch
+            and not incident.stage("back").began  # Otherwise, this is a second failure.
+        ):
+            if not fault_kind or incident.fault == fault_kind:
+                return incidents
+            began = min(incident.began, fact.at)
+            updated = replace(incident, fault=fault_kind, began=began, confirmed=True)
+            return (*incidents[:index], updated, *incidents[index + 1 :])
+    announced_leave = any(
+        opinion.state is MemberState.LEFT
+        for opinion in cluster.status_by_observer(subject).values()
+    )
+    if not node.epoch or node.departed or (announced_leave and not fault_kind):
+        return incidents
+    # For a polled node, the failure began after its last response.
+    began = (
+        node.answered_at if not fault_kind and not node.reachable and node.answered_at else fact.at
+    )
+    return _add_incident(incidents, cluster, fact, subject, node.epoch, began, fault_kind)
+
+
+def _open_suspicion_incident(
+    incidents: tuple[Incident, ...], cluster: ObservedCluster, fact: Fact, suspect: NodeId
+) -> tuple[Incident, ...]:
+    opinion = cluster.node(fact.node).opinions.get(suspect)
+    if (
+        opinion is None
+        or opinion.state not in (MemberState.SUSPECT, MemberState.DEAD)
+        or opinion.epoch < cluster.node(suspect).epoch
+        or not cluster.is_live(fact.node)
+    ):
+        return incidents
+    if _is_known_to_be_removed(incidents, suspect, opinion.epoch):
+        # The reporter was paused or cut off, and has only now noticed the failure.
+        return incidents
+    if _is_symptom_of_network(incidents, cluster, suspect, opinion):
+        return incidents
+    views = cluster.status_by_observer(suspect)
+    existing = next((i for i in incidents if i.is_failure_of(suspect) and not i.ended), None)
+    if existing is not None and not _has_failed_again(existing, fact, opinion, views):
+        return incidents
+    cause = cluster.fault_on(suspect)
+    began = cluster.last_heard_at(suspect, fact.node, opinion.since)
+    if cause is not None and cause.at <= opinion.since:
+        began = cause.at
+    began = min([began, *[o.suspected_at or o.since for o in views.values() if o.reports_failure]])
+    if existing is not None:
+        began = max(began, _member_returned_at(existing))
+    fault = cause.kind if cause is not None else ""
+    return _add_incident(incidents, cluster, fact, suspect, opinion.epoch, began, fault)
+
+
+def _is_symptom_of_network(
+    incidents: tuple[Incident, ...], cluster: ObservedCluster, suspect: NodeId, opinion: PeerStatus
+) -> bool:
+    """Return whether an open split or an open fault of every link explains an accusation."""
+    node = cluster.node(suspect)
+    is_live, has_never_reported = cluster.is_live(suspect), not node.epoch
+    split = latest_split_incident(incidents)
+    if split is not None and not split.ended and (is_live or has_never_reported):
+        return True
+    if not node.present or open_network_incident(incidents) is None:
+        return False
+    return is_live or (has_never_reported and opinion.state is SUSPECT)
+
+
+def _is_known_to_be_removed(incidents: tuple[Incident, ...], name: NodeId, epoch: int) -> bool:
+    """Return whether a member's latest incident ended with its removal, and it hasn't returned."""
+    for incident in reversed(incidents):
+        if incident.is_failure_of(name):
+            is_absent = incident.removed and not incident.stage("back").settled
+            return bool(incident.ended) and is_absent and incident.epoch >= epoch
+    return False
+
+
+def _member_returned_at(incident: Incident) -> TimeUs:
+    """Return the time at which all nodes saw the failed member as alive again.
+
+    If some nodes haven't seen it yet, return the time at which the member came back. Return 0 if
+    the member is still down.
+    """
+    back = incident.stage("back")
+    return back.ended or back.began
+
+
+def _has_failed_again(
+    incident: Incident, fact: Fact, opinion: PeerStatus, opinions: Mapping[NodeId, PeerStatus]
+) -> bool:
+    """Return whether a node's report shows that a recovered member has failed again.
+
+    A suspicion isn't enough, because it might be refuted during recovery. The initial snapshot of a
+    node is also ignored, and so is a stale report while other nodes consider the member alive.
+    """
+    returned_at = _member_returned_at(incident)
+    if not returned_at:
+        return False
+    return (
+        opinion.state is MemberState.DEAD
+        and opinion.since > returned_at
+        and not isinstance(fact.payload, SnapshotTaken)
+        and (incident.returned or all(other.reports_failure for other in opinions.values()))
+    )
+
+
+def _add_incident(
+    incidents: tuple[Incident, ...],
+    cluster: ObservedCluster,
+    fact: Fact,
+    failed_node: NodeId,
+    boot_epoch: int,
+    began_at: TimeUs,
+    fault_kind: str,
+) -> tuple[Incident, ...]:
+    """Open an incident for a member, and close that member's previous incident if it is still open.
+
+    Do nothing if the failure is reported only by nodes that have failed themselves.
+    """
+    stages = tuple(IncidentStage(name) for name in STAGES)
+    incident = Incident(
+        failed_node, boot_epoch, began_at, fault_kind, stages, confirmed=fault_kind in INJECTED
+    )
+    if is_suspected_only_by_failed_nodes(
+        incident,
+        incidents,
+        members_with_open_incident(incidents),
+        cluster.status_by_observer(failed_node),
+    ):
+        return incidents
+    closed = tuple(
+        close_previous_incident(i, cluster, fact, boot_epoch)
+        if i.is_failure_of(failed_node) and not i.ended
+        else i
+        for i in incidents
+    )
+    return (*closed, incident)
+
+
+def _reopen_for_rejoined_members(
+    incidents: tuple[Incident, ...], cluster: ObservedCluster
+) -> tuple[Incident, ...]:
+    """Reopen the last incident of a member that has come back after it was removed from the ring."""
+    for index in range(len(incidents) - 1, -1, -1):
+        old = incidents[index]
+        if not old.ended or old.stage("back").settled or not old.removed:
+            continue
+        if any(i.is_failure_of(old.subject) for i in incidents[index + 1 :]):
+            continue
+        if _has_come_back(old, cluster):
+            stages = tuple(
+                IncidentStage("one view") if s.name == "one view" else s for s in old.stages
+            )
+            reopened = replace(old, ended=0, stages=stages, unrestored=None)
+            return (*incidents[:index], reopened, *incidents[index + 1 :])
+    return incidents
+
+
+def _has_come_back(incident: Incident, cluster: ObservedCluster) -> bool:
+    subject = cluster.node(incident.subject)
+    if subject.epoch > incident.epoch:
+        return True
+    for observer, opinion in cluster.status_by_observer(incident.subject).items():
+        if opinion.state is not MemberState.ALIVE or opinion.since <= incident.began:
+            continue
+        if opinion.epoch > incident.epoch:
+            return True
+        # A node that has restarted considers every member alive until gossip corrects it.
+        has_restarted = cluster.node(observer).started_at > incident.began
+        if subject.present and not has_restarted:
+            return True
+    return cluster.is_live(incident.subject) and subject.present_since > incident.ended

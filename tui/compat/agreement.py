@@ -1,0 +1,35 @@
+"""The old functions that found the sides of a split. `cluster.analysis.incidents.sides` replaces them."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+from msgspec.structs import replace
+
+from cluster.analysis.incidents.member_views import ActiveFault
+from cluster.analysis.incidents.sides import find_split
+from cluster.values.members import NodeId
+from tui.status.state.agreement import NodeGroups, OpinionsAboutNode, cluster_of_member_lists
+from tui.view.model import NodeView
+
+
+def divided(
+    nodes: Mapping[NodeId, NodeView],
+    observers: tuple[NodeId, ...],
+    opinions: Mapping[NodeId, OpinionsAboutNode],  # noqa: ARG001
+) -> NodeGroups:
+    """Return the groups of observers that consider each other dead."""
+    split = find_split(cluster_of_member_lists({n: nodes[n] for n in observers}, observers))
+    return split.sides if split.declared_at else ()
+
+
+def cut_apart(
+    nodes: Mapping[NodeId, NodeView], observers: tuple[NodeId, ...], faults: Sequence[ActiveFault]
+) -> NodeGroups:
+    """Return the groups into which injected faults divide the observers of a masterless cluster."""
+    if any(nodes[name].engine_info is not None for name in observers):
+        return ()
+    uninformed = {name: replace(nodes[name], beliefs={}) for name in observers}
+    return find_split(
+        cluster_of_member_lists(uninformed, observers).with_faults(tuple(faults))
+    ).sides
