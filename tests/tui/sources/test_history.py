@@ -22,6 +22,7 @@ from tui.cli.text.incidents import history_of_running_nodes
 from tui.cli.text.status import status_text
 from tui.cli.text.status_report import build_status
 from tui.fold.fold import fold
+from tui.recording.live_buffer import LiveBuffer
 from tui.scene import Scene
 from tui.screens.registry import paint_screen
 from tui.sources.history import SourceWithHistory, first_view, prepend_history
@@ -108,6 +109,16 @@ async def test_the_first_view_has_the_incidents_of_the_command(fault, is_truncat
         assert all(each.began > attachment.now - SECOND for each in view.disagreements if oldest_us)
         assert not [mark for mark in view.marks if mark.at > attachment.fault_at]
         assert all(each.served[-1] == 64 for each in view.history if each.at > attachment.fault_at)
+
+
+@pytest.mark.slow
+async def test_an_earlier_failure_gets_no_mark_on_the_timeline() -> None:
+    attachment = attach_after("kill")
+    view = (await attachment.scene()).view
+    assert view.marks
+    buffer, later = LiveBuffer(initial_view=view), attachment.snapshots[:1]
+    buffer.add(later, fold(view, later), attachment.now)
+    assert not buffer.marks
 
 
 def test_the_history_ends_where_the_stream_begins() -> None:

@@ -101,8 +101,10 @@ def _separated_nodes(view: ClusterView, now: int) -> list[NodeId]:
 
 def _likely_split_causes(view: ClusterView, now: int, cut_off: Sequence[NodeId]) -> str:
     """Return the likely causes of a split that no check explains, each with a way to check it."""
-    if any(view.nodes[name].faults for name in member_agreement(view, now).observers):
-        return "Injected faults are the likely cause. To end them, run `fault heal`."
+    for name in member_agreement(view, now).observers:
+        if view.nodes[name].faults:
+            command = f"fault heal --everywhere --at {view.nodes[name].window}"
+            return f"Injected faults are the likely cause. To end them, run `{command}`."
     addresses = ", ".join(view.nodes[name].gossip for name in cut_off)
     return (
         f"The likely causes are a firewall or a broken route (test TCP and UDP to {addresses} from "
