@@ -257,9 +257,10 @@ def test_schedule_rejects_copies_and_detects_an_unchecked_one(
 
 @pytest.mark.slow
 def test_schedule_detects_a_current_copy_that_is_admitted(monkeypatch: pytest.MonkeyPatch) -> None:
-    def never(_claim: Claim, _newer: Claim) -> bool:
-        return False
-
-    monkeypatch.setattr("cluster.membership.moves.is_running_original", never)
-    results = (run_trial(options_from_seed(seed, "copies", 12 * SECOND)) for seed in range(1, 6))
-    assert any(result.broken and result.broken.code == "wrong-exit" for result in results)
+    """With this seed, the original commits nothing between the copy and its check."""
+    options = options_from_seed(19, "copies", 4 * SECOND)
+    assert run_trial(options).broken is None
+    monkeypatch.setattr(MovedMembers, "_reject", lambda *_arguments: None)
+    broken = run_trial(options).broken
+    assert broken is not None
+    assert broken.code == "wrong-exit"
