@@ -92,7 +92,7 @@ def test_heal_key_heals_a_cut_that_the_dashboard_did_not_make() -> None:
 
 @pytest.mark.slow
 def test_node_that_refuses_to_start_is_not_shown_as_alive() -> None:
-    run = Run(Setup(99, 5, "voters", FAULTS_US, rooms=0, answers_per_s=0))
+    run = Run(Setup(4, 5, "voters", FAULTS_US, rooms=0, answers_per_s=0))
     for scene in takewhile(lambda _: run.elapsed_s <= 3, run.scenes()):
         assert not list(node_states(run, scene))
     assert run.world.host("n2").halted
