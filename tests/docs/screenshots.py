@@ -16,6 +16,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from cluster.analysis.incidents.model import StageName
 from cluster.config import MS, SECOND
 from cluster.demo_key.writer import REAL_PREFIX, DemoKeyWriter
 from cluster.experiments.compare import simulated as compare
@@ -48,6 +49,7 @@ from tui.names import TABS_BY_NAME, ScreenName
 from tui.recording.live_buffer import LiveBuffer
 from tui.recording.rec_format import TimelineStatus
 from tui.scene import CompareState, Scene
+from tui.screens.recovery.stage_selection import selection_of
 from tui.screens.registry import paint_screen
 from tui.sources.simulated_keys import build_key_replicas, with_result
 from tui.view.key_inspection import KeyInspection
@@ -171,6 +173,10 @@ class Tutorial:
         )
 
 
+def with_stage(scene: Scene, name: StageName) -> Scene:
+    return replace(scene, stage=selection_of(scene.view.incidents[-1], name))
+
+
 def concept_scenario(page: str, until_s: int) -> Tutorial:
     """Run the scenario of a concept page until the simulated time `until_s`."""
     (text,) = SCENARIO.findall((IMAGES.parent / "concepts" / f"{page}.md").read_text("utf-8"))
@@ -259,11 +265,11 @@ def scenes() -> Iterator[tuple[str, ScreenName, Scene]]:
     yield "rooms", "rooms", cluster.scene()
 
     cluster.run(17 * SECOND)
-    yield "recovery", "recovery", cluster.scene(VICTIM)
+    yield "recovery", "recovery", with_stage(cluster.scene(VICTIM), "rebuilt")
 
     cluster.inject("start", VICTIM)
     cluster.run(8 * SECOND)
-    yield "restart", "recovery", cluster.scene(VICTIM)
+    yield "restart", "recovery", with_stage(cluster.scene(VICTIM), "returned")
     yield "events", "events", cluster.scene()
 
     notice = cluster.put(KEY, "hello")
