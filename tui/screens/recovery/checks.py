@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from itertools import accumulate
+
 from tui.draw.frame import Frame, StyledText
-from tui.draw.panel import Box, fit, paint_panel
+from tui.draw.panel import Box, paint_panel
 from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.panels.claims import (
@@ -11,6 +13,7 @@ from tui.screens.panels.claims import (
     GuaranteeResult,
     check_guarantees,
 )
+from tui.screens.panels.wrapping import wrap
 from tui.screens.recovery.sides import paint_lines
 from tui.status.state.assessment import assess
 
@@ -35,30 +38,40 @@ def displayed_checks(scene: Scene, *, failures_first: bool = False) -> list[Guar
 
 
 def paint_checks_panel(frame: Frame, scene: Scene, box: Box) -> None:
-    """Draw one guarantee and its measured result per row. If they don't all fit, violated
+    """Draw one guarantee and its measured result per row, or in two rows if it is long. If they don't all fit, violated
     guarantees take priority.
     """
     measured = displayed_checks(scene)
     violated = sum(claim.mark == "no" for claim in measured)
     status = [f"{violated} failing"] if violated else []
-    rows = max(0, box.height - 2)
-    if len(measured) > rows:
+    area = box.inset(2, 1)
+    if sum(len(_wrapped_brief(claim, area)) for claim in measured) > area.height:
         measured.sort(key=_failures_first)
-    legend = checks_legend(scene, measured[rows:])
+    ends = accumulate(len(_wrapped_brief(claim, area)) for claim in measured)
+    shown = sum(end <= area.height for end in ends)
+    legend = checks_legend(scene, measured[shown:])
     inner = paint_panel(
         frame, box, "Checks", subtitle="measured", status=status, status_role="bad", legend=legend
     )
     if not measured:
         paint_lines(frame, inner, [(["Nothing has been measured yet."], "faint")])
-    for y, claim in enumerate(measured[: inner.height], start=inner.y):
+    y = inner.y
+    for claim in measured[:shown]:
         mark, role = claim.symbol_and_colour(SETS[scene.glyphs])
         x = frame.text(inner.x, y, mark, role, bold=True) + 1
         figure_role = role if claim.mark in ("no", "open") else "muted"
+        lines = _wrapped_brief(claim, area)
         if x + len(claim.text) + len(claim.figure) < inner.right:
             frame.text(x, y, claim.text, bold=claim.text == NO_WRITE_LOST)
             frame.text_right(inner.right, y, claim.figure, figure_role)
         else:
-            frame.text(x, y, fit(claim.brief, inner.right - x), figure_role)
+            frame.write_lines(x, y, lines, figure_role)
+        y += len(lines)
+
+
+def _wrapped_brief(claim: GuaranteeResult, area: Box) -> list[str]:
+    """Return the rows of a check's short form beside its mark."""
+    return wrap(claim.brief, max(1, area.width - 2), break_on_hyphens=False)
 
 
 def checks_legend(scene: Scene, checks: list[GuaranteeResult]) -> list[StyledText]:

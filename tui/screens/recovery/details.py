@@ -19,6 +19,7 @@ from tui.status.details.stage_durations import (
     StageDurations,
 )
 from tui.status.state.agreement import DEAD, REMOVED, member_agreement
+from tui.status.state.assessment import assess
 from tui.status.state.masters import architecture_of
 from tui.status.state.system import engine_info, has_suspect_state
 from tui.status.text.incident_summary import stage_count_text_and_verb
@@ -107,7 +108,8 @@ def describe_stage_status(scene: Scene, incident: Incident, stage: IncidentStage
         return _skipped_stage_texts(scene, incident, stage), "faint"
     amount, verb = stage_count_text_and_verb(stage)
     if incident.sides and stage.name == "hints":  # A side can hand hints to its own new replicas.
-        verb = "for the other side" if stage.ended else "held"
+        has_other_hints = incident.removed or len(assess(scene.view, scene.now).open_incidents) > 1
+        verb = "for the other side" if stage.ended or has_other_hints else "held"
     amount = amount and f"{amount} {verb}"
     if stage.missing:
         return [amount], "bad"
@@ -134,7 +136,7 @@ def _finished_stage_texts(
         return [f"{stage.witness} became {master_role_name(scene)}"]
     if engine_info(scene.view) is not None:
         return [_polled_stage_text(stage, incident, amount)]
-    return _achievement_texts(scene, stage, incident, amount)
+    return [*_achievement_texts(scene, stage, incident, amount), "finished"]
 
 
 def _skipped_stage_texts(scene: Scene, incident: Incident, stage: IncidentStage) -> list[str]:

@@ -175,7 +175,7 @@ def _hints_metric(
         most = max(sample.hints for sample in samples)
         if incident is not None:
             most = max(most, incident.stage("hints").count)
-        meaning = "also those within one side" if incident and incident.sides else "for all nodes"
+        meaning = "for any node, on any side" if incident and incident.sides else "for any node"
         return ImpactMetric("all hints", series, f"max {most:,}", "", meaning=meaning)
 
     def count_hints(sample: ClusterSample) -> float:
