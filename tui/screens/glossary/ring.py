@@ -34,7 +34,7 @@ ENTRIES: Final = (
     E(("last known", "on disk"), "The node doesn't respond. It stored this value when it last responded.", screens=_PICTURE),
     E(("no copy",), "This node is a replica of the followed key, but doesn't have the key.", screens=_PICTURE),
     E(("wiped", "empty"), "The node's disk was erased. After a restart, it copies its partitions from the other replicas.", screens=_PICTURE),
-    E(("extra copy",), "The node has the key, but is no longer a replica. It deletes its copy once all replicas have the key.",
+    E(("temporary", "temp."), "The node has the key, but is no longer a replica. It deletes its copy once all replicas have the key.",
       screens=_PICTURE),
     E(("owner", "owns"), "The ring assigns the key or these partitions to this node. The node might not have the data yet.",
       screens=_PICTURE),

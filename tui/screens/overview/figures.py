@@ -256,5 +256,7 @@ def _paint_load_history(frame: Frame, scene: Scene, layout: ColumnLayout, y: int
     ]
     top = 1.5 * max_across_series(histories)
     for column, history in zip(columns, histories, strict=True):
+        if not _reporting(scene, column):
+            continue
         text = sparkline_text(history, top, scene.glyphs)
         paint_sparkline(frame, (column.x + column.width - width, y), text, "band", scene.glyphs)

@@ -315,7 +315,7 @@ def _label_and_tone(copy: NodeCopy) -> tuple[str, Tone]:
         return f"lost {shortened(copy.dropped[0])}", "bad"
     if copy.caught_up:
         return "caught up", "good"
-    return ("replica" if copy.is_replica else "extra copy"), "muted"
+    return ("replica" if copy.is_replica else "temporary"), "muted"
 
 
 # --- The caption ---------------------------------------------------------------------------------

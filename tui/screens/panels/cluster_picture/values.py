@@ -64,7 +64,7 @@ def stored_value(copy: NodeCopy) -> StoredValue:
         elif copy.caught_up:
             notes += ("arrived",)
         elif not copy.is_replica:
-            notes += ("extra",)
+            notes += ("temp.",)
     return StoredValue(
         kind=kind,
         values=copy.values,

@@ -86,7 +86,11 @@ def _comparison_row(comparison: Report, repairs: Sequence[Report]) -> Step:
     one, other = comparison.node, comparison.peer
     labels = ("compare",)
     if comparison.kind == "compared":
-        labels = f"compare {counted(comparison.count, 'partition')}", "compare"
+        labels = (
+            f"compare {counted(comparison.count, 'shared partition')}",
+            "compare data",
+            "compare",
+        )
     row = arrows([(one, other), (other, one)], labels, DATA, comparison.at)
     if count := total(each for each in repairs if (each.node, each.peer) == (one, other)):
         keys = counted(count, "key")
