@@ -28,7 +28,7 @@ pytestmark = pytest.mark.slow
         (("kill n4", 3, 3, 3, 1), "masterless", {"copied_value", "partitions", "opinion"}),
         (("split n4,n5", 3, 3, "heal", 3), "masterless", {"hinted_value", "comparison"}),
         (("add", 3, "leave n1", 3), "masterless", {"own_news", "partitions"}),
-        (("kill n1", 3, 1, "start n1", 2), "majority", {"master_data"}),
+        (("kill n1", 3, 1, "start n1", 2), "majority", {"votes", "master_data"}),
     ],
 )
 def test_pictures_of_one_fault_are_true(steps, architecture, compared) -> None:
