@@ -198,7 +198,8 @@ def _new_split_incident(
 ) -> Incident:
     began = fact.at
     if not isinstance(fact.payload, FaultInjected | ProcessObserved):
-        began = min((i.began for i in absorbed), default=_last_contact(split, cluster, fact))
+        earliest = fact.at if split.is_injected else _last_contact(split, cluster, fact)
+        began = min((i.began for i in absorbed), default=earliest)
     stages = tuple(IncidentStage(name) for name in STAGES)
     return Incident(NOBODY, 0, began, _cause_of(split, cluster), stages, confirmed=True)
 
