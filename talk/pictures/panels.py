@@ -22,14 +22,17 @@ from tui.screens.panels.cluster_picture.panel import (
     paint_cluster_diagram,
 )
 from tui.screens.panels.cluster_picture.summary import summarise_cluster
-from tui.screens.panels.followed import message_arrows, playing_trace_and_rows_played
+from tui.screens.panels.followed import (
+    diagram_with_values,
+    message_arrows,
+    playing_trace_and_rows_played,
+)
 from tui.screens.panels.matrix_tiles import paint_matrix_panel
 from tui.screens.panels.ring_state import highlighted_key_location
 from tui.screens.panels.stages import displayed_incident, incident_stages
 from tui.screens.recovery.chart import paint_chart
 from tui.screens.recovery.panel import paint_incident_panel
 from tui.status.state.masters import architecture_of
-from tui.status.stories.sequence import sequence_diagram_of
 from tui.status.stories.story_playback import earlier_period_label
 from tui.status.stories.story_text import trace_title
 
@@ -98,7 +101,7 @@ def paint_sequence_diagram(scene: Scene, width: int, height: int) -> Frame:
     inner = paint_panel(
         frame, box, "Messages", subtitle=subtitle, status=[trace_title(story)], status_role="accent"
     )
-    diagram = sequence_diagram_of(story, scene.view)
+    diagram = diagram_with_values(scene, story)
     last_step = max((i for i, row in enumerate(diagram.rows) if row.role != "muted"), default=0)
     style = DiagramStyle(min(played - 1, last_step), played=played, ascii=scene.glyphs == "ascii")
     paint_diagram(frame, inner, diagram, choose_lifelines(scene, diagram, inner.width), style)

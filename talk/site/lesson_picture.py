@@ -50,5 +50,5 @@ def _focus_node(node: NodeBox, scene: Scene, focus: Focus) -> NodeBox:
     if focus.versions and copy.context:
         notes = (format_context(copy.context),)
     elif copy.is_saved and _masters_disagree(scene):
-        notes = ("acknowledged",)
+        notes = ("saved",)
     return node._replace(stored=node.stored._replace(notes=notes))

@@ -27,6 +27,7 @@ from cluster.facts import (
 from cluster.outbox import format_key
 from cluster.values.members import NodeId
 from talk.deck.model import Act, Slide, diagrams_of, slide_actions
+from tui.status.stories.message_wording import KnownValues
 from tui.status.stories.sequence import CLIENT, SequenceDiagram, SequenceRow, sequence_diagram_of
 from tui.status.stories.story import SETTLED_US, CausalTrace, build_trace
 from tui.status.stories.trace_index import TraceIndex
@@ -105,7 +106,7 @@ class _Search:
             kinds = [arrow.kind for arrow in trace.arrows if arrow.received]
             if sorted(kinds) != ["replicawrite"] * 2 + ["replicawritten"] * 2:
                 continue
-            diagram = sequence_diagram_of(trace, self._view)
+            diagram = sequence_diagram_of(trace, self._view, KnownValues(value))
             shapes = [row.shape for row in diagram.rows]
             if shapes != _WRITE and (own_write is None or sorted(shapes) != sorted(_WRITE)):
                 continue
@@ -211,7 +212,7 @@ def _as_handoff(write: SequenceRow, ack: Fact) -> SequenceDiagram:
 
 
 def _as_quiz_answer(diagram: SequenceDiagram, value: str) -> SequenceDiagram:
-    """Label a write in the words of the quiz, and order its participants by their first message."""
+    """Add the quiz's words to the player's arrows, and order the participants by their first message."""
     rows = tuple(_in_quiz_words(row, value) for row in diagram.rows)
     coordinator, *receivers = (row.target for row in rows if row.shape == "request")
     roles = {CLIENT: "player", coordinator: "replica"}
@@ -224,10 +225,8 @@ def _in_quiz_words(row: SequenceRow, value: str) -> SequenceRow:
     if row.source == CLIENT:
         return _labelled(row, f"answer {value}".strip())
     if row.target == CLIENT:
-        return _labelled(row, "Got it")
-    if number := row.copy_number:
-        return replace(row, labels=(f"stored: copy {number}", f"copy {number}"))
-    return _labelled(row, "stored") if row.shape in ("reply", "note") else row
+        return replace(row, labels=(f"{row.labels[0]}: “Got it”", *row.labels))
+    return row
 
 
 def _labelled(row: SequenceRow, label: str) -> SequenceRow:

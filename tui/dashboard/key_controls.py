@@ -76,7 +76,7 @@ class KeyValueControls:
         self._observe(key)
         self.recent_keys = tuple(dict.fromkeys((key, *self.recent_keys)))[:RECENT_KEYS_MAX]
         self.inspector.show_key(key)
-        trace = replace(self._state.selection.look, story=None, step=None, only=None)
+        trace = replace(self._state.selection.look, story=None, step=None, only=None, picture="")
         self._state.selection = replace(self._state.selection, partition=None, look=trace)
 
     def set_quorums(self, quorums: Quorums) -> None:

@@ -19,6 +19,7 @@ from tui.draw.frame import APPLICATION, ROOM
 from tui.keys import SCREENS
 from tui.names import TAB_DIGITS, Action, ScreenName
 from tui.scene import Scene, StageSelection, has_stage_pictures
+from tui.screens.messages.story_pictures import picture_entries
 from tui.screens.observed.following import (
     PROCESS_TARGET,
     TRAFFIC_TARGET,
@@ -100,7 +101,10 @@ def _apply_general_shortcut(
     has_stories = selection.screen == "flow" and not (is_external or selection.log)
     closes_overlay = action == "back" and (selection.help or selection.filter)
     is_for_trace = has_stories and not closes_overlay
-    if is_for_trace and (trace := apply_trace_shortcut(selection.look, action, view, now)):
+    pictures = picture_entries(Scene(view, now)) if is_for_trace else ()
+    if is_for_trace and (
+        trace := apply_trace_shortcut(selection.look, action, view, now, pictures)
+    ):
         return replace(selection, look=trace)
     if action in SCREENS:
         return replace(selection, screen=action, help=False, log=False, scroll=0)
@@ -229,7 +233,8 @@ def apply_click(selection: Selection, target: str, view: ClusterView) -> Selecti
     """Return the selection after a mouse click. Clicking an already selected node opens its screen,
     and clicking an already selected room or chart deselects it.
     """
-    if (trace := apply_trace_click(selection.look, target, view)) is not None:
+    pictures = picture_entries(Scene(view, view.at)) if selection.screen == "flow" else ()
+    if (trace := apply_trace_click(selection.look, target, view, pictures)) is not None:
         return replace(selection, look=trace)
     if target.startswith(PROCESS_TARGET):
         registry, _, process = target.removeprefix(PROCESS_TARGET).partition("\n")

@@ -60,6 +60,27 @@ def join_words(items: list[str]) -> str:
     return last.join(filter(None, (", ".join(items[:-1]), *items[-1:])))
 
 
+def message_label(kind: MessageKind, body: object, *, answers_write: bool = False) -> str:
+    """Return the label of a message, in the words of the dashboard's other diagrams."""
+    content = getattr(body, "request", getattr(body, "response", body))
+    match content:
+        case m.PutRequest(_, value) if kind == "forward":
+            return f"forward {format_key(value)}"
+        case m.Refusal(error=error) if answers_write:
+            return f"refused ({error})"
+        case m.ReplicaWrite(hint_for=owner) if owner:
+            return f"hint {format_values(content.versions)} for {owner}"
+        case m.ReplicaWrite() | m.Accept():
+            return f"{kind} {format_values(content.versions)}"
+        case _:
+            summary = summarize_message(body)
+    if not summary:
+        return kind
+    if kind in ("request", "reply"):
+        return summary
+    return f"{kind}: {summary}" if kind in ("forward", "result") else f"{kind} {summary}"
+
+
 def summarize_message(body: object) -> str:
     """Return the main content of a message, request or response in a few words."""
     match body:
@@ -71,15 +92,18 @@ def summarize_message(body: object) -> str:
             return f"get {format_key(key)}"
         case m.UpdateRequest(key):
             return f"update {format_key(key)}"
-        case m.ReplicaWrite() | m.Accept():
-            return f"{format_key(body.key)} = {format_values(body.versions)}"
         case m.ReplicaRead():
             return format_key(body.key)
-        case m.ReplicaValue() | m.ReadResponse():
-            is_empty = isinstance(body, m.ReplicaValue) and not display_values(body.versions)
-            return "(none)" if is_empty else format_values(body.versions)
+        case m.ReplicaValue():
+            return format_values(body.versions) if display_values(body.versions) else "(none)"
+        case m.ReadResponse():
+            return (
+                f"got {format_values(body.versions)}"
+                if display_values(body.versions)
+                else "not found"
+            )
         case m.WriteResponse():
-            return "ok" if body.outcome == "ok" else "outcome unknown"
+            return "saved" if body.outcome == "ok" else "unknown"
         case m.Refusal():
             return f"failed ({body.error})"
         case m.ReplicaWritten() | m.Accepted():
@@ -102,7 +126,7 @@ def message_fields(body: object) -> tuple[tuple[str, str], ...]:
         "term": str(getattr(body, "term", "")),
         "round": str(getattr(body, "round", "")),
         "probe of": getattr(body, "target", ""),
-        "outcome": {"maybe written": "unknown"}.get(outcome, outcome),
+        "outcome": {"ok": "saved", "maybe written": "unknown"}.get(outcome, outcome),
         "acks from" if outcome else "read from": ", ".join(getattr(body, "replicas", ())),
         "error": getattr(body, "refused", "") or getattr(body, "detail", ""),
     }

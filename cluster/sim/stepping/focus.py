@@ -61,9 +61,9 @@ class UserRequest(Struct, eq=False):
     def finish(self, response: object, *, write_sent: bool) -> None:
         """Record the result. Without a response, a write that was sent might have been applied."""
         if isinstance(response, ReadResponse):
-            self.result = f"returned {summarize_message(response)}"
+            self.result = f"returned {format_values(response.versions)}"
         elif isinstance(response, WriteResponse) and response.outcome == "ok":
-            self.result = "succeeded"
+            self.result = "was saved"
         elif response is None and not write_sent:
             self.result = "failed without a response"
         elif response is None or isinstance(response, WriteResponse):

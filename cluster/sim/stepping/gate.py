@@ -20,9 +20,10 @@ from msgspec import Struct
 
 from cluster.effects import Response
 from cluster.inputs import LinkClosed, PacketReceived, Request
+from cluster.messages import GetRequest
 from cluster.sim.network import RESPONSE_TIMEOUT_US
 from cluster.sim.simulator import Action, Host, ResponseCallback, World
-from cluster.sim.stepping.contents import message_key, message_kind, summarize_message
+from cluster.sim.stepping.contents import message_key, message_kind, message_label
 from cluster.values.steps import ANY, CLIENT, RESPONSE_KINDS, Fate, MessageKind, StepCommand
 
 NONE_WAITS: Final = "no message is waiting"
@@ -64,15 +65,12 @@ class SentMessage(Struct, eq=False):
     """Whether an earlier command dropped the message when it arrived."""
     reply: SentMessage | None = None
     """The reply to a client's request, once it has been sent."""
+    answers_write: bool = False
+    """Whether this is the reply to a client's write."""
 
     @property
     def label(self) -> str:
-        summary = summarize_message(self.body)
-        if owner := getattr(self.body, "hint_for", ""):
-            summary += f" for {owner}"
-        if self.kind in ("forward", "result", "reply") and summary:
-            return f"{self.kind}: {summary}"
-        return summary if self.kind == "request" and summary else f"{self.kind} {summary}".strip()
+        return message_label(self.kind, self.body, answers_write=self.answers_write)
 
     @property
     def description(self) -> str:
@@ -244,6 +242,7 @@ class MessageGate:
                 name, CLIENT, "reply", response, True, partial(then, response), 0, closed
             )
             reply.key, reply.followed, flight.reply = key, flight.followed, reply
+            reply.answers_write = not isinstance(request, GetRequest)
             self._register_arrival(reply)()
 
         send = partial(world.ask, name, request, on_response)

@@ -239,7 +239,7 @@ class Stepper:
         return [
             StepNote(
                 node,
-                f"stored {format_key(key)} = {format_values(versions)}{causes.get(node, ' in the background')}",
+                f"stored {format_values(versions)}{causes.get(node, ' in the background')}",
             )
             for node, versions in self._focus.versions_by_node(key).items()
             if not same_versions(old_versions.get(node, EMPTY), versions)

@@ -204,7 +204,7 @@ def test_number_of_waiting_commands_is_bounded(nodes):
 @pytest.mark.parametrize(
     ("kind", "body", "label"),
     [
-        ("write", ReplicaWrite(1, 0, b"cat", NEW, NodeId("n3")), "write cat = new for n3"),
+        ("write", ReplicaWrite(1, 0, b"cat", NEW, NodeId("n3")), "hint new for n3"),
         ("forward", Relay(1, GetRequest(b"cat")), "forward: get cat"),
         ("forward", Relay(1, DeleteRequest(b"cat")), "forward"),
         ("request", GetRequest(b"cat"), "get cat"),

@@ -68,7 +68,7 @@ def test_dropped_tcp_message_takes_its_connection_with_it() -> None:
     simulation = stepping()
     state = play(simulation, "put n4 cat a; deliver; deliver n4 n5 write; put n4 cat b")
     state = play(simulation, "deliver n5 n4 ack; deliver client n4 request")
-    assert [m.behind for m in state.messages if m.receiver == "n3"] == ["", "write cat = a"]
+    assert [m.behind for m in state.messages if m.receiver == "n3"] == ["", "write a"]
     with pytest.raises(FaultRefusedError, match="in order"):
         play(simulation, "deliver n4 n3 write #2")
     state = play(simulation, "drop n4 n3 write")
@@ -165,7 +165,7 @@ def test_step_mode_waits_until_the_cluster_has_formed() -> None:
     state = play(simulation, "step; put n1 cat new")
     while state.messages:
         state = play(simulation, "deliver")
-    assert state.progress == "succeeded"
+    assert state.progress == "was saved"
     assert [replica.values for replica in state.replicas] == [("new",)] * 3
 
 
@@ -290,7 +290,7 @@ class Witness:
             statements += 1
         results = simulation.requests.take_results()
         written = [r for r in results if isinstance(r.response, WriteResponse) and r.response.outcome == "ok"]  # fmt: skip
-        assert sentence.count(" succeeded") == len(written), sentence
+        assert sentence.count(" was saved") == len(written), sentence
         unknown = [r for r in results if r.write_sent and r not in written and not isinstance(r.response, Refusal)]  # fmt: skip
         assert sentence.count("unknown outcome") == len(unknown), sentence
         return statements + len(written)
@@ -329,7 +329,7 @@ def check_forecast(simulation: InteractiveSim, state: StepState) -> None:
         simulation.apply_action(ManualRequest(number, "get", node, b"cat", r=int(bool(match[1]))))
         requests = [m for m in state_of(simulation).messages if m.kind == "request"]
         replies = play(simulation, requests[-1].to_command("deliver").text).messages
-        assert f"reply: {match[3]}" in [m.label for m in replies if m.sender == node]
+        assert f"got {match[3]}" in [m.label for m in replies if m.sender == node]
         play(simulation, "back; back")
 
 
@@ -382,7 +382,7 @@ def test_explanations_and_undo_match_the_simulator(
 @pytest.mark.parametrize("architecture", ARCHITECTURES)
 def test_delivering_everything_completes_a_write_and_a_read(architecture: ArchitectureName) -> None:
     simulation = stepping(architecture, answers_per_s=40)
-    for line, result in (("put n2 cat new", "succeeded"), ("get n3 cat", "returned new")):
+    for line, result in (("put n2 cat new", "was saved"), ("get n3 cat", "returned new")):
         state = play(simulation, line)
         while state.messages:
             state = play(simulation, "deliver")
@@ -400,7 +400,7 @@ def test_delivering_every_message_completes_an_operation_under_load(
     random, simulation = Random(seed), InteractiveSim(Setup(seed, 5, architecture=architecture))
     simulation.world.run(START + random.randrange(4 * SECOND, 8 * SECOND))
     play(simulation, "step")
-    for line, result in [("put n{} cat new", "succeeded"), ("get n{} cat", "returned new")] * 2:
+    for line, result in [("put n{} cat new", "was saved"), ("get n{} cat", "returned new")] * 2:
         state = play(simulation, line.format(random.randint(1, 5)))
         while state.messages and state.steps < 200:
             state = play(simulation, "deliver")

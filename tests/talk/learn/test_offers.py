@@ -24,7 +24,7 @@ GIVEAWAYS = {
     (3, 3): ("accept writes",),
     (6, 4): ("hints wait",),
     (7, 2): ("accept writes",),
-    (9, 4): ("reply: ok",),
+    (9, 4): ("client  saved", " saved ╌"),
     (9, 7): ("repair", "a write is in flight"),
 }
 """Texts of the dashboard that would answer a question, by lesson and step."""

@@ -190,7 +190,7 @@ async def test_the_kill_story_shows_a_stale_value_a_hint_and_its_arrival() -> No
         for node in ("n4", "n5"):
             assert_hint_precedes_value(visit, node, "tea")
         assert ("cart = tea", "waiting…") in map(drawn_client, visit.diagrams)
-        assert drawn_client(visit.diagram) == ("cart = tea", "acknowledged")
+        assert drawn_client(visit.diagram) == ("cart = tea", "saved")
         await visit.until(lambda: "Recovery took" in visit.status.verdict)
         assert "hint" not in visit.status.verdict
 
@@ -211,8 +211,8 @@ async def test_a_value_follows_the_arrow_of_its_hint_outside_a_story() -> None:
     ("actions", "request_text", "result"),
     [
         ("do=4.5+get+n3+cart", "read cart", "got milk"),
-        ("do=4.5+kill+n1&do=5+put+n1+cart+tea", "cart = tea", "failed"),
-        ("do=4.5+isolate+n1&do=4.5+put+n1+cart+tea", "cart = tea", "outcome unknown"),
+        ("do=4.5+kill+n1&do=5+put+n1+cart+tea", "cart = tea", "refused"),
+        ("do=4.5+isolate+n1&do=4.5+put+n1+cart+tea", "cart = tea", "unknown"),
     ],
 )
 async def test_the_client_shows_the_result_of_its_request(

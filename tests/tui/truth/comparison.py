@@ -348,11 +348,23 @@ def impacts_in_report(out: Outputs) -> Contradictions:
         yield f"JSON has {len(out.json['reasons'])} problems, unlike the report: {out.title}"
 
 
+def master_in_masterless_cluster(out: Outputs) -> Contradictions:
+    if out.json["architecture"] != "masterless":
+        return
+    texts = {"status": "\n".join(out.summary), "the report": "\n".join(out.report)}
+    for tab, frame in out.tabs.items():
+        if not tab.startswith("compare"):  # That tab is about the other architectures.
+            texts[tab] = "\n".join(frame.lines())
+    for where, text in texts.items():
+        if match := re.search(r".{0,40}\b[Mm]asters?\b.{0,40}", text):
+            yield f"{where} speaks of a master: {match[0]}"
+
+
 CHECKS: Final = (
     state_in_json, state_in_rows_and_pictures, state_in_filters, state_on_node_pages,
     state_in_sentences, leading_problem, ranking, culprit_of_network_fault, effect_on_clients,
     impacts_in_report, cause_in_banner, step_in_recovery, state_of_alarmed_broker,
-    symbols_before_names,
+    symbols_before_names, master_in_masterless_cluster,
 )  # fmt: skip
 
 

@@ -14,8 +14,9 @@ from tui.scene import Scene, format_clock
 from tui.screens.chrome.layout import body_box
 from tui.screens.chrome.painter import paint_chrome
 from tui.screens.messages.application_screen import paint_application_screen
-from tui.screens.messages.sequence_screen import paint_sequence_screen
+from tui.screens.messages.sequence_screen import paint_picture_screen, paint_sequence_screen
 from tui.screens.messages.sequence_traffic import paint_traffic_panel
+from tui.screens.messages.story_pictures import selected_picture
 from tui.screens.messages.true_scale import (
     TraceLayout,
     inferred_gossip_lines,
@@ -26,7 +27,7 @@ from tui.screens.messages.true_scale import (
     symbol_colour_and_priority,
 )
 from tui.screens.observed.traffic import paint_traffic_screen
-from tui.screens.panels.followed import find_stale_read
+from tui.screens.panels.followed import find_own_read
 from tui.screens.panels.wrapping import fit_sentence
 from tui.status.health.cluster_state import cluster_state
 from tui.status.stories.sequence import has_client_request
@@ -66,6 +67,9 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
     elif scene.view.observed.links:
         story = None
         paint_traffic_screen(frame, scene, box)
+    elif picture := selected_picture(scene):
+        paint_picture_screen(frame, scene, picture, story, box)
+        story = None
     elif story is None and scene.story_selection.only is not None:
         _paint_no_matching_trace(frame, scene, box, scene.story_selection.only)
     elif story is None:
@@ -88,10 +92,11 @@ def _trace_status_line(scene: Scene, trace: CausalTrace | None) -> StatusLine | 
     undated_states = "NO DATA", "DATA LOSS", "SPLIT BRAIN", "UNAVAILABLE"
     if cluster_state(scene.view, scene.now) in undated_states:
         return None
-    if (read := find_stale_read(scene, trace)) is not None:
+    read = find_own_read(scene, trace)
+    if read is not None and read.missed:
         text = describe_operation(read)
         return StatusLine(text, "bad", fit_sentence(text, _SHORT_STATUS_COLUMNS))
-    return summarize_trace(trace)
+    return summarize_trace(trace, read)
 
 
 def _paint_time_scaled_trace(frame: Frame, scene: Scene, trace: CausalTrace, box: Box) -> None:

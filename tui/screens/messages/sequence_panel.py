@@ -20,12 +20,15 @@ from tui.screens.messages.sequence_diagram import (
     paint_diagram,
 )
 from tui.screens.messages.sequence_traffic import paint_traffic_panel
-from tui.screens.panels.followed import find_stale_read, playing_trace_and_rows_played
+from tui.screens.panels.followed import (
+    diagram_with_values,
+    find_stale_read,
+    playing_trace_and_rows_played,
+)
 from tui.screens.panels.ring_state import short_node_labels
 from tui.status.stories.sequence import (
     SequenceDiagram,
     operation_label_variants,
-    sequence_diagram_of,
 )
 from tui.status.stories.story import CausalTrace, operation_kind, operation_result
 from tui.status.stories.story_playback import earlier_period_label
@@ -54,8 +57,7 @@ def paint_messages_panel(frame: Frame, scene: Scene, box: Box) -> None:
     if box.width < 4 or box.height < 2:
         return
     story, played = playing_trace_and_rows_played(scene)
-    stale_read = find_stale_read(scene, story) if story is not None else None
-    diagram = sequence_diagram_of(story, scene.view, stale_read) if story is not None else None
+    diagram = diagram_with_values(scene, story) if story is not None else None
     # A sampled cluster traces too few messages for a background exchange to be complete.
     incomplete = story is not None and story.subject == "exchange" and scene.view.sample is not None
     if story is None or diagram is None or not diagram.rows or incomplete:

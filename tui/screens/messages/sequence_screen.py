@@ -17,10 +17,13 @@ from tui.screens.messages.sequence_diagram import (
     paint_diagram,
 )
 from tui.screens.messages.sequence_panel import count_uninvolved_nodes
+from tui.screens.messages.story_pictures import picture_entries
+from tui.screens.overview.stage_panel import paint_stage_picture
 from tui.screens.panels.cluster_picture.panel import paint_ring_panel
-from tui.screens.panels.followed import find_stale_read
+from tui.screens.panels.followed import diagram_with_values, find_own_read
+from tui.screens.panels.stages import fault_label
 from tui.screens.panels.wrapping import wrap
-from tui.status.stories.sequence import SequenceDiagram, sequence_diagram_of
+from tui.status.stories.sequence import SequenceDiagram
 from tui.status.stories.story import CausalTrace
 from tui.status.stories.story_list import YOURS, TraceListEntry, list_entry_id, trace_list_entries
 from tui.status.stories.story_playback import earlier_period_label, is_caused_by_netsplit
@@ -37,52 +40,85 @@ PICTURE_MIN_SIZE: Final = (170, 38)
 
 
 def paint_sequence_screen(frame: Frame, scene: Scene, trace: CausalTrace, box: Box) -> None:
-    diagram = sequence_diagram_of(trace, scene.view, find_stale_read(scene, trace))
+    diagram = diagram_with_values(scene, trace)
     selection = scene.story_selection
     box, below = box.split_bottom(4 if box.height >= 20 else 3)
-    entries = trace_list_entries(TraceIndex(scene.view.trace), selection.kept, scene.now, trace)
-    current = list_entry_id(trace, selection.kept)
-    has_list = box.width >= LIST_MIN_WIDTH and scene.takes_keys
     has_picture = box.width >= PICTURE_MIN_SIZE[0] and box.height >= PICTURE_MIN_SIZE[1]
-    if has_list:
-        left, box = box.split_left(LIST_COLUMNS)
-        _paint_trace_list(frame, scene, left, entries, current)
+    box, position = _paint_list(frame, scene, box, trace, list_entry_id(trace, selection.kept))
     if has_picture:
         box, right = box.split_left(box.width * 3 // 5)
         key, pictured = trace.key or scene.followed_key, replace(selection, pictured=trace)
         paint_ring_panel(frame, replace(scene, story_selection=pictured, followed_key=key), right)
-    ids = [entry.id for entry in entries]
-    position = ""
-    if not has_list and scene.takes_keys and current in ids:
-        position = f"story {ids.index(current) + 1} of {len(ids)}"
     _paint_sequence(frame, scene, box, trace, diagram, position)
     _paint_explanation(frame, scene, below, trace, diagram)
+
+
+def paint_picture_screen(
+    frame: Frame, scene: Scene, entry: TraceListEntry, trace: CausalTrace | None, box: Box
+) -> None:
+    """Draw the picture of a stage beside the list. `trace` is the story that the picture replaces."""
+    assert entry.picture is not None
+    incident, stage = entry.picture
+    box, position = _paint_list(frame, scene, box, trace, entry.id)
+    subtitle = fault_label(scene, incident)
+    paint_panel(
+        frame, box, entry.labels[0], subtitle=subtitle, status=[position] if position else []
+    )
+    paint_stage_picture(frame, scene, box.inset(1, 1), incident, stage)
+
+
+def _paint_list(
+    frame: Frame, scene: Scene, box: Box, trace: CausalTrace | None, selected_id: str
+) -> tuple[Box, str]:
+    """Draw the story list if there is room. Return the rest of the box, and the text that gives the
+    selected entry's position if there is no room.
+    """
+    if not scene.takes_keys:
+        return box, ""
+    index, saved = TraceIndex(scene.view.trace), scene.story_selection.kept
+    entries = trace_list_entries(index, saved, scene.now, trace, picture_entries(scene))
+    if box.width >= LIST_MIN_WIDTH:
+        left, box = box.split_left(LIST_COLUMNS)
+        _paint_trace_list(frame, scene, left, entries, selected_id)
+        return box, ""
+    ids = [entry.id for entry in entries]
+    return box, f"story {ids.index(selected_id) + 1} of {len(ids)}" if selected_id in ids else ""
+
+
+def _list_lines(entries: list[TraceListEntry], height: int) -> list[TraceListEntry | str]:
+    """Return the entries below the headings of their groups. Blank lines are added if they fit."""
+    groups = dict.fromkeys(entry.group for entry in entries)
+    has_spacing = len(entries) + 2 * len(groups) <= height
+    lines: list[TraceListEntry | str] = []
+    for group in groups:
+        lines += ["", group] if has_spacing else [group]
+        lines += [entry for entry in entries if entry.group == group]
+    return lines
 
 
 def _paint_trace_list(
     frame: Frame, scene: Scene, box: Box, entries: list[TraceListEntry], selected_id: str
 ) -> None:
     content = paint_panel(frame, box, "Stories", status=["←→"], status_role="accent")
-    groups = dict.fromkeys(entry.group for entry in entries)
-    spacing = 1 if len(entries) + 2 * len(groups) <= content.height else 0
-    y = content.y
-    if scene.writable and YOURS not in groups and content.height >= len(entries) + 12:
+    lines, y = _list_lines(entries, content.height), content.y
+    has_own = any(entry.group == YOURS for entry in entries)
+    if scene.writable and not has_own and content.height >= len(entries) + 12:
         frame.text(content.x, y + 1, YOURS, "muted")
         frame.write_spans(content.x, y + 2, [("w", "accent"), (" writes a key", "muted")])
         y += 3
-    for group in groups:
-        y += spacing
-        if y < content.bottom:
-            frame.text(
-                content.x, y, first_fitting((group, group.split()[0]), content.width), "muted"
+    ids = [None if isinstance(line, str) else line.id for line in lines]
+    selected = ids.index(selected_id) if selected_id in ids else 0
+    rows = content.bottom - y
+    first = max(0, min(selected - rows // 2, len(lines) - rows))
+    for line in lines[first : first + rows]:
+        if isinstance(line, str):
+            heading = first_fitting((line, line.partition(" ")[0].rstrip(":")), content.width)
+            frame.text(content.x, y, heading, "muted")
+        else:
+            _paint_trace_list_entry(
+                frame, content._replace(y=y, height=1), line, line.id == selected_id
             )
         y += 1
-        for entry in (entry for entry in entries if entry.group == group):
-            if y < content.bottom:
-                _paint_trace_list_entry(
-                    frame, content._replace(y=y, height=1), entry, entry.id == selected_id
-                )
-            y += 1
     reply = "...▶" if scene.glyphs == "ascii" else "╌╌╌▶"
     legend = "───▶ request", f"{reply} reply", "───✕ never arrived"
     if y + len(legend) < content.bottom:
@@ -139,7 +175,7 @@ def _paint_explanation(
 ) -> None:
     selected = selected_row_index(diagram, scene.story_selection)
     if selected is None:
-        heading, sentences = "Summary", summary_sentences(trace)
+        heading, sentences = "Summary", summary_sentences(trace, find_own_read(scene, trace))
     else:
         row = diagram.rows[selected]
         heading, sentences = f"Step {selected + 1}: {row.topic}", [*row.explanation]

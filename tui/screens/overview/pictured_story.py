@@ -4,19 +4,20 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
-from cluster.outbox import format_key
 from cluster.values.members import NodeId
-from tui.draw.frame import CONTROL_REPLACEMENTS
-from tui.draw.panel import fit
 from tui.scene import Scene
 from tui.screens.overview.chapter_story import Section, chapter_story, fit_sections
 from tui.screens.overview.chapters import Chapter, current_chapter, is_held
-from tui.screens.panels.followed import find_stale_read, retained_traces
+from tui.screens.panels.followed import (
+    diagram_with_values,
+    find_stale_read,
+    is_trace_of_key,
+    retained_traces,
+)
 from tui.status.details.caption.moment import Caption
-from tui.status.details.key_copies import VALUE_CHARS_MAX, KeyCopies
-from tui.status.details.key_writes import unquoted_text
+from tui.status.details.key_copies import KeyCopies
 from tui.status.details.write_steps import Step, condense, steps_of
-from tui.status.stories.sequence import CLIENT, sequence_diagram_of
+from tui.status.stories.sequence import CLIENT
 from tui.status.stories.story import CausalTrace, operation_kind, operation_result
 from tui.status.stories.story_playback import PLAY_US, ROW_US, precedes_fault_or_repair
 from tui.status.stories.story_text import trace_title
@@ -24,8 +25,6 @@ from tui.view.format import latency
 from tui.view.key_operation import KeyOperation
 from tui.view.memo import IdentityCache
 
-_REQUEST_DELAY_US: Final = 2_000_000
-"""Longest time between the user's write and its arrival at a node."""
 _CHAPTER_US: Final = 20_000_000
 """Time after its end for which a chapter is shown if no operation follows it."""
 _STEPS: Final = IdentityCache[tuple[Step, ...]](8)
@@ -71,7 +70,7 @@ def pictured_story(scene: Scene, copies: KeyCopies) -> PicturedStory:
     or else an example of the other traffic.
     """
     saved = retained_traces(scene)
-    own = [each for each in saved.user_operations if _is_about(each, copies.key) and each.began <= scene.now]  # fmt: skip
+    own = [each for each in saved.user_operations if is_trace_of_key(each, copies.key) and each.began <= scene.now]  # fmt: skip
     candidates = [(each, each.began) for each in own[-1:]]
     if saved.playing is not None:
         candidates.append((saved.playing, saved.playing_since))
@@ -116,39 +115,15 @@ def _trace_story(
     if trace is None or (trace.subject == "exchange" and view.sample is not None):
         return PicturedStory()
     stale_read = find_stale_read(scene, trace)
-    diagram = sequence_diagram_of(trace, view, stale_read)
-    value = fit(_written_value(scene, trace, copies).translate(CONTROL_REPLACEMENTS), VALUE_CHARS_MAX)  # fmt: skip
+    diagram = diagram_with_values(scene, trace)
     can_respond = trace.about in view.nodes and view.nodes[trace.about].process != "gone"
     steps = _STEPS.get(
         diagram,
-        (value, can_respond),
-        lambda: steps_of(trace, diagram, value, can_respond=can_respond),
+        can_respond,
+        lambda: steps_of(trace, diagram, can_respond=can_respond),
     )
-    titles = _titles(scene, trace, is_followed=_is_about(trace, copies.key))
+    titles = _titles(scene, trace, is_followed=is_trace_of_key(trace, copies.key))
     return PicturedStory(steps, titles, since, stale_read)
-
-
-def _is_about(trace: CausalTrace, key: str) -> bool:
-    return bool(key) and trace.key == format_key(key.encode(errors="replace"))
-
-
-def _written_value(scene: Scene, trace: CausalTrace, copies: KeyCopies) -> str:
-    """Return the value of a write, or an empty string if no node stored it and the user didn't type it."""
-    for write in reversed(copies.writes):
-        if (write.node, write.began) == (trace.about, trace.began) and write.value:
-            return write.value
-    # A recording of an earlier release has no list of writes, but it has the stored versions.
-    ended = max(step.fact.at for step in trace.steps)
-    for copy in scene.view.followed.copies.values() if _is_about(trace, copies.key) else ():
-        for version in copy.held.siblings if copy.held is not None else ():
-            if trace.began <= version.written_at <= ended:
-                return unquoted_text(version)
-    for own in (scene.operation, *reversed(scene.finished_operations)):
-        if own is None or (own.kind, own.node) != ("put", trace.about):
-            continue
-        if _is_about(trace, own.key) and 0 <= trace.began - own.at < _REQUEST_DELAY_US:
-            return own.value
-    return ""
 
 
 def _titles(scene: Scene, trace: CausalTrace, *, is_followed: bool) -> tuple[str, ...]:

@@ -4,12 +4,17 @@ from __future__ import annotations
 
 from typing import Final
 
+from cluster.facts import OperationStarted
 from cluster.outbox import format_key
 from cluster.values.members import NodeId
 from tui.draw.cluster_diagram import Arrow
+from tui.draw.frame import CONTROL_REPLACEMENTS
+from tui.draw.panel import fit
 from tui.scene import Scene
-from tui.status.details.key_copies import KeyCopies, key_copies
-from tui.status.stories.sequence import CLIENT, SequenceRow, sequence_diagram_of
+from tui.status.details.key_copies import VALUE_CHARS_MAX, KeyCopies, key_copies
+from tui.status.details.key_writes import unquoted_text
+from tui.status.stories.message_wording import KnownValues
+from tui.status.stories.sequence import CLIENT, SequenceDiagram, SequenceRow, sequence_diagram_of
 from tui.status.stories.story import CausalTrace, operation_kind
 from tui.status.stories.story_playback import (
     ROW_US,
@@ -18,9 +23,13 @@ from tui.status.stories.story_playback import (
     earlier_period_label,
     refresh_saved_traces,
 )
+from tui.status.stories.trace_index import TraceIndex
 from tui.view.key_operation import KeyOperation
 
 ARROWS_MAX: Final = 4
+_REQUEST_DELAY_US: Final = 2_000_000
+"""Longest time between the user's request and its arrival at a node."""
+_ARROW_LABEL_MAX: Final = 12
 
 
 def retained_traces(scene: Scene) -> SavedTraces:
@@ -55,13 +64,66 @@ def playing_trace_and_rows_played(scene: Scene) -> tuple[CausalTrace | None, int
     return kept.playing, min(count, count_played_rows(kept, scene.now))
 
 
+def diagram_with_values(scene: Scene, trace: CausalTrace) -> SequenceDiagram:
+    """Return the sequence diagram of a trace, whose arrows name the values that are known."""
+    written = _written_value(scene, trace) if operation_kind(trace) == "put" else ""
+    written = fit(written.translate(CONTROL_REPLACEMENTS), VALUE_CHARS_MAX)
+    return sequence_diagram_of(trace, scene.view, KnownValues(written, find_own_read(scene, trace)))
+
+
+def is_trace_of_key(trace: CausalTrace, key: str) -> bool:
+    return bool(key) and trace.key == format_key(key.encode(errors="replace"))
+
+
+def _written_value(scene: Scene, trace: CausalTrace) -> str:
+    """Return the value of a write, or an empty string if no node stored it and the user didn't type it."""
+    copies = followed_copies(scene)
+    if is_trace_of_key(trace, copies.key):
+        for write in reversed(copies.writes):
+            if (write.node, write.began) == (trace.about, trace.began) and write.value:
+                return write.value
+        # A recording of an earlier release has no list of writes, but it has the stored versions.
+        ended = max(step.fact.at for step in trace.steps)
+        for copy in scene.view.followed.copies.values():
+            for version in copy.held.siblings if copy.held is not None else ():
+                if trace.began <= version.written_at <= ended:
+                    return unquoted_text(version)
+    own = _latest_own_request(scene, trace)
+    return own.value if own is not None and own.kind == "put" else ""
+
+
+def _latest_own_request(scene: Scene, trace: CausalTrace) -> KeyOperation | None:
+    """Return the user's last request for a trace's key that its first node can have just received."""
+    for own in (scene.operation, *reversed(scene.finished_operations)):
+        if own is None or own.node != trace.about or not is_trace_of_key(trace, own.key):
+            continue
+        if 0 <= trace.began - own.at < _REQUEST_DELAY_US:
+            return own
+    return None
+
+
+def find_own_read(scene: Scene, trace: CausalTrace) -> KeyOperation | None:
+    """Return the user's read that a trace shows, or None if it shows another client's read."""
+    own = _latest_own_request(scene, trace) if operation_kind(trace) == "get" else None
+    if own is None or own.kind != "get" or own.outcome == "pending":
+        return None
+    # The user's reads are always traced, so only the first read after the request is the user's.
+    for fact in TraceIndex(scene.view.trace).facts_between(own.at, trace.began):
+        read = fact.payload
+        if not isinstance(read, OperationStarted) or fact.at == trace.began:
+            continue
+        if (fact.node, read.kind, read.key) == (own.node, "get", trace.key):
+            return None
+    # Only the entry in the history says whether the read was stale.
+    request = (own.kind, own.key, own.node, own.at)
+    finished = reversed(scene.finished_operations)
+    return next((op for op in finished if (op.kind, op.key, op.node, op.at) == request), own)
+
+
 def find_stale_read(scene: Scene, trace: CausalTrace) -> KeyOperation | None:
     """Return the user's stale read that a trace shows, or None if it shows something else."""
-    for operation in reversed(scene.finished_operations):
-        key = format_key(operation.key.encode(errors="replace"))
-        if (key, operation.node) == (trace.key, trace.about) and operation.at <= trace.began:
-            return operation if operation.missed and operation_kind(trace) == "get" else None
-    return None
+    read = find_own_read(scene, trace)
+    return read if read is not None and read.missed else None
 
 
 def message_arrows(scene: Scene) -> tuple[Arrow, ...]:
@@ -76,19 +138,19 @@ def message_arrows(scene: Scene) -> tuple[Arrow, ...]:
     story = scene.story_selection.pictured or story
     if story is None or earlier_period_label(story, scene.view, scene.now):
         return ()
+    rows = diagram_with_values(scene, story).rows
     if scene.story_selection.pictured is not None:
-        rows = sequence_diagram_of(story, scene.view).rows
         if scene.story_selection.step is not None:
             selected = (row for row in rows if row.fact.id == scene.story_selection.step)
             return tuple(_arrow_for_row(row) for row in selected if _is_between_two_nodes(row))
         played = len(rows)
     requests: dict[frozenset[NodeId], SequenceRow] = {}
-    for row in sequence_diagram_of(story, scene.view).rows[:played]:
+    for row in rows[:played]:
         if row.shape == "request" and _is_between_two_nodes(row):
             requests.setdefault(frozenset((row.source, row.target)), row)
     latest = list(requests.values())[-ARROWS_MAX:]
     arrows = [_arrow_for_row(row) for row in latest]
-    if arrows and latest[-1] is sequence_diagram_of(story, scene.view).rows[played - 1]:
+    if arrows and latest[-1] is rows[played - 1]:
         arrows[-1] = arrows[-1]._replace(progress=_row_progress(scene, played))
     return tuple(arrows)
 
@@ -108,5 +170,5 @@ def _is_between_two_nodes(row: SequenceRow) -> bool:
 
 
 def _arrow_for_row(row: SequenceRow) -> Arrow:
-    label = next((label for label in row.labels if len(label) <= 8), row.labels[-1])
+    label = next((label for label in row.labels if len(label) <= _ARROW_LABEL_MAX), row.labels[-1])
     return Arrow(row.source, row.target, label, row.role, row.lost)

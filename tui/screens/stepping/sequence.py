@@ -46,6 +46,8 @@ def _to_sequence_row(
         brief = "?"
     elif entry.kind == "value":  # The replies to a read differ only in their values.
         brief = dict(entry.details).get("value", brief)
+    elif entry.kind == "reply":
+        brief = entry.label
     # A label of this length fits either on its arrow or on one side of it.
     shortest = fit(brief, (width - 6) // 3)
     return SequenceRow(

@@ -6,29 +6,22 @@ their outcomes. A version has the time of its write, so it belongs to the write 
 
 from __future__ import annotations
 
-from typing import Final, Literal, NamedTuple
+from typing import Final, NamedTuple
 
 from msgspec import DecodeError
 from msgspec.json import decode
 
 from cluster.config import SECOND, TimeUs
-from cluster.facts import OperationFinished, Outcome
+from cluster.facts import OperationFinished
 from cluster.values.members import NodeId
 from cluster.values.versions import SiblingJson
 from tui.status.details.key_detail import value_text
+from tui.status.stories.message_wording import WRITE_OUTCOMES, WriteOutcome
 from tui.view.followed_key import FollowedKey, TracedWrite
 
-WriteOutcome = Literal["saved", "refused", "unknown", "pending"]
 VersionId = tuple[TimeUs, int]
 """The time and the size of a version. Neither changes if a master renumbers it or its value is hidden."""
 
-WRITE_OUTCOMES: Final[dict[Outcome, WriteOutcome]] = {
-    "ok": "saved",
-    "absent": "saved",
-    "not written": "refused",
-    "failed": "refused",
-    "maybe written": "unknown",
-}
 _LATE_WRITE_US: Final = 5 * SECOND
 """Time after its start within which a write with an unknown outcome is expected to reach a disk."""
 

@@ -1,8 +1,7 @@
 """Condenses a sequence diagram to the steps that the Overview shows.
 
-A step is one row: an arrow, with a remark beside it. A write's arrows name its value, and its result
-is "saved", "refused" or "unknown". If there are too few rows, equal arrows share a row before
-anything is left out.
+A step is one row: an arrow, with a remark beside it. The labels are those of the diagram. If there
+are too few rows, equal arrows share a row before anything is left out.
 """
 
 from __future__ import annotations
@@ -10,20 +9,11 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from typing import Final, Literal, NamedTuple
 
-from cluster.facts import MessageReceived, MessageSent, OperationFinished
+from cluster.facts import MessageSent
 from cluster.values.members import NodeId
-from tui.status.details.key_writes import WRITE_OUTCOMES, WriteOutcome
-from tui.status.stories.quorum_count import FORWARDS, RESULTS
 from tui.status.stories.sequence import CLIENT, SequenceDiagram
 from tui.status.stories.sequence_row import SequenceRow
-from tui.status.stories.story import CausalTrace, failure_reason, operation_kind, operation_result
-
-_OUTCOME_ROLES: Final[dict[WriteOutcome, str]] = {
-    "saved": "good",
-    "refused": "bad",
-    "unknown": "warn",
-}
-_REPLICATION: Final = ("replicawrite", "accept")
+from tui.status.stories.story import CausalTrace, operation_kind, operation_result
 
 
 class Remark(NamedTuple):
@@ -61,17 +51,16 @@ class Step(NamedTuple):
 
 
 def steps_of(
-    trace: CausalTrace, diagram: SequenceDiagram, value: str, *, can_respond: bool
+    trace: CausalTrace, diagram: SequenceDiagram, *, can_respond: bool
 ) -> tuple[Step, ...]:
-    """Return the steps of a trace. `value` is the written value, if it is known. `can_respond` says
-    whether the node that received the request is still running.
+    """Return the steps of a trace. `can_respond` says whether the node that received the request is
+    still running.
     """
     is_write = operation_kind(trace) == "put"
     steps: list[Step] = []
     for row in diagram.rows:
         if row.is_arrow and row.source != row.target:
-            step = _arrow_step(row)
-            _add_arrow(steps, _as_write(step, row, trace, diagram, value) if is_write else step)
+            _add_arrow(steps, _arrow_step(row, diagram))
         else:
             _add_remark(steps, row)
     has_client = any(row.source == CLIENT for row in diagram.rows)
@@ -82,42 +71,24 @@ def steps_of(
     return tuple(steps)
 
 
-def _arrow_step(row: SequenceRow) -> Step:
+def _arrow_step(row: SequenceRow, diagram: SequenceDiagram) -> Step:
     ending = "lost" if row.lost else "in flight" if row.in_flight else "arrived"
-    labels = (row.labels[0], "reply") if row.copy_number else row.labels
-    return Step((Link(row.source, row.target, ending),), labels, row.role, row.shape == "reply")
-
-
-def _as_write(
-    step: Step, row: SequenceRow, trace: CausalTrace, diagram: SequenceDiagram, value: str
-) -> Step:
-    payload = row.fact.payload
-    kind = payload.kind if isinstance(payload, MessageSent) else ""
-    if isinstance(payload, OperationFinished):
-        outcome = WRITE_OUTCOMES[payload.outcome]
-        return step._replace(labels=(outcome,), role=_OUTCOME_ROLES[outcome])
-    if kind in RESULTS and (result := operation_result(trace)) is not None:
-        outcome = WRITE_OUTCOMES[result.outcome]
-        return step._replace(labels=("result",), role=_OUTCOME_ROLES[outcome])
-    if row.copy_number:
-        return step._replace(labels=(f"ack: copy {row.copy_number}", "ack"))
-    if isinstance(payload, MessageReceived):  # A confirmation that the coordinator didn't count.
-        return step._replace(labels=("ack",))
-    if kind in _REPLICATION and row.target in diagram.hints:
+    # The Overview puts a label beside an arrow that is too short, so it never drops the value.
+    named = tuple(label for label in row.labels if label.endswith(f" {diagram.written}"))
+    step = Step(
+        (Link(row.source, row.target, ending),), named or row.labels, row.role, row.shape == "reply"
+    )
+    sent = row.fact.payload
+    if (
+        isinstance(sent, MessageSent)
+        and sent.kind == "replicawrite"
+        and row.target in diagram.hints
+    ):
+        # The remark names the absent replica, in place of the longest label.
         absent = diagram.hints[row.target]
         remark = Remark(row.target, (f"instead of {absent}", f"for {absent}"), step.role)
-        return step._replace(labels=_with_value(("hint",), value), remark=remark)
-    if kind in _REPLICATION:
-        return step._replace(labels=_with_value(("write",), value))
-    if kind in FORWARDS:
-        return step._replace(labels=_with_value(("forward", "fwd"), value))
-    if row.source == CLIENT and value:
-        return step._replace(labels=(f"put {trace.key} = {value}", *_with_value(("put",), value)))
+        return step._replace(labels=named or row.labels[1:], remark=remark)
     return step
-
-
-def _with_value(verbs: tuple[str, ...], value: str) -> tuple[str, ...]:
-    return tuple(f"{verb} {value}".rstrip() for verb in verbs)
 
 
 def _add_arrow(steps: list[Step], step: Step) -> None:
@@ -135,11 +106,6 @@ def _add_remark(steps: list[Step], row: SequenceRow) -> None:
     has followed that request.
     """
     labels = row.labels[:-1] if row.copy_number else row.labels  # The last is only a number.
-    result = row.fact.payload
-    if isinstance(result, OperationFinished) and row.role == "bad" and result.kind == "put":
-        # The arrow to the client has the outcome, so the remark needs only the reason.
-        reasons = [reason for reason in (failure_reason(result), result.error) if reason]
-        labels = (*(f"✕ {reason}" for reason in reasons), "✕ not confirmed")
     remark = Remark(row.source, labels, row.role, row.shape == "decision")
     for index in () if remark.is_decision else reversed(range(len(steps))):
         step = steps[index]

@@ -7,6 +7,8 @@ from collections.abc import Iterator
 from msgspec.structs import replace
 
 from cluster.facts import Fact
+from tui.status.stories.message_terms import labels_for_message_kind
+from tui.status.stories.message_wording import ordinal
 from tui.status.stories.quorum_count import QuorumCount
 from tui.status.stories.sequence_row import SequenceRow, annotation_row
 
@@ -24,18 +26,18 @@ class CopyRows:
             text = f"{fact.node} reads its own copy, which needs no message."
             return annotation_row(fact, "note", ("own copy",), "good", "Quorum read", text)
         text = f"{fact.node} stores the write on its own disk, which needs no message."
-        return annotation_row(fact, "note", ("on disk",), "good", "Disk write", text)
+        return annotation_row(fact, "note", ("stored",), "good", "Disk write", text)
 
     def with_count(self, row: SequenceRow) -> SequenceRow:
         """Return the row of a confirmation, with its effect on the coordinator's count."""
         if number := self._count.numbers.get(row.fact.id):
-            return self._numbered(row, number)
+            return self._numbered(row, number, *self._details_of(row))
         coordinator, label = row.fact.node, row.labels[0]
         if row.fact.id in self._count.late:
-            labels = (f"{label}, after the result", f"{label}, late", "late")
+            labels = ("late reply", "late") if row.is_arrow else (f"{label} later", "later")
             text = f"{coordinator} has already reported the result, so the client didn't wait."
         elif row.fact.id in self._count.ignored:
-            labels = (f"{label}, not counted", "not counted", "extra")
+            labels = ("reply, not counted", "not counted", "extra")
             cause = "has no vote or rejected the write"
             if self._is_read:
                 cause = "is still receiving the partition"
@@ -49,24 +51,29 @@ class CopyRows:
         for node, number in self._count.unreported.get(next_fact.id, ()):
             if node == next_fact.node:
                 row = self.own_copy(next_fact)
+                details = self._details_of(row)
             else:
                 text = f"{node} confirmed the operation in a message that was not traced."
-                labels = (f"{node}, not traced", "not traced")
-                row = annotation_row(next_fact, "note", labels, "good", "Untraced messages", text)
-            yield replace(self._numbered(row, number), is_timed=False)
+                row = annotation_row(next_fact, "note", (), "good", "Untraced messages", text)
+                details = (f": {node}, not traced", f": {node}")
+            yield replace(self._numbered(row, number, *details), is_timed=False)
 
-    def _numbered(self, row: SequenceRow, number: int) -> SequenceRow:
-        if self._is_read:
-            labels = tuple(f"{label} #{number}" for label in row.labels)
-            text = f"{row.fact.node} counts this as response {number}."
-        else:
-            labels = (*(f"{label}: copy {number}" for label in row.labels), f"copy {number}")
-            if row.shape == "reply":
-                labels += (f"ack {number}",)
-            text = f"{row.fact.node} counts this as copy {number}."
+    def _details_of(self, row: SequenceRow) -> tuple[str, ...]:
+        if not self._is_read:
+            return (" stored",)
+        is_plain = row.labels == labels_for_message_kind("replicavalue").labels
+        return () if is_plain else (f": {row.labels[0]}",)
+
+    def _numbered(self, row: SequenceRow, number: int, *details: str) -> SequenceRow:
+        """Label a row with its place in the count. `details` continue the longer labels."""
+        place = ordinal(number)
+        counted = f"{place} reply" if self._is_read else f"{place} copy"
+        labels = (*(f"{counted}{detail}" for detail in details), counted)
+        brief = row.labels[:1] if self._is_read else ("stored",)
+        text = f"{row.fact.node} counts this as the {counted}."
         return replace(
             row,
-            labels=(*labels, f"#{number}"),
+            labels=(*labels, *brief, place),
             explanation=(row.explanation[0], text, *row.explanation[1:]),
             copy_number=number,
         )

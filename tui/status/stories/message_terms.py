@@ -29,13 +29,13 @@ def _reply_labels(label_variants: str, mechanism: str, *explanation: str) -> Mes
 # fmt: off
 _TERMS: Final[dict[str, MessageLabels]] = {
     "forward": _request_labels(
-        "forward to a replica|forward|fwd", "Forwarding",
+        "forward|fwd", "Forwarding",
         "{source} forwards the write to {target}, which coordinates it.", "A replica must assign the new version, "
         "so a client can use any node without knowing the ring."),
     "forwarded": _reply_labels(
         "result|res", "Forwarding", "The coordinator {source} returns the result to the entry point {target}."),
     "relay": _request_labels(
-        "forward to the master|forward|fwd", "Forwarding",
+        "forward|fwd", "Forwarding",
         "{source} forwards the request to {target}, the node that decides it."),
     "relayed": _reply_labels("result|res", "Forwarding", "{source} returns the result to the entry point {target}."),
     "replicawrite": _request_labels(
@@ -44,7 +44,7 @@ _TERMS: Final[dict[str, MessageLabels]] = {
     "replicawritten": _reply_labels(
         "ack", "Acknowledgement",
         "{source} acknowledges the write to {target}.", "The coordinator counts acknowledgements until it has a quorum."),
-    "accept": _request_labels("replicate|write", "Replication", "The master {source} sends the write to {target}."),
+    "accept": _request_labels("write", "Replication", "The master {source} sends the write to {target}."),
     "accepted": _reply_labels("ack", "Acknowledgement", "{source} acknowledges the write to the master {target}."),
     "replicaread": _request_labels(
         "read", "Quorum read",
@@ -65,7 +65,7 @@ _TERMS: Final[dict[str, MessageLabels]] = {
         "gossip|news", "Gossip",
         "{source} sends recent membership changes to {target}.", "Each node passes them on to a few random peers."),
     "pushpull": _request_labels(
-        "member list|members|list", "Push-pull",
+        "member list|members|list", "Member list exchange",
         "{source} sends its whole member list to {target}.", "This exchange repairs any change that gossip missed."),
     "hello": _request_labels("hello", "Joining", "{source} introduces itself to {target}."),
     "treeroots": _request_labels(

@@ -34,6 +34,13 @@ from cluster.values.members import Claim, MemberState, NodeId
 from tui.status.state.system import engine_info
 from tui.status.stories.copy_rows import CopyRows
 from tui.status.stories.message_terms import labels_for_message_kind
+from tui.status.stories.message_wording import (
+    NO_VALUES,
+    KnownValues,
+    result_labels,
+    result_role,
+    with_value,
+)
 from tui.status.stories.quorum_count import (
     FORWARDS,
     REPLICA_RESPONSES,
@@ -58,6 +65,7 @@ from tui.view.model import ClusterView
 CLIENT: Final = NodeId("")
 """The lane of the client. No node has this name."""
 
+_REPLICATION: Final = ("replicawrite", "accept")
 FAMILY_ROLES: Final = {"probe": "gossip", "gossip": "gossip", "data": "accent", "repair": "muted"}
 
 
@@ -71,53 +79,53 @@ class SequenceDiagram(Struct, frozen=True):
     """The nodes that are known to have taken part, even if their messages weren't traced."""
     hints: dict[NodeId, NodeId] = {}
     """The absent replica for which each fallback node stored the write."""
+    written: str = ""
+    """The value of the write, if it is known."""
 
 
 _DIAGRAMS: Final = IdentityCache[SequenceDiagram](32)
 
 
 def sequence_diagram_of(
-    trace: CausalTrace, view: ClusterView, stale_read: KeyOperation | None = None
+    trace: CausalTrace, view: ClusterView, values: KnownValues = NO_VALUES
 ) -> SequenceDiagram:
     """Return the sequence diagram of a trace. `view` is used only to determine the kind of cluster.
-    `stale_read` is the operation that the trace shows, if it is a stale read.
+    `values` change the labels, but never the rows.
     """
     node = view.nodes.get(trace.about)
     architecture = node.architecture if node is not None else "masterless"
     polled = engine_info(view) is not None
-    diagram = _DIAGRAMS.get(
-        trace, (architecture, polled), lambda: _build_diagram(trace, architecture, polled)
+    return _DIAGRAMS.get(
+        trace,
+        (architecture, polled, values),
+        lambda: _build_diagram(trace, architecture, polled, values),
     )
-    if stale_read is None:
-        return diagram
-    return _DIAGRAMS.get(diagram, stale_read, lambda: _label_as_stale_read(diagram, stale_read))
 
 
 def _label_as_stale_read(diagram: SequenceDiagram, read: KeyOperation) -> SequenceDiagram:
     """Return a diagram whose decision and response say that the read is stale, and why."""
     assert read.missed is not None
     phrase, sentence = STALE_CAUSES[read.missed.cause]
-    labels = {
-        "decision": (f"✕ stale: {phrase}", "✕ stale read", "✕ stale"),
-        "reply": ("stale value", "stale") if read.values else ("not found", "absent"),
-    }
     text = (describe_missed_write(read), sentence)
-    rows = (
-        replace(row, labels=labels[row.shape], role="bad", topic="Stale read", explanation=text)
-        if isinstance(row.fact.payload, OperationFinished) and row.shape in labels
-        else row
-        for row in diagram.rows
-    )
+    rows: list[SequenceRow] = []
+    for row in diagram.rows:
+        if not isinstance(row.fact.payload, OperationFinished) or row.shape == "note":
+            rows.append(row)
+            continue
+        labels = (f"{row.labels[0]}: stale", *row.labels)
+        if row.shape == "decision":
+            labels = (f"✕ stale: {phrase}", "✕ stale read", "✕ stale")
+        rows.append(replace(row, labels=labels, role="bad", topic="Stale read", explanation=text))
     return replace(diagram, rows=tuple(rows))
 
 
 def _build_diagram(
-    trace: CausalTrace, architecture: ArchitectureName, is_external: bool
+    trace: CausalTrace, architecture: ArchitectureName, is_external: bool, values: KnownValues
 ) -> SequenceDiagram:
     if trace.subject == "accusation":
         rows, roles, hints = tuple(_failure_detection_rows(trace, is_external)), {}, {}
     else:
-        operation = _OperationRowBuilder(trace, architecture)
+        operation = _OperationRowBuilder(trace, architecture, values)
         rows, roles = tuple(operation.build_rows()), operation.node_roles()
         hints = operation.hints
     participants = set(trace.participants)
@@ -125,7 +133,10 @@ def _build_diagram(
         if isinstance(step.fact.payload, OperationFinished):
             participants.update(step.fact.payload.replicas)
     senders = frozenset(step.fact.node for step in trace.steps)
-    return SequenceDiagram(rows, roles, senders, frozenset(participants), hints)
+    diagram = SequenceDiagram(rows, roles, senders, frozenset(participants), hints, values.written)
+    if values.read is not None and values.read.missed is not None:
+        return _label_as_stale_read(diagram, values.read)
+    return diagram
 
 
 def has_client_request(trace: CausalTrace) -> bool:
@@ -166,8 +177,11 @@ def _message_row(fact: Fact, arrow: MessageArrow) -> SequenceRow:
 class _OperationRowBuilder:
     """Builds the rows of a client operation or of a background exchange."""
 
-    def __init__(self, trace: CausalTrace, architecture: ArchitectureName) -> None:
+    def __init__(
+        self, trace: CausalTrace, architecture: ArchitectureName, values: KnownValues
+    ) -> None:
         self._story = trace
+        self._values = values
         self._architecture = architecture
         self._arrows = {arrow.sent: arrow for arrow in trace.arrows}
         is_read = operation_kind(trace) == "get"
@@ -250,6 +264,8 @@ class _OperationRowBuilder:
 
     def _request_row(self, fact: Fact, request: OperationStarted) -> SequenceRow:
         labels = operation_label_variants(request.kind, request.key)
+        if value := self._values.written:
+            labels = (f"{labels[0]} = {value}", *with_value((request.kind,), value))
         placement: tuple[str, ...] = ()
         if self._architecture == "masterless" and request.owners:
             placement = (
@@ -281,20 +297,21 @@ class _OperationRowBuilder:
                 f"{row.source} responds to {row.target}.",
                 "The read finds no value for the key.",
             )
-            return replace(row, labels=("key absent", "absent", "none"), explanation=text)
-        if row.source in self.hints:
-            return replace(row, labels=("hint stored", "ack"))
+            return replace(row, labels=("no value", "none"), explanation=text)
         return row
 
     def _node_message_row(self, fact: Fact, arrow: MessageArrow) -> SequenceRow:
-        row = _message_row(fact, arrow)
+        row, value = _message_row(fact, arrow), self._values.written
+        if arrow.kind in (*_REPLICATION, *FORWARDS):
+            row = replace(row, labels=with_value(row.labels, value))
         if arrow.kind == "replicawrite" and arrow.to in self.hints:
             absent = self.hints[arrow.to]
             text = (
                 f"Replica {absent} is unavailable, so {fact.node} writes to the fallback {arrow.to}.",
                 f"{arrow.to} stores the write as a hint and delivers it when {absent} returns.",
             )
-            labels = (f"write, as a hint for {absent}", f"hint for {absent}", "hint")
+            hint = with_value(("hint",), value)
+            labels = (f"{hint[0]} for {absent}", *hint)
             return replace(
                 row, labels=labels, role="warn", topic="Hinted handoff", explanation=text
             )
@@ -302,21 +319,19 @@ class _OperationRowBuilder:
             text = (
                 f"The master {fact.node} passes the write to {arrow.to}, which stores the key.",
             )
-            return replace(row, labels=("pass to the worker", "to worker", "fwd"), explanation=text)
+            return replace(row, explanation=text)
         if arrow.kind == "forwarded" and fact.node in self._workers and not arrow.lost:
             text = (f"The worker {fact.node} returns the result to the master {arrow.to}.",)
             row = replace(row, explanation=text)
         if arrow.kind in RESULTS and self._result is not None:
-            return replace(
-                row, labels=(self._result.outcome, "res"), role=_outcome_colour_role(self._result)
-            )
+            return replace(row, role=result_role(self._result))
         if arrow.kind in REPLICA_RESPONSES and not arrow.lost:
             return replace(row, role="muted", in_flight=True)
         return row
 
     def _outcome_row(self, fact: Fact, result: OperationFinished) -> SequenceRow:
         count, nodes = len(result.replicas), joined(result.replicas)
-        if _outcome_colour_role(result) == "bad":
+        if result_role(result) != "good":
             return _failure_row(fact, result)
         verb = "responded to the read" if result.kind == "get" else "stored the write"
         text = (f"{nodes or fact.node} {verb}, so {fact.node} reports success.",)
@@ -324,7 +339,7 @@ class _OperationRowBuilder:
         if not senders.issuperset(result.replicas):
             text += ("Some messages to the replicas were not traced.",)
         if self._architecture != "masterless":
-            word = "read" if result.kind == "get" else "committed"
+            word = "read" if result.kind == "get" else "stored"
             labels = (f"✓ {word} on {counted(max(1, count), 'node')}", f"✓ {word}")
             return annotation_row(fact, "decision", labels, "good", "Decision of the master", *text)
         if result.kind == "get" and count > result.primaries >= len(self._owners) > 0:
@@ -381,16 +396,14 @@ class _OperationRowBuilder:
 
     def _response_row(self, fact: Fact, result: OperationFinished) -> SequenceRow:
         took = latency(result.took_us)
-        text = (f"{fact.node} returns “{result.outcome}” to the client after {took}.",)
+        labels = result_labels(result, self._values.read)
+        text = (f"{fact.node} responds after {took}, and the client's result is “{labels[0]}”.",)
         if result.siblings > 1:
             text += (f"The key has {result.siblings} siblings, which were written concurrently.",)
-        labels = (f"{result.outcome}, {took}", result.outcome, result.outcome.split()[0])
         if reason := failure_reason(result):
             text += (f"The reason is: {reason}.",)
-        if result.error:
-            labels = (f"{result.outcome}: {result.error}", *labels[1:])
         return SequenceRow(
-            fact, "reply", fact.node, CLIENT, labels, _outcome_colour_role(result), "Response", text
+            fact, "reply", fact.node, CLIENT, labels, result_role(result), "Response", text
         )
 
     def _note_rows(self, fact: Fact) -> Iterator[SequenceRow]:
@@ -421,18 +434,14 @@ class _OperationRowBuilder:
 
 def _failure_row(fact: Fact, result: OperationFinished) -> SequenceRow:
     reason = failure_reason(result)
-    causes = [f"✕ {result.outcome}: {cause}" for cause in (reason, result.error) if cause]
-    outcome = f"{fact.node} ends the {result.kind} with the outcome “{result.outcome}”"
+    causes = [f"✕ {cause}" for cause in (reason, result.error) if cause]
+    outcome = f"{fact.node} ends the {result.kind} as “{result_labels(result)[0]}”"
     text = (
         f"{outcome}: {reason}." if reason else f"{outcome}.",
         f"{counted(len(result.replicas), 'node')} confirmed it within {latency(result.took_us)}.",
     )
-    labels = (*causes, f"✕ {result.outcome}", "✕ failed")
+    labels = (*causes, "✕ not confirmed", "✕")
     return annotation_row(fact, "decision", labels, "bad", "Failure", *text)
-
-
-def _outcome_colour_role(result: OperationFinished) -> str:
-    return "good" if result.outcome in ("ok", "absent") else "bad"
 
 
 def _failure_detection_rows(trace: CausalTrace, is_external: bool) -> Iterator[SequenceRow]:

@@ -1,12 +1,13 @@
-"""Builds the story list of the Messages tab: the user's operations, the latest failure and
-background traffic.
+"""Builds the story list of the Messages tab: the user's operations, the latest failure with the
+pictures of its stages, and background traffic.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
+from cluster.analysis.incidents.model import Incident, StageName
 from cluster.facts import Fact, MessageSent, OperationStarted
 from cluster.values.members import MemberState
 from tui.status.stories.sequence import operation_label_variants
@@ -27,7 +28,7 @@ BACKGROUND: Final = "BACKGROUND"
 _EXCHANGES: Final = {
     "ping": ("a probe", "gossip"),
     "gossip": ("gossip", "gossip"),
-    "pushpull": ("a push-pull", "gossip"),
+    "pushpull": ("member lists", "gossip"),
     "herald": ("a heartbeat", "gossip"),
     "treeroots": ("anti-entropy", "muted"),
     "fetch": ("a transfer", "muted"),
@@ -44,10 +45,16 @@ class TraceListEntry(NamedTuple):
     role: str
     story: CausalTrace | None = None
     """None for background traffic, whose latest example is found when the entry is opened."""
+    picture: tuple[Incident, StageName] | None = None
+    """The stage of an incident that the entry draws in place of a trace."""
 
 
 def trace_list_entries(
-    index: TraceIndex, saved: SavedTraces, now: int, current: CausalTrace | None
+    index: TraceIndex,
+    saved: SavedTraces,
+    now: int,
+    current: CausalTrace | None,
+    pictures: Sequence[TraceListEntry] = (),
 ) -> list[TraceListEntry]:
     """Return the entries of the list of traces in display order.
 
@@ -68,6 +75,7 @@ def trace_list_entries(
         same_node = saved.detection is not None and saved.detection.about == detection.about
         if same_node and saved.first_hint is not None and saved.first_hint.began <= now:
             entries.append(TraceListEntry("hint", group, ("first hint",), "warn", saved.first_hint))
+    entries += pictures
     current_id = list_entry_id(current, saved) if current is not None else ""
     background = {"write": ("a write", "accent"), "read": ("a read", "accent"), **_EXCHANGES}
     for name, (label, role) in background.items():
@@ -98,7 +106,7 @@ def trace_for_entry(
     """Return the trace to show when the user selects a list entry. Return None if the trace buffer
     no longer has a matching trace.
     """
-    if entry.story is not None:
+    if entry.story is not None or entry.picture is not None:
         return entry.story
     roots = _background_trace_roots(index, saved, entry.id, now)
     if entry.id not in _EXCHANGES:

@@ -6,6 +6,7 @@ contains the whole story, because the trace keeps only the last few seconds.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Final
 
 from msgspec import Struct
@@ -25,7 +26,12 @@ from tui.status.stories.story import (
     filter_for_trace,
     trace_roots,
 )
-from tui.status.stories.story_list import list_entry_id, trace_for_entry, trace_list_entries
+from tui.status.stories.story_list import (
+    TraceListEntry,
+    list_entry_id,
+    trace_for_entry,
+    trace_list_entries,
+)
 from tui.status.stories.story_playback import (
     NO_STORIES,
     SavedTraces,
@@ -65,6 +71,8 @@ class TraceSelection(Struct, frozen=True):
     kept: SavedTraces = NO_STORIES
     pictured: CausalTrace | None = None
     """The story that the cluster diagram shows in place of the playing story."""
+    picture: str = ""
+    """The ID of the list entry whose picture of a stage is shown in place of a story."""
 
 
 EMPTY_SELECTION = TraceSelection()
@@ -92,18 +100,43 @@ def update_saved_traces(
 
 
 def apply_trace_shortcut(
-    selection: TraceSelection, action: Action, view: ClusterView, now: int
+    selection: TraceSelection,
+    action: Action,
+    view: ClusterView,
+    now: int,
+    pictures: Sequence[TraceListEntry] = (),
 ) -> TraceSelection | None:
     """Apply a keyboard shortcut to the Messages tab, and return the new selection. Return None if
-    the tab doesn't handle the shortcut.
+    the tab doesn't handle the shortcut. `pictures` are the list's entries for the latest incident.
     """
+    is_pictured = any(entry.id == selection.picture for entry in pictures)
+    if action in ("right", "left") and not selection.true_scale:
+        return _select_adjacent_entry(
+            view, now, selection, pictures, 1 if action == "right" else -1
+        )
+    if is_pictured and action in ("next_node", "previous_node"):
+        return _select_adjacent_picture(selection, pictures, 1 if action == "next_node" else -1)
+    if is_pictured and action == "back":
+        return replace(selection, picture="")
+    return _apply_story_shortcut(replace(selection, picture=""), action, view, now)
+
+
+def _select_adjacent_picture(
+    selection: TraceSelection, pictures: Sequence[TraceListEntry], step: int
+) -> TraceSelection:
+    ids = [entry.id for entry in pictures]
+    return replace(selection, picture=ids[(ids.index(selection.picture) + step) % len(ids)])
+
+
+def _apply_story_shortcut(
+    selection: TraceSelection, action: Action, view: ClusterView, now: int
+) -> TraceSelection | None:
     match action:
         case "next_node" | "previous_node":
             move = select_adjacent_step if selection.true_scale else _select_adjacent_row
             return move(view, now, selection, 1 if action == "next_node" else -1)
         case "right" | "left":
-            move = select_cause_or_effect if selection.true_scale else _select_adjacent_entry
-            return move(view, now, selection, 1 if action == "right" else -1)
+            return select_cause_or_effect(view, now, selection, 1 if action == "right" else -1)
         case "older" | "newer":
             return select_adjacent_trace(view, now, selection, 1 if action == "newer" else -1)
         case "only":
@@ -128,7 +161,10 @@ def apply_trace_shortcut(
 
 
 def apply_trace_click(
-    selection: TraceSelection, target: str, view: ClusterView
+    selection: TraceSelection,
+    target: str,
+    view: ClusterView,
+    pictures: Sequence[TraceListEntry] = (),
 ) -> TraceSelection | None:
     """Apply a mouse click to the Messages tab, and return the new selection. Return None if the
     click was not on a trace or a step.
@@ -141,12 +177,20 @@ def apply_trace_click(
     if not target.startswith(STORY_TARGET):
         return None
     index, kept = TraceIndex(view.trace), _refreshed_saved_traces(view, now, selection)
-    for entry in trace_list_entries(index, kept, now, selection.story):
-        if STORY_TARGET + entry.id == target and (
-            story := trace_for_entry(index, kept, entry, now)
-        ):
-            return replace(selection, story=story, step=None, only=None)
+    for entry in trace_list_entries(index, kept, now, selection.story, pictures):
+        if STORY_TARGET + entry.id == target:
+            return _open_entry(replace(selection, only=None), entry, index, kept, now) or selection
     return selection
+
+
+def _open_entry(
+    selection: TraceSelection, entry: TraceListEntry, index: TraceIndex, kept: SavedTraces, now: int
+) -> TraceSelection | None:
+    """Return the selection of a list entry, or None if the trace no longer has its story."""
+    if entry.picture is not None:
+        return replace(selection, story=None, step=None, picture=entry.id)
+    story = trace_for_entry(index, kept, entry, now)
+    return None if story is None else replace(selection, story=story, step=None, picture="")
 
 
 def selected_row_index(diagram: SequenceDiagram, selection: TraceSelection) -> int | None:
@@ -176,7 +220,11 @@ def _select_adjacent_row(
 
 
 def _select_adjacent_entry(
-    view: ClusterView, now: int, selection: TraceSelection, step: int
+    view: ClusterView,
+    now: int,
+    selection: TraceSelection,
+    pictures: Sequence[TraceListEntry],
+    step: int,
 ) -> TraceSelection:
     """Open the next or previous entry in the list of traces. If a filter is active, move through
     the matching traces instead.
@@ -185,14 +233,16 @@ def _select_adjacent_entry(
         return select_adjacent_trace(view, now, selection, step)
     index, kept = TraceIndex(view.trace), _refreshed_saved_traces(view, now, selection)
     current = displayed_trace(view, now, selection)
-    entries = trace_list_entries(index, kept, now, current)
+    entries = trace_list_entries(index, kept, now, current, pictures)
     ids = [entry.id for entry in entries]
     current_id = list_entry_id(current, kept) if current is not None else ""
+    if selection.picture in ids:
+        current_id = selection.picture
     position = ids.index(current_id) if current_id in ids else -1 if step > 0 else 0
     for distance in range(1, len(entries) + 1):
         entry = entries[(position + step * distance) % len(entries)]
-        if (story := trace_for_entry(index, kept, entry, now)) is not None:
-            return replace(selection, story=story, step=None)
+        if (opened := _open_entry(selection, entry, index, kept, now)) is not None:
+            return opened
     return selection
 
 

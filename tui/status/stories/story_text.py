@@ -30,6 +30,7 @@ from cluster.facts import (
 )
 from cluster.values.members import NOBODY, MemberState, NodeId
 from tui.status.stories.message_terms import labels_for_message_kind
+from tui.status.stories.message_wording import result_labels
 from tui.status.stories.story import (
     LEARNERS_MAX,
     CausalTrace,
@@ -42,6 +43,7 @@ from tui.status.stories.story import (
 from tui.status.stories.trace_index import TraceIndex
 from tui.status.text.event_log import fault_fact_text
 from tui.view.format import StatusLine, Tone, counted, duration, join_spaced, joined, latency
+from tui.view.key_operation import KeyOperation
 from tui.view.message_rates import message_family_of
 
 _ON_ARRIVAL: Final = {
@@ -66,10 +68,10 @@ def step_label(fact: Fact, omit_name_of: NodeId | None = None) -> str:
     match fact.payload:
         case OperationStarted(kind=kind, key=key):
             return f"{kind} {key}"
-        case OperationFinished(outcome=outcome, took_us=took):
-            return f"{outcome} after {latency(took)}"
+        case OperationFinished() as result:
+            return f"{result_labels(result)[0]} after {latency(result.took_us)}"
         case CopyStored():
-            return "on disk"
+            return "stored"
         case MessageReceived(kind=kind):
             return _ON_ARRIVAL.get(kind, "")
         case HintStored(target=target):
@@ -118,9 +120,9 @@ def describe_step(step: TraceStep, story: CausalTrace) -> str:
             return f"{fact.node} receives “{_message_name(kind)}” from {sender}"
         case OperationStarted(kind=kind, key=key, owners=owners):
             return f"{fact.node} receives {kind} {key}; replicas: {join_spaced(owners)}"
-        case OperationFinished(outcome=outcome, replicas=replicas, took_us=took):
+        case OperationFinished(replicas=replicas, took_us=took) as result:
             confirmation = f", confirmed by {joined(replicas)}" if replicas else ""
-            return f"{fact.node} returns {outcome} after {latency(took)}{confirmation}"
+            return f"{fact.node} returns “{result_labels(result)[0]}” after {latency(took)}{confirmation}"
         case ProbeMissed(target=target, waited_us=waited, asked=asked):
             others = f" and asks {joined(asked)} to probe it" if asked else ""
             return f"{fact.node} gets no ack from {target} in {latency(waited)}{others}"
@@ -160,8 +162,8 @@ def trace_title(story: CausalTrace) -> str:
             return f"{operation_kind(story) or 'operation'} {story.key}"
 
 
-def summarize_trace(story: CausalTrace) -> StatusLine:
-    """Summarize a trace in one line."""
+def summarize_trace(story: CausalTrace, read: KeyOperation | None = None) -> StatusLine:
+    """Summarize a trace in one line. `read` is the dashboard's own read that the trace shows."""
     match story.subject:
         case "accusation":
             tone, sentences = _summarize_failure_detection(story)
@@ -169,15 +171,14 @@ def summarize_trace(story: CausalTrace) -> StatusLine:
         case "exchange":
             return _summarize_message_exchange(story)
         case "operation":
-            return _summarize_operation(story)
+            return _summarize_operation(story, read)
 
 
-def summary_sentences(trace: CausalTrace) -> list[str]:
+def summary_sentences(trace: CausalTrace, read: KeyOperation | None = None) -> list[str]:
     """Return the sentences of a trace's summary."""
-    is_accusation = trace.subject == "accusation"
-    return (
-        _summarize_failure_detection(trace)[1] if is_accusation else [summarize_trace(trace).text]
-    )
+    if trace.subject == "accusation":
+        return _summarize_failure_detection(trace)[1]
+    return [summarize_trace(trace, read).text]
 
 
 def _summarize_message_exchange(trace: CausalTrace) -> StatusLine:
@@ -189,7 +190,7 @@ def _summarize_message_exchange(trace: CausalTrace) -> StatusLine:
     return StatusLine(text, "warn" if lost else "plain", text)
 
 
-def _summarize_operation(trace: CausalTrace) -> StatusLine:
+def _summarize_operation(trace: CausalTrace, read: KeyOperation | None) -> StatusLine:
     result, kind = operation_result(trace), operation_kind(trace)
     clauses: list[str] = []
     tone: Tone = "plain"
@@ -197,13 +198,20 @@ def _summarize_operation(trace: CausalTrace) -> StatusLine:
         outcome = "has no result yet"
     elif result.outcome in ("ok", "absent"):
         tone = "good"
-        verb = "succeeded" if result.outcome == "ok" else "found no value"
+        verb = "was saved"
+        if kind == "get":
+            verb = (
+                "found no value" if result.outcome == "absent" else result_labels(result, read)[0]
+            )
         outcome = f"{verb} in {latency(result.took_us)}"
         if result.replicas:
             action = "responded" if kind == "get" else "stored it"
             clauses.append(f"{joined(result.replicas)} {action}")
     else:
-        tone, outcome = "bad", f"ended as “{result.outcome}” after {latency(result.took_us)}"
+        tone, outcome = (
+            "bad",
+            f"ended as “{result_labels(result)[0]}” after {latency(result.took_us)}",
+        )
         if reason := failure_reason(result):
             clauses.append(reason)
     if lost := list(dict.fromkeys(arrow.to for arrow in trace.arrows if arrow.lost)):

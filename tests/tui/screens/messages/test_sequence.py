@@ -35,6 +35,7 @@ from tui.screens.messages.sequence_panel import paint_messages_panel
 from tui.screens.panels.followed import highlighted_key, message_arrows
 from tui.status.health.verdict import brief_verdict
 from tui.status.state.agreement import live_observers, split_sides
+from tui.status.stories.message_wording import ordinal
 from tui.status.stories.sequence import CLIENT, SequenceDiagram, sequence_diagram_of
 from tui.status.stories.story_playback import NO_STORIES, ROW_US, SavedTraces, refresh_saved_traces
 from tui.status.stories.story_selection import ROW_TARGET, TraceSelection, displayed_trace
@@ -279,7 +280,7 @@ def test_replies_for_a_missing_key_are_not_labelled_as_values() -> None:
     view = fold(ClusterView(), sorted(world.facts, key=lambda fact: fact.at))
     rows = sequence_diagram_of(operations(TraceIndex(view.trace), world.now)[-1], view).rows
     replies = {row.labels[0] for row in rows if row.shape == "reply" and row.target != CLIENT}
-    assert replies == {"key absent #2", "key absent #3"}
+    assert replies == {"2nd reply: no value", "3rd reply: no value"}
 
 
 @pytest.mark.wording
@@ -389,4 +390,4 @@ def test_a_counted_acknowledgement_is_named_between_neighbouring_lanes() -> None
     counted = [row for row in rows if row.shape == "reply" and row.copy_number]
     assert counted
     for row in counted:
-        assert first_fitting(row.labels, len("write")) == f"ack {row.copy_number}"
+        assert first_fitting(row.labels, len("write")) == ordinal(row.copy_number)

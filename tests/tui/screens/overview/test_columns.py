@@ -126,7 +126,7 @@ def test_each_card_names_the_role_under_an_architecture_with_a_master(architectu
 @pytest.mark.parametrize("size", SIZES)
 def test_arrows_name_the_operation_the_value_and_the_result(size) -> None:
     shown = messages(paint(after("kill n4", 4), *size))
-    for label in ("put (cart = )?tea", "write tea", "hint tea", "ack", "saved", "quorum"):
+    for label in ("put (cart = )?tea", "write tea", "hint tea", "2nd", "saved", "quorum"):
         assert re.search(label, shown), label
 
 

@@ -7,16 +7,17 @@ from typing import Final
 from tui.draw.cluster_diagram import ClientBox
 from tui.scene import Scene
 from tui.screens.panels.followed import followed_copies
-from tui.status.details.key_writes import KeyWrite, WriteOutcome
+from tui.status.details.key_writes import KeyWrite
+from tui.status.stories.message_wording import WriteOutcome
 from tui.view.key_operation import KeyOperation, KeyOutcome
 
 WAITING: Final = "waiting…"
 _RESULTS: Final[dict[KeyOutcome, tuple[str, str]]] = {
     "pending": (WAITING, "muted"),
-    "ok": ("acknowledged", "good"),
+    "ok": ("saved", "good"),
     "absent": ("not found", "muted"),
     "failed": ("failed", "bad"),
-    "unknown": ("outcome unknown", "warn"),
+    "unknown": ("unknown", "warn"),
 }
 """The text and the colour role of each outcome."""
 _TRACED_OUTCOMES: Final[dict[WriteOutcome, KeyOutcome]] = {
@@ -35,6 +36,8 @@ def client_box(scene: Scene) -> ClientBox | None:
     result, role = _RESULTS[operation.outcome]
     if operation.kind == "get" and operation.outcome == "ok":
         result = f"got {', '.join(operation.values)}"
+    if operation.kind == "put" and operation.outcome == "failed":
+        result = "refused"
     if operation.missed is not None:
         result, role = f"stale: {', '.join(operation.values) or 'not found'}", "bad"
     changes = (mark.at for mark in scene.view.marks if mark.kind in ("fault", "heal"))

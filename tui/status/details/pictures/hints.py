@@ -30,6 +30,7 @@ from tui.status.details.pictures.parts import (
     who,
 )
 from tui.status.details.write_steps import Step, steps_of
+from tui.status.stories.message_wording import KnownValues
 from tui.status.stories.sequence import CLIENT, sequence_diagram_of
 from tui.status.stories.story import LATE_US, CausalTrace, build_trace, operation_result
 from tui.status.stories.trace_index import TraceIndex
@@ -53,8 +54,8 @@ def hinted_handoff(stage: Stage) -> StagePicture:
     steps: list[Step] = []
     brief: list[Step] = []
     for example, trace in writes:
-        diagram = sequence_diagram_of(trace, stage.view)
-        rows = steps_of(trace, diagram, example.value, can_respond=True)
+        diagram = sequence_diagram_of(trace, stage.view, KnownValues(example.value))
+        rows = steps_of(trace, diagram, can_respond=True)
         rows = (rows[0]._replace(at=example.began), *rows[1:])
         hints = [row for row in rows if row.links and row.links[0].target in diagram.hints]
         result = [row for row in rows if row.links and row.links[0].target == CLIENT]

@@ -1,0 +1,37 @@
+"""The pictures of the latest incident, as entries of the story list."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from tui.scene import Scene, has_stage_pictures
+from tui.screens.panels.stages import fault_label, incident_stages, stage_state, stage_titles
+from tui.status.stories.story_list import TraceListEntry
+
+_ROLES: Final = {"finished": "good", "failed": "bad", "running": "warn"}
+
+
+def picture_entries(scene: Scene) -> list[TraceListEntry]:
+    """Return an entry for each stage of the latest incident that has begun."""
+    if not scene.view.incidents or not has_stage_pictures(scene.view):
+        return []
+    incident = max(scene.view.incidents, key=lambda each: each.began)
+    stages = [each for each in incident_stages(scene, incident) if each.began and not each.skipped]
+    group = f"STAGES: {fault_label(scene, incident)}"
+    return [
+        TraceListEntry(
+            id=f"{incident.began} {stage.name}",
+            group=group,
+            labels=(title,),
+            role=_ROLES.get(stage_state(stage), "muted"),
+            picture=(incident, stage.name),
+        )
+        for stage, title in zip(stages, stage_titles(scene, stages), strict=True)
+    ]
+
+
+def selected_picture(scene: Scene) -> TraceListEntry | None:
+    """Return the entry of the picture that the user has opened, unless a newer incident has begun."""
+    selected = scene.story_selection.picture
+    entries = picture_entries(scene) if selected and scene.story_selection.only is None else ()
+    return next((entry for entry in entries if entry.id == selected), None)
