@@ -8,11 +8,12 @@ node. It lists the single reports while a filter is set or the user steps throug
 from __future__ import annotations
 
 from itertools import groupby
+from operator import attrgetter
 from typing import Final, NamedTuple
 
 from cluster.analysis.incidents.model import Incident, IncidentStage, StageName
 from tui.draw.frame import Frame, NextColumn
-from tui.draw.panel import Box, first_fitting, fit, paint_panel
+from tui.draw.panel import Box, first_fitting, fit, paint_panel, paste_with_click_targets
 from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.chrome.layout import body_box
@@ -43,6 +44,8 @@ _FAULT_NOUNS: Final = {"kill": "kill", "partition": "split", "pause": "pause"}
 _ROOM_CRASHES: Final = ("rooms.crashed", "rooms.restarted", "rooms.escalated")
 _HIGHLIGHTS: Final[IdentityCache[list[EventRow]]] = IdentityCache(8)
 _LINES: Final[IdentityCache[list[_Line]]] = IdentityCache(8)
+_PICTURES: Final = IdentityCache[Frame](4)
+_PROGRESS: Final = attrgetter("began", "ended", "skipped", "overtaken", "missing")
 _CHIP_COLOURS: Final = {"running": ("badge", "warn"), "failed": ("badge", "bad")}
 _CLOCK_FROM_WIDTH: Final = 96
 """Columns from which a row has both its clock time and its offset from the fault."""
@@ -106,10 +109,11 @@ def _lines_under_headings(scene: Scene) -> list[_Line]:
         return [_Line(group, row) for group in groups for row in (*heading, *group.rows)]
 
     progress = tuple(
-        (incident.began, incident.ended, *(stage.began for stage in incident.stages))
+        (incident.fault, incident.wiped, incident.ended, *map(_PROGRESS, incident.stages))
         for incident in scene.view.incidents
+        if not rows or not 0 < incident.ended < rows[0].at
     )
-    return _LINES.get(rows, progress, lay_out)
+    return _LINES.get(rows, (len(scene.view.incidents), progress), lay_out)
 
 
 def _single_reports(scene: Scene, known: list[EventLine]) -> list[_Line]:
@@ -122,9 +126,9 @@ def _single_reports(scene: Scene, known: list[EventLine]) -> list[_Line]:
 
 def _paint_log(frame: Frame, scene: Scene, box: Box) -> None:
     """Draw the lines of the log, newest last, scrolled back by `scene.scroll`."""
-    known = [line for line in scene.view.events if line.at <= scene.now]
     is_unmerged = bool(scene.filter) or (scene.line is not None and scene.line.fact is not None)
     if is_unmerged:
+        known = [line for line in scene.view.events if line.at <= scene.now]
         lines = _single_reports(scene, known)
         note = hidden_rows_text(len(lines), len(known))
     else:
@@ -154,7 +158,16 @@ def _paint_log(frame: Frame, scene: Scene, box: Box) -> None:
         status_role="warn",
         legend=[[entry] for entry in notes if entry[0]],
     )
-    _paint_lines(frame, scene, inner, shown, clock_decimals=3 if is_unmerged else 0)
+
+    def paint_picture() -> Frame:
+        picture = Frame(inner.width + 1, inner.height)  # The margin has the selection's marks.
+        area = inner._replace(x=1, y=0)
+        _paint_lines(picture, scene, area, shown, clock_decimals=3 if is_unmerged else 0)
+        return picture
+
+    appearance = inner, later, scene.selected, scene.glyphs, scene.zone_us
+    picture = _PICTURES.get(lines, appearance, paint_picture)
+    paste_with_click_targets(frame, picture, max(0, inner.x - 1), inner.y)
     if not shown:
         _paint_empty_message(frame, scene, inner)
 
@@ -209,12 +222,14 @@ def _paint_heading(
 def _stage_note(scene: Scene, incident: Incident, stage: IncidentStage) -> str:
     if stage.overtaken:
         return "cut short"
+    if stage.open:
+        return "in progress"
     took = format_stage_duration(scene, stage)
-    if not stage.began or not took or detected_before_first_poll(scene.view, incident):
+    if not stage.ended or not took or detected_before_first_poll(scene.view, incident):
         return ""
     if stage.name == "one view":
         return f"{duration(stage.ended - incident.began)} after the incident began"
-    return f"took {took}" if stage.ended else f"for {took} so far"
+    return f"took {took}"
 
 
 def _involves_node(line: EventLine, name: str) -> bool:

@@ -58,7 +58,7 @@ ENTRIES: Final = (
       screens=_NODE),
     E(("gossip address", "peer address"),
       "The address at which other nodes reach this node. It doesn't serve the client API.", screens=_NODE),
-    E(("address",), "The address at which the dashboard queries this node.", screens=_NODE),
+    E(("address", "unknown"), "The address at which the dashboard queries this node, if it is known.", screens=_NODE),
     E(("uptime",), "The time since the node's process started.", screens=_NODE),
     E(("rejoined",), "How often the node returned while the dashboard was running.", screens=_NODE),
     E(("Metrics", "last", "no samples"),

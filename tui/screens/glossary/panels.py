@@ -93,7 +93,7 @@ ENTRIES: Final = (
     E(("stale reads",), "Reads that returned an old value after a newer write was acknowledged.",
       screens=_COMPARE),
     E(("total",), "The sum over all nodes.", screens=("plots",)),
-    E(("2 masters",), "The time for which two nodes both acted as master (split brain).", screens=_COMPARE),
+    E(("2 masters", "never"), "The time for which two nodes both acted as master (split brain).", screens=_COMPARE),
     E(("moved",), "The partition replicas that moved to another node. A replica that moves back counts twice.", screens=_COMPARE),
     E(("seed",), "The seed of the simulation's random numbers. The same seed repeats the same run.",
       screens=_COMPARE),

@@ -17,22 +17,32 @@ from typing import Final
 from cluster.values.members import NodeId
 from cluster.values.rooms import room_name_from_key
 from tui.draw.frame import Frame, StyledSpan
-from tui.draw.panel import Box, RemainingBox, TextVariants, first_fitting, fit, paint_panel
+from tui.draw.panel import (
+    Box,
+    RemainingBox,
+    TextVariants,
+    first_fitting,
+    fit,
+    paint_panel,
+    paste_with_click_targets,
+)
 from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.overview.cards import card_labels, paint_cards
 from tui.screens.overview.columns import ColumnLayout, lay_out_columns
 from tui.screens.overview.columns_panel import paint_walls
+from tui.screens.panels.ring_state import ring_state
 from tui.screens.panels.wrapping import wrap
 from tui.status.details.inspected_copies import explain_version_vector, inspected_copies
 from tui.status.details.key_copies import KeyCopies
 from tui.status.details.key_detail import format_context, missing_values_reason
 from tui.status.state.coverage import most_common_ring
-from tui.status.state.masters import architecture_of
+from tui.status.state.masters import architecture_of, master_role
 from tui.status.state.placement import PartitionLocation, locate_key
 from tui.status.text.external_systems import unavailable_reason
 from tui.view.key_inspection import KeyInspection
 from tui.view.key_operation import truncate_label
+from tui.view.memo import IdentityCache
 from tui.view.text_width import text_width
 
 _LARGE_CARDS_FROM: Final = 28
@@ -40,6 +50,7 @@ _LARGE_CARDS_FROM: Final = 28
 _VECTOR_ROWS_MAX: Final = 3
 _CAPTION_ROWS_MAX: Final = 3
 _WIDTH_MIN: Final = 20
+_PANELS: Final = IdentityCache[Frame](4)
 
 ColumnTexts = dict[NodeId, list[str]]
 """The lines below each node's card."""
@@ -49,9 +60,32 @@ def paint_value_panel(
     frame: Frame, scene: Scene, area: Box, inspection: KeyInspection
 ) -> RemainingBox:
     """Paint the panel at the top of the area, and return the rest of the area."""
-    key, ring = inspection.key, most_common_ring(scene.view.nodes, scene.now)
-    location = locate_key(scene.view, ring, key) if ring is not None and key else None
-    copies = inspected_copies(scene.view, inspection, scene.now)
+    view, key, state = scene.view, inspection.key, ring_state(scene)
+    ring = most_common_ring(view.nodes, scene.now)
+    location = locate_key(view, ring, key) if ring is not None and key else None
+    copies = inspected_copies(view, inspection, scene.now)
+    with_roles = view.nodes.values() if architecture_of(view) != "masterless" else ()
+    masters = tuple(master_role(view, node, scene.now) for node in with_roles)
+    nodes = tuple(state.states.items()), tuple(map(tuple, state.sides)), masters
+    appearance = area, scene.selected, scene.filter, scene.glyphs, scene.colour
+    query = key, inspection.why_not, bool(inspection.copies)
+    panel = _PANELS.get(
+        copies,
+        (location, nodes, appearance, query),
+        lambda: _render_panel(scene, area._replace(x=0, y=0), inspection, copies, location),
+    )
+    paste_with_click_targets(frame, panel, area.x, area.y)
+    return area.split_top(panel.height)[1]
+
+
+def _render_panel(
+    scene: Scene,
+    area: Box,
+    inspection: KeyInspection,
+    copies: KeyCopies,
+    location: PartitionLocation | None,
+) -> Frame:
+    key, ring = inspection.key, ring_state(scene).table
     owners = location.replicas if location is not None else ()
     holders = [copy.node for copy in copies.nodes.values() if copy.values]
     inner = area.inset(1, 1)
@@ -69,7 +103,8 @@ def paint_value_panel(
             )
     column_rows = card_rows + max(map(len, below.values()), default=0)
     notes = _caption_lines(scene, inspection, copies, max(10, inner.width - 2))
-    box, rest = area.split_top(column_rows + gap + len(notes) + 2)
+    box, _ = area.split_top(column_rows + gap + len(notes) + 2)
+    frame = Frame(box.width, box.height)
     name = truncate_label(key, max(8, area.width - 40))
     has_tick = any(copy.is_saved for copy in copies.nodes.values())
     content = paint_panel(
@@ -86,7 +121,7 @@ def paint_value_panel(
         content = content.split_top(column_rows + gap)[1]
     for y, (text, role) in enumerate(notes[: content.height], content.y):
         frame.text(content.x, y, fit(text, content.width), role)
-    return rest
+    return frame
 
 
 def _location_label(location: PartitionLocation | None) -> TextVariants:
@@ -131,7 +166,7 @@ def _caption_lines(
     sentences = [(caption.text, caption.tone)]
     if unreported := unavailable_reason(scene.view, "copies"):
         sentences = [(unreported, "muted")]
-    counts_one_key = architecture_of(scene.view) in ("masterless", "primary")
+    counts_one_key = architecture_of(scene.view) not in ("failover", "majority")
     sentences.append((explain_version_vector(copies, counts_one_key=counts_one_key), "muted"))
     if (room := room_name_from_key(inspection.key.encode())) is not None:
         sentences.append((f"This key is the record of room {room}.", "muted"))

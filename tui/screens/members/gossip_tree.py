@@ -198,7 +198,7 @@ def _paint_discovery(frame: Frame, scene: Scene, box: Box, change: MembershipCha
     }
     if sources <= {"", change.subject}:
         rest = box.split_top(y - box.y)[1]
-        _paint_caption_if_fits(frame, rest, "No node needed gossip from another to learn this.")
+        _paint_caption_if_fits(frame, rest, "No node needed gossip for this.")
 
 
 def _paint_caption_if_fits(frame: Frame, box: Box, text: str) -> None:

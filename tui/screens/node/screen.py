@@ -30,11 +30,13 @@ from tui.screens.observed.ranges import paint_node_rings_panel
 from tui.screens.panels.event_list import can_user_inject_faults, paint_event_rows
 from tui.status.details.node_detail import summarize_node
 from tui.status.state.system import engine_info
-from tui.status.text.event_rows import merge_lines
+from tui.status.text.event_rows import EventRow, merge_lines
+from tui.view.memo import IdentityCache
 from tui.view.model import EventLine, NodeView
 
 _WIDE: Final = 100
 _EVENTS_HEIGHT_MIN: Final = 4
+_ROWS: Final = IdentityCache[list[EventRow]](4)
 
 
 def paint(scene: Scene, width: int, height: int) -> Frame:
@@ -144,10 +146,14 @@ def _paint_events(frame: Frame, scene: Scene, box: Box, node: NodeView) -> None:
     inner = paint_panel(frame, box, "Events", subtitle="from or about this node")
     if inner.height < 1:
         return
-    rows = merge_lines(
-        node_events(scene, node.name),
-        scene.view.nodes,
-        faults_by_user=can_user_inject_faults(scene),
+    events, by_user = scene.view.events, can_user_inject_faults(scene)
+    shown_until = min(scene.now, events[-1].at) if events else 0
+    rows = _ROWS.get(
+        events,
+        (node.name, shown_until, by_user, len(scene.view.nodes)),
+        lambda: merge_lines(
+            node_events(scene, node.name), scene.view.nodes, faults_by_user=by_user
+        ),
     )
     paint_event_rows(frame, scene, inner, rows[-inner.height :])
     if not rows:

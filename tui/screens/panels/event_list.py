@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
+from functools import partial
 from typing import Final
 
 from tui.draw.frame import Frame, StyledSpan
@@ -25,6 +26,7 @@ _CLAUSE_MIN: Final = 18
 """Columns from which the first clauses of a sentence can stand alone."""
 _SYMBOLS_FROM_WIDTH: Final = 36
 """Columns below which the sentences need the room of the state symbols."""
+_SHORTENED: Final = IdentityCache[str](64)
 _REPAIRS: Final = ("hints.stored", "aae.repair")
 _ROWS: Final[IdentityCache[list[EventRow]]] = IdentityCache(8)
 
@@ -114,7 +116,9 @@ def paint_event_rows(
         x = frame.text(box.x, y, time.rjust(time_width), "faint")
         frame.add_hitbox(box.x, y, time_width, 1, link_for_event_line(scene, row.lines[0]))
         x = (frame.text(x + 2, y, *_event_symbol_and_colour(glyphs, row)) if has_symbols else x) + 1
-        text = first_fitting(row.texts, room) or _shortened_text(row, room)
+        text = first_fitting(row.texts, room) or _SHORTENED.get(
+            row, room, partial(_shortened_text, row, room)
+        )
         frame.text(x, y, text, "" if _is_notable(row.lines[0]) and row.tone != "muted" else "muted")
         reporters = {line.node for line in row.lines}
         node = row.lines[0].node if len(reporters) == 1 else row.lines[0].subject

@@ -25,20 +25,21 @@ _ABOUT: Final[dict[ScreenName, str]] = {
     "its tab.",
     "ring": "The band has one arc per partition: green with all replicas, amber with a quorum, and red with "
     "fewer. Each node shows what it stores for the key at ◆. Select a node to see its partitions.",
-    "matrix": "Each row is one node's view of the other nodes. The gossip tree shows how the latest "
-    "membership change spread.",
+    "matrix": "Each row is one node's view of the other nodes. The panel beside it shows how the "
+    "nodes learned of the latest membership change.",
     "flow": "A sequence diagram of one operation or failure, with time running down. Requests are solid, "
     "replies are dashed, and a lost message ends in a cross.",
     "recovery": "The stages of the latest failure, with the duration of each, what a finished stage achieved, and "
     "what a running stage is waiting for.",
-    "events": "The events that the nodes reported and the faults that were injected, with the newest last.",
+    "events": "The events that the nodes reported and the faults that were injected, under the recovery stages."
+    " The newest are last.",
     "compare": "Five simulated architectures under the same faults and clients. The height of a strip is "
     "the share of requests that succeeded.",
     "rooms": "The rooms that each node runs, in ring order, and rooms that are moving, down or running twice.",
-    "key": "The versions of one key on each replica. Concurrent writes leave several values, called siblings.",
+    "key": "The value and the version of one key on each node. Concurrent writes leave several values, called siblings.",
     "plots": "Latency, throughput, traffic and convergence time. Vertical lines mark the start and the end "
     "of faults.",
-    "node": "One node's metrics for the last minute, each on its own scale, and how it and its peers see "
+    "node": "One node's card, its metrics for the last minute, each on its own scale, and how it and its peers see "
     "each other.",
     "applications": "The supervision trees of an Erlang node, polled every 15 s. A process counts as "
     "restarted if its name now belongs to another process.",
