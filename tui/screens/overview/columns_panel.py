@@ -74,7 +74,7 @@ def _paint_columns(frame: Frame, scene: Scene, box: Box) -> None:
     caption = caption or explain_moment(scene.view, scene.now, copies, story.stale_read)
     lines = caption_lines(caption, inner.width - 2)
     if not has_room and needs_operator(scene):
-        lines = []  # The Diagnosis panel describes the moment instead.
+        lines = ()  # The Diagnosis panel describes the moment instead.
     figures = figure_rows(scene, layout)
     card_rows = len(card_labels(scene, copies, layout.gutter.width))
     if card_rows > inner.height:
