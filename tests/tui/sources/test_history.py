@@ -24,6 +24,7 @@ from tui.cli.text.status_report import build_status
 from tui.fold.fold import fold
 from tui.recording.live_buffer import LiveBuffer
 from tui.scene import Scene
+from tui.screens.members.gossip_tree import latest_membership_change
 from tui.screens.registry import paint_screen
 from tui.sources.history import SourceWithHistory, first_view, prepend_history
 from tui.sources.live import LiveSource
@@ -138,8 +139,8 @@ async def test_a_detection_that_the_history_lacks_is_not_measured() -> None:
         assert "not measured" not in screen_text(measured, screen)
         assert "not measured" in screen_text(unmeasured, screen, 160)
         assert " 0 ms" not in screen_text(unmeasured, screen)
-    assert "reached 4 in" in screen_text(measured, "matrix")
-    assert "reached 4 in" not in screen_text(unmeasured, "matrix")
+    assert len(latest_membership_change(measured).holders) == 4
+    assert latest_membership_change(unmeasured) is None
 
 
 @pytest.mark.slow
