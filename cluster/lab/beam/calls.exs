@@ -125,13 +125,44 @@ defmodule Masterless.Calls do
   defp exit_status({reason, _call}), do: exit_status(reason)
   defp exit_status(_reason), do: :unknown
 
-  # The second line of the text is the number of the workload's line that failed, if it is known.
+  # The second line of the text has the number of the workload's line that failed, a space, and the
+  # application's `FILE:LINE`. Either can be empty.
   # The third line is the first line without the application's values.
   defp describe(kind, reason, stacktrace) do
     lines = for {Workload, _, _, location} <- stacktrace, do: location[:line]
     banner = Exception.format_banner(kind, reason, stacktrace)
     private = outline_banner(kind, Exception.normalize(kind, reason, stacktrace))
-    "failed with #{shorten(banner)}\n#{List.first(lines)}\nfailed with #{shorten(private)}"
+    locations = "#{List.first(lines)} #{application_line(inner_frames(reason) ++ stacktrace)}"
+    "failed with #{shorten(banner)}\n#{locations}\nfailed with #{shorten(private)}"
+  end
+
+  # The reason has the stack trace of a server that crashed in a call, or of a remote call.
+  defp inner_frames({_error, [{_module, _function, _arity, _location} | _] = frames}), do: frames
+  defp inner_frames({:exception, error, frames}), do: inner_frames({error, frames})
+  defp inner_frames({reason, _call}), do: inner_frames(reason)
+  defp inner_frames(_reason), do: []
+
+  # Returns the innermost line of the project, or else that of a dependency.
+  defp application_line(frames) do
+    lines =
+      for {module, _, _, location} when is_atom(module) and is_list(location) <- frames,
+          location[:file] && location[:line] && built_by_mix?(module),
+          do: {dependency?(module), "#{location[:file]}:#{location[:line]}"}
+
+    {_, line} = List.keyfind(lines, false, 0) || List.first(lines, {false, ""})
+    line
+  end
+
+  defp built_by_mix?(module) do
+    file = to_string(:code.which(module))
+    installations = [:code.lib_dir(), Path.dirname(:code.lib_dir(:elixir))]
+    installed? = String.starts_with?(Path.expand(file), Enum.map(installations, &Path.expand/1))
+    Path.extname(file) == ".beam" and not installed?
+  end
+
+  defp dependency?(module) do
+    source = if :erlang.module_loaded(module), do: module.module_info(:compile)[:source]
+    "deps" in Path.split(to_string(source))
   end
 
   defp outline_banner(:error, %module{}), do: "** (#{inspect(module)})"

@@ -3,39 +3,69 @@
 #
 #   error, error:CALLER                    a logged error, with a hash of the function that logged it
 #   level, filter, otp-reports, overflow   a reason why the file lacks errors
+#
+# Some crashes, such as those in `init/1`, appear only as SASL reports. Logger's primary filter drops
+# those by default, so a filter before it copies them. That filter never changes or stops an event.
 defmodule Masterless.Errors do
-  @lines_max 14
+  @message_lines_max 14
+  @text_lines_max 42
+  @frames_max 12
   @line_chars_max 400
   @bytes_max 16 * 1024 * 1024
+  # Another process logs the crashes of these modules' processes.
+  @reported_by_parent [:application_master, :cowboy_stream_h]
 
   # Mix can remove Logger from the code path, so its translator is loaded first.
   def start(file) do
     Code.ensure_loaded(Logger.Translator)
     :persistent_term.put(__MODULE__, {file, :atomics.new(1, [])})
     add_handler()
+    :sys.install(:application_controller, {&before_application_start/3, nil})
+  end
+
+  # Mix restarts Logger just before the application, and the newest filter runs first.
+  defp before_application_start(state, event, _name) do
+    with {:in, {_call, _from, {:start_application, _app, _type}}} <- event, do: put_filter_first()
+    state
+  end
+
+  defp put_filter_first do
+    if not match?([{:masterless, _} | _], :logger.get_primary_config().filters) do
+      :logger.remove_primary_filter(:masterless)
+      :logger.add_primary_filter(:masterless, {&__MODULE__.copy_sasl_report/2, nil})
+    end
   end
 
   # An application can remove all handlers while it starts, and can discard events before any handler.
   def check_after_start do
     add_handler()
-    %{level: level, filters: filters} = :logger.get_primary_config()
+    put_filter_first()
+    %{level: level, filters: all_filters} = :logger.get_primary_config()
+    filters = Keyword.delete(all_filters, :masterless)
     modules = for {_id, {filter, _config}} <- filters, do: inspect(Function.info(filter)[:module])
     if not Enum.all?(modules, &String.starts_with?(&1, "Logger.")), do: append("filter", "")
     if :logger.compare_levels(level, :error) == :gt, do: append("level", "")
 
-    if Keyword.has_key?(:logger.get_primary_config().filters, :logger_translator) and
+    if Keyword.has_key?(filters, :logger_translator) and
          Application.get_env(:logger, :handle_otp_reports) == false,
        do: append("otp-reports", "")
   end
 
   defp add_handler, do: :logger.add_handler(:masterless, __MODULE__, %{level: :notice})
 
+  def log(%{meta: meta} = event, _config), do: if(not sasl_report?(meta), do: copy(event))
+
+  def copy_sasl_report(%{meta: meta} = event, _config) do
+    if sasl_report?(meta) and new_information?(event.msg), do: copy(event)
+    :ignore
+  end
+
   # Runs in the process that logs, so a record is written even if the node is killed afterwards.
-  def log(%{level: level, meta: meta} = event, _config) do
-    with false <- from_other_node?(meta) or redundant?(meta),
+  defp copy(%{level: level, meta: meta} = event) do
+    with false <- from_other_node?(meta),
          text when is_binary(text) <- format_safely(event),
          true <- :logger.compare_levels(level, :error) != :lt or reports_crash?(text) do
-      Process.put(__MODULE__, :has_logged)
+      if reports_crash?(text), do: Process.put(__MODULE__, :has_logged_crash)
       append(error_kind(meta), shorten("[#{level}] #{text}"))
     end
   end
@@ -47,14 +77,19 @@ defmodule Masterless.Errors do
   # OTP also sends an event to the node of its process's group leader.
   defp from_other_node?(meta), do: is_pid(meta[:pid]) and node(meta.pid) != node()
 
-  # The reports of supervisors and of `:proc_lib` usually repeat the error of the process itself.
-  # Logger hides them by default.
-  defp redundant?(%{domain: [:otp, :sasl | _]} = meta) do
-    hidden? = Process.whereis(Logger) && !Application.get_env(:logger, :handle_sasl_reports)
-    hidden? == true or meta[:error_logger][:type] != :crash_report or Process.get(__MODULE__) != nil
+  defp sasl_report?(%{domain: [:otp, :sasl | _]}), do: true
+  defp sasl_report?(meta), do: match?(%{domain: [:supervisor_report | _]}, meta)
+
+  # A crash report repeats the error that its process might have logged. A supervisor repeats the
+  # errors of its children, unless it reports that it has reached its restart limit.
+  defp new_information?({:report, %{label: {:proc_lib, :crash}, report: [process | _]}}) do
+    case List.keyfind(process, :initial_call, 0) do
+      {_, {module, _function, _arguments}} when module in @reported_by_parent -> false
+      _ -> Process.get(__MODULE__) == nil
+    end
   end
 
-  defp redundant?(meta), do: match?(%{domain: [:supervisor_report | _]}, meta)
+  defp new_information?(message), do: match?({:report, %{label: {:supervisor, :shutdown}}}, message)
 
   defp reports_crash?(text),
     do: text =~ ~r/\*\* \([\w.]+[ )]|^Application \w+ exited: (?!:?stopped)/
@@ -93,13 +128,31 @@ defmodule Masterless.Errors do
 
   defp to_text(chardata), do: IO.chardata_to_string(chardata)
 
+  # Messages and stack frames have separate limits, because the first frame identifies the error, and
+  # since Elixir 1.19, a message can print a value over any number of lines.
   defp shorten(text) do
-    text
-    |> String.replace(<<0>>, "")
-    |> String.splitter("\n", trim: true)
-    |> Enum.take(@lines_max)
-    |> Enum.map_join("\n", &String.slice(&1, 0, @line_chars_max))
+    lines = text |> String.replace(<<0>>, "") |> String.split("\n", trim: true)
+    {kept, _counts} = Enum.flat_map_reduce(lines, %{message: 0, text: 0, frames: 0}, &keep_line/2)
+    Enum.map_join(kept, "\n", &String.slice(&1, 0, @line_chars_max))
   end
+
+  defp keep_line(line, counts) do
+    position = if String.starts_with?(String.trim_leading(line), "** ("), do: 0, else: counts.message
+
+    cond do
+      stack_frame?(line) ->
+        kept = if counts.frames < @frames_max, do: [line], else: []
+        {kept, %{counts | message: 0, frames: counts.frames + 1}}
+
+      position < @message_lines_max and counts.text < @text_lines_max ->
+        {[line], %{counts | message: position + 1, text: counts.text + 1}}
+
+      true ->
+        {[], counts}
+    end
+  end
+
+  defp stack_frame?(line), do: line =~ ~r/^ +(\(\w+ [\w.+-]+\) )?[\w\/.-]+\.(exs?|erl):\d+: /
 
   defp append(kind, text) do
     {file, written} = :persistent_term.get(__MODULE__)

@@ -28,6 +28,7 @@ _WITHOUT_VALUES: Final = re.compile(
     r"|^ +(\(\w+ [\w.+-]+\) )?[\w/.-]+\.(exs?|erl):\d+(: (anonymous fn/\d+ in )?[\w.:?!]+(/\d+)?)?"
 )
 """The parts of a logged error that name its level, its process, its exception or a stack frame."""
+_STACK_FRAME: Final = re.compile(r" +(\(\w+ [\w.+-]+\) )?[\w/.-]+\.(exs?|erl):\d+: ")
 
 
 class LoggedError(NamedTuple):
@@ -90,3 +91,12 @@ def outline_error(error: str) -> str:
     """Return a logged error without its free text, which can contain the application's values."""
     matches = map(_WITHOUT_VALUES.search, error.splitlines())
     return "\n".join(match[0].rstrip() for match in matches if match)
+
+
+def error_excerpt(error: str, count: int) -> list[str]:
+    """Return the first `count` lines of an error, and its innermost stack frame if it comes later."""
+    lines = error.splitlines()
+    for number, line in enumerate(lines):
+        if _STACK_FRAME.match(line):
+            return lines[:count] if number < count else [*lines[:count], line]
+    return lines[:count]

@@ -6,6 +6,7 @@ from collections import defaultdict
 from collections.abc import Sequence
 from typing import Final
 
+from cluster.lab.beam.errors import error_excerpt
 from cluster.values.members import NodeId
 from tui.cli.mix.deploy_comparison import DeployProblem, DeployResult, exception_name
 from tui.cli.mix.failures import Direction, Failure, FailureCode
@@ -132,8 +133,8 @@ def _tolerated_lines(tolerated: Sequence[DeployProblem], direction: Direction) -
 
 
 def excerpt_lines(problem: DeployProblem) -> list[str]:
-    """Return the beginning of a problem's first occurrence."""
-    lines = problem.text.splitlines()[:LINES_SHOWN]
+    """Return the beginning and the innermost stack frame of a problem's first occurrence."""
+    lines = error_excerpt(problem.text, LINES_SHOWN)
     return [f"  {line[:LINE_CHARS_MAX]}{'…' * (len(line) > LINE_CHARS_MAX)}" for line in lines]
 
 

@@ -19,7 +19,7 @@ from msgspec.structs import replace
 
 from cluster.config import TimeUs
 from cluster.lab.beam.cluster import BeamLab
-from cluster.lab.beam.errors import LoggedError, outline_error
+from cluster.lab.beam.errors import LoggedError, error_excerpt, outline_error
 from cluster.values.members import NodeId
 from tui.cli.output import warn
 from tui.keys import PROGRAM
@@ -122,7 +122,7 @@ def _distinct_exceptions(lab: BeamLab, faults: Sequence[InjectedFault]) -> list[
         positions[error.node] += 1
     distinct: dict[str, LoggedException] = {}
     for _, name, text in sorted(entries):
-        key = re.sub(r"\d+", "", "\n".join(text.splitlines()[:3]))
+        key = re.sub(r"\d+", "", "\n".join(error_excerpt(text, 3)))
         exception = distinct.setdefault(key, LoggedException(text, []))
         exception.count += 1
         if name not in exception.nodes:

@@ -69,12 +69,25 @@ class WorkloadFile(Struct, frozen=True):
         """Describe a failed call, as in "w.exs:3: Workload.read/1 returned nil"."""
         problem, line = self.problem_and_line(reply)
         location = f"{self.path}:{line}" if line.isdecimal() else self.locate(function)
+        _, application_line = _failed_lines(reply)
+        if application_line:
+            location += f", in {application_line}"
         return f"{location}: Workload.{function}/{ARITIES[function]} {problem}"
 
     def problem_and_line(self, reply: Reply) -> tuple[str, str]:
         """Return what went wrong in a call, and the number of its line if that is known."""
         problem, _, details = reply.text.partition("\n")
-        line, _, outline = details.partition("\n")
+        outline = details.partition("\n")[2]
+        line, _ = _failed_lines(reply)
         if self.hides_values and outline:
             return outline, line
         return problem, line
+
+
+def _failed_lines(reply: Reply) -> tuple[str, str]:
+    """Return the number of the workload's line that raised, and the application's `FILE:LINE`.
+    Either is empty if it is unknown.
+    """
+    locations = reply.text.partition("\n")[2].partition("\n")[0]
+    workload_line, _, application_line = locations.partition(" ")
+    return workload_line, application_line
