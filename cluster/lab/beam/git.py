@@ -53,7 +53,11 @@ class Git:
         The command downloads missing objects only with the settings for `remotes`, so it never
         adds objects to the user's partial clone.
         """
-        variables = WITHOUT_REPOSITORY | {"GIT_TERMINAL_PROMPT": "0"}
+        # The checkout gets its tags as `packed-refs`, which a repository with reftable ignores.
+        variables = WITHOUT_REPOSITORY | {
+            "GIT_TERMINAL_PROMPT": "0",
+            "GIT_DEFAULT_REF_FORMAT": "files",
+        }
         variables |= _as_variables(remotes) if remotes else {"GIT_NO_LAZY_FETCH": "1"}
         options = [word for setting in _OVERRIDES for word in ("-c", setting)]
         process = await self._programs.start(

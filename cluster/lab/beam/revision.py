@@ -25,6 +25,10 @@ _SUBMODULE_MODE: Final = "160000"
 _REMOTE_KEYS: Final = r"^(remote|url|http|credential|protocol|ssh)\.|^core\.(sshcommand|askpass)$"
 """The settings with which git reaches a repository's remotes."""
 _PARTIAL_CLONE_KEYS: Final = r"^remote\..*\.promisor$|^extensions\.partialclone$"
+_FILTER_KEYS: Final = r"^filter\..*\.(smudge|process)$"
+"""The settings with which git converts a file when it checks the file out."""
+FILES_SHOWN: Final = 3
+FILES_PER_COMMAND: Final = 500
 
 
 class IncompleteError(LabError):
@@ -82,6 +86,7 @@ class Checkout:
             (copy / ".git/packed-refs").write_bytes(os.fsencode(f"{tags}\n"))
         submodules = await self._write_files(repository, commit)
         await self._provide_lfs_files(repository, commit, common)
+        await self._report_unfiltered_files(repository)
         for name, submodule_commit in submodules.items():
             await self._check_out_submodule(repository, name, submodule_commit, project)
 
@@ -144,6 +149,45 @@ class Checkout:
                 f"been downloaded, such as {pointers[0].relative_to(copy)}. If it needs them, run "
                 f"{git_command(repository, 'lfs', 'fetch', remote, commit)}."
             )
+
+    async def _report_unfiltered_files(self, repository: Path) -> None:
+        """Warn about the files whose filter only the user's repository defines, as git-crypt does.
+        Such a filter keeps its keys and its state in that repository, so the copy can't run it.
+        """
+        copy = self.copy_path(repository)
+        local_filters = await self._filters(repository) - await self._filters(copy)
+        if not local_filters:
+            return
+        for name, files in sorted((await self._files_by_filter(copy)).items()):
+            if name not in local_filters:
+                continue
+            shown = ", ".join(files[:FILES_SHOWN])
+            if omitted := len(files[FILES_SHOWN:]):
+                shown += f" and {omitted:,} more"
+            self._report(
+                f"Warning: the old version has the stored form of {shown}, because the filter {name} "
+                f"works only in {repository}. If the old version needs the real content, check out "
+                "that revision elsewhere with the filter, and use --from DIRECTORY."
+            )
+
+    async def _files_by_filter(self, copy: Path) -> dict[str, list[str]]:
+        listing = await self.git.run(copy, "ls-files", "-z", ":(exclude,attr:!filter)")
+        names = [name for name in listing.split("\0") if name]
+        files: dict[str, list[str]] = {}
+        for start in range(0, len(names), FILES_PER_COMMAND):
+            batch = names[start : start + FILES_PER_COMMAND]
+            fields = (await self.git.run(copy, "check-attr", "-z", "filter", "--", *batch)).split(
+                "\0"
+            )
+            for name, value in zip(batch, fields[2::3], strict=True):
+                files.setdefault(value, []).append(name)
+        return files
+
+    async def _filters(self, repository: Path) -> set[str]:
+        """Return the names of the filters that are defined in a repository, from any settings."""
+        query = ("config", "--name-only", "-z", "--get-regexp", _FILTER_KEYS)
+        keys = await self.git.ask(repository, *query) or ""
+        return {key.removeprefix("filter.").rpartition(".")[0] for key in keys.split("\0") if key}
 
     async def _check_out_submodule(
         self, repository: Path, name: str, commit: str, project: Path

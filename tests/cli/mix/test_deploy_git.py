@@ -208,3 +208,27 @@ async def test_lfs_files_come_from_the_local_store_and_never_block(
     old = await check_out(origin, "HEAD")
     assert (old / "stored.png").read_text() == "stored"
     assert "absent.png" in capsys.readouterr().out
+
+
+async def test_tags_survive_if_new_repositories_use_reftable(
+    origin: Path, check_out: CheckOut, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Git has reftable since version 2.45, and ignores the variable before that."""
+    monkeypatch.setenv("GIT_DEFAULT_REF_FORMAT", "reftable")
+    assert git(await check_out(clone(origin), "v1"), "describe") == "v1"
+
+
+@pytest.mark.parametrize("scope", ["--local", "--global"])
+async def test_files_of_a_local_filter_are_named(
+    origin: Path, check_out: CheckOut, capsys: pytest.CaptureFixture[str], scope: str
+) -> None:
+    for step in ("clean", "smudge"):
+        git(origin, "config", scope, f"filter.my.crypt.{step}", "tr a-z n-za-m")
+    (origin / ".gitattributes").write_text("secret.exs filter=my.crypt\nmix.exs filter=undefined\n")
+    (origin / "secret.exs").write_text("token")
+    commit_all(origin)
+    is_readable = (await check_out(origin, "HEAD") / "secret.exs").read_text() == "token"
+    warnings = capsys.readouterr().out
+    assert is_readable == (scope == "--global")
+    assert ("secret.exs" in warnings and "--from DIRECTORY" in warnings) != is_readable
+    assert "mix.exs" not in warnings
