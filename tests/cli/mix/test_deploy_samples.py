@@ -141,3 +141,22 @@ def test_every_crash_in_a_log_file_is_counted(deploy: Deploy, tmp_path: Path) ->
     # The file's handler drops events in a burst and in a shutdown.
     assert problem["count"] >= in_file > 0
     assert problem["count"] <= 1.1 * in_file
+
+
+@pytest.mark.sweep
+def test_last_old_node_keeps_its_version_while_it_stops_and_can_retire_a_name(
+    deploy: Deploy,
+) -> None:
+    result = deploy("lock_file no_leader", "--timeout 12 --env LEADER=yes")
+    assert failures(result) == {("upgrade", "deploy-error")}
+    (problem,) = result["deploy"]["problems"]
+    assert (problem["node"], problem["versions"]) == (N2, {N1: "working tree", N2: "old"})
+    assert [process["name"] for process in result["retired_names"]] == [":leader"]
+    assert result["missing_processes"] == result["retired_names"]
+    assert any(":leader" in text for text in result["unverified"])
+
+
+@pytest.mark.sweep
+def test_retired_name_fails_a_strict_check(deploy: Deploy) -> None:
+    result = deploy("no_leader", "--strict --timeout 12 --env LEADER=yes")
+    assert (failures(result), result["retired_names"]) == ({("upgrade", "not-settled")}, [])

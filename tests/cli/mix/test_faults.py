@@ -247,6 +247,19 @@ def test_young_name_is_reported_only_if_it_vanishes(fate: str) -> None:
     assert names == ([":invoices"] if fate == "vanishes" else [])
 
 
+@pytest.mark.parametrize("ran_on_new_node", [False, True])
+def test_only_a_name_that_no_new_node_registered_can_be_retired(ran_on_new_node: bool) -> None:
+    run = Run()
+    run.poll(processes=(NamedProcess(":global", ":job", C),))
+    run.timeline.record_expected_processes(run.now)
+    run.timeline.upgraded_nodes = frozenset(NAMES)
+    run.poll(processes=(NamedProcess(":global", ":job", A if ran_on_new_node else C),))
+    run.poll()
+    assert run.timeline.try_retire_old_names() != ran_on_new_node
+    assert len(run.timeline.missing_processes) == ran_on_new_node
+    assert len(run.timeline.retired_names) != ran_on_new_node
+
+
 def test_name_that_is_newer_than_the_fault_is_reported_if_it_ends_with_its_node() -> None:
     run = Run()
     run.timeline.record_expected_processes(run.now)

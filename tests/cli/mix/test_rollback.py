@@ -57,8 +57,9 @@ def test_problem_that_remains_without_new_nodes_is_blamed_on_the_data(
         (MIXED, False, N2, True),
         (MIXED, False, N1, False),
         (OLD, True, N1, False),
+        ({N1: MIXED[N2], N2: MIXED[N2]}, False, N1, False),
     ],
-    ids=["running old node", "new node", "starting old node", "no new node"],
+    ids=["running old node", "new node", "starting old node", "no new node", "no old node"],
 )
 def test_only_errors_between_running_versions_are_mixed(
     versions: dict[NodeId, str], is_steady: bool, node: NodeId, expected: bool

@@ -47,6 +47,7 @@ from tui.cli.mix.timeline import (
     Timeline,
     TimelineEvent,
     describe_alarm,
+    describe_retired,
     describe_vanished,
 )
 from tui.cli.mix.watcher import ProcessWatcher
@@ -142,6 +143,8 @@ class FaultTest:
         if lab.old is not None:
             mesh = self._session.mesh()
             self._links.observe(mesh)
+            upgraded = (name for name, build in lab.builds.items() if build is lab.current)
+            self.timeline.upgraded_nodes = frozenset(upgraded)
             is_injected = lab.network.has_cut_links
             self.timeline.separated_nodes = frozenset() if is_injected else mesh.separated_nodes()
         self.timeline.observe(facts, self._session.last_poll, clock.now())
@@ -294,6 +297,12 @@ class FaultTest:
     async def _settle(self, timeout_s: float) -> ErrorText:
         with progress_if_slow(f"The cluster has not settled yet. Allowing {timeout_s:g} s in all…"):
             has_settled = await self._cluster_settles_within(timeout_s)
+            if (
+                not has_settled
+                and self._may_retire_names()
+                and self.timeline.try_retire_old_names()
+            ):
+                has_settled = await self._cluster_settles_within(QUIET_US / 1e6)
         if has_settled:
             self._on_settled(clock.now())
             return ""
@@ -302,6 +311,14 @@ class FaultTest:
         if self._has_undetected_link_cut():
             reason = "a link is still cut"
         return f"The cluster did not settle within {limit}: {reason}."
+
+    def _may_retire_names(self) -> bool:
+        """Return whether a deploy has stopped its last old node, and may do without the old names."""
+        lab = self._session.lab
+        if self._strict or lab.old is None:
+            return False
+        running = [name for name in lab.nodes.names() if lab.is_running(name)]
+        return bool(running) and self.timeline.upgraded_nodes.issuperset(running)
 
     async def _check_recovery(self, fault: str, settle_error: ErrorText) -> None:
         """Check the data and Horde's children after the current fault, and end that fault."""
@@ -428,6 +445,8 @@ class FaultTest:
         unverified = list(map(skipped_text, assess_health(timeline.view, clock.now()).unverified))
         if timeline.vanished_names:
             unverified.append(describe_vanished(timeline.vanished_names))
+        if timeline.retired_names:
+            unverified.append(describe_retired(timeline.retired_names))
         if workload is not None:
             unverified += workload.serving_doubts()
         if nodes := sorted(self._watcher.uncounted_nodes):
@@ -439,7 +458,7 @@ class FaultTest:
             passed=True,
             error="",
             alarms=alarms,
-            missing_processes=timeline.missing_processes,
+            missing_processes=[*timeline.missing_processes, *timeline.retired_names],
             unverified=[*unverified, *gaps],
             net_ticktime=self._session.lab.beam.tick_s or OTP_TICK_S,
             timeline=list(self._events),
@@ -452,6 +471,7 @@ class FaultTest:
             skipped_steps=self._skipped_steps,
             checks=self._checks() if self._injected else [],
             vanished_names=list(timeline.vanished_names),
+            retired_names=list(timeline.retired_names),
         )
         return with_failures(result, failures)
 

@@ -107,11 +107,19 @@ class Deploy:
         steps: list[FaultStep] = []
         for name in names:
             title = TITLES[phase].format(name)
-            before = partial(self._begin_restart, name, phase, title)
-            steps += [
-                FaultStep(FaultAction("leave", (name,)), title=title, before=before),
-                FaultStep(FaultAction("start", (name,)), hold_s=HOLD_S, settles=True, title=title),
-            ]
+            leave = FaultStep(
+                FaultAction("leave", (name,)),
+                title=title,
+                before=partial(self._begin_stop, phase, title),
+            )
+            start = FaultStep(
+                FaultAction("start", (name,)),
+                hold_s=HOLD_S,
+                settles=True,
+                title=title,
+                before=partial(self._begin_start, name, phase, title),
+            )
+            steps += [leave, start]
         return steps
 
     def _upgrade_result(self) -> CheckResult:
@@ -175,11 +183,9 @@ class Deploy:
         steps: list[FaultStep] = []
         for name in [*remaining, *(name for name in self._names if name not in remaining)]:
             leave, start = self._steps("recheck", [name])
-            start = start._replace(settles=False)
             if self._lab.is_running(name):
-                steps += [leave, start]
-            else:
-                steps.append(start._replace(before=leave.before))
+                steps.append(leave)
+            steps.append(start._replace(settles=False))
         steps[-1] = steps[-1]._replace(settles=True)
         self._test.continue_after_failures()
         failures = await self._test.inject(steps, "rollback")
@@ -210,7 +216,11 @@ class Deploy:
     def _versions(self) -> dict[NodeId, str]:
         return {node.name: self._lab.builds[node.name].label for node in self._lab.nodes.all()}
 
-    def _begin_restart(self, name: NodeId, phase: Phase, title: str) -> None:
+    def _begin_stop(self, phase: Phase, title: str) -> None:
+        """Begin the period in which a node stops. The node keeps its version until it has exited."""
+        self._begin_period(Period(phase, is_steady=False, versions=self._versions(), fault=title))
+
+    def _begin_start(self, name: NodeId, phase: Phase, title: str) -> None:
         build = self._lab.next_build = self._lab.current if phase == "upgrade" else self._old
         versions = self._versions() | {name: build.label}
         self._begin_period(Period(phase, is_steady=False, versions=versions, fault=title))

@@ -71,7 +71,7 @@ class Period:
     phase: Phase
     is_steady: bool
     versions: dict[NodeId, str]
-    """The version of each node that is running or starting."""
+    """The version of each node that is running, starting or stopping."""
     fault: str = ""
     """The title of the latest restart."""
     seconds: float = 0.0

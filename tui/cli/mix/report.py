@@ -118,7 +118,8 @@ def detail_lines(result: CheckResult) -> Iterator[str]:
     for step in dict.fromkeys(alarm.next_step for alarm in result.alarms if alarm.next_step):
         yield f"In a running cluster: {step}."
     for process in result.missing_processes:
-        yield f"Never came back: {process.name} ({process.registry}), last on {process.last_node}"
+        if process not in result.retired_names:  # Those are listed as unverified.
+            yield f"Never came back: {process.name} ({process.registry}), last on {process.last_node}"
     for children in result.multiplied_children:
         yield describe_multiplied(children)
     for outage in result.not_taken_over[:NAMES_SHOWN]:

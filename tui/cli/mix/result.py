@@ -76,6 +76,8 @@ class CheckResult(Struct, frozen=True):
     deploy: DeployResult | None = None
     rollback: RollbackResult | None = None
     """Of the other fields, only `passed`, `error`, `failures` and `evidence` include the rollback."""
+    retired_names: list[MissingProcess] = []
+    """The `missing_processes` that only the old version had, and that didn't fail the check."""
 
 
 def result_to_json(result: CheckResult) -> str:

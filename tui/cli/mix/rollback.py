@@ -58,7 +58,7 @@ def has_mixed_problems(control: Sequence[Period], rollback: Sequence[Period]) ->
     mixed: list[Period] = []
     for period in rollback:
         new_nodes = {node for node, version in period.versions.items() if version != old_version}
-        if new_nodes:
+        if new_nodes and old_version in period.versions.values():
             mixed.append(period if period.is_steady else _only_on(period, new_nodes))
     return bool(compare(control, mixed).problems)
 

@@ -6,6 +6,7 @@ import re
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
+from cluster.lab.beam.errors import error_excerpt
 from tui.cli.mix.data import FaultResult
 from tui.cli.mix.deploy_report import (
     ROLLBACK_REMARKS,
@@ -71,6 +72,9 @@ def _checked_names(result: CheckResult) -> str:
     if result.vanished_names:
         names = counted(result.checked_names, "established name")
         return f"Checked {names}, but {counted(len(result.vanished_names), 'new name')} vanished."
+    if result.retired_names:
+        names = counted(len(result.retired_names), ":global or Horde name")
+        return f"{names} ended with the old version; no other name is missing."
     if result.checked_names:
         return f"Checked {counted(result.checked_names, ':global or Horde name')}; none is missing."
     return "No process was checked, because no :global or Horde name lasted until a fault."
@@ -174,7 +178,7 @@ def _exception_lines(evidence: FailureEvidence) -> list[str]:
         return []
     first = evidence.exceptions[0]
     errors = counted(len(evidence.exceptions) + evidence.omitted_exceptions, "distinct error")
-    lines = first.text.splitlines()[:EXCEPTION_LINES]
+    lines = error_excerpt(first.text, EXCEPTION_LINES)
     return [
         f"The nodes logged {errors}, beginning with this one on {first.nodes[0]}:",
         *(f"  {_shortened(line, ERROR_WIDTH)}" for line in lines),

@@ -77,6 +77,12 @@ class Timeline:
         """The names that must come back, each with the node that last ran it."""
         self.required_names: frozenset[_ProcessName] | None = None
         """The only names that can count as missing, or None for all names."""
+        self.upgraded_nodes: frozenset[NodeId] = frozenset()
+        """The nodes that were last started on the new version of a deploy."""
+        self._new_version_names: set[_ProcessName] = set()
+        """The names that an upgraded node has registered."""
+        self.retired_names: list[MissingProcess] = []
+        """The names that ended with the last old node, and that are no longer expected."""
         self.separated_nodes: frozenset[NodeId] = frozenset()
         """The nodes that are allowed to have no connection to the other nodes."""
         self._young: dict[_ProcessName, NodeId] = {}
@@ -153,6 +159,21 @@ class Timeline:
         for name in sorted(self._young.keys() - self._hosts.keys() - self._expected.keys()):
             self.vanished_names.append(MissingProcess(*name, self._young[name]))
         self._young.clear()
+
+    def try_retire_old_names(self) -> bool:
+        """Stop expecting the missing names, if the new version has never registered any of them.
+        Call this method only when no old node is running.
+        """
+        missing = self.missing_processes
+        names = {(process.registry, process.name) for process in missing}
+        if not names or not names.isdisjoint(self._new_version_names):
+            return False
+        self.retired_names += missing
+        for name in names:
+            del self._expected[name]
+            self._stranded_at.pop(name, None)
+            self._young.pop(name, None)
+        return True
 
     def record_normal_exit(self, name: _ProcessName, node: NodeId, now: int) -> None:
         """Stop expecting a name whose process has finished. One of two duplicates must survive."""
@@ -236,6 +257,9 @@ class Timeline:
         for process in sorted(poll.named_processes, key=lambda process: process.node):
             name = process.registry, process.name
             hosts[name] = (*hosts.get(name, ()), process.node)
+            # An unchanged entry can still be from the node's previous process.
+            if process.node in self.upgraded_nodes and process.node not in before.get(name, ()):
+                self._new_version_names.add(name)
         self._hosts = hosts
         self._registered_at = {name: self._registered_at.get(name, poll.at) for name in hosts}
         for name in self._ended_on.keys() & hosts.keys():
@@ -301,6 +325,14 @@ def describe_vanished(processes: Sequence[MissingProcess]) -> str:
     return (
         f"{names} vanished in a fault. A name that is less than {ESTABLISHED_US / 1e6:g} s old "
         "might be temporary, so it isn't required to come back."
+    )
+
+
+def describe_retired(processes: Sequence[MissingProcess]) -> str:
+    names = _describe_names([(each.registry, each.name) for each in processes])
+    return (
+        f"{names} ended with the last old node. A name that no new node has registered might have "
+        "been removed on purpose, so it fails the check only with --strict."
     )
 
 

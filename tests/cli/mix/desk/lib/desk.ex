@@ -10,8 +10,19 @@ defmodule Desk do
     log = String.to_charlist(path("#{node()}.log"))
     :ok = :logger.add_handler(:file, :logger_std_h, %{config: %{file: log}})
     check_schema()
+    if made?(:lock_file), do: File.touch!(path("lock"))
     if made?(:global_name), do: Agent.start(fn -> nil end, name: {:global, {:meter, node()}})
     Supervisor.start_link([Desk.Server, {Task, &discover/0}], strategy: :one_for_one)
+  end
+
+  def prep_stop(state) do
+    if File.exists?(path("lock")) and not made?(:lock_file) do
+      {:ok, task} = Task.start(fn -> raise "unknown lock" end)
+      monitor = Process.monitor(task)
+      receive do: ({:DOWN, ^monitor, _, _, _} -> :ok)
+    end
+
+    state
   end
 
   def book(id) do
@@ -51,7 +62,8 @@ defmodule Desk do
     end
 
     Process.sleep(500)
-    if System.get_env("LEADER"), do: Agent.start(fn -> nil end, name: {:global, :leader})
+    leads? = System.get_env("LEADER") && not made?(:no_leader)
+    if leads?, do: Agent.start(fn -> nil end, name: {:global, :leader})
     discover()
   end
 end
