@@ -25,7 +25,7 @@ from tui.engines.redis.slots import (
     ranges_of,
     slots_text,
 )
-from tui.view.format import joined
+from tui.view.format import joined, singular_or_plural
 
 PACE_UNKNOWN_US: Final = 60_000_000
 """How long a slot may be migrating if its master doesn't report MIGRATE calls."""
@@ -154,7 +154,7 @@ def _dead_target_finding(
         must_start=(target,),
         next_step=_cluster_fix_advice(poll),
         short_cause=f"{target} is down",
-        short_step=f"start {target}, and then fix the slot",
+        short_step=f"copy the files of {target}, and start it",
         subcode="target-down",
     )
 
@@ -205,5 +205,7 @@ def _cluster_fix_advice(poll: PollResult) -> str:
     fix = f"run redis-cli --cluster fix {min(addresses, default='HOST:PORT')}"
     former_masters = (k.id for k in poll.lines.values() if not k.master and not k.slots)
     if dead := poll.names_of(id_ for id_ in former_masters if _has_stopped(poll, id_)):
-        return f"start {joined(dead)}, and then {fix}"
+        # A former master deletes its data when it rejoins as a replica.
+        files = singular_or_plural(dead, "its files", "their files")
+        return f"start {joined(dead)} after copying {files}, and then {fix}"
     return fix

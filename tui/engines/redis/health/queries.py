@@ -223,7 +223,8 @@ def check_unresponsive_masters(poll: PollResult) -> Iterator[CandidateFinding]:
             SCRIPT_ENDS if outage in BUSY_OUTAGES else describe_expected_recovery(poll, orphans)
         )
         if outage == "paused":
-            outlook = "Clients resume when the pause ends"
+            outlook = "Clients resume when the pause or the slow commands end"
+            short = f"{with_verb(names, 'responds', 'respond')} only to peers"
         finding = Finding(
             "queries-refused", impact, cause, tuple(names), must_start=start, outlook=outlook,
             next_step=OUTAGE_STEPS.get(outage, ""),
