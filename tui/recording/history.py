@@ -237,6 +237,8 @@ def observed_stages(history: RecordedHistory, incident: Incident) -> list[Incide
         hidden |= {"hints", "rebuilt", "returned", "trees clean"}
     if not has_suspect_state(history.view):
         hidden.add("suspected")
+    if incident.kept_responding:
+        hidden.add("silent")
     if (incident.subject, incident.began) in history.undated:
         hidden |= {"silent", "suspected", "dead"}
     stages = (each for each in incident.stages if each.name not in hidden)

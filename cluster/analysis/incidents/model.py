@@ -195,6 +195,10 @@ class Incident(Struct, frozen=True):
     """The partitions that were missing at the end because of this failure and not another one, or
     None if that wasn't assessed.
     """
+    kept_responding: bool | None = None
+    """Whether a member of an external system answered every poll, so that it was only cut off from
+    peers. None if that isn't known yet, and for masterless nodes.
+    """
 
     @property
     def subjects(self) -> tuple[NodeId, ...]:

@@ -22,6 +22,7 @@ from cluster.analysis.incidents.model import (
 )
 from cluster.analysis.incidents.network_stages import update_network_stages
 from cluster.analysis.incidents.promotion import update_promotion_stages
+from cluster.analysis.incidents.responses import with_poll_evidence
 from cluster.analysis.incidents.split_stages import update_split_stages
 from cluster.analysis.incidents.update import UNNOTICED_US, IncidentUpdate
 from cluster.analysis.incidents.wait_text import (
@@ -45,7 +46,7 @@ def advance_incident_stages(incident: Incident, cluster: ObservedCluster, fact: 
     """
     update = IncidentUpdate(with_updated_milestones(incident, cluster, fact), cluster, fact)
     _update_recovery_stages(update)
-    after = update.to_incident()
+    after = with_poll_evidence(update.to_incident(), cluster)
     if not cluster.by_subject.tables or incident.is_network_wide:
         return after
     promotion = IncidentUpdate(after, cluster, fact)

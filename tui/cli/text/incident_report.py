@@ -18,6 +18,7 @@ from typing import Final
 from msgspec import Struct
 
 from cluster.analysis.incidents.model import Incident
+from cluster.values.findings import UNRELIABLE_LINKS
 from tui.engines.grouping import group_pairs
 from tui.recording.history import (
     Impact,
@@ -208,7 +209,10 @@ def _section(history: RecordedHistory, episode: _Episode) -> Iterator[str]:
     else:
         yield from ("", "### Impact", "", _UNKNOWN_IMPACT)
 
-    causes = [_failure_text(each) for each in episode.failures[:CAUSES_MAX]]
+    failures = episode.failures
+    if any(each.subcode == UNRELIABLE_LINKS for each in episode.impacts):
+        failures = [each for each in failures if not each.kept_responding]
+    causes = [_failure_text(each) for each in failures[:CAUSES_MAX]]
     # The diagnosis of one problem changes, so keep the one that lasted longest.
     alarms = sorted(episode.impacts, key=partial(_worst_impact_first, history))
     explained: dict[str, str] = {}
@@ -256,6 +260,8 @@ def _failure_text(incident: Incident) -> str:
         return "Running nodes missed probes on many unrelated links"
     if incident.sides:
         return f"{with_verb(incident.subjects, 'was', 'were')} cut off from the other nodes"
+    if incident.kept_responding:
+        return f"At least one peer lost its connection to {incident.subject}, which kept responding"
     return f"{incident.subject} stopped responding"
 
 

@@ -45,7 +45,6 @@ from tui.status.text import incident_summary
 from tui.status.text.external_systems import with_operator_advice
 from tui.view.format import duration, joined
 from tui.view.memo import IdentityCache
-from tui.view.model import NodeView
 
 RECENT_US: Final = 20_000_000
 """Time for which the Overview keeps showing an incident after its end."""
@@ -557,15 +556,6 @@ def suggest_remedy(scene: Scene, incident: Incident) -> Remedy | None:
 _FAULT_LABELS: Final = {**FAULT_PARTICIPLES, "cut": "lost a link", "wipe": "wiped"}
 
 
-def _responded_after_marked_dead(node: NodeView, incident: Incident) -> bool:
-    """Return whether a polled node still responded after its peers had marked it as dead."""
-    dead_at = incident.stage("dead").began
-    is_unbroken = not node.silent_at or node.silent_at < node.told_from <= incident.began
-    # A node that was down at the first poll keeps its epoch when it starts.
-    is_same_process = node.epoch == incident.epoch and node.started_at <= dead_at
-    return is_unbroken and is_same_process and 0 < dead_at < node.reported_at
-
-
 def fault_label(scene: Scene, incident: Incident, others: Sequence[Incident] = ()) -> str:
     """Return a label for the event that started an incident, such as "n3 killed". It also names the
     nodes of `others`. The caller can append a time.
@@ -582,8 +572,7 @@ def _failure_words(scene: Scene, incident: Incident) -> str:
     if words := _FAULT_LABELS.get("wipe" if incident.wiped else incident.fault):
         return words
     is_undated = down_since_first_poll(scene.view, incident)
-    node = scene.view.nodes.get(incident.subject)
-    if node and node.engine_info and _responded_after_marked_dead(node, incident):
+    if incident.kept_responding:
         return "found cut off" if is_undated else "cut off"
     return "found down" if is_undated else "went silent"
 

@@ -91,8 +91,11 @@ def fault_label(incident: Incident) -> str:
         return _NETWORK_FAULT_LABELS[incident.fault]
     if incident.wiped:
         return "wiped"
-    fault = FAULTS.get(incident.fault)
-    return fault.done if fault is not None else "split off" if incident.sides else "went silent"
+    if (fault := FAULTS.get(incident.fault)) is not None:
+        return fault.done
+    if incident.sides:
+        return "split off"
+    return "cut off" if incident.kept_responding else "went silent"
 
 
 def headline(incident: Incident, now: int, states: NodeStates = NO_STATES) -> str:

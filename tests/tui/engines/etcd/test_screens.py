@@ -12,6 +12,7 @@ from tui.engines.etcd.client import METRICS
 from tui.screens.observed.picture import is_diagram_worth_showing
 from tui.screens.panels.stages import fault_label
 from tui.screens.registry import paint_screen
+from tui.status.text.incident_summary import headline
 
 
 async def screen_text(screen, case):
@@ -52,3 +53,27 @@ async def test_member_that_starts_after_the_first_poll_was_not_cut_off(monkeypat
         await cluster.close()
     scene = cluster.observations[-1].scene
     assert "cut off" not in fault_label(scene, scene.view.incidents[0])
+
+
+@pytest.mark.parametrize("is_restarted", [False, True])
+async def test_member_that_answers_polls_has_not_stopped(monkeypatch, is_restarted):
+    cluster = Recorded(monkeypatch, "quiet")
+    try:
+        await cluster.look(2)
+        if is_restarted:
+            scenarios.kill(cluster, scenarios.AT_N3)
+            await cluster.play()
+        else:
+            scenarios.part(cluster, scenarios.AT_N3, scenarios.AT_N1)
+            scenarios.part(cluster, scenarios.AT_N3, scenarios.AT_N2)
+        await cluster.look(0.5)
+        await cluster.play("quiet")
+        await cluster.look(5)
+        scenarios.kill(cluster, scenarios.AT_N3)  # A later failure doesn't change the first one.
+        await cluster.play()
+        await cluster.look(2)
+    finally:
+        await cluster.close()
+    first, second = (each for each in cluster.view.incidents if each.subject == "n3")
+    assert (first.kept_responding, second.kept_responding) == (not is_restarted, False)
+    assert ("silent" in headline(first, cluster.at)) == is_restarted

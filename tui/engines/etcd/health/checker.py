@@ -74,7 +74,7 @@ class EtcdHealthChecker:
         """The ID of the leader that the last change replaced, or 0 once it follows a leader again."""
         self._leaderless_at: dict[int, TimeUs] = {}
         """The last time at which each responding member had no leader."""
-        self._links = LinkTracker()
+        self.links = LinkTracker()
         self.log = LogTracker()
 
     def check(self, poll: PollResult) -> tuple[tuple[Finding, ...], IsUnsettled]:
@@ -82,17 +82,17 @@ class EtcdHealthChecker:
         true if another problem is still too recent to report.
         """
         self._track_leader(poll)
-        self._links.update(poll)
+        self.links.update(poll)
         self.log.update(poll)
         checks = (
-            check_quorum, check_hung_members, self._links.check, check_alarms, check_status_errors, check_cluster_ids,
+            check_quorum, check_hung_members, self.links.check, check_alarms, check_status_errors, check_cluster_ids,
             check_rejected_members, check_cut_off_from_leader, check_auth_timeouts, check_disks,
             partial(check_read_latency, leaderless_at=self._leaderless_at),
             self._check_apply_lag, self._check_fault_tolerance, check_peer_links, check_unknown_addresses, check_quota,
             _check_versions, check_unstarted_members, check_past_leader_changes,
         )  # fmt: skip
         candidates = [item for check in checks for item in check(poll)]
-        if self._links.are_all_unreliable:
+        if self.links.are_all_unreliable:
             candidates = list(_without_culprits(candidates, poll))
         findings, unsettled = self._findings.update(candidates, poll.at)
         findings = _without_second_causes(findings, poll)
