@@ -141,8 +141,13 @@ def _advance_open_incidents(
     advanced: list[Incident] = []
     due_again: set[NodeId] = set()
     for incident in incidents:
-        is_due = not incident.ended and incident.subject in due
-        if not is_due or (is_routine and not _needs_every_status_report(incident)):
+        if incident.ended or incident.subject not in due:
+            advanced.append(incident)
+            continue
+        # The report of a polled subject shows that it still responds.
+        is_from_subject = incident.subject == fact.node and cluster.node(fact.node).external
+        is_needed = not is_routine or is_from_subject or _needs_every_status_report(incident)
+        if not is_needed:
             advanced.append(incident)
             continue
         advanced.append(advance_incident_stages(incident, cluster, fact))
