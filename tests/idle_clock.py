@@ -9,8 +9,9 @@ test has one consistent clock. pytest loads this plugin first, because a module 
 imported one of those functions keeps the original.
 
 The loop can't tell whether another thread or a child process is idle. Its clock follows the real
-clock while one of those is running. The `looptime` package is similar, but it replaces only the
-loop's own clock, and it skips time while a thread that isn't in an executor is working.
+clock while one of those is running. It knows only the children that it has started itself, and not
+those of `subprocess.Popen`. The `looptime` package is similar, but it replaces only the loop's own
+clock, and it skips time while a thread that isn't in an executor is working.
 """
 
 from __future__ import annotations

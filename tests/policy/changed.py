@@ -28,6 +28,13 @@ MIRRORS = {
 """The test folder of each source path. The first match applies. Any other path affects all tests."""
 REAL_NODES = Path("tests/real")
 """The tests of whole nodes, which any change in `cluster/` can affect."""
+OUTPUT_COMPARISON = Path("tests/tui/truth")
+"""The tests that compare the screens, `status` and the report with each other and with the simulator."""
+COMPARED_SOURCES = (
+    "cluster/analysis", "tui/cli/text", "tui/cli/cluster_queries.py", "tui/draw", "tui/engines",
+    "tui/fold", "tui/offers", "tui/recording", "tui/screens", "tui/sources", "tui/status", "tui/view",
+)  # fmt: skip
+"""The sources that `OUTPUT_COMPARISON` guards. A module at the top of `tui/` selects it anyway."""
 
 
 def folder_with_tests(changed: Path) -> Path:
@@ -48,6 +55,8 @@ def select_folders(changed_files: Iterable[Path]) -> list[Path]:
         folders.add(folder_with_tests(changed))
         if changed.is_relative_to("cluster"):
             folders.add(REAL_NODES)
+        if any(map(changed.is_relative_to, COMPARED_SOURCES)):
+            folders.add(OUTPUT_COMPARISON)
     return sorted(folder for folder in folders if folders.isdisjoint(folder.parents))
 
 

@@ -1,11 +1,20 @@
 """Tests of the selection of test folders for `.ci/changed`."""
 
+import re
+import shutil
 import subprocess
 from pathlib import Path
 
 import pytest
 
-from tests.policy.changed import MIRRORS, ROOT, changed_since, select_folders
+from tests.policy.changed import (
+    COMPARED_SOURCES,
+    MIRRORS,
+    OUTPUT_COMPARISON,
+    ROOT,
+    changed_since,
+    select_folders,
+)
 
 
 @pytest.mark.parametrize(
@@ -15,8 +24,8 @@ from tests.policy.changed import MIRRORS, ROOT, changed_since, select_folders
         ("cluster/node.py", "tests"),
         ("cluster/lab/beam/revision.py", "tests/cli/mix tests/real"),
         ("tui/cli/mix/check.py", "tests/cli/mix"),
-        ("tui/engines/redis/deleted/module.py", "tests/tui/engines/redis"),
-        ("tui/engines/redis/client.py tui/engines/poller.py", "tests/tui/engines"),
+        ("tui/engines/redis/deleted/module.py", "tests/tui/engines/redis tests/tui/truth"),
+        ("tui/engines/redis/client.py tui/engines/poller.py", "tests/tui/engines tests/tui/truth"),
         ("talk/slides/deck.md docs/talk.md", "tests/docs tests/talk"),
         ("tests/rooms/conftest.py", "tests/rooms"),
         ("requirements.lock", "tests"),
@@ -29,6 +38,42 @@ def test_changed_files_select_the_folders_that_mirror_them(changed: str, expecte
 
 def test_every_mirrored_path_exists() -> None:
     assert [path for pair in MIRRORS.items() for path in pair if not (ROOT / path).exists()] == []
+    assert [path for path in COMPARED_SOURCES if not (ROOT / path).exists()] == []
+
+
+def test_every_module_that_the_comparison_of_outputs_imports_selects_it() -> None:
+    sources = "".join(path.read_text("utf-8") for path in (ROOT / OUTPUT_COMPARISON).glob("*.py"))
+    modules = set(
+        re.findall(r"^from ((?:tui|cluster\.analysis)[\w.]*) import", sources, re.MULTILINE)
+    )
+    assert "tui.status.health.verdict" in modules
+    for module in modules:
+        selected = select_folders([Path(*module.split(".")).with_suffix(".py")])
+        assert any(map(OUTPUT_COMPARISON.is_relative_to, selected)), module
+
+
+@pytest.mark.real
+@pytest.mark.skipif(not shutil.which("flock"), reason="CI's scripts need util-linux")
+@pytest.mark.parametrize(("pytest_status", "status"), [(0, 0), (1, 1), (2, 1), (5, 0)])
+def test_script_fails_if_a_test_fails(tmp_path: Path, pytest_status: int, status: int) -> None:
+    """The script runs in a copy whose installers do nothing, and whose pytest only exits."""
+    shutil.copytree(ROOT / ".ci", tmp_path / ".ci", ignore=shutil.ignore_patterns("eslint"))
+    python = f'[ "$2" = pytest ] || exec echo tests/store; echo "ran $*"; exit {pytest_status}'
+    for name, body in {"demo.sh": "", ".ci/install": "", ".venv/bin/python": python}.items():
+        program = tmp_path / name
+        program.parent.mkdir(parents=True, exist_ok=True)
+        program.write_text(f"#!/bin/sh\n{body}\n")
+        program.chmod(0o755)
+    result = subprocess.run(
+        [tmp_path / ".ci/changed", "HEAD"],
+        stdin=subprocess.DEVNULL,
+        capture_output=True,
+        text=True,
+        start_new_session=True,
+        check=False,
+    )
+    assert re.search("ran -m pytest .* tests/store", result.stdout), result.stderr
+    assert result.returncode == status
 
 
 @pytest.mark.real

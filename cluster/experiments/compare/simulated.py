@@ -162,7 +162,7 @@ class ComparedCluster:
         self.cluster = SimulatedCluster(self.world, self.faults.expected)
 
     def start_initial_nodes(self) -> None:
-        """Start the initial nodes and wait until they are ready. Raises NotFormedError on timeout."""
+        """Start the initial nodes and wait until they are ready. Raises ClusterNotFormedError on timeout."""
         self.faults.start_initial_nodes(list(FOUNDERS))
         if not self.world.run_until(self.is_stable, FORMED_WITHIN_US):
             kind = self.architecture.kind
@@ -262,7 +262,7 @@ def simulate_and_evaluate(job: ComparisonJob) -> ArchitectureResult:
 
 
 def run_simulation(job: ComparisonJob) -> RunObservations:
-    """Run one simulation and return its observations. Raises NotFormedError if the cluster doesn't
+    """Run one simulation and return its observations. Raises ClusterNotFormedError if the cluster doesn't
     form.
     """
     compared = ComparedCluster(

@@ -81,7 +81,7 @@ class HashRingJoinGuard:
         await self._call([WATCH_DISCONNECT])
 
     async def ensure_not_in_rings(self) -> None:
-        """Remove this client from every ring that contains it, and raise JoinedRingError if there
+        """Remove this client from every ring that contains it, and raise AddedToHashRingError if there
         was one.
         """
         replies = await self._call_per_table(ring_members_call, self._tables)

@@ -20,6 +20,7 @@ from tui.scene import Scene
 from tui.screens.overview.columns import lay_out_columns
 from tui.screens.overview.screen import paint
 from tui.screens.panels.followed import followed_copies
+from tui.status.details.caption import explain_moment
 from tui.status.stories.story_playback import ROW_US
 from tui.view.followed_key import FollowedKey, ObservedCopy
 from tui.view.text_width import text_width
@@ -245,3 +246,14 @@ def test_column_of_the_remaining_nodes_counts_only_its_own_side(width) -> None:
     left, everyone = set(NAMES[:4]), set(scene.view.nodes)
     expected = [left, everyone - left] if width > 24 else [everyone]
     assert sorted(sides.values(), key=len) == expected
+
+
+@pytest.mark.wording
+def test_packet_loss_does_not_explain_a_killed_node() -> None:
+    def caption_after(*steps: str | int) -> str:
+        scene = after(*steps, nodes=3)
+        caption = explain_moment(scene.view, scene.now, followed_copies(scene))
+        return " ".join(caption.wordings[0])
+
+    assert "can seem dead" in caption_after("lose 5%", 1)
+    assert "can seem dead" not in caption_after("lose 5%", 1, "kill n3", 1)

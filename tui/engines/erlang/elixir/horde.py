@@ -137,7 +137,7 @@ class HordeReader:
         self._queue_at_timeout = 0
 
     async def refresh(self) -> None:
-        """Update `state`. Raises UnreadableError if the members can't be read."""
+        """Update `state`. Raises RemoteReadError if the members can't be read."""
         if self.state.responds or await self._may_retry():
             await self._read_server_state()
         if not self.state.responds:

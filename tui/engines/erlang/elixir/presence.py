@@ -54,7 +54,7 @@ def count_rows_to_scan(trackers: Iterable[PresenceTracker], node_count: int) -> 
 async def read_presences(
     remote: RpcClient, trackers: Sequence[PresenceTracker], origins: Sequence[NodeId]
 ) -> dict[tuple[str, NodeId], PresenceReplica]:
-    """Summarize the presences of each origin in each tracker. Raises UnreadableError."""
+    """Summarize the presences of each origin in each tracker. Raises RemoteReadError."""
     if any(tracker.presences == UNKNOWN for tracker in trackers):
         raise RemoteReadError("they could not be counted")
     if count_rows_to_scan(trackers, len(origins)) > ROWS_MAX:

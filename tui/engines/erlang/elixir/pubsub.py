@@ -54,7 +54,7 @@ def shard_memberships(pubsubs: Mapping[str, PubSubState]) -> Iterator[GroupView]
 async def read_pubsubs(remote: RpcClient, node: NodeId) -> dict[str, PubSubState]:
     """Return the state of each PubSub instance that runs on the node, keyed by name.
 
-    Raises UnreadableError if the `pg` process groups can't be read.
+    Raises RemoteReadError if the `pg` process groups can't be read.
     """
     groups = await remote.call("pg", "which_groups", PUBSUB_SCOPE)
     if not isinstance(groups, list):

@@ -42,7 +42,7 @@ class RpcClient:
         return responses
 
     async def evaluate(self, expression: Term, **variables: Term) -> tuple[Term, ...]:
-        """Evaluate a program and return its results. Raises UnreadableError if the program fails."""
+        """Evaluate a program and return its results. Raises RemoteReadError if the program fails."""
         bindings: list[Term] = [(Atom(name), value) for name, value in sorted(variables.items())]
         response: object = await self.send_call(eval_program_call(expression, bindings))
         match response:
@@ -54,7 +54,7 @@ class RpcClient:
     async def evaluate_to_lists(
         self, expression: Term, list_count: int, **variables: Term
     ) -> list[list[Term]]:
-        """Evaluate a program that returns `list_count` lists. Raises UnreadableError for any other
+        """Evaluate a program that returns `list_count` lists. Raises RemoteReadError for any other
         result.
         """
         results = await self.evaluate(expression, **variables)

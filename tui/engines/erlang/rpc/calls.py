@@ -447,7 +447,7 @@ def is_call_allowed(request: RemoteCall, own_name: str | None = None) -> bool:
 def encode_call(request: RemoteCall, sender: Pid, reference: ErlangRef) -> bytes:
     """Encode a call as a length-prefixed distribution message.
 
-    Raises ForbiddenError if the call is not on the allow list, and TermError if it can't be
+    Raises CallNotAllowedError if the call is not on the allow list, and TermError if it can't be
     encoded.
     """
     if not is_call_allowed(request, sender.node):
