@@ -78,7 +78,9 @@ def _describe_merge_after_netsplit(scene: Scene, incident: Incident | None) -> l
     if incident is None or not incident.sides or not incident.stage("back").began:
         return []
     if architecture_of(scene.view) != "masterless":
-        return []  # A master discards instead of merging, which the outcome reports.
+        if not incident.discarded or incident.ended:  # The outcome then reports the loss.
+            return []
+        return [f"{counted(incident.discarded, 'key')} lost acknowledged writes"]
 
     def count(names: tuple[str, ...], noun: str) -> str:
         return "at least " * (len(names) == CONFLICTS_MAX) + counted(len(names), noun)
