@@ -152,7 +152,7 @@ def _paint_marks(frame: Frame, layout: ColumnLayout, row: Box, marks: Sequence[R
         elif len(marks) == 1:  # A single mark can cover the neighbouring lifelines.
             start, end = _free_range(row, range(column.centre, column.centre + 1), layout.walls)
             width = max(width, 2 * min(column.centre - start, end - column.centre))
-        label = first_fitting(labels, width) or fit(labels[-1], width)
+        label = first_fitting(labels, width) or "*"  # The margin and the caption name the decision.
         label = first_fitting([f" {label} ", label], width)
         x = column.centre - text_width(label) // 2
         frame.text(x, row.y, label, "badge", bg=own[0].role, bold=True)

@@ -165,7 +165,14 @@ def dead(stage: Stage) -> StagePicture:
     decided = marks(own, lambda each: (f"{each.about} is dead", f"{each.about} dead", f"✕ {each.about}"), "dead")  # fmt: skip
     if stage.is_split:
         decided = marks(
-            own, lambda each: ("other side is dead", "others dead", f"{each.about} dead"), "dead"
+            own,
+            lambda each: (
+                "other side is dead",
+                "others dead",
+                f"{each.about} dead",
+                f"✕ {each.about}",
+            ),
+            "dead",
         )
     told = gossip_rows(verdicts, lambda each: (f"gossip: {each.about} is dead", f"gossip: {each.about} dead"))  # fmt: skip
     steps = decided + told

@@ -273,6 +273,9 @@ def _catch_up_caption(
     copied = counted(total(filled), "partition")
     if not delivered:
         first = f"{stage.subject or who(nodes_of(filled))} copied {copied} from other nodes."
+        if stage.incident is not None and stage.incident.removed:
+            text = first, "Such rebalancing restores the ring as it was before."
+            return caption("rebalancing", "good", text)
         text = first, "Such re-replication restores the missing replicas."
         return caption("re-replication", "good", text)
     second = "Keeping a missed write and delivering it later is called hinted handoff."
