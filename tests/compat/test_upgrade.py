@@ -178,9 +178,10 @@ async def test_rolling_upgrade_and_partial_rollback_lose_no_writes(
 
             # A restart can be quicker than failure detection, so n1 stays down until it is suspected.
             window = nodes.places["n2"]["window"]
+            earlier = await incidents_of("n1", window)
             await asyncio.to_thread(nodes.end, "n1")
             deadline = monotonic() + 90
-            while not any(incident["open"] for incident in await incidents_of("n1", window)):
+            while len(await incidents_of("n1", window)) <= len(earlier):
                 assert monotonic() < deadline, "no node reported the failure of n1"
             await restart("n1", before)
             assert await incidents_of("n1", window), "the mixed-version cluster lost the incident"
