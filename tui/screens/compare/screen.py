@@ -381,7 +381,11 @@ def _paint_results(
     status = f"{SETS[scene.glyphs].yes} no acknowledged write lost" if complete else ""
     if losing:
         status = f"{SETS[scene.glyphs].no} {', '.join(losing)} lost writes"
-    notes = ["outage: longest time without a success", "moved: replicas that changed nodes"]
+    notes = [
+        "succeeded: over the whole run",
+        "outage: the longest one",
+        "moved: partition replicas",
+    ]
     legend = dim_legend_entries("clients don't retry", *notes * (row_height > 1))
     role = "bad" if losing else "good"
     inner = paint_panel(frame, box, "Results", status=(status,), status_role=role, legend=legend)

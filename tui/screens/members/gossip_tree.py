@@ -19,7 +19,6 @@ from tui.draw.panel import Box, TextVariants, first_fitting, paint_badge, paint_
 from tui.glyphs import SETS, convert_for_glyph_set
 from tui.scene import Scene, format_clock
 from tui.screens.members.discovery import describe_sources, discovery_steps
-from tui.screens.panels.event_list import format_time_offset
 from tui.screens.panels.forecast import reported_config
 from tui.screens.panels.matrix_tiles import node_labels
 from tui.screens.panels.parts import state_glyph
@@ -176,7 +175,7 @@ def _tree_caption(change: MembershipChange, branches: list[_GossipTreeRow]) -> s
 
 
 def _paint_discovery(frame: Frame, scene: Scene, box: Box, change: MembershipChange) -> None:
-    """Draw the latest steps that fit, each with its time since the first step."""
+    """Draw the latest steps that fit, each with its time."""
     steps = discovery_steps(scene.view, change.subject, change.holders)
     blocks = [(step, wrap(step.text, box.width)) for step in steps]
     while len(blocks) > 1 and sum(1 + len(lines) for _, lines in blocks) > box.height:
@@ -186,8 +185,7 @@ def _paint_discovery(frame: Frame, scene: Scene, box: Box, change: MembershipCha
     for step, lines in blocks:
         if y + len(lines) < box.bottom:
             paint_badge(frame, box.x, y, step.title, "gossip")
-            offset = format_time_offset(step.at, steps[0].at) if step is not steps[0] else ""
-            frame.text_right(box.right, y, offset or format_clock(scene, step.at, 0), "muted")
+            frame.text_right(box.right, y, format_clock(scene, step.at, 2), "muted")
             y += 1
         frame.write_lines(box.x, y, lines[: max(0, box.bottom - y)])
         y += len(lines) + gap

@@ -96,7 +96,7 @@ def brief_texts(lines: Sequence[EventLine]) -> Iterator[str]:
                 nodes=join_spaced(nodes, most_nodes),
                 subjects=join_spaced(subjects, most_subjects),
                 subject=first.subject,
-                peers=counted(len(subjects), "peer"),
+                peers="each other" if nodes == subjects else counted(len(subjects), "peer"),
                 was=singular_or_plural(subjects, "was", "were"),
                 is_=singular_or_plural(subjects, "is", "are"),
                 amount=first.amount,

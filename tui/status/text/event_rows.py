@@ -329,6 +329,7 @@ def most_informative_rows(rows: Sequence[EventRow], count: int) -> list[EventRow
         return []
     since = rows[-1].at - HIGHLIGHT_US
     cleared = {line.subject: line.at for row in rows if row.kind == "alive" for line in row.lines}
+    last_ring = max((row.at for row in rows if row.kind == "ring"), default=0)
 
     def importance_key(index: int) -> tuple[int, int]:
         row = rows[index]
@@ -341,7 +342,8 @@ def most_informative_rows(rows: Sequence[EventRow], count: int) -> list[EventRow
         if row.kind in _IMPORTANT or row.kind.startswith("fault.") or row.tone == "bad":
             return 3, index
         repeats_others = row.kind == "probe" or row.kind.startswith("link.")
-        return 1 if repeats_others else 2, index
+        is_interim_ring = row.kind == "ring" and 0 < last_ring - row.at <= MERGE_US
+        return 1 if repeats_others or is_interim_ring else 2, index
 
     return [rows[index] for index in sorted(sorted(range(len(rows)), key=importance_key)[-count:])]
 
