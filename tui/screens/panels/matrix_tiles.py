@@ -179,7 +179,8 @@ def _matrix_legend(
         entries.append((glyphs.left, "muted", "left"))
     counts = one_tile_per_node and engine_info(scene.view) is None
     if counts and any(belief.incarnation for row in rows for belief in row.values()):
-        entries.append(("#", "", "incarnation (refutations)"))
+        # The explanation is an entry of its own, so that a narrow panel omits only that.
+        entries += [("#", "", "incarnation"), ("#", "", "rises at each refutation")]
     return [[(symbol, role), (f" {word}", "muted")] for symbol, role, word in entries]
 
 
@@ -285,7 +286,7 @@ def _paint_tile(frame: Frame, scene: Scene, grid: _Grid, x: int, y: int, tile: _
         if reach and len(number) <= width:
             frame.text(x + (width - len(number)) // 2, middle + 1, number, tile.role, bg=tile.fill)
         else:
-            labels = (f"{labels[0]} {number}", *labels)
+            labels = (*(f"{label} {number}" for label in labels), *labels)
     label = first_fitting(labels, width)
     bold = tile.role in ("title", "badge")
     frame.text(x + (width - len(label)) // 2, middle, label, tile.role, bg=tile.fill, bold=bold)
