@@ -22,6 +22,8 @@ ENDS_US: Final = 90_000_000
 """Virtual time to advance before the paused node is last displayed, in microseconds. By then, its
 peers have dropped it.
 """
+STALL_MAX_US: Final = 10_000_000
+"""Longest suspension of the talk that a measurement of real links tolerates, in microseconds."""
 STILL_FROZEN: Final = "meanwhile, a real Erlang node is still frozen"
 """The footer's reminder. It has no time, because a later slide asks for that."""
 
@@ -106,6 +108,18 @@ class BeamSlideController:
                 self._earlier.start_in_background()
         if not self._compared and any(self._timing[upcoming]):
             self._prepare_failure_detection_demo()
+
+    def on_resumed(self, suspended_us: int, slide: Slide) -> bool:
+        """Handle a suspension of the talk, which also stalls the proxies between the nodes.
+
+        Return whether it has spoiled what the current slide measures, because Erlang drops a
+        stalled link.
+        """
+        if suspended_us <= STALL_MAX_US or not self.cluster.live:
+            return False
+        if self._is_comparison_prepared:
+            self._enqueue_task(self._timed, self._connect_and_kill_node)
+        return any(d.kind == BEAM and d.subject in ("", "links") for d in diagrams_of(slide))
 
     def _prepare_failure_detection_demo(self) -> None:
         if not self._is_comparison_prepared:

@@ -46,6 +46,17 @@ on enter
 beam defaults
 ```
 """
+FROZEN = """\
+Frozen
+===
+```live
+beam
+```
+```cue
+on enter
+wait beam believing-dead n2 = all within 120s
+```
+"""
 
 
 class SuspendableBackend(SimulatedBackend):
@@ -116,6 +127,23 @@ async def test_links_are_hidden_until_the_slides_own_nodes_have_started() -> Non
     await talk.stop()
 
 
+@pytest.mark.parametrize(("suspended_s", "restarts"), [(3, False), (12, True)])
+async def test_long_suspension_restarts_a_measurement_of_real_links(
+    suspended_s: int, restarts: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("talk.stage.beam.cluster.is_elixir_installed", lambda: False)
+    deck = read(LINKS.replace("on enter", "on key"))
+    talk = RunningTalk(deck, SuspendableBackend(1))
+    talk.go_to_slide(0)
+    await run_for(talk, SECOND)
+    visit = talk.director.visit
+    with monkeypatch.context() as patch:
+        patch.setattr(talk.beam.cluster, "live", True)
+        await suspend(talk, suspended_s * SECOND)
+    assert (talk.director.visit != visit) == restarts
+    await talk.stop()
+
+
 @pytest.mark.parametrize(("kept", "span_count"), [("", 1), ("b", 2)])
 def test_lost_writes_form_one_span_across_a_pause_unless_one_was_kept(
     kept: str, span_count: int
@@ -126,3 +154,15 @@ def test_lost_writes_form_one_span_across_a_pause_unless_one_was_kept(
         attempts.begin_audit_read(key)
     lost = [key for key in "abc" if key != kept]
     assert len(attempts.audit_report(3, lost=lost, unreadable=[]).spans) == span_count
+
+
+async def test_restarted_slide_does_not_wait_on_its_previous_nodes() -> None:
+    deck = read(FROZEN)
+    talk = RunningTalk(deck, SimulatedBackend(1), unattended=True)
+    talk.go_to_slide(0)
+    await run_for(talk, SECOND)
+    assert talk.director.runs[0].has_ended
+    talk.restart_slide()
+    talk.tick()
+    assert not talk.director.runs[0].has_ended
+    await talk.stop()
