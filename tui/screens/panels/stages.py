@@ -220,6 +220,8 @@ def incident_stage_names(scene: Scene, incident: Incident | None) -> tuple[Stage
     # An adapter can estimate a suspicion even if the system has no such state.
     suspected = incident.stage("suspected") if incident else None
     has_suspicion = suspected is not None and 0 < suspected.began != suspected.ended
+    if incident is not None and incident.kept_responding:
+        names = tuple(name for name in names if name != "silent")
     return tuple(
         name
         for name in names

@@ -152,6 +152,7 @@ def _dead_target_finding(
         f"{source} redirects them to {target}, which is down",
         (source, target),
         must_start=(target,),
+        outlook=f"These keys keep failing until the migration is fixed, which needs {target}",
         next_step=_cluster_fix_advice(poll),
         short_cause=f"{target} is down",
         short_step=f"copy the files of {target}, and start it",
