@@ -86,8 +86,6 @@ _DESIGNS: Final[dict[ArchitectureName, str]] = {
     "masterless": "equal nodes",
 }
 _DESIGN_WIDTH: Final = max(map(len, _DESIGNS.values()))
-_ONE_LINE_WIDTH: Final = 80
-"""Columns from which the shortest wording of every conclusion fits in one line."""
 _SIDEBAR_MIN_WIDTH: Final = 160
 _SIDEBAR_WIDTH: Final = 48
 _COUNT: Final = len(ARCHITECTURES)
@@ -133,13 +131,14 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
 
 def render_comparison(comparison: Comparison, scene: Scene, width: int) -> Frame:
     """Draw a comparison of architectures for export to a file. The frame is tall enough to show all
-    of the text.
+    of the text, which includes the complete summaries that the `compare` command prints.
     """
     state = CompareState(chosen=comparison.schedule, found={comparison.schedule: comparison})
     scene = replace(scene, compare=state, exported=True)
     about = wrap(comparison.about, width - 4)
     mark_rows = len(_fault_event_lines(scene, comparison, width - 4))
-    row_height = 2 if width >= _ONE_LINE_WIDTH else 4
+    summaries = (wrap(row.verdict, max(2, width - 4 - NAME)) for row in comparison.rows)
+    row_height = 1 + max(map(len, summaries), default=1)
     names = [row.architecture for row in comparison.rows]
     heights = len(about) + 2, 4 + mark_rows + 2 * len(names), 3 + row_height * len(names)
     frame = Frame(width, sum(heights))
@@ -150,7 +149,7 @@ def render_comparison(comparison: Comparison, scene: Scene, width: int) -> Frame
     frame.write_lines(inner.x, inner.y, about)
     strips, results = rest.split_top(heights[1])
     _paint_availability(frame, scene, strips, comparison, names)
-    _paint_results(frame, scene, results, comparison, row_height)
+    _paint_results(frame, scene, results, comparison, row_height, is_complete=True)
     return frame
 
 
@@ -374,8 +373,15 @@ def result_cells(row: ArchitectureResult) -> list[StyledSpan]:
 
 
 def _paint_results(
-    frame: Frame, scene: Scene, box: Box, comparison: Comparison, row_height: int
+    frame: Frame,
+    scene: Scene,
+    box: Box,
+    comparison: Comparison,
+    row_height: int,
+    *,
+    is_complete: bool = False,
 ) -> None:
+    """Draw each architecture's conclusion, or with `is_complete` its complete summary."""
     losing = [row.architecture for row in comparison.rows if row.measures.lost_count]
     complete = len(comparison.rows) == _COUNT
     status = f"{SETS[scene.glyphs].yes} no acknowledged write lost" if complete else ""
@@ -400,6 +406,8 @@ def _paint_results(
         for edge, (text, role) in zip(edges, result_cells(result), strict=False):
             frame.text_right(edge, y, text, role or "muted")
         texts, role = conclusion_of(result, comparison.schedule)
+        if is_complete:
+            texts = (result.verdict,)
         room = max(2, inner.width - NAME)
         lines = wrap(
             first_fitting(texts, room) or texts[-1], room, max_lines=max(1, row_height - 1)

@@ -174,11 +174,10 @@ def test_every_schedule_is_clickable_and_no_text_is_cut(
 
 
 @pytest.mark.parametrize("width", [54, 118])
-def test_an_exported_comparison_contains_every_conclusion(width: int) -> None:
-    words = " ".join(render_comparison(comparison(), scene_of(WHOLE), width).lines()).split()
-    shown = " ".join(word for word in words if word != "│")
-    for result in comparison().rows:
-        assert any(text in shown for text in conclusion_of(result, "split-2-3")[0])
+def test_an_exported_comparison_contains_the_whole_verdict(width: int) -> None:
+    long = replace(row("failover"), verdict=" ".join(f"word{n}" for n in range(40)))
+    frame = render_comparison(replace(comparison(), rows=(long,)), scene_of(WHOLE), width)
+    assert set(long.verdict.split()) <= set(" ".join(frame.lines()).split())
 
 
 @pytest.mark.parametrize("size", [*SIZES, (200, 55)])
