@@ -16,7 +16,7 @@ from tui.screens.panels.stages import incident_stages
 from tui.status.text.event_rows import EventRow, collapse_similar_rows
 
 _STAGE_OF_KIND: Final[dict[str, StageName]] = {
-    **dict.fromkeys(("fault.begin", "link.begin", "probe"), "silent"),
+    **dict.fromkeys(("fault.begin", "link.begin", "probe", "window.close", "proc.state"), "silent"),
     "suspect": "suspected",
     **dict.fromkeys(("dead", "rooms.died", "rooms.recovered"), "dead"),
     **dict.fromkeys(("follows", "master.chosen", "reign.begin", "reign.end", "slots"), "promoted"),

@@ -166,14 +166,14 @@ def merge_lines(
 
 
 def _with_causes_first(lines: Iterable[EventLine]) -> list[EventLine]:
-    """Move each start command before the node's own first line. The lab reports the command only
-    when the process is ready, which is after its peers have seen it.
+    """Move each start command before the first sign of the new process. The lab can report the
+    command after the node's peers have seen that process.
     """
     ordered: list[EventLine] = []
     started: dict[NodeId, EventLine] = {}
     for line in lines:
-        if line.kind == "node.start":
-            started[line.node] = line
+        if line.kind in ("node.start", "rejoined"):
+            started.setdefault(line.subject or line.node, line)
         elif line.kind.startswith("fault."):
             start = started.pop(line.subject, None)
             if line.kind in _STARTS and start is not None and line.at - start.at <= MERGE_US:

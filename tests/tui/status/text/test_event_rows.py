@@ -125,6 +125,11 @@ def test_a_restart_that_is_reported_late_precedes_its_effects() -> None:
     ]
 
 
+def test_a_restart_precedes_a_rejoin_without_the_report_of_the_node() -> None:
+    lines = [line(2, "n1", "rejoined", "n3"), line(3, LAB, "fault.end.kill", "n3")]
+    assert [row.kind for row in merge_lines(lines, NODES)] == ["fault.end.kill", "rejoined"]
+
+
 def test_a_suspicion_that_was_refuted_at_once_is_not_highlighted() -> None:
     lines = [
         line(0, "n1", "alive", "n3"),
