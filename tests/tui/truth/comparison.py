@@ -17,7 +17,12 @@ from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from tests.tui.truth.outputs import Outputs, banner_of, node_regions
 from tui.draw.frame import Frame, style_by_id
+from tui.scene import has_stage_pictures
+from tui.screens.overview.pictured_nodes import snapshot_nodes
 from tui.screens.panels.parts import filtered_nodes
+from tui.screens.panels.stages import displayed_incident, incident_stages
+from tui.screens.recovery.stage_selection import drawn_stage_index
+from tui.status.details.pictures import stage_picture
 from tui.status.health.findings import assess_health
 from tui.status.health.table import rule_for
 from tui.status.health.verdict import brief_verdict, verdict
@@ -100,6 +105,18 @@ def _state_cells(frame: Frame) -> Iterator[tuple[NodeId, str, tuple[str, str] | 
                 yield name, cell[2], (cell[1], style_by_id(frame.inks[y][x + cell.start(2)]).fg)
 
 
+def _words_of_drawn_stage(out: Outputs) -> set[tuple[NodeId, str]]:
+    """Return the nodes' states at the end of the finished stage that the Recovery tab draws."""
+    incident = displayed_incident(out.scene)
+    if incident is None or not has_stage_pictures(out.view):
+        return set()
+    stages = incident_stages(out.scene, incident)
+    stage = stages[drawn_stage_index(out.scene, incident, stages)]
+    snapshot = stage_picture(out.view, incident, stage, "").snapshot if stage.ended else None
+    states = snapshot_nodes(snapshot).states if snapshot is not None else {}
+    return {(name, word) for name, each in states.items() for word in (each.label, each.cause)}
+
+
 def state_in_rows_and_pictures(out: Outputs) -> Contradictions:
     looks: dict[NodeId, set[tuple[str, str]]] = defaultdict(set)
     unmarked = {name for name, label in out.labels.items() if label not in ("alive", "left")}
@@ -107,10 +124,13 @@ def state_in_rows_and_pictures(out: Outputs) -> Contradictions:
         unmarked.clear()
     # The picture also gives the state of each node's copy of the followed key.
     of_copy = ("outdated", "wiped") if out.view.followed.key else ()
+    earlier_words = _words_of_drawn_stage(out)
     for tab, frame in out.tabs.items():
         for name, word, look in _state_cells(frame):
             if tab.startswith("rooms") and look is None:
                 continue  # A column such as Redis's "master link" doesn't describe the node.
+            if tab.startswith("recovery") and (name, word) in earlier_words:
+                continue
             label = out.labels.get(name, word)
             if word not in (label, *_causes(out.view, name), *of_copy):
                 yield f"{name} is {label}, but {tab} says {word}"
