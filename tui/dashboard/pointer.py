@@ -304,7 +304,7 @@ class LinkNavigator:
             return
         selection = self._state.selection
         topic = TraceFilter("operation", truncate_key(key))
-        trace = replace(selection.look, story=None, step=None, only=topic)
+        trace = replace(selection.look, story=None, step=None, only=topic, picture="")
         self._push_history("flow")
         self._state.selection = replace(selection, screen="flow", look=trace, help=False)
 
