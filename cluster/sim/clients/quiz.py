@@ -8,6 +8,7 @@ answers back, and "none lost" refers only to those.
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Callable
 from random import Random
 from typing import Final
@@ -49,6 +50,8 @@ COUNT_US: Final = 250 * MS
 AUDIT_US: Final = 10 * SECOND
 AUDIT_MAX: Final = 200
 """Number of answers that one audit reads back."""
+AUDIT_QUEUED_MAX: Final = 8
+"""Maximum number of an audit's reads that wait for the master of `primary` at the same time."""
 ROOM_EVERY_US: Final = 400 * MS
 """Interval between two messages to each room."""
 
@@ -269,11 +272,18 @@ class QuizClients(KeyClients):
         # Vary the sample size, so that consumers of the counts can distinguish successive audits.
         self._started_audits += 1
         chosen = indexes if self.is_pinned else indexes[: AUDIT_MAX + self._started_audits % 2]
-        # A read that overlaps a write may return the earlier value.
-        valid_before = {index: self._ledger[index].valid_values() for index in chosen}
+        waiting = deque(chosen)
+        valid_before: dict[int, set[str | None]] = {}
         remaining = len(chosen)
         lost: list[str] = []
         unreadable: list[str] = []
+
+        def read_next() -> None:
+            index = waiting.popleft()
+            # A read that overlaps a write may return the earlier value.
+            valid_before[index] = self._ledger[index].valid_values()
+            self.totals.write_attempts.begin_audit_read(_key_name(index))
+            self._send_read(self._begin_read(index), on_done)
 
         def on_done(op: KeyOperation) -> None:
             nonlocal remaining
@@ -283,14 +293,17 @@ class QuizClients(KeyClients):
                 unreadable.append(op.key)
             elif not acceptable & set(op.read_values):
                 lost.append(op.key)
+            if waiting:
+                read_next()
             if not remaining and self.is_auditing and self._is_stable():
                 self._world.emit(
                     self.totals.record_audit(len(chosen), lost=lost, unanswered=unreadable)
                 )
 
-        for index in chosen:
-            self.totals.write_attempts.begin_audit_read(_key_name(index))
-            self._send_read(self._begin_read(index), on_done)
+        # The master of `primary` serves one request at a time, and rejects a burst of them.
+        has_queue = self._world.config.architecture.kind == "primary"
+        for _ in chosen[:AUDIT_QUEUED_MAX] if has_queue else chosen:
+            read_next()
 
     # --- rooms -----------------------------------------------------------------------------------
 

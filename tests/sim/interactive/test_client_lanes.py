@@ -81,3 +81,13 @@ def test_writes_during_an_audit_are_not_lost(monkeypatch: pytest.MonkeyPatch) ->
         world.run(world.now + SECOND // 10)
     payloads = [fact.payload for fact in simulation.take_facts()]
     assert {each.lost for each in payloads if isinstance(each, WritesAudited)} == {0}
+
+
+def test_an_audit_does_not_overload_the_master_of_a_healthy_cluster() -> None:
+    simulation = InteractiveSim(Setup(2, 3, rooms=0, architecture="primary"))
+    players = simulation.players
+    simulation.world.run(START + 16 * SECOND)
+    payloads = [fact.payload for fact in simulation.take_facts()]
+    (audit,) = [each for each in payloads if isinstance(each, WritesAudited)]
+    assert players.audited >= quiz.AUDIT_MAX
+    assert (audit.lost, audit.unreadable, players.failed) == (0, 0, 0)
