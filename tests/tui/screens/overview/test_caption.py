@@ -7,6 +7,9 @@ from collections.abc import Iterator
 import pytest
 
 from cluster.config import MS
+from cluster.sim.interactive.commands import ObserveKey
+from cluster.sim.interactive.manual_requests import ManualRequest
+from cluster.values.members import NodeId
 from tests.tui.screens.overview.simulated import SimulatedCluster
 from tests.tui.truth.scenarios import ARCHITECTURES, COMMANDS
 from tui.screens.overview.pictured_story import pictured_story
@@ -87,3 +90,14 @@ def test_every_fault_changes_the_caption_and_every_term_is_defined(
 def test_slow_follower_is_not_called_the_master() -> None:
     cluster = SimulatedCluster(architecture="failover").run("slow n3 200ms", 1)
     assert "master" not in " ".join(caption_of(cluster).wordings[0])
+
+
+def test_a_key_that_a_split_brain_lost_is_not_blamed_on_its_replicas() -> None:
+    cluster = SimulatedCluster(architecture="failover", background_writes=False)
+    cluster.send(ObserveKey("seat"))
+    cluster.run("split n1,n2", 3)
+    cluster.send(ManualRequest(1, "put", NodeId("n3"), b"seat", b"ada"))
+    cluster.run(1, "heal", 4)
+    caption = explain_moment(cluster.view, cluster.now, followed_copies(cluster.scene))
+    assert caption.wordings[0][0].startswith("seat is lost")
+    assert caption.term == "split brain"

@@ -40,7 +40,14 @@ def lost_key(moment: Moment) -> Caption | None:
     if moment.newest or not was_stored or any(copy.state == "unknown" for copy in copies):
         return None
     first = f"{moment.key} is lost: no node stores it any more."
-    return caption("replica", "bad", (first, "A key survives only while one replica does."))
+    return _loss(moment, first, "A key survives only while one replica does.")
+
+
+def _loss(moment: Moment, first: str, without_replicas: str) -> Caption:
+    """Explain a loss by a split brain if a master has discarded writes, or else by lost replicas."""
+    if moment.assessment.discarded_writes:
+        return caption("split brain", "bad", (first, "After a split brain, one master's writes are lost."))  # fmt: skip
+    return caption("replica", "bad", (first, without_replicas))
 
 
 def discarded_write(moment: Moment) -> Caption | None:
@@ -62,9 +69,7 @@ def lost_write(moment: Moment) -> Caption | None:
     if not all(copy.is_saved and saved[-1] not in copy.values for copy in moment.newest):
         return None
     first = f"{shortened(saved[-1])} was saved, but no node has it any more."
-    if moment.assessment.discarded_writes:
-        return caption("split brain", "bad", (first, "After a split brain, one master's writes are lost."))  # fmt: skip
-    return caption("replica", "bad", (first, "A write survives only while one replica has it."))
+    return _loss(moment, first, "A write survives only while one replica has it.")
 
 
 def unconfirmed_write(moment: Moment) -> Caption | None:
