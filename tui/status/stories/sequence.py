@@ -302,6 +302,8 @@ class _OperationRowBuilder:
 
     def _node_message_row(self, fact: Fact, arrow: MessageArrow) -> SequenceRow:
         row, value = _message_row(fact, arrow), self._values.written
+        if arrow.received is None and not arrow.lost and not self._story.more:
+            row = replace(row, in_flight=True)  # A truncated trace might only omit the arrival.
         if arrow.kind in (*_REPLICATION, *FORWARDS):
             row = replace(row, labels=with_value(row.labels, value))
         if arrow.kind == "replicawrite" and arrow.to in self.hints:

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from cluster.config import MS, ArchitectureName
 from cluster.demo_key.writer import VALUES
+from cluster.sim.interactive.manual_requests import ManualRequest
 from cluster.values.members import NodeId
 from tests.tui.picture import assert_golden_body, assert_known_roles
 from tests.tui.screens.overview.simulated import SimulatedCluster, card_regions, cards, figures
@@ -19,8 +20,9 @@ from tui.glyphs import ascii_only
 from tui.scene import Scene
 from tui.screens.overview.columns import lay_out_columns
 from tui.screens.overview.screen import paint
-from tui.screens.panels.followed import followed_copies
+from tui.screens.panels.followed import diagram_with_values, followed_copies, retained_traces
 from tui.status.details.caption import explain_moment
+from tui.status.details.write_steps import steps_of
 from tui.status.stories.story_playback import ROW_US
 from tui.view.followed_key import FollowedKey, ObservedCopy
 from tui.view.text_width import text_width
@@ -257,3 +259,17 @@ def test_packet_loss_does_not_explain_a_killed_node() -> None:
 
     assert "can seem dead" in caption_after("lose 5%", 1)
     assert "can seem dead" not in caption_after("lose 5%", 1, "kill n3", 1)
+
+
+def test_a_write_into_a_network_split_is_never_drawn_as_arrived() -> None:
+    cluster = SimulatedCluster().run("split n1,n2")
+    split_at, endings = cluster.now, set()
+    cluster.send(ManualRequest(1, "put", NodeId("n4"), b"cart", b"ham"))
+    for _ in range(20):
+        cluster.advance(50 * MS)
+        trace = retained_traces(cluster.scene).playing
+        if trace is None or trace.subject != "operation" or trace.began < split_at:
+            continue
+        steps = steps_of(trace, diagram_with_values(cluster.scene, trace), can_respond=True)
+        endings |= {link.ending for step in steps for link in step.links if link.target == "n1"}
+    assert endings == {"in flight", "lost"}
