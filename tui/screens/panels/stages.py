@@ -448,11 +448,13 @@ def stage_symbol(scene: Scene, stage: IncidentStage) -> str:
 
 def current_stage_index(stages: list[IncidentStage]) -> int:
     """Return the index of the current recovery stage. If several stages are running, this is the
-    one that started last. If no stage is running, this is the next stage.
+    one that started last, except for Converged, which only waits for the others. If no stage is
+    running, this is the next stage.
     """
     running = [index for index, stage in enumerate(stages) if stage.open]
     if running:
-        return max(running, key=lambda index: stages[index].began)
+        working = [index for index in running if stages[index].name != "one view"]
+        return max(working or running, key=lambda index: stages[index].began)
     waiting = [index for index, stage in enumerate(stages) if stage.wait_code]
     begun = [index for index, stage in enumerate(stages) if stage.began]
     return waiting[0] if waiting else max(begun, default=0)

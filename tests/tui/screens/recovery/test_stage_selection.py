@@ -5,10 +5,11 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from cluster.config import SECOND
+from cluster.config import MS, SECOND
 from cluster.sim.interactive.commands import Setup
 from cluster.sim.interactive.session import InteractiveSim
 from cluster.values.fault_actions import parse_fault
+from tests.tui.screens.overview.simulated import SimulatedCluster
 from tests.tui.story import DEAD, RECOVERED, SUSPECTED, scene_at
 from tui.dashboard.selection import Selection, apply_click, apply_shortcut
 from tui.draw.frame import Button, ScreenLink
@@ -47,6 +48,16 @@ def drawn(scene: Scene, selection: Selection = ON_TAB) -> str:
 def test_without_a_selection_the_tab_follows_the_running_stage() -> None:
     assert drawn(scene_at(DEAD)) == "hints"
     assert drawn(scene_at(RECOVERED)) == "one view"
+
+
+def test_the_tab_draws_an_election_and_not_the_convergence_that_waits_for_it() -> None:
+    cluster = SimulatedCluster(architecture="failover").run("kill n1")
+    cluster.advance(50 * MS)
+    cluster.run("start n1").advance(300 * MS)
+    stages = incident_stages(cluster.scene, displayed_incident(cluster.scene))
+    election, convergence = [stage.name for stage in stages if stage.open]
+    assert convergence == "one view"
+    assert drawn(cluster.scene) == election
 
 
 def test_arrows_start_at_the_drawn_stage_and_leave_the_node_alone() -> None:
