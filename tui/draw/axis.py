@@ -50,10 +50,13 @@ def format_tick_seconds(duration_us: int) -> str:
 def paint_ticks(frame: Frame, y: int, axis: TimeAxis, min_spacing: int = TICK_SPACING) -> None:
     """Draw the tick labels of an axis in row `y`, at least `min_spacing` columns from each other."""
     step = tick_interval_us(axis.span_us, max(2, axis.width // min_spacing))
+    free_from = axis.x
     for at in range(0, axis.span_us, step):
         x = axis.x + axis.column(axis.began + at)
         text = format_tick_seconds(at) + (" s" if not at else "")
-        frame.text(x, y, text, "muted")
+        if x >= free_from:  # On a narrow axis, a label could touch the previous one.
+            frame.text(x, y, text, "muted")
+            free_from = x + len(text) + 1
 
 
 def tick_columns(axis: TimeAxis) -> list[int]:

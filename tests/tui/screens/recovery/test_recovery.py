@@ -31,7 +31,7 @@ from tests.tui.story import (
     scene_at,
     split_story,
 )
-from tui.draw.axis import TimeAxis
+from tui.draw.axis import TimeAxis, paint_ticks
 from tui.draw.frame import Frame
 from tui.fold.fold import fold
 from tui.scene import Scene
@@ -173,6 +173,14 @@ def test_bounds_follow_from_the_settings() -> None:
     assert kill["suspected"] < pause["suspected"]
     assert "hints" not in kill
     assert stage_time_limits_us(None, 5, "kill") == {}
+
+
+def test_tick_labels_of_a_narrow_axis_stay_apart() -> None:
+    for width in range(7, 30):
+        for seconds in (1, 2, 10, 20, 60, 600):
+            frame = Frame(40, 1)
+            paint_ticks(frame, 0, TimeAxis(0, width, 0, seconds * SECOND))
+            assert frame.lines()[0].split()[:2] == ["0", "s"], (width, seconds)
 
 
 def test_axis_covers_the_incident_and_grows_in_round_steps() -> None:
