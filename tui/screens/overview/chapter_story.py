@@ -21,7 +21,9 @@ _IMPORTANCE: Final = (
     "trees clean", "one view",
 )  # fmt: skip
 """The order in which stages get rows, and in which they provide a chapter's caption."""
-_DETAIL_LEVELS: Final = 4
+_DETAIL_LEVELS: Final = 5
+_COMPLETE_LEVEL: Final = 3
+"""The first level of detail that leaves nothing out."""
 _TITLES: Final[dict[ChapterKind, tuple[str, str]]] = {
     "detection": ("how the others found out about {node}", "how the nodes found out"),
     "failover": ("the failover from {node}", "the failover"),
@@ -102,7 +104,7 @@ def _with_margins(steps: Sequence[Step], began: int, title: str) -> tuple[Step, 
     latest_at, latest = 0, ""
     for step in steps:
         # The followed key's rows come first, so a later row can be about an earlier time.
-        offset = _offset_text(step.at - began) if step.at > latest_at else ""
+        offset = offset_text(step.at - began) if step.at > latest_at else ""
         margin = (offset,) if offset and offset != latest else ()
         if title and not rows:
             margin = f"{offset} {title}".lstrip(), title, *margin
@@ -111,7 +113,7 @@ def _with_margins(steps: Sequence[Step], began: int, title: str) -> tuple[Step, 
     return tuple(rows)
 
 
-def _offset_text(span_us: int) -> str:
+def offset_text(span_us: int) -> str:
     seconds = max(0, span_us) / 1_000_000
     return f"+{seconds:.2f} s" if seconds < 100 else f"+{duration(span_us)}"
 
@@ -124,7 +126,7 @@ def fit_sections(sections: Sequence[Section], rows: int) -> tuple[Step, ...]:
         for index in by_rank:
             free = rows - sum(len(steps) for other, steps in chosen.items() if other != index)
             steps = _forms(sections[index], free)[level]
-            is_more = len(steps) > len(chosen.get(index, ())) or level == _DETAIL_LEVELS - 1
+            is_more = len(steps) > len(chosen.get(index, ())) or level >= _COMPLETE_LEVEL
             if is_more and len(steps) <= free:
                 chosen[index] = steps
     return tuple(step for index in sorted(chosen) for step in chosen[index])
@@ -136,4 +138,22 @@ def _forms(section: Section, rows: int) -> tuple[tuple[Step, ...], ...]:
     if any(step.is_reply for step in steps):  # Only a write's rows can be merged without a count.
         steps = condense(steps, rows)
     without_notes = (*steps[:1], *(step for step in steps[1:] if not step.note))
-    return section.brief_steps[:1], section.brief_steps, without_notes, steps
+    return (
+        section.brief_steps[:1],
+        section.brief_steps,
+        without_notes,
+        steps,
+        _one_arrow_per_row(steps),
+    )
+
+
+def _one_arrow_per_row(steps: tuple[Step, ...]) -> tuple[Step, ...]:
+    """Give each of a node's messages its own row. In one row, they can be misread as a relay."""
+    rows: list[Step] = []
+    for step in steps:
+        if not step.at or len({link.source for link in step.links}) != 1:
+            rows.append(step)
+            continue
+        rows.append(step._replace(links=step.links[:1]))
+        rows += [step._replace(links=(link,), margin=()) for link in step.links[1:]]
+    return tuple(rows)

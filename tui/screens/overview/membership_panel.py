@@ -1,4 +1,4 @@
-"""The Membership panel with one row per node, for the Members tab and for external systems.
+"""The Membership panel with one row per node, for external systems and applications.
 
 A wide panel shows a table, and a narrow one shows one figure per node. If there are more nodes than
 rows, the nodes with a problem come first and the healthy nodes are packed into a grid. The bottom
@@ -49,17 +49,11 @@ def membership_panel_height(scene: Scene, width: int) -> int:
 
 
 def paint_membership_panel(
-    frame: Frame, scene: Scene, box: Box, tab: ScreenName | None = "matrix", *, paged: bool = False
+    frame: Frame, scene: Scene, box: Box, tab: ScreenName | None = "matrix"
 ) -> None:
-    """Draw the panel. With `paged`, a table whose rows don't fit shows the selected node's page."""
     members = summarize_members(scene, max(4, min(LABEL_WIDTH, box.width // 3)))
     names = [node.name for node in filtered_nodes(scene)]
     subtitle, rows = hidden_rows_text(len(names), len(members.states)), box.height - 3
-    if paged and box.width >= TABLE_MIN_WIDTH and len(names) > rows > 0:
-        selected = names.index(scene.selected) if scene.selected in names else 0
-        first = min(selected - selected % rows, len(names) - rows)
-        subtitle = f"{first + 1}-{first + rows} of {len(names):,}, arrow keys show more"
-        names = names[first : first + rows]
     one_row_each = len(names) <= box.height - 2
     as_table = box.width >= TABLE_MIN_WIDTH and len(names) <= rows
     status, role = membership_status(scene)

@@ -7,11 +7,11 @@ from typing import Final
 
 from cluster.analysis.incidents.model import Incident, StageName
 from tui.draw.frame import Frame
-from tui.draw.panel import Box
+from tui.draw.panel import Box, first_fitting
 from tui.scene import Scene
 from tui.screens.overview.caption import caption_lines, paint_caption
 from tui.screens.overview.cards import card_labels, paint_cards
-from tui.screens.overview.chapter_story import fit_sections, section_of
+from tui.screens.overview.chapter_story import fit_sections, offset_text, section_of
 from tui.screens.overview.columns import lay_out_columns
 from tui.screens.overview.columns_panel import involved_nodes, paint_walls
 from tui.screens.overview.figures import paint_changes
@@ -84,6 +84,10 @@ def paint_stage_picture(
     paint_lifelines(frame, scene, layout, box.split_top(names_y - box.y)[1], steps, names=not card_rows)  # fmt: skip
     if card_rows:
         paint_cards(frame, scene, layout, copies, box._replace(height=card_rows))
+    if card_rows and picture.snapshot is not None and not for_slide:
+        time = offset_text(picture.snapshot.at - incident.began)
+        label = first_fitting((f"at {time}", time), layout.gutter.width)
+        frame.text(layout.gutter.x, box.y, label, "warn")
     if figure is not None:
         paint_changes(frame, layout, figure, box.y + card_rows)
     paint_walls(frame, scene, layout, box.y, box.height)

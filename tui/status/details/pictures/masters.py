@@ -120,7 +120,10 @@ def repair_by_master(stage: Stage) -> StagePicture | None:
         keys = counted(report.count, "key")
         return f"discards writes to {keys}", f"discards {keys}", f"✕ {keys}", f"✕ {report.count}"
 
-    copy_rows, changes = master_copy_rows(copies), arrival_rows(stage.arrivals)
+    copy_rows, changes = (
+        master_copy_rows(copies),
+        arrival_rows(stage.arrivals, lost_role if discards else "good"),
+    )
     lost = marks(discards, discard_labels, lost_role)
     steps = [*marks(resigned, lambda _: ("steps down", "resigns"), "warn"), *marks(stage.reports("term began"), _master_labels, "good"), *copy_rows, *changes, *lost]  # fmt: skip
     brief = [*copy_rows[:1], *(lost or changes)] or steps

@@ -24,6 +24,7 @@ _STATE_ROLES: Final = {
     MemberState.REMOVED: "dead",
     MemberState.LEFT: "muted",
 }
+_STATE_SYMBOLS: Final = dict(zip(MemberState, "●◐✕✕○", strict=True))
 
 
 def nodes_of(reports: Iterable[Report]) -> list[NodeId]:
@@ -81,16 +82,16 @@ def arrival_remark(arrival: KeyArrival) -> Remark:
     """Return "milk → tea" for a node whose copy has changed."""
     after = " / ".join(arrival.after)
     before = " / ".join(arrival.before) or "nothing"
-    labels = f"{before} → {after}", f"→ {after}", f"→ {counted(len(arrival.after), 'value')}"
+    labels = f"{before} → {after}", f"→ {after}", f"→ {counted(len(arrival.after), 'value')}", "new"
     return Remark(arrival.node, labels, "good")
 
 
-def arrival_rows(arrivals: Sequence[KeyArrival]) -> list[Step]:
+def arrival_rows(arrivals: Sequence[KeyArrival], role: str = "good") -> list[Step]:
     """Return a row that marks the changes which no known message explains."""
     if not arrivals:
         return []
-    changes = tuple(arrival_remark(each)._replace(is_decision=True) for each in arrivals)
-    return [Step(role="good", marks=changes, at=min(each.at for each in arrivals))]
+    changes = tuple(arrival_remark(each)._replace(role=role, is_decision=True) for each in arrivals)
+    return [Step(role=role, marks=changes, at=min(each.at for each in arrivals))]
 
 
 def opinions_figure(stage: Stage) -> Figure | None:
@@ -109,13 +110,13 @@ def opinions_figure(stage: Stage) -> Figure | None:
             stage.reports_until_end("suspect")
         ):
             worst = min(worst, MemberState.SUSPECT)  # The first verdict belongs to the next stage.
-        texts = f"{stage.subject} {worst.label}", worst.label
+        texts = f"{stage.subject} {worst.label}", f"{_STATE_SYMBOLS[worst]} {stage.subject}"
         if not stage.subject and worst is MemberState.ALIVE:
             texts = "all alive", "alive"
         elif not stage.subject:
             texts = (
                 f"{counted(count, 'node')} {worst.label}",
-                f"{count}× {worst.label}",
+                f"{count} {worst.label}",
                 worst.label,
             )
         cells[node.name] = Cell(texts, _STATE_ROLES[worst])
