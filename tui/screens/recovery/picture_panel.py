@@ -92,7 +92,9 @@ def _explanation(
     if incident is None:
         text = capitalized(stage_texts(scene, stage.name).explanation.format(node="the node"))
         return [(INTRODUCTION, "muted"), (f"{title}: {text}", "")]
-    paragraphs = [(f"In this stage: {stage_explanation(scene, incident, stage.name)}", "muted")]
+    paragraphs = [
+        (f"If this stage runs: {stage_explanation(scene, incident, stage.name)}", "muted")
+    ]
     variants, _ = describe_stage_status(scene, incident, stage)
     status = variants[0] or "this stage hasn't started"
     return [(f"{capitalized(status)}.", "title"), *paragraphs]

@@ -179,7 +179,8 @@ def _summarise_ring(
         is_down = Health.DEGRADED in health.partitions or bool(unready_nodes(scene.view))
         is_outdated = bool(outdated_replicas(scene.view)) or bool(missing_writes)
         label = degraded_label("replica", is_down=is_down, is_outdated=is_outdated)
-        degraded = entries[1]._replace(short=label, predicates=["lack a current replica"])
+        predicates = ["lack a current replica", "are degraded"]
+        degraded = entries[1]._replace(short=label, predicates=predicates)
         entries = (entries[0], degraded, *entries[2:])
     if not ring.led:
         arcs, entries = _separate_unreachable(assess(scene.view, scene.now), arcs, entries)

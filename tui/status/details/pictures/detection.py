@@ -94,7 +94,7 @@ def suspect(stage: Stage) -> StagePicture:
     decided = marks(
         own, lambda each: (f"suspects {each.about}", "suspects", f"◐ {each.about}"), "suspect"
     )
-    told = gossip_rows(suspicions, lambda each: (f"gossip: {each.about} is suspect", f"gossip: {each.about} suspect"))  # fmt: skip
+    told = gossip_rows(suspicions, lambda each: _gossip_labels(stage, each, "suspect"))
     steps = decided + told
     brief = steps[:1]
     text = _suspicion_caption(stage, suspicions)
@@ -157,6 +157,12 @@ def _false_alarm_caption(
     )  # fmt: skip
 
 
+def _gossip_labels(stage: Stage, report: Report, state: str) -> tuple[str, ...]:
+    labels = f"gossip: {report.about} is {state}", f"gossip: {report.about} {state}"
+    # The wall of a split can leave no room beside an arrow.
+    return (*labels, "gossip") if stage.is_split else labels
+
+
 def dead(stage: Stage) -> StagePicture:
     verdicts = stage.reports_until_end("dead")
     if not verdicts:
@@ -174,7 +180,7 @@ def dead(stage: Stage) -> StagePicture:
             ),
             "dead",
         )
-    told = gossip_rows(verdicts, lambda each: (f"gossip: {each.about} is dead", f"gossip: {each.about} dead"))  # fmt: skip
+    told = gossip_rows(verdicts, lambda each: _gossip_labels(stage, each, "dead"))
     steps = decided + told
     text = _verdict_caption(stage, own, [each for each in verdicts if each.peer])
     return picture(steps, [*decided, *told][:2], text, opinions_figure(stage))

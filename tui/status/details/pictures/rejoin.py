@@ -143,8 +143,8 @@ def converged(stage: Stage) -> StagePicture:
 
 
 def _agreement_caption(stage: Stage, count: int, topic: str) -> Caption:
-    first = f"All {count} running nodes agree on the members and {topic}."
-    short = f"All {count} running nodes agree."
+    nodes = "Both running nodes" if count == 2 else f"All {count} running nodes"
+    first, short = f"{nodes} agree on the members and {topic}.", f"{nodes} agree."
     if count == 1:
         first = short = "The only running node has a settled view."
     second = "The cluster has converged, so the recovery is over."
