@@ -10,13 +10,13 @@ import asyncio
 from bisect import bisect_right
 from collections import deque
 from collections.abc import Callable
-from typing import Final, Protocol
+from typing import Final, Protocol, get_args
 
 import msgspec
 
-from cluster.analysis.incidents.member_views import OBSERVED_KINDS
+from cluster.analysis.incidents.member_views import OBSERVED_KINDS, ElectionPayload
 from cluster.config import SECOND, SpreadConfig
-from cluster.facts import Fact, FactsLost, decode_fact
+from cluster.facts import Fact, FactsLost, MasterChosen, decode_fact
 from cluster.messages import BroadcastItem
 from cluster.values.members import EpochAndSeq, NodeId
 from cluster.values.snapshot import DroppedMessageCount
@@ -289,11 +289,12 @@ class TopicListeners:
 
 
 _encode = msgspec.msgpack.Encoder().encode
+_RETAINED_KINDS: Final = OBSERVED_KINDS | frozenset(get_args(ElectionPayload))
 
 
 class IncidentFacts:
     """A buffer of the latest events that incident analysis needs
-    (`cluster.analysis.incidents.member_views.OBSERVED_KINDS`).
+    (`cluster.analysis.incidents.member_views.OBSERVED_KINDS`), and of the elections.
 
     The full log of a busy node covers only a minute or two, and extending it to half an hour would
     take tens of megabytes. The events are stored encoded, because small Python objects take ten
@@ -305,10 +306,16 @@ class IncidentFacts:
         self._encoded_facts: deque[bytes] = deque()
         self._lost = 0
         self._last_lost: bytes | None = None
+        self._master_choices: deque[Fact] = deque(maxlen=2)
+        """The events in which the node chose its latest two masters. They outlast the buffer,
+        because nothing else shows that a node that has failed was the master.
+        """
 
     def append(self, fact: Fact) -> None:
-        if type(fact.payload) not in OBSERVED_KINDS:
+        if type(fact.payload) not in _RETAINED_KINDS:
             return
+        if isinstance(fact.payload, MasterChosen) and fact.payload.master:
+            self._master_choices.append(fact)
         if len(self._encoded_facts) >= self._facts_max:
             self._last_lost = self._encoded_facts.popleft()
             self._lost += 1
@@ -316,11 +323,13 @@ class IncidentFacts:
 
     def read(self) -> list[Fact]:
         """Return the retained events, oldest first. If older events were evicted, the list starts
-        with a `FactsLost` marker.
+        with a `FactsLost` marker, which is followed by the evicted choices of the latest masters.
         """
         facts = [decode_fact(encoded) for encoded in self._encoded_facts]
         if self._last_lost is not None:
             last = decode_fact(self._last_lost)
             lost = FactsLost(self._lost)
-            facts.insert(0, Fact(last.node, last.epoch, last.seq, last.at, last.hlc, lost))
+            marker = Fact(last.node, last.epoch, last.seq, last.at, last.hlc, lost)
+            choices = [choice for choice in self._master_choices if choice.seq <= last.seq]
+            return [marker, *choices, *facts]
         return facts

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from cluster.facts import Fact, FactsLost, HintsDelivered, MessageSent, Payload
+from cluster.facts import Fact, FactsLost, HintsDelivered, MasterChosen, MessageSent, Payload
 from cluster.runtime.feeds import IncidentFacts
 from cluster.values.members import NodeId
 
@@ -35,3 +35,16 @@ def test_oldest_facts_are_dropped_and_counted() -> None:
     assert lost.payload == FactsLost(6)
     assert lost.seq == 6
     assert [each.seq for each in kept] == [7, 8, 9, 10]
+
+
+def test_choices_of_the_latest_two_masters_outlast_the_buffer() -> None:
+    record = IncidentFacts(2)
+    masters = ["n1", "n2", "", "n3"]
+    choices = [
+        fact(seq, MasterChosen(NodeId(name), seq, "")) for seq, name in enumerate(masters, 1)
+    ]
+    for each in [*choices, fact(5)]:
+        record.append(each)
+    lost, *kept = record.read()
+    assert lost.payload == FactsLost(3)
+    assert [each.seq for each in kept] == [2, 4, 5]

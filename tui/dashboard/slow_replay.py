@@ -14,6 +14,7 @@ LEAD_US: Final = 400_000
 SPEED: Final = 0.25
 NO_FAILURE: Final = "There is no failure to replay yet."
 TOO_OLD: Final = "The last failure is older than the history that the dashboard keeps."
+BEFORE_START: Final = "A failure from before the dashboard opened can't be replayed."
 
 
 class SlowMotionReplay:
@@ -31,7 +32,7 @@ class SlowMotionReplay:
         if failure is None:
             return NO_FAILURE
         if timeline.growing and failure < timeline.begin_us:
-            return TOO_OLD
+            return TOO_OLD if timeline.first else BEFORE_START
         if not timeline.growing and self._origin is None:
             self._origin = playback.player
         self._failure = failure

@@ -13,7 +13,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.facts import Fact, FactsLost
+from cluster.analysis.masters import MasterSpan
+from cluster.facts import Fact, FactsLost, MasterChosen
 from cluster.values.members import NodeId
 from tui.fold.fold import fold
 from tui.sources.live import FactSink, LiveSource
@@ -47,12 +48,34 @@ async def first_view(history: Sequence[Fact], streamed: Sequence[Fact]) -> Clust
     for start in range(0, len(facts), _FACTS_PER_BATCH):
         view = fold(view, facts[start : start + _FACTS_PER_BATCH])
         await asyncio.sleep(0)
+    view = _with_former_masters(view, facts)
     if not any(isinstance(fact.payload, FactsLost) for fact in history):
         return view
     # A node has discarded the facts in which it discovered its peers and built its ring. Until its
     # snapshot, it therefore seemed to disagree with the other nodes.
     current = fold(ClusterView(), streamed)
     return replace(view, disagreements=current.disagreements, history=current.history)
+
+
+def _with_former_masters(view: ClusterView, facts: Iterable[Fact]) -> ClusterView:
+    """Add the terms of the masters whose own history was lost when they failed. Such a term lasts
+    from the first report of a follower until the master's failure.
+    """
+    followed_since: dict[tuple[NodeId, int], int] = {}
+    for fact in facts:
+        choice = fact.payload
+        if isinstance(choice, MasterChosen) and choice.master and choice.term:
+            followed_since.setdefault((choice.master, choice.term), fact.at)
+    spans = list(view.court.terms)
+    reported = {(span.node, span.term) for span in spans}
+    for (master, term), began in followed_since.items():
+        failures = [i.began for i in view.incidents if master in i.subjects and i.began > began]
+        replaced_at = min((at for at in followed_since.values() if at > began), default=view.at)
+        ended = max((at for at in failures if at <= replaced_at), default=0)
+        if ended and (master, term) not in reported:
+            spans.append(MasterSpan(master, term, began, ended))
+    spans.sort(key=lambda span: span.began)
+    return replace(view, court=replace(view.court, terms=tuple(spans)))
 
 
 def prepend_history(history: Iterable[Fact], streamed: Sequence[Fact]) -> list[Fact]:

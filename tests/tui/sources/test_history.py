@@ -9,11 +9,11 @@ from typing import NamedTuple
 import pytest
 from msgspec.structs import replace
 
-from cluster.analysis.incidents.member_views import OBSERVED_KINDS
 from cluster.config import SECOND
 from cluster.facts import Fact, FactsLost, SnapshotTaken
 from cluster.inputs import SnapshotQuery
 from cluster.lab.local_cluster import LocalCluster
+from cluster.runtime.feeds import IncidentFacts
 from cluster.runtime.tasks import cancel_and_wait
 from tui.api.simulation import Simulation
 from tui.cli.cluster_queries import FailureHistory
@@ -21,13 +21,20 @@ from tui.cli.http_requests import query_failure_history
 from tui.cli.text.incidents import history_of_running_nodes
 from tui.cli.text.status import status_text
 from tui.cli.text.status_report import build_status
+from tui.dashboard.slow_replay import BEFORE_START, SlowMotionReplay
 from tui.fold.fold import fold
+from tui.keys import KEYS
 from tui.recording.live_buffer import LiveBuffer
+from tui.recording.playback import PlaybackController
 from tui.scene import Scene
 from tui.screens.members.gossip_tree import latest_membership_change
+from tui.screens.panels.stages import incident_stages
+from tui.screens.recovery.stage_selection import selection_of
 from tui.screens.registry import paint_screen
 from tui.sources.history import SourceWithHistory, first_view, prepend_history
 from tui.sources.live import LiveSource
+from tui.status.health.findings import assess_health
+from tui.status.state.masters import master_role
 from tui.view.model import ClusterView
 
 FAULTS = {
@@ -58,12 +65,21 @@ class Attachment(NamedTuple):
 
 @cache
 def attach_after(fault: str) -> Attachment:
+    return simulate(FAULTS[fault])
+
+
+@cache
+def attach_after_kill(architecture: str, victim: str, facts_max: int = 100_000) -> Attachment:
+    return simulate([20, ("kill", victim), 5], architecture, facts_max)
+
+
+def simulate(steps, architecture="masterless", facts_max: int = 100_000) -> Attachment:
     facts: list[Fact] = []
-    with Simulation(5, seed=1, on_fact=facts.append) as simulation:
+    with Simulation(5, seed=1, architecture=architecture, on_fact=facts.append) as simulation:
         world = simulation._world
         simulation.run(5)
         fault_at = world.now
-        for step in FAULTS[fault]:
+        for step in steps:
             if isinstance(step, int):
                 simulation.run(step)
             else:
@@ -73,9 +89,11 @@ def attach_after(fault: str) -> Attachment:
             if host.running:
                 world.ask(name, SnapshotQuery(), snapshots.append)
         simulation.run(0.05)
-    boots = {(snapshot.node, snapshot.epoch) for snapshot in snapshots}
-    retained = OBSERVED_KINDS - {SnapshotTaken}
-    history = [f for f in facts if (f.node, f.epoch) in boots and type(f.payload) in retained]
+    records = {(each.node, each.epoch): IncidentFacts(facts_max) for each in snapshots}
+    for fact in facts:
+        if (fact.node, fact.epoch) in records and not isinstance(fact.payload, SnapshotTaken):
+            records[fact.node, fact.epoch].append(fact)
+    history = [fact for record in records.values() for fact in record.read()]
     return Attachment(history, snapshots, fault_at, world.now)
 
 
@@ -120,6 +138,79 @@ async def test_an_earlier_failure_gets_no_mark_on_the_timeline() -> None:
     buffer, later = LiveBuffer(initial_view=view), attachment.snapshots[:1]
     buffer.add(later, fold(view, later), attachment.now)
     assert not buffer.marks
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("facts_max", [100_000, 30])
+@pytest.mark.parametrize("architecture", ["majority", "failover"])
+@pytest.mark.parametrize("victim", ["n1", "n4"])
+async def test_an_earlier_failover_is_shown_if_the_master_failed(architecture, victim, facts_max):
+    attachment = attach_after_kill(architecture, victim, facts_max)
+    is_truncated = any(isinstance(fact.payload, FactsLost) for fact in attachment.history)
+    assert is_truncated == (facts_max == 30)
+    (master,) = [each.node for each in attachment.snapshots if each.payload.followed_master.leads]
+    has_failed_over = master != "n1"
+    assert has_failed_over == (victim == "n1")
+
+    scene = await attachment.scene()
+    (incident,) = scene.view.incidents
+    (failover,) = [stage for stage in incident_stages(scene, incident) if stage.name == "promoted"]
+    assert failover.skipped == (not has_failed_over)
+    role = master_role(scene.view, scene.view.nodes[victim], scene.now)
+    assert (role == "former master") == has_failed_over
+    if has_failed_over:
+        assert failover.witness == master
+        assert incident.began < failover.ended < attachment.now - SECOND
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("architecture", ["masterless", "failover", "majority"])
+async def test_a_dead_node_gets_a_next_step(architecture) -> None:
+    scene = await attach_after_kill(architecture, "n4").scene()
+    first, *replacement = build_status(scene.view, scene.now).advice
+    assert "n4" in first
+    assert bool(replacement) == (architecture == "masterless")
+    assert first[:30] in screen_text(scene, "home", 80, 24)
+
+
+@pytest.mark.slow
+async def test_the_step_of_a_finding_about_a_lost_primary_is_not_repeated() -> None:
+    scene = await attach_after_kill("primary", "n4").scene()
+    assert any(alarm.next_step for alarm in assess_health(scene.view, scene.now).alarms)
+    assert not build_status(scene.view, scene.now).advice
+
+
+@pytest.mark.slow
+@pytest.mark.wording
+@pytest.mark.parametrize("architecture", ["masterless", "majority"])
+async def test_a_truncated_history_shows_no_running_node_as_joining(architecture) -> None:
+    scene = await attach_after_kill(architecture, "n1", 30).scene()
+    (incident,) = scene.view.incidents
+    for stage in incident_stages(scene, incident):
+        selected = replace(scene, stage=selection_of(incident, stage.name))
+        assert "joining" not in screen_text(selected, "recovery")
+
+
+@pytest.mark.slow
+async def test_replay_is_not_offered_for_an_earlier_failure() -> None:
+    attachment = attach_after("kill")
+    scene, later = await attachment.scene(), attachment.snapshots[:1]
+    buffer = LiveBuffer(initial_view=scene.view)
+    buffer.add(later, scene.view, scene.now)
+    playback = PlaybackController(buffer)
+    assert SlowMotionReplay().start(playback, scene.view, scene.now) == BEFORE_START
+    (replay,) = [key for key in KEYS if key.action == "replay"]
+    assert not replay.when(replace(scene, line=playback.status(scene.now)))
+
+
+@pytest.mark.slow
+async def test_the_pictures_of_an_earlier_restart_keep_the_order_of_the_nodes() -> None:
+    view = (await attach_after("restart").scene()).view
+    episodes = [view.episodes.find(each) for each in view.episodes.ids]
+    snapshots = [each for episode in episodes for each in episode.snapshots.values()]
+    orders = [[node.name for node in snapshot.nodes] for snapshot in snapshots]
+    assert list(view.nodes) in orders
+    assert all(order == sorted(order) for order in orders)
 
 
 def test_the_history_ends_where_the_stream_begins() -> None:

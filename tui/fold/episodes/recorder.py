@@ -27,7 +27,7 @@ from tui.fold.episodes.examples import with_indirect_probes, with_latest_write
 from tui.fold.episodes.followed_key import with_observed_copy, with_transfer
 from tui.fold.episodes.reports import REPORTED_KINDS, reports_from, with_reports
 from tui.fold.episodes.scope import Scope
-from tui.fold.episodes.snapshots import latest_writes_only, take_snapshot
+from tui.fold.episodes.snapshots import are_states_known, latest_writes_only, take_snapshot
 from tui.status.state.system import external_system_info_of
 from tui.status.stories.trace_index import TraceIndex
 from tui.view.episodes.log import EpisodeLog, pack_episode, unpack_episode
@@ -219,7 +219,10 @@ def _stored_hints(state: DraftState, scope: Scope) -> Iterator[Report]:
 def _with_snapshots(episode: Episode, state: DraftState, scope: Scope, names: list[str]) -> Episode:
     if not names:
         return episode
-    snapshot = take_snapshot(state.view_of_nodes(), scope)
+    view = state.view_of_nodes()
+    if not are_states_known(view):
+        return episode
+    snapshot = take_snapshot(view, scope)
     return replace(episode, snapshots=episode.snapshots | dict.fromkeys(names, snapshot))
 
 

@@ -6,7 +6,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.values.members import MemberState, NodeId
+from cluster.values.members import MemberState, NodeId, natural_sort_key
 from tui.fold.episodes.scope import Scope
 from tui.status.details.key_detail import key_hash_partition_and_owners
 from tui.status.state.agreement import is_live
@@ -20,6 +20,15 @@ from tui.view.model import ClusterView, NodeView
 
 _WRITES_MAX: Final = 4
 """Number of the followed key's latest writes whose outcomes a snapshot keeps."""
+
+
+def are_states_known(view: ClusterView) -> bool:
+    """Return False while a node only seems to be joining. That happens in a history from which the
+    node's start and its discovery by the peers have been evicted.
+    """
+    states = node_states(view, view.at)
+    joining = [node for name, node in view.nodes.items() if states[name].word == "joining"]
+    return not any(node.reported_at and not node.started_at for node in joining)
 
 
 def take_snapshot(view: ClusterView, scope: Scope) -> ClusterSnapshot:
@@ -45,6 +54,7 @@ def take_snapshot(view: ClusterView, scope: Scope) -> ClusterSnapshot:
             sees=_count_opinions(node, scope) if is_reporting else (),
         )
         nodes.append(snapshot)
+    nodes.sort(key=lambda node: natural_sort_key(node.name))  # A view is unsorted during a fold.
     return ClusterSnapshot(view.at, tuple(nodes), _open_sides(view), latest_writes_only(view.followed))  # fmt: skip
 
 

@@ -40,8 +40,11 @@ def operator_advice(view: ClusterView, now: int) -> list[str]:
         )
     # Restarting or forgetting the nodes of another cluster could discard its data.
     is_other_cluster = any(alarm.code == "other-cluster" for alarm in alarms)
-    if architecture_of(view) == "masterless" and not is_other_cluster:
-        advice += _recovery_advice(view, now, alarms)
+    has_master = architecture_of(view) != "masterless"
+    # Under a master, a finding's own step has priority, because it knows which data is the newest.
+    has_own_step = has_master and any(alarm.next_step for alarm in alarms)
+    if not is_other_cluster and not has_own_step:
+        advice += _recovery_advice(view, now, alarms, has_master=has_master)
     if len(view.nodes) == 1 and alarms:
         advice.append(
             f"If {next(iter(view.nodes))} should have joined other nodes, check --join, and that "
@@ -56,8 +59,13 @@ def describe_disk_failure(node: NodeView) -> str:
     return node.refusal if node.refusal.startswith(cause) else cause
 
 
-def _recovery_advice(view: ClusterView, now: int, alarms: Sequence[Finding]) -> Iterator[str]:
-    """Yield advice on restoring the unavailable nodes, or on removing them permanently."""
+def _recovery_advice(
+    view: ClusterView, now: int, alarms: Sequence[Finding], *, has_master: bool
+) -> Iterator[str]:
+    """Yield advice on restoring the unavailable nodes, or on removing them permanently.
+
+    Under a master, an empty disk or a removal can lose data, so the advice includes neither.
+    """
     states, reporting = node_states(view, now), member_agreement(view, now).observers
     misconfigured = {
         name
@@ -72,7 +80,7 @@ def _recovery_advice(view: ClusterView, now: int, alarms: Sequence[Finding]) -> 
     elif separated := [name for name in _separated_nodes(view, now) if name in unexplained]:
         yield f"The network is split. {_likely_split_causes(view, now, separated)}"
     emptied = {name for alarm in alarms if alarm.code == "data-lost" for name in alarm.nodes}
-    if emptied:
+    if emptied and not has_master:
         yield from _empty_disk_advice(alarms)
     hung = [name for name, state in states.items() if state.hung]
     if hung:
@@ -89,8 +97,13 @@ def _recovery_advice(view: ClusterView, now: int, alarms: Sequence[Finding]) -> 
         )
     down = [name for name, state in unexplained.items() if state.word in ("dead", "removed")]
     lost = [name for name in down if name not in (*cut_off, *hung)]
-    if lost:
-        yield from _lost_node_advice(lost, can_restart=not emptied.issuperset(lost))
+    if not lost:
+        return
+    can_restart = not emptied.issuperset(lost)
+    if can_restart:
+        yield _restart_advice(lost)
+    if not has_master:
+        yield from _replacement_advice(lost, can_restart=can_restart)
 
 
 def _separated_nodes(view: ClusterView, now: int) -> list[NodeId]:
@@ -123,11 +136,15 @@ def _empty_disk_advice(alarms: Sequence[Finding]) -> Iterator[str]:
         yield f"If the old disks are lost, run {ACCEPT_LOSS} to clear this alert."
 
 
-def _lost_node_advice(lost: Sequence[NodeId], *, can_restart: bool) -> Iterator[str]:
+def _restart_advice(lost: Sequence[NodeId]) -> str:
+    names, pronoun = joined(lost, len(lost)), "it" if len(lost) == 1 else "them"
+    how = "in the demo, press s; with `up`, this needs --data, because Ctrl-C otherwise deletes all data"
+    return f"To bring {names} back, restart {pronoun} with the same data directory ({how})."
+
+
+def _replacement_advice(lost: Sequence[NodeId], *, can_restart: bool) -> Iterator[str]:
     names, pronoun = joined(lost, len(lost)), "it" if len(lost) == 1 else "them"
     if can_restart:
-        how = "with `up`, this needs --data, because Ctrl-C otherwise deletes all data"
-        yield f"To bring {names} back, restart {pronoun} with the same data directory ({how})."
         yield (
             "If a node then reports that its data.mdb is damaged, follow the steps in that message "
             "to rebuild the node."

@@ -44,6 +44,8 @@ def master_role(view: ClusterView, node: NodeView, now: int) -> MasterRole:
         return "master" if status == "acting" else "silent master"
     if node.rule.leads:
         return "former master"
+    if not node.reported_at and any(span.node == node.name for span in view.court.terms):
+        return "former master"  # The node failed before the dashboard connected.
     return "former member" if node.process == "gone" else "member"
 
 
