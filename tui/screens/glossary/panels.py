@@ -45,7 +45,7 @@ ENTRIES: Final = (
       screens=_PLOTS),
     E(("Traffic", "traffic", "between nodes"), "The total that all nodes send to each other, by message type.",
       screens=_PLOTS),
-    E(("Convergence", "changes", "converged", "spreading"),
+    E(("Convergence", "changes", "converged", "ongoing", "spreading"),
       "The time that each membership change took to reach every node.", describe_membership_agreement,
       screens=_PLOTS),
     E(("at the clients", "at the nodes"), "Where the requests were counted.", screens=_PLOTS),

@@ -185,7 +185,7 @@ def _long_convergence_chart(scene: Scene, columns: int) -> PlotPane:
 
 def _convergence_chart(changes: list[MemberChange], end: int, span: int, columns: int) -> PlotPane:
     rows = metrics.convergence_seconds_series(changes, end, span, columns)
-    roles = (("converged", "good"), ("spreading", "warn"))
+    roles = (("converged", "good"), ("ongoing", "warn"))
     unnamed = [replace(change, text="") for change in changes]
     return PlotPane(
         title="Convergence",

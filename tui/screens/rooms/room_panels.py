@@ -221,7 +221,7 @@ def paint_moves_panel(frame: Frame, scene: Scene, box: Box) -> None:
     ]
     lines += [_format_recovery(scene, recovery, inner.width) for recovery in reversed(recoveries)]
     if not recoveries:
-        lines.append([("No node with rooms has failed yet.", "muted")])
+        lines.append([("No failure has restarted a room yet.", "muted")])
     _paint_lines(frame, inner, lines)
     _, rest = inner.split_top(len(lines) + 1)
     by_name = scene.view.rooms.by_name

@@ -365,10 +365,19 @@ def _caption(situation: _Situation, copies: list[NodeCopy], *, was_stored: bool)
     if down := [copy for copy in holders if copy.last_known and copy.is_replica]:
         text = f"{joined(_names(down))} {singular_or_plural(down, 'is', 'are')} {condition}. {write} is still on {names}."
         return StatusLine(text, "plain", f"{value} is still on {names}.")
-    text = f"{write} is stored on {names}."
-    if stale := [copy for copy in copies if copy.last_known and copy.state == "outdated"]:
-        text += f" {joined(_names(stale))} missed it."
+    text = f"{write} is stored on {names}.{_absent_replica_note(copies, running)}"
     return StatusLine(text, "plain", f"{write} on {names}.")
+
+
+def _absent_replica_note(copies: list[NodeCopy], running: list[NodeCopy]) -> str:
+    """Return a further sentence about a replica that is down or unobserved, or an empty string."""
+    if stale := [copy for copy in copies if copy.last_known and copy.state == "outdated"]:
+        return f" {joined(_names(stale))} missed it."
+    unobserved = {copy.node for copy in copies if copy.state == "unknown"}
+    if keepers := [copy for copy in running if unobserved.intersection(copy.hints_for)]:
+        verb = singular_or_plural(keepers, "keeps", "keep")
+        return f" {joined(_names(keepers))} {verb} it as a hint."
+    return ""
 
 
 def _caption_without_value(key: str, copies: list[NodeCopy], *, was_stored: bool) -> StatusLine:

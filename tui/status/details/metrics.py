@@ -76,6 +76,8 @@ class MemberChange(Struct, frozen=True):
     text: str
     """Description of the change, such as "n4 is suspect"."""
     open: bool = False
+    is_split: bool = False
+    """Whether a network split caused the change. The nodes can't agree until the split heals."""
 
 
 def relabel_if_split(view: ClusterView, period: Disagreement, now: int) -> Disagreement:
@@ -83,13 +85,18 @@ def relabel_if_split(view: ClusterView, period: Disagreement, now: int) -> Disag
 
     The original label would mislead, because each side of a split reports the other side as failed.
     """
-    in_split = any(
+    if _is_caused_by_split(view, period, now):
+        return replace(period, text="network split")
+    return period
+
+
+def _is_caused_by_split(view: ClusterView, period: Disagreement, now: int) -> bool:
+    return bool(period.cut_off) and any(
         incident.fault == "partition"
         and incident.began <= (period.ended or now)
         and period.began <= (incident.stage("back").began or incident.ended or now)
         for incident in view.incidents
     )
-    return replace(period, text="network split") if period.cut_off and in_split else period
 
 
 def membership_changes(view: ClusterView, now: int) -> list[MemberChange]:
@@ -100,7 +107,10 @@ def membership_changes(view: ClusterView, now: int) -> list[MemberChange]:
             has_ended = bool(disagreement.ended) and disagreement.ended <= now
             took = (disagreement.ended if has_ended else now) - disagreement.began
             text = relabel_if_split(view, disagreement, now).text
-            recent.append(MemberChange(disagreement.began, max(0, took), text, not has_ended))
+            is_split = _is_caused_by_split(view, disagreement, now)
+            recent.append(
+                MemberChange(disagreement.began, max(0, took), text, not has_ended, is_split)
+            )
     return recent
 
 
@@ -142,6 +152,8 @@ def convergence_summary(changes: list[MemberChange], *, show_median: bool = True
     """Summarize how long membership changes took to spread."""
     if not changes:
         return ""
+    if blocked := [change.took_us for change in changes if change.open and change.is_split]:
+        return f"blocked by the split for {duration(max(blocked))}"
     times = sorted(change.took_us for change in changes)
     worst = max(changes, key=lambda change: change.took_us)
     if worst.open:

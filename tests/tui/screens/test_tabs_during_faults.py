@@ -1,0 +1,56 @@
+"""Tests that the tabs' figures and captions agree with the fault that the banner reports."""
+
+from __future__ import annotations
+
+import pytest
+from msgspec.structs import replace
+
+from cluster.config import SECOND
+from cluster.values.members import NodeId
+from tests.tui.screens.overview.simulated import SimulatedCluster
+from tui.screens.rooms.screen import paint as paint_rooms
+from tui.status.details.key_copies import key_copies
+from tui.status.details.metrics import convergence_summary, membership_changes
+from tui.view.series import node_series, operations_per_second
+
+
+@pytest.mark.parametrize("columns", [20, 50, 100])
+def test_only_a_silent_node_has_gaps_in_a_short_sparkline(columns):
+    cluster = SimulatedCluster().run("kill n4", 2)
+    series = {
+        name: node_series(node, cluster.now, columns, operations_per_second, 5 * SECOND)
+        for name, node in cluster.view.nodes.items()
+    }
+    assert set(series.pop(NodeId("n4"))[-columns // 4 :]) == {None}
+    for values in series.values():
+        assert None not in values[columns // 10 :]
+
+
+@pytest.mark.wording
+def test_a_split_is_not_described_as_news_that_is_spreading():
+    cluster = SimulatedCluster().run("split n4,n5", 7)
+    summary = convergence_summary(membership_changes(cluster.view, cluster.now))
+    assert summary.startswith("blocked by the split for ")
+    cluster.run("heal", 5)
+    assert "blocked" not in convergence_summary(membership_changes(cluster.view, cluster.now))
+    cluster.run("split n4,n5", 5)  # The earlier split lasted longer.
+    assert "blocked" in convergence_summary(membership_changes(cluster.view, cluster.now))
+
+
+@pytest.mark.wording
+def test_rooms_tab_does_not_deny_a_failure_before_rooms_restart():
+    cluster = SimulatedCluster(rooms=12, answers_per_s=4).run(3, "split n2,n4", 1)
+    shown = "\n".join(paint_rooms(cluster.scene, 120, 36).lines())
+    assert "No failure has restarted a room yet." in shown
+
+
+@pytest.mark.wording
+def test_caption_names_a_hint_for_a_node_whose_copy_is_unknown():
+    cluster = SimulatedCluster().run("kill n4", 7)
+    followed = cluster.view.followed
+    observed = {name: copy for name, copy in followed.copies.items() if name != "n4"}
+    view = replace(cluster.view, followed=replace(followed, copies=observed))
+    copies = key_copies(view, followed.key, cluster.now)
+    (keeper,) = (copy.node for copy in copies.nodes.values() if copy.hints_for)
+    assert copies.nodes[NodeId("n4")].state == "unknown"
+    assert copies.caption.text.endswith(f" {keeper} keeps it as a hint.")
