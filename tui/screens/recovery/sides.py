@@ -38,7 +38,8 @@ def _describe_side_ring_writes_hints(scene: Scene, side: Side) -> tuple[str, str
         service = "accepts some writes"
     if architecture_of(scene.view) != "masterless" or side.ring is None:
         return f"master {side.master}" if side.master else "no master", service, ""
-    return f"ring of {len(side.ring.members)}", service, counted(side.hints, "hint")
+    hints = counted(sum(side.hints_by_target.values()), "hint")
+    return f"ring of {len(side.ring.members)}", service, hints
 
 
 def _summarize_netsplit_sides(scene: Scene) -> TextVariants:
@@ -65,7 +66,7 @@ def describe_netsplit_side(scene: Scene, side: Side) -> list[StyledVariants]:
         return [([title], "title"), served]
     stored = sum(bool(holders) for holders in side.holders)
     titles = [f"{title} nodes, {stored} of {side.ring.partitions} partitions here", title]
-    held = [f"  holds {hints} for unreachable nodes", f"  holds {hints}"]
+    held = [f"  holds {counted(side.hints, 'hint')} for unreachable nodes", f"  holds {hints}"]
     return [(titles, "title"), served, (held, "warn" if side.hints else "muted")]
 
 
