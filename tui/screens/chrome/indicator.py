@@ -25,8 +25,10 @@ class PlaybackIndicator(NamedTuple):
         return len(self.label) + (len(self.time) + 1 if self.time else 0)
 
 
-def playback_indicator(scene: Scene) -> PlaybackIndicator:
-    """Return the label that says whether the screen is live, frozen, replayed or simulated."""
+def playback_indicator(scene: Scene, *, is_brief: bool = False) -> PlaybackIndicator:
+    """Return the label that says whether the screen is live, frozen, replayed or simulated. A brief
+    label omits the clock time and the state of a simulation's clock.
+    """
     glyphs, line = SETS[scene.glyphs], scene.line
     if scene.frozen and line is not None and line.playing:
         slow = "SLOW " if line.pace.startswith(_SLOW_PACES) else ""
@@ -34,15 +36,16 @@ def playback_indicator(scene: Scene) -> PlaybackIndicator:
         label, role = f" {slow}REPLAY{pace} ", "frozen"
     elif scene.frozen:
         label, role = " FROZEN ", "frozen"
-    elif scene.simulated is not None:
+    elif scene.simulated is not None and not is_brief:
         label, role = scene.simulated.label, "notice"
-    elif scene.simulated_nodes:
+    elif scene.simulated is not None or scene.simulated_nodes:
         label, role = "SIMULATED", "notice"
     elif scene.live and not is_tunnel_down(scene.view):
         label, role = f"{glyphs.alive} LIVE", "good"
     else:
         label, role = f"{glyphs.silent} NOT LIVE", "warn"
-    time = format_clock(scene, scene.now, 1 if scene.frozen else 0) if scene.now else ""
+    has_time = scene.now and not is_brief
+    time = format_clock(scene, scene.now, 1 if scene.frozen else 0) if has_time else ""
     return PlaybackIndicator(label, role, time, scene.frozen)
 
 

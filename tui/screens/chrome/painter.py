@@ -64,6 +64,8 @@ def paint_tab_row(frame: Frame, scene: Scene, screen: ScreenName) -> None:
     labels, shown = data_source_labels(scene, width), playback_indicator(scene)
     if not scene.frozen:
         shown = shown._replace(time="")
+    if tabs_width(choose_tabs(screen, width, 0, rooms)) + shown.width >= width:
+        shown = playback_indicator(scene, is_brief=True)
     room = width - shown.width - 1
     essential = [label for label in labels if label.is_filter or label.is_sample]
     tabs = choose_tabs(screen, width, room - labels_width(essential), rooms)

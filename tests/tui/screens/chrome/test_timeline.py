@@ -150,3 +150,13 @@ def test_simulation_is_never_labelled_live_and_can_pause_unless_rewinding(width:
         assert (offered in text) == (world.rewind_progress < 0), (
             "while it goes back nobody turns it"
         )
+
+
+@pytest.mark.parametrize("name", WORLDS)
+@pytest.mark.wording
+def test_the_indicator_never_covers_the_open_tab(name: str) -> None:
+    scene = simulated(WORLDS[name])
+    for width in range(30, 50):
+        row = paint_matrix(scene, width, 12).lines()[0]
+        assert "3 Members… " in row or "3 Members " in row
+        assert " SIMULATED" in row
