@@ -368,3 +368,11 @@ def test_a_wall_divides_the_instances_of_each_duplicate(size: tuple[int, int]) -
 @pytest.mark.wording
 def test_the_tab_says_what_a_room_is(size: tuple[int, int]) -> None:
     assert "A room is a named process" in text(paint(scene("calm"), *size))
+
+
+@pytest.mark.wording
+def test_the_title_counts_only_running_rooms_as_placed() -> None:
+    emptying = scene("emptying")
+    title = next(line for line in paint(emptying, 120, 36).lines() if "Placement" in line)
+    down = int(re.findall(r"(\d+) down", title)[0])
+    assert f"{40 - down} of 40 rooms on 4 nodes" in title
