@@ -331,7 +331,17 @@ def _paint_stacked_curves(
         text = pane.number(float(f"{peak:.2g}") if pane.axis.decades else peak).replace(".0 ", " ")
         base = top + pitch - 1
         frame.text_right(area.x - 1, base, first_fitting((f"max {text}", text), LEFT - 1), "muted")
-        _paint_label(frame, area.right + 1, base, line.word, line, label_end_x)
+        label = _fit_lane_name(line.word, label_end_x - area.right - 1)
+        _paint_label(frame, area.right + 1, base, label, line, label_end_x)
+
+
+def _fit_lane_name(name: str, width: int) -> str:
+    """Shorten a name such as "write p99" before its last word, which tells similar lanes apart."""
+    start, _, last_word = name.rpartition(" ")
+    start_width = width - len(last_word) - 1
+    if not start or start_width < 2:
+        return name
+    return f"{fit(start, start_width)} {last_word}"
 
 
 @lru_cache(maxsize=CACHED_MAX)

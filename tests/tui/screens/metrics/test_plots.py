@@ -420,3 +420,9 @@ def test_charts_without_plotext_fill_the_same_cells_within_one(kind: PlotKind) -
         for x, y, curve in these:
             assert any(c == curve and abs(a - x) <= 1 and abs(b - y) <= 1 for a, b, c in those)
     assert len(ours & theirs) > 0.85 * len(ours | theirs)
+
+
+@pytest.mark.wording
+def test_narrow_curve_labels_keep_their_percentile() -> None:
+    text = "\n".join(paint(replace(scene_at(RECOVERED), plot="latency"), 40, 12).lines())
+    assert re.findall(r"([wr])\S+ (p\d\d)", text) == [("w", "p99"), ("w", "p50"), ("r", "p99")]
