@@ -102,7 +102,8 @@ def _render_panel(
                 _owner_lines(owners, is_led=bool(ring and ring.led)),
             )
     column_rows = card_rows + max(map(len, below.values()), default=0)
-    notes = _caption_lines(scene, inspection, copies, max(10, inner.width - 2))
+    free_rows = inner.height - (column_rows + gap if column_rows <= inner.height else 0)
+    notes = _caption_lines(scene, inspection, copies, max(10, inner.width - 2), free_rows)
     box, _ = area.split_top(column_rows + gap + len(notes) + 2)
     frame = Frame(box.width, box.height)
     name = truncate_label(key, max(8, area.width - 40))
@@ -160,8 +161,9 @@ def _paint_below_cards(
 
 
 def _caption_lines(
-    scene: Scene, inspection: KeyInspection, copies: KeyCopies, width: int
+    scene: Scene, inspection: KeyInspection, copies: KeyCopies, width: int, rows: int
 ) -> list[StyledSpan]:
+    """Return the caption in at most `rows` rows, and each explanation that fits whole below it."""
     caption = copies.caption if copies.caption.text else missing_values_reason(inspection)
     sentences = [(caption.text, caption.tone)]
     if unreported := unavailable_reason(scene.view, "copies"):
@@ -170,6 +172,11 @@ def _caption_lines(
     sentences.append((explain_version_vector(copies, counts_one_key=counts_one_key), "muted"))
     if (room := room_name_from_key(inspection.key.encode())) is not None:
         sentences.append((f"This key is the record of room {room}.", "muted"))
-    return [
-        (line, role) for text, role in sentences for line in wrap(text, width)[:_CAPTION_ROWS_MAX]
-    ]
+    (first, tone), *explanations = sentences
+    first_rows = max(1, min(rows, _CAPTION_ROWS_MAX))
+    lines: list[StyledSpan] = [(line, tone) for line in wrap(first, width, max_lines=first_rows)]
+    for text, role in explanations:
+        wrapped = wrap(text, width)
+        if len(wrapped) <= min(rows - len(lines), _CAPTION_ROWS_MAX):
+            lines += [(line, role) for line in wrapped]
+    return lines

@@ -341,3 +341,10 @@ def test_siblings_or_a_silent_replica_make_the_summary_a_warning() -> None:
     assert [line.tone for line in lines] == ["good", "warn", "plain", "warn"]
     assert owners()[2] in figures(lines[1].text)
     assert owners()[1] in figures(lines[3].text)
+
+
+@pytest.mark.wording
+def test_the_explanation_of_the_version_vector_is_whole_or_absent() -> None:
+    texts = [text(paint(scene(whole()), 40, height)) for height in range(8, 24)]
+    shown = [("The version vector" in each, "by n1." in each) for each in texts]
+    assert {*shown} == {(False, False), (True, True)}
