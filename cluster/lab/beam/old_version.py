@@ -20,6 +20,7 @@ from cluster.lab.beam.cluster import BeamLab, StartError
 from cluster.lab.beam.git import WITHOUT_REPOSITORY, Git, GitError
 from cluster.lab.beam.options import Build
 from cluster.lab.beam.revision import Checkout
+from cluster.lab.beam.revision_name import RevisionError
 
 _SCRIPT: Final = str(Path(__file__).with_name("dependencies.exs"))
 _LIST: Final = ["elixir", "-r", _SCRIPT, "-S", "mix", "masterless.dependencies"]
@@ -41,6 +42,8 @@ async def prepare_old_version(lab: BeamLab, source: str, report: Callable[[str],
     """Return the build for a directory or a git revision, which still has to be compiled. Pass
     sentences about the progress to `report`. Raise `LabError` on failure.
     """
+    if not source:
+        raise RevisionError("The value is empty. Specify a git revision or a directory.")
     programs = await lab.prepare()
     # The user's own setting would make both versions share one build.
     variables = {"MIX_BUILD_ROOT": str(lab.root / "old-build"), "MIX_BUILD_PATH": None}
@@ -56,7 +59,7 @@ async def prepare_old_version(lab: BeamLab, source: str, report: Callable[[str],
 
 
 def _project_directory(source: str) -> Path | None:
-    if source and os.path.isfile(Path(source, "mix.exs")):
+    if os.path.isfile(Path(source, "mix.exs")):
         return Path(source).resolve()
     return None
 

@@ -191,3 +191,11 @@ async def test_unusable_revision_is_rejected(
         with pytest.raises(LabError) as raised:
             await prepare_old_version(lab, source, report=print)
     assert raised.value.kind == kind
+
+
+@pytest.mark.wording
+async def test_an_empty_revision_is_named_as_empty(tmp_path: Path) -> None:
+    """A script passes an empty value if its shell variable is unset."""
+    async with lab_for(write_project(tmp_path)) as lab:
+        with pytest.raises(LabError, match="--from: The value is empty"):
+            await prepare_old_version(lab, "", report=pytest.fail)
