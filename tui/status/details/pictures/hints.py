@@ -211,7 +211,7 @@ def _key_hint_rows(
         count, value = total(reports), " / ".join(delivery.values)
         labels = (f"hint {value}",)
         if count > 1:
-            labels = (f"{count:,} hints, with {value}",)
+            labels = f"{count:,} hints, with {value}", f"{count:,} hints ({value})"
         row = arrows([pair], labels, DATA, reports[0].at)
         rows.append(row._replace(remark=changes.pop(delivery.target, None)))
     return rows
