@@ -42,6 +42,9 @@ def rejoin(stage: Stage) -> StagePicture:
         short = f"{stage.subject} announced that it is alive."
     second = "Nodes pass such news on to each other, which is called gossip."
     text = caption("gossip", "good", (first, second), (short, "Such news spreads by gossip."))
+    if stage.subject and all(each.peer == stage.subject for each in reports):
+        first = f"{stage.subject} told {learners} that it is alive."
+        text = caption("gossip", "good", (first, "No node had to pass that on by gossip."))
     return picture(steps, steps[:1], text, opinions_figure(stage))
 
 
