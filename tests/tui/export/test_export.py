@@ -39,6 +39,12 @@ def test_the_readme_shows_the_current_overview() -> None:
     assert f"]({PICTURE.relative_to(ROOT)})" in (ROOT / "README.md").read_text()
 
 
+@pytest.mark.wording
+def test_readme_animation_shows_the_detection_the_hint_and_its_delivery() -> None:
+    text = " ".join(" ".join(ElementTree.parse(PICTURE).getroot().itertext()).split())
+    assert text.index("suspects n4") < text.index("hint tea") < text.index("hints, with tea")
+
+
 @pytest.mark.parametrize("why", [OSError(ENOSPC, "No space left on device"), KeyboardInterrupt()])
 def test_failed_export_keeps_the_existing_file(
     why: BaseException, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
