@@ -72,10 +72,13 @@ def group_by_stage(scene: Scene, rows: Sequence[EventRow]) -> list[StageGroup]:
         growing[previous].rows.append(row)
     for index, shown in stages.items():
         _insert_convergence(groups, index, shown[-1])
-    return [
-        group._replace(rows=collapse_similar_rows(group.rows)) if group.stage else group
-        for group in groups
-    ]
+    return [_with_collapsed_rows(group, incidents) for group in groups]
+
+
+def _with_collapsed_rows(group: StageGroup, incidents: Sequence[Incident]) -> StageGroup:
+    if group.incident is None:
+        return group
+    return group._replace(rows=collapse_similar_rows(group.rows, incidents[group.incident].sides))
 
 
 def _incident_of(row: EventRow, incidents: Sequence[Incident], indexes: list[int]) -> int | None:

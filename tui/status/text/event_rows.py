@@ -12,6 +12,7 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
+from cluster.analysis.incidents.model import SplitSides
 from cluster.config import TimeUs
 from cluster.values.members import NodeId, natural_sort_key
 from tui.view.format import Tone, joined, singular_or_plural
@@ -61,6 +62,10 @@ class _MergedLineTemplates(NamedTuple):
     """False if the lines are merged regardless of their subjects."""
     repeats: bool = False
     """Whether the line can recur throughout a fault, so that one row stands for all its occurrences."""
+    overlapping: str = ""
+    """The sentence for a row in which some of the reporters are also subjects. Its field `involved`
+    has the nodes of both groups.
+    """
 
 
 _SUMMARIES: Final[dict[str, _MergedLineTemplates]] = {
@@ -74,7 +79,11 @@ _SUMMARIES: Final[dict[str, _MergedLineTemplates]] = {
     "forgotten": _MergedLineTemplates("{nodes} forgot {subjects} permanently"),
     "rejoined": _MergedLineTemplates("{nodes} saw {subjects} rejoin"),
     "alive": _MergedLineTemplates("{nodes} marked {subjects} as alive again"),
-    "met": _MergedLineTemplates("{nodes} discovered {subjects}", per_subject=False),
+    "met": _MergedLineTemplates(
+        "{nodes} discovered {subjects}",
+        per_subject=False,
+        overlapping="{nodes} discovered new peers",
+    ),
     "suspect.refute": _MergedLineTemplates("{nodes} refuted a suspicion"),
     "node.start": _MergedLineTemplates("{nodes} started"),
     "ring": _MergedLineTemplates("{nodes} switched to a ring of {amount} nodes"),
@@ -83,7 +92,9 @@ _SUMMARIES: Final[dict[str, _MergedLineTemplates]] = {
         "{nodes} kept the writes for {subjects} as hints", repeats=True
     ),
     "hints.delivered": _MergedLineTemplates(
-        "{nodes} delivered hints to {subjects}", per_subject=False
+        "{nodes} delivered hints to {subjects}",
+        per_subject=False,
+        overlapping="{involved} exchanged hints",
     ),
     "aae.repair": _MergedLineTemplates("{nodes} repaired keys by anti-entropy", repeats=True),
     "rr.repair": _MergedLineTemplates("{nodes} performed read repair{often}", repeats=True),
@@ -104,6 +115,13 @@ _COLLAPSED: Final = {
     "hints.stored": "The writes for {subjects} were kept as hints",
     "alive": "{subjects} {was} marked as alive again",
 }
+_COLLAPSED_MUTUAL: Final = {
+    "probe": "{nodes} missed each other's probes",
+    "suspect": "{nodes} suspected each other",
+    "hints.stored": "{nodes} kept each other's writes as hints",
+    "alive": "{nodes} marked each other as alive again",
+}
+"""The wordings for nodes or sides that report on each other, so that none of them has failed."""
 _COLLAPSED_FROM: Final = 3
 """Number of rows of one kind from which they are collapsed."""
 _STARTS: Final = ("fault.begin.start", "fault.end.kill")
@@ -287,10 +305,14 @@ def _merged_text_variants(
 
     if first.kind == "fault.begin.loss" and first.amount:  # Older recordings have no figure.
         template = "{amount} % packet loss began on {subjects}"
+    if summary.overlapping and not mutual and not {*reporters}.isdisjoint(subjects):
+        template = summary.overlapping
+    involved = sorted({*reporters, *subjects}, key=natural_sort_key)
     texts = (
         template.format(
             nodes=reporter_names(most_reporters),
             subjects="each other" if mutual else joined(subjects, most_subjects),
+            involved=joined(involved, most_subjects),
             amount=first.amount,
             often=" repeatedly" if len(lines) > 1 else "",
         )
@@ -299,25 +321,39 @@ def _merged_text_variants(
     return tuple(dict.fromkeys((*alone, *texts)))
 
 
-def collapse_similar_rows(rows: Sequence[EventRow]) -> list[EventRow]:
-    """Replace many rows of one kind with a row that names only their subjects. When a split begins
-    or heals, nodes accuse and clear each other in many combinations.
+def collapse_similar_rows(rows: Sequence[EventRow], sides: SplitSides = ()) -> list[EventRow]:
+    """Replace many rows of one kind with a row that names only their subjects, or the `sides` of a
+    split. When a split begins or heals, nodes accuse and clear each other in many combinations.
     """
     collapsed = list(rows)
-    for kind, template in _COLLAPSED.items():
+    for kind in _COLLAPSED:
         similar = [row for row in collapsed if row.kind == kind]
         if len(similar) < _COLLAPSED_FROM:
             continue
         lines = sorted((line for row in similar for line in row.lines), key=lambda line: line.at)
-        subjects = sorted({line.subject for line in lines}, key=natural_sort_key)
-        was = singular_or_plural(subjects, "was", "were")
-        texts = (template.format(subjects=joined(subjects, most), was=was) for most in (5, 1))
+        texts = _collapsed_texts(kind, lines, sides)
         kept = similar[0]
         if kind == "alive":  # The row must follow every suspicion that it ends.
             kept, lines = similar[-1], lines[::-1]
         collapsed = [row for row in collapsed if row is kept or row.kind != kind]
-        collapsed[collapsed.index(kept)] = EventRow(tuple(lines), tuple(texts))
+        collapsed[collapsed.index(kept)] = EventRow(tuple(lines), texts)
     return collapsed
+
+
+def _collapsed_texts(kind: str, lines: Sequence[EventLine], sides: SplitSides) -> tuple[str, ...]:
+    subjects = sorted({line.subject for line in lines}, key=natural_sort_key)
+    if sum(_reports_on_another_side(side, lines) for side in sides) > 1:
+        names = "The sides of the split", "The sides"
+        return tuple(_COLLAPSED_MUTUAL[kind].format(nodes=each) for each in names)
+    if {line.node for line in lines} == {*subjects}:
+        template = _COLLAPSED_MUTUAL[kind]
+        return tuple(template.format(nodes=joined(subjects, most)) for most in (5, 1))
+    template, was = _COLLAPSED[kind], singular_or_plural(subjects, "was", "were")
+    return tuple(template.format(subjects=joined(subjects, most), was=was) for most in (5, 1))
+
+
+def _reports_on_another_side(side: Collection[NodeId], lines: Sequence[EventLine]) -> bool:
+    return any(line.node in side and line.subject not in side for line in lines)
 
 
 def most_informative_rows(rows: Sequence[EventRow], count: int) -> list[EventRow]:

@@ -170,3 +170,12 @@ def test_every_row_fits_the_panel_of_the_overview(architecture: str, steps: tupl
     paint_event_rows(frame, scene, Box(0, 0, frame.width, frame.height), rows)
     assert [line for line in frame.lines() if "…" in line] == []
     assert [line for line in frame.lines() if re.search(r"\d nodes declared dead", line)] == []
+
+
+@pytest.mark.slow
+@pytest.mark.wording
+def test_the_sides_of_a_split_suspect_each_other() -> None:
+    scene = SimulatedCluster(answers_per_s=40).run(3, "split n2", 6).scene
+    text = "\n".join(paint(scene, 120, 50).lines())
+    assert "The sides of the split suspected each other" in text
+    assert "were suspected" not in text

@@ -10,7 +10,13 @@ import pytest
 
 from cluster.values.members import NodeId
 from tui.status.text.event_briefs import brief_texts
-from tui.status.text.event_rows import HIGHLIGHT_US, MERGE_US, merge_lines, most_informative_rows
+from tui.status.text.event_rows import (
+    HIGHLIGHT_US,
+    MERGE_US,
+    collapse_similar_rows,
+    merge_lines,
+    most_informative_rows,
+)
 from tui.view.model import LAB, EventLine
 
 NODES = [NodeId(f"n{number}") for number in range(1, 6)]
@@ -143,3 +149,25 @@ def test_a_suspicion_that_was_refuted_at_once_is_not_highlighted() -> None:
 def test_a_short_row_says_who_declared_several_nodes_dead() -> None:
     lines = [line(0, node, "dead", subject) for node in NODES[:2] for subject in NODES[2:]]
     assert all(re.match("(n1 n2|2 nodes) (marked|lost) ", text) for text in brief_texts(lines))
+
+
+@pytest.mark.wording
+def test_no_node_seems_to_deliver_hints_to_itself() -> None:
+    lines = [line(0, "n3", "hints.delivered", "n5"), line(1, "n5", "hints.delivered", "n4")]
+    assert merge_lines(lines, NODES)[0].texts[0] == "n3, n4 and n5 exchanged hints"
+
+
+@pytest.mark.wording
+@pytest.mark.parametrize(
+    ("pairs", "sides", "text"),
+    [
+        ("12 23 41", "134 2", "The sides of the split suspected each other"),
+        ("12 23 31", "", "n1, n2 and n3 suspected each other"),
+        ("14 25 36", "123 456", "n4, n5 and n6 were suspected"),
+    ],
+)
+def test_nodes_that_suspect_each_other_are_not_listed_as_failed(pairs, sides, text) -> None:
+    lines = [line(0, f"n{node}", "suspect", f"n{subject}") for node, subject in pairs.split()]
+    split = tuple(tuple(NodeId(f"n{digit}") for digit in side) for side in sides.split())
+    (row,) = collapse_similar_rows(merge_lines(lines, NODES), split)
+    assert row.texts[0] == text
