@@ -48,7 +48,7 @@ async def first_view(history: Sequence[Fact], streamed: Sequence[Fact]) -> Clust
     for start in range(0, len(facts), _FACTS_PER_BATCH):
         view = fold(view, facts[start : start + _FACTS_PER_BATCH])
         await asyncio.sleep(0)
-    view = _with_former_masters(view, facts)
+    view = with_former_masters(view, facts)
     if not any(isinstance(fact.payload, FactsLost) for fact in history):
         return view
     # A node has discarded the facts in which it discovered its peers and built its ring. Until its
@@ -57,7 +57,7 @@ async def first_view(history: Sequence[Fact], streamed: Sequence[Fact]) -> Clust
     return replace(view, disagreements=current.disagreements, history=current.history)
 
 
-def _with_former_masters(view: ClusterView, facts: Iterable[Fact]) -> ClusterView:
+def with_former_masters(view: ClusterView, facts: Iterable[Fact]) -> ClusterView:
     """Add the terms of the masters whose own history was lost when they failed. Such a term lasts
     from the first report of a follower until the master's failure.
     """

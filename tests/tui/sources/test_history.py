@@ -9,6 +9,7 @@ from typing import NamedTuple
 import pytest
 from msgspec.structs import replace
 
+from cluster.analysis.incidents.model import STAGES
 from cluster.config import SECOND
 from cluster.facts import Fact, FactsLost, SnapshotTaken
 from cluster.inputs import SnapshotQuery
@@ -18,7 +19,12 @@ from cluster.runtime.tasks import cancel_and_wait
 from tui.api.simulation import Simulation
 from tui.cli.cluster_queries import FailureHistory
 from tui.cli.http_requests import query_failure_history
-from tui.cli.text.incidents import history_of_running_nodes
+from tui.cli.text.incident_report import incident_report
+from tui.cli.text.incidents import (
+    build_incidents_document,
+    document_for_text,
+    history_of_running_nodes,
+)
 from tui.cli.text.status import status_text
 from tui.cli.text.status_report import build_status
 from tui.dashboard.slow_replay import BEFORE_START, SlowMotionReplay
@@ -276,3 +282,21 @@ async def test_the_source_loads_a_real_failure_and_continues_without_a_gap() -> 
     (view,) = views
     assert detection_of_n3(view.incidents) == expected
     assert next(fact.seq for fact in later if fact.node == "n2") == view.heads["n2"][1] + 1
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("architecture", ["majority", "failover"])
+async def test_the_text_of_incidents_has_the_stages_of_the_recovery_tab(architecture) -> None:
+    attachment = attach_after_kill(architecture, "n1")
+    facts = sorted(attachment.history + attachment.snapshots, key=lambda f: (f.hlc, f.node, f.seq))
+    failures = FailureHistory(facts, [], [], {})
+    history = history_of_running_nodes(failures, attachment.now)
+    document = build_incidents_document(failures, attachment.now)
+    assert [stage.name for stage in document.incidents[0].stages] == list(STAGES)
+
+    scene = await attachment.scene()
+    drawn = incident_stages(scene, scene.view.incidents[0])
+    (listed,) = document_for_text(document, history).incidents
+    assert [(s.name, s.ended) for s in listed.stages] == [(s.name, s.ended) for s in drawn]
+    assert [s.state for s in listed.stages if s.name == "promoted"] == ["done"]
+    assert any("| Failover |" in line for line in incident_report(history, []))

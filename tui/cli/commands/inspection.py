@@ -391,8 +391,6 @@ def ring_command(args: argparse.Namespace) -> ExitStatus:
 
 
 def incidents_command(args: argparse.Namespace) -> ExitStatus:
-    from msgspec.structs import replace
-
     from tui.cli.text import incidents
     from tui.cli.text.json_text import to_json
     from tui.status.state.system import traits_of
@@ -414,10 +412,11 @@ def incidents_command(args: argparse.Namespace) -> ExitStatus:
         from tui.cli.text.incident_report import incident_report
 
         print_result(incident_report(history, notes))
+    elif args.json:
+        print_result(to_json(report))
     else:
         titles = traits_of(history.view.nodes).stage_titles
-        listed = replace(report, impacts=history.problems)
-        print_result(to_json(report) if args.json else incidents.incidents_text(listed, titles))
+        print_result(incidents.incidents_text(incidents.document_for_text(report, history), titles))
     is_open = report.open or any(not impact.ended for impact in report.impacts)
     return EXIT_FAILURE if is_open else EXIT_OK
 

@@ -17,7 +17,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from cluster.analysis.incidents.model import Incident
+from cluster.analysis.incidents.model import Incident, IncidentStage
 from cluster.values.findings import UNRELIABLE_LINKS
 from tui.engines.grouping import group_pairs
 from tui.recording.history import (
@@ -28,7 +28,8 @@ from tui.recording.history import (
     notable_impacts,
     observed_stages,
 )
-from tui.screens.panels.stages import stage_title
+from tui.scene import Scene
+from tui.screens.panels.stages import incident_stages, stage_title
 from tui.status.health.table import RANKS
 from tui.status.state.node_states import node_states
 from tui.status.state.system import engine_info, traits_of
@@ -265,11 +266,21 @@ def _failure_text(incident: Incident) -> str:
     return f"{incident.subject} stopped responding"
 
 
+def displayed_stages(history: RecordedHistory, incident: Incident) -> list[IncidentStage]:
+    """Return the stages for text output. For masterless nodes, these are the stages of the Recovery
+    tab, which depend on the cluster's architecture.
+    """
+    if engine_info(history.view) is not None:
+        return observed_stages(history, incident)
+    return incident_stages(Scene(history.view, history.end_us), incident)
+
+
 def _stage_rows(history: RecordedHistory, episode: _Episode) -> Iterator[Row]:
     titles = traits_of(history.view.nodes).stage_titles
     for incident in episode.failures:
         nodes = joined(incident.subjects) or "all"
-        for stage in observed_stages(history, incident):
+        begun = [s for s in displayed_stages(history, incident) if s.began and not s.skipped]
+        for stage in sorted(begun, key=lambda each: each.began):
             title = stage_title(stage.name, titles)
             result = format_stage_item_count(stage) or "done"
             if stage.name == "one view" and engine_info(history.view) is not None:

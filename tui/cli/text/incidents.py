@@ -30,7 +30,7 @@ from cluster.analysis.incidents.model import (
 from cluster.facts import FactId, SnapshotTaken
 from cluster.values.members import NodeId
 from tui.cli.cluster_queries import FailureHistory
-from tui.cli.text.incident_report import REPEATS_MIN
+from tui.cli.text.incident_report import REPEATS_MIN, displayed_stages
 from tui.cli.text.layout import format_table, format_time
 from tui.fold.fold import fold
 from tui.fold.outcomes import reported_as_missing, with_missing_data
@@ -42,7 +42,8 @@ from tui.recording.history import (
     observed_stages,
     timeline_events,
 )
-from tui.screens.panels.stages import DeclaredTitles, stage_title
+from tui.screens.panels.stages import DeclaredTitles, describe_stage_blocker, stage_title
+from tui.sources.history import with_former_masters
 from tui.status.health.secrets import find_secret_mismatch
 from tui.status.state.agreement import member_agreement
 from tui.status.state.node_states import node_states
@@ -151,7 +152,7 @@ def _incidents_of(history: FailureHistory) -> list[Incident]:
 
 def history_of_running_nodes(history: FailureHistory, now: int) -> RecordedHistory:
     """Convert the nodes' event history, which contains no alarms."""
-    view = fold(ClusterView(), history.facts)
+    view = with_former_masters(fold(ClusterView(), history.facts), history.facts)
     return RecordedHistory(
         view, now, _incidents_of(history), events=timeline_events(view), has_alarms=False
     )
@@ -245,6 +246,21 @@ def _stage_state(stage: IncidentStage) -> State:
 
 
 # --- Text output ---------------------------------------------------------------------------------
+
+
+def document_for_text(document: IncidentsDocument, history: RecordedHistory) -> IncidentsDocument:
+    """Return the document with the stages and the problems that the dashboard shows. The JSON output
+    has the same stages for every architecture, because scripts look them up by name.
+    """
+    incidents = sorted(one_incident_per_node(history.incidents), key=lambda i: i.began)
+    documents: list[IncidentDocument] = []
+    for each, incident in zip(document.incidents, incidents, strict=True):
+        stages: list[RecoveryStageDocument] = []
+        for stage in displayed_stages(history, incident):
+            waiting_on = stage.waiting_on or describe_stage_blocker(stage, incident)
+            stages.append(_stage_document(replace(stage, waiting_on=waiting_on), history.end_us))
+        documents.append(replace(each, stages=stages))
+    return replace(document, incidents=documents, impacts=history.problems)
 
 
 def incidents_text(document: IncidentsDocument, stage_titles: DeclaredTitles = ()) -> list[str]:
