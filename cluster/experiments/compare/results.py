@@ -206,4 +206,6 @@ HANDOVER_OVERLAP_US: Final = 50 * MS
 
 def format_duration(us: int) -> str:
     """Format a duration in seconds, or in milliseconds if it would otherwise round to zero."""
+    if 0 < us < MS:
+        return "<1 ms"
     return f"{us / MS:.0f} ms" if MS <= us < HANDOVER_OVERLAP_US else f"{us / SECOND:.1f} s"

@@ -30,6 +30,7 @@ from cluster.experiments.pairs.model import (
 )
 from tui.draw.axis import TimeAxis
 from tui.draw.outcome_strip import outcome_symbol, strip_of_buckets
+from tui.screens.compare.conclusion import outage_text
 from tui.view.format import number
 
 CHART_WIDTH_RANGE: Final = (16, 72)
@@ -129,7 +130,7 @@ def _metric_cells(result: ArchitectureResult) -> tuple[str, ...]:
     return (
         format_success_rate(measures.total),
         format_success_rate(result.during),
-        format_duration(measures.longest_outage.duration_us),
+        outage_text(result) or "none",
         lost,
         f"{measures.stale_count:,}",
         format_duration(measures.dual_master_us) if result.reigns else "-",

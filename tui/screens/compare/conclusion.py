@@ -13,13 +13,21 @@ from cluster.experiments.compare.results import (
     HANDOVER_OVERLAP_US,
     ArchitectureResult,
     ScheduleName,
+    format_duration,
 )
 from tui.draw.frame import StyledVariants
+from tui.screens.panels.clients import OUTAGE_MIN_US
 from tui.view.format import counted, joined
 
 _ALMOST_ALL: Final = 0.99
 """The share of successful requests from which an architecture counts as available."""
 _EVENTS: Final[dict[ScheduleName, str]] = {"grow-5-to-6": "join", "churn": "faults"}
+
+
+def outage_text(result: ArchitectureResult) -> str:
+    """Return the length of the longest outage, or an empty string if every wait was only latency."""
+    length_us = result.measures.longest_outage.duration_us
+    return format_duration(length_us) if length_us >= OUTAGE_MIN_US else ""
 
 
 def conclusion_of(result: ArchitectureResult, schedule: ScheduleName) -> StyledVariants:
@@ -58,13 +66,22 @@ def _availability_texts(result: ArchitectureResult, event: str) -> tuple[str, ..
         return (f"Received no requests during the {event}",)
     if not result.during.ok:
         return (f"Stopped serving during the {event}",)
+    outage = outage_text(result)
+    if outage and result.asked and not any(counts.written for counts in result.asked):
+        return (
+            f"Had an outage of {outage} in which no write succeeded",
+            f"Stopped serving for {outage}",
+        )
+    if share >= _ALMOST_ALL and outage:
+        return (f"Kept serving except for an outage of {outage}", f"Had an outage of {outage}")
     if share >= _ALMOST_ALL:
         return (f"Kept serving during the {event}", "Kept serving")
     percent = format_percent(share, 0)
-    texts = (
-        f"Served {percent} of the requests during the {event}",
-        f"Served {percent} in the {event}",
-    )
+    long = f"Served {percent} of the requests during the {event}"
+    short = f"Served {percent} in the {event}"
+    texts = [long, short]
     if unserved := [counts.node for counts in result.asked if counts.tried and not counts.ok]:
-        return (f"{texts[0]} (none through {joined(unserved)})", *texts)
-    return texts
+        texts.insert(0, f"{long} (none through {joined(unserved)})")
+    if outage:
+        return (*(f"{text}, with an outage of {outage}" for text in texts), short)
+    return tuple(texts)

@@ -17,6 +17,7 @@ from cluster.analysis.percentages import format_percent
 from cluster.config import ArchitectureName
 from cluster.experiments.compare.results import (
     ARCHITECTURES,
+    HANDOVER_OVERLAP_US,
     SCHEDULES,
     ArchitectureResult,
     Comparison,
@@ -45,7 +46,7 @@ from tui.glyphs import SETS
 from tui.scene import CompareState, Scene
 from tui.screens.chrome.layout import body_box
 from tui.screens.chrome.painter import paint_chrome
-from tui.screens.compare.conclusion import conclusion_of
+from tui.screens.compare.conclusion import conclusion_of, outage_text
 from tui.screens.glossary import find_glossary_terms
 from tui.screens.glossary.entry import definition_text
 from tui.screens.panels.wrapping import wrap
@@ -364,10 +365,13 @@ def result_cells(row: ArchitectureResult) -> list[StyledSpan]:
             "–" if share is None else format_percent(share, 1),
             "" if share and share > 0.99 else "warn",
         ),
-        (format_duration(measures.longest_outage.duration_us), ""),
+        (outage_text(row) or "none", ""),
         (lost, "bad" if measures.lost_count else ""),
         (f"{measures.stale_count:,}", "warn" if measures.stale_count else ""),
-        (format_duration(both) if both else "never" if row.reigns else "–", "bad" if both else ""),
+        (
+            format_duration(both) if both else "never" if row.reigns else "–",
+            "bad" if both >= HANDOVER_OVERLAP_US else "",
+        ),
         (f"{row.moved.replicas_moved:,}", "warn" if row.moved_replicas_fraction > 0.5 else ""),
     ]
 

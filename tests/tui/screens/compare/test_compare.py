@@ -19,6 +19,7 @@ from cluster.experiments.compare.results import (
     ArchitectureResult,
     Comparison,
     LinearizabilityResult,
+    NodeRequestCounts,
     ScheduleEvent,
 )
 from cluster.values.members import NodeId
@@ -61,14 +62,13 @@ def row(name: ArchitectureName) -> ArchitectureResult:
     ok = sum(bucket.ok for bucket in buckets)
     total = OutcomeCounts(0, ok, 20 * len(buckets) - ok)
     lossy = name == "failover"
+    outage_us = {"primary": FAULT_US[1] - FAULT_US[0], "masterless": 26 * MS}.get(name, 600 * MS)
     measures = RunMetrics(
         began=0,
         until=LASTING,
         total=total,
         buckets=tuple(buckets),
-        longest_outage=Outage(
-            FAULT_US[0], FAULT_US[1] if name == "primary" else FAULT_US[0] + 600 * MS
-        ),
+        longest_outage=Outage(FAULT_US[0], FAULT_US[0] + outage_us),
         acknowledged=1_302 if lossy else 940,
         lost_count=212 if lossy else 0,
         stale_count=43 if lossy else 0,
@@ -198,6 +198,23 @@ def test_only_a_design_without_any_problem_has_a_green_conclusion() -> None:
     ]
     roles = [conclusion_of(result, "split-2-3")[1] for result in results]
     assert roles == ["good", "warn", "warn", "bad", "bad", "bad"]
+
+
+@pytest.mark.wording
+def test_latency_is_no_outage_and_a_handover_is_no_violation() -> None:
+    good = row("masterless")
+    cells = result_cells(replace(good, measures=replace(good.measures, dual_master_us=974)))
+    assert (cells[1], cells[4]) == (("none", ""), ("<1 ms", ""))
+
+
+@pytest.mark.wording
+def test_the_conclusion_names_an_outage() -> None:
+    only_reads = replace(row("single"), asked=(NodeRequestCounts(NodeId("n2"), 20, 8, 0),))
+    texts, _ = conclusion_of(only_reads, "pause-master")
+    assert texts[0].startswith("Had an outage of 0.6 s in which no write succeeded")
+    assert all("0.6 s" in text for text in texts)
+    assert "outage of 0.6 s" in conclusion_of(row("majority"), "pause-master")[0][0]
+    assert "outage" not in conclusion_of(row("masterless"), "pause-master")[0][0]
 
 
 def test_no_size_raises() -> None:
