@@ -9,6 +9,7 @@ from tests.tui.status.scenarios import SCENARIOS
 from tui.scene import Scene
 from tui.screens.panels.cluster_picture.summary import summarise_cluster
 from tui.screens.panels.ring_state import ring_state
+from tui.screens.ring.screen import paint
 
 
 def green_partitions(scene: Scene) -> set[int]:
@@ -41,3 +42,14 @@ def test_a_returned_node_is_green_only_after_it_has_received_its_hints() -> None
             assert green_partitions(scene).isdisjoint(ring_state(scene).owned["n3"])
     assert has_waited
     assert len(green_partitions(cluster.run(8).scene)) == 64
+
+
+@pytest.mark.slow
+@pytest.mark.wording
+def test_a_split_has_one_name_for_its_partitions_and_one_note_for_its_hints() -> None:
+    scene = SimulatedCluster(answers_per_s=40).run(3, "split n3,n5", 1, "kill n1", 6).scene
+    text = "\n".join(paint(scene, 120, 36).lines())
+    assert text.count("need a fallback") == 2
+    assert "below quorum" not in text
+    assert "hints for 5 nodes" in text
+    assert "more note" not in text

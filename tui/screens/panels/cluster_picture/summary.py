@@ -58,6 +58,7 @@ _WEIGHTS: Final[dict[Health, Weight]] = {
     Health.CRITICAL: "crossed",
 }
 """The shapes that show a partition's health without colour."""
+_NEED_FALLBACK: Final = "need a fallback"
 _ARCHITECTURES: Final = {
     "single": "one fixed master",
     "primary": "a master and its workers",
@@ -183,7 +184,7 @@ def _summarise_ring(
         degraded = entries[1]._replace(short=label, predicates=predicates)
         entries = (entries[0], degraded, *entries[2:])
     if not ring.led:
-        arcs, entries = _separate_unreachable(assess(scene.view, scene.now), arcs, entries)
+        arcs, entries = _separate_unreachable(assess(scene.view, scene.now), health, arcs, entries)
     status, role = _ring_status_label(scene, ring, health)
     shares = {name: share_text(ring, len(own)) for name, own in by_node.items()}
     if ring.led and ring.slots:  # A replica or a former master owns none of its shard's slots.
@@ -222,7 +223,10 @@ def _summarise_ring(
 
 
 def _separate_unreachable(
-    assessment: Assessment, arcs: tuple[Arc, ...], entries: tuple[LegendEntry, ...]
+    assessment: Assessment,
+    health: RingHealth,
+    arcs: tuple[Arc, ...],
+    entries: tuple[LegendEntry, ...],
 ) -> tuple[tuple[Arc, ...], tuple[LegendEntry, ...]]:
     """Keep the crosses for the partitions that no running node has. A partition that only lacks a
     quorum becomes a thin line, with a legend entry of its own.
@@ -235,9 +239,18 @@ def _separate_unreachable(
     )
     count = critical.partitions - len(unreachable)
     few = LegendEntry(thin, count, "below quorum", ["are below quorum", "below quorum"])
+    if _fallbacks_complete_quorums(assessment, health):
+        few = LegendEntry(thin, count, _NEED_FALLBACK, [_NEED_FALLBACK])
     word = "missing" if assessment.started_empty else "unreachable"
     none = LegendEntry(critical.arc, len(unreachable), word, [f"are {word}"])
     return arcs, (*entries[:-1], few, none)
+
+
+def _fallbacks_complete_quorums(assessment: Assessment, health: RingHealth) -> bool:
+    """Return whether the partitions without a quorum of replicas still work on a side of a split."""
+    if assessment.is_external or assessment.unreachable or assessment.unreadable:
+        return False
+    return bool(health.divided)
 
 
 def _with_highlight(
@@ -421,8 +434,8 @@ def _ring_status_label(scene: Scene, ring: RingTable, health: RingHealth) -> Sty
     elif assessment.unreachable and not assessment.is_external:
         count, symbol, role = len(assessment.unreachable), glyphs.dead, "bad"
         word = "missing" if assessment.started_empty else "unreachable"
-    elif critical and health.divided and not assessment.unreadable and not assessment.is_external:
-        count, symbol, word, role = critical, glyphs.dead, "need a fallback", "bad"
+    elif critical and _fallbacks_complete_quorums(assessment, health):
+        count, symbol, word, role = critical, glyphs.dead, _NEED_FALLBACK, "bad"
     elif critical:
         # Redis can reject queries for all slots when some lack a master.
         led_word = "lack a master" if ring.slots else "unavailable"
