@@ -28,7 +28,11 @@ from tui.engines.findings import (
     IsUnsettled,
 )
 from tui.engines.redis.health.combiner import ReplyCombiner
-from tui.engines.redis.health.evidence import collect_health_evidence, skipped_failover_checks
+from tui.engines.redis.health.evidence import (
+    collect_health_evidence,
+    nodes_without_persistence,
+    skipped_failover_checks,
+)
 from tui.engines.redis.health.loss_tracker import KeyLossTracker
 from tui.engines.redis.health.membership import check_blocked_buses, check_stale_entries
 from tui.engines.redis.health.migrations import MigrationTracker, has_resharded
@@ -64,6 +68,8 @@ class RedisHealthChecker:
         self._losses = KeyLossTracker()
         self._migrations = MigrationTracker()
         self._resync_loops = ResyncLoopTracker()
+        self._volatile = frozenset[str]()
+        """The IDs of the nodes without persistence."""
         self.offsets = OffsetTracker()
         self.evidence: Evidence | None = None
         """The facts that the last poll verified."""
@@ -113,8 +119,9 @@ class RedisHealthChecker:
         findings, unsettled = self._findings.update(candidates, now)
         self.offsets.update(poll)
         unsettled |= bool(self.offsets.undecided)
+        self._volatile = nodes_without_persistence(poll, self._volatile)
         self.evidence = collect_health_evidence(
-            poll, (candidate.finding for candidate in candidates), self.offsets.replicas
+            poll, (each.finding for each in candidates), self.offsets.replicas, self._volatile
         )
         self.skipped_checks = tuple(skipped_failover_checks(poll))
         if now - first_poll_at < COUNTED_US:

@@ -32,11 +32,25 @@ _FULL_COVERAGE = (
 )
 
 
+def nodes_without_persistence(poll: PollResult, earlier: frozenset[str]) -> frozenset[str]:
+    """Return the IDs of the nodes that write neither a log nor snapshots. A node that doesn't respond
+    keeps its place in the `earlier` result, because its restart is what would lose the data.
+    """
+    volatile = {id_ for id_ in earlier if id_ in poll.lines and not poll.info_of(id_)}
+    for id_, answer in poll.answers.items():
+        if answer.info.get("aof_enabled") == "0" and answer.info.get(SAVE_POINTS) == "":
+            volatile.add(id_)
+    return frozenset(volatile)
+
+
 def collect_health_evidence(
-    poll: PollResult, findings: Iterable[Finding], states: Mapping[str, Replica]
+    poll: PollResult,
+    findings: Iterable[Finding],
+    states: Mapping[str, Replica],
+    volatile: frozenset[str],
 ) -> Evidence:
-    """Return the members and the requirements. `findings` includes the running migrations, and
-    `states` has the state of each replica by its ID.
+    """Return the members and the requirements. `findings` includes the running migrations, `states`
+    has the state of each replica by its ID, and `volatile` has the IDs of the nodes without persistence.
     """
     replicas = group_pairs((line.master, line) for line in poll.lines.values())
     masters = sorted(poll.masters, key=lambda master: master.slots)
@@ -56,17 +70,18 @@ def collect_health_evidence(
     return Evidence(
         tuple(poll.names_of(poll.lines)),
         tuple(requirements),
-        caveats=tuple(_caveats(poll, states)),
+        caveats=tuple(_caveats(poll, states, volatile)),
         locations=tuple(Location(poll.name_of(id_), k.ip, (k.host,)) for id_, k in lines),
     )
 
 
-def _caveats(poll: PollResult, states: Mapping[str, Replica]) -> Iterator[Caveat]:
+def _caveats(
+    poll: PollResult, states: Mapping[str, Replica], volatile: frozenset[str]
+) -> Iterator[Caveat]:
     """Yield the ways in which the stop of a master can lose data despite a current replica."""
     masters = [master.id for master in poll.masters]
     without_log = {id_ for id_ in masters if poll.info_of(id_).get("aof_enabled") == "0"}
-    volatile = {id_ for id_ in without_log if poll.info_of(id_).get(SAVE_POINTS) == ""}
-    if names := tuple(poll.names_of(volatile)):
+    if names := tuple(poll.names_of(volatile.intersection(masters))):
         text = (
             f"Persistence is disabled on {joined(names)}. A master that restarts before a failover "
             "returns without its keys, and its replicas then delete theirs"
