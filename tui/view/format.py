@@ -15,6 +15,8 @@ from tui.view.model import LAB, OBSERVER
 from tui.view.text_width import clip, fitting_suffix, text_width
 
 Tone = Literal["plain", "good", "warn", "bad", "muted"]
+LATENCY_MIN_US: Final = 50
+"""The shortest time in microseconds that `latency` doesn't round to zero."""
 
 
 class Phrase(NamedTuple):
@@ -87,6 +89,11 @@ def latency(us: int) -> str:
     if us >= 1_000_000:
         return duration(us)
     return f"{us / 1000:.1f} ms" if us < 9_950 else f"{us / 1000:.0f} ms"
+
+
+def after_latency(us: int) -> str:
+    """Say when something happened, such as "after 0.4 ms" or "at once"."""
+    return f"after {latency(us)}" if us >= LATENCY_MIN_US else "at once"
 
 
 def age(us: int) -> str:

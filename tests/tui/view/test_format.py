@@ -6,6 +6,7 @@ import pytest
 
 from tui.view.format import (
     abbreviate_names,
+    after_latency,
     age,
     duration,
     format_bytes,
@@ -30,6 +31,11 @@ def test_duration_is_short_and_never_rounds_to_zero() -> None:
     }
     assert {us: duration(us) for us in texts} == texts
     assert duration(200_000_000, use_minutes=False) == "200 s"
+
+
+@pytest.mark.wording
+def test_a_latency_that_would_round_to_zero_is_described_in_words() -> None:
+    assert [after_latency(us) for us in (0, 49, 50)] == ["at once", "at once", "after 0.1 ms"]
 
 
 @pytest.mark.wording

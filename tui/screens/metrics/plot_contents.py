@@ -18,7 +18,7 @@ from tui.screens.metrics.plot_pane import TROUBLE_ROLES, Caption, PlotLine, Plot
 from tui.status.details import metrics
 from tui.status.details.metrics import SPAN_US, Curve, MemberChange, PlotName, RequestKind
 from tui.status.text.external_systems import unavailable_reason
-from tui.view.format import duration, format_bytes, latency, short_number
+from tui.view.format import LATENCY_MIN_US, duration, format_bytes, latency, short_number
 
 NO_REQUESTS: Final = "No client requests to show yet."
 _EARLY_SLOTS: Final = ((15_000_000, 200), (30_000_000, 100))
@@ -76,15 +76,23 @@ def _format_latency_tick(ms: float) -> str:
     return f"{ms * 1_000:g} µs" if ms < 0.1 else f"{ms:g} ms"
 
 
+def _format_latency_figure(ms: float) -> str:
+    us = round(ms * 1_000)
+    return latency(us) if us >= LATENCY_MIN_US else "<0.1 ms"
+
+
 def _format_latest_values(lines: Sequence[PlotLine]) -> str:
     return ", ".join(f"{line.word} {line.figure}" for line in lines if line.figure)
 
 
 def _latency_chart(scene: Scene, title: str, curves: list[Curve], window: _TimeRange) -> PlotPane:
-    chart = _linear_chart(title, "", curves, lambda ms: latency(round(ms * 1_000)), window)
-    rates = (node.samples[-1].rates for node in scene.view.nodes.values() if node.samples)
-    unreported = any(each.puts and not each.put_times for each in rates)
-    reason = "These nodes don't report latency histograms." if unreported else NO_REQUESTS
+    chart = _linear_chart(title, "", curves, _format_latency_figure, window)
+    rates = [node.samples[-1].rates for node in scene.view.nodes.values() if node.samples]
+    reason = NO_REQUESTS
+    if any(each.puts and not each.put_times for each in rates):
+        reason = "These nodes don't report latency histograms."
+    elif any(each.failed for each in rates):
+        reason = "A refused request has no latency to show."
     empty = unavailable_reason(scene.view, "latencies") or reason
     axis = logarithmic_axis(value for line in chart.lines for value in line.values)
     return replace(chart, axis=axis, number=_format_latency_tick, empty=empty)

@@ -29,7 +29,7 @@ from cluster.values.snapshot import RingTable
 from cluster.values.versions import Context, ReplicaJson, SiblingJson, join_contexts, node_of_actor
 from tui.status.stories.trace_index import TraceIndex
 from tui.view.followed_key import FollowedKey
-from tui.view.format import StatusLine, Tone, counted, join_spaced, latency
+from tui.view.format import StatusLine, Tone, after_latency, counted, join_spaced
 from tui.view.key_inspection import KeyCopy, KeyInspection
 from tui.view.key_operation import printable_text
 from tui.view.trace import Trace
@@ -272,7 +272,7 @@ def _event_for_fact(fact: Fact) -> KeyEvent | None:
             result = _OUTCOMES.get(outcome, outcome)
             request = "" if kind == "put" else f" to the {kind}"
             acknowledgements = f", acknowledged by {join_spaced(replicas)}" if replicas else ""
-            text = f'{node} replied "{result}"{request} after {latency(took)}'
+            text = f'{node} replied "{result}"{request} {after_latency(took)}'
             return KeyEvent(at, node, text + acknowledgements, tone)
         case SiblingsKept(count=count):
             return KeyEvent(

@@ -303,8 +303,7 @@ def latency_curves(
     span = (axis_end_us(now, columns, plot_index), columns, _column_duration_us(columns))
 
     def aggregate(slot: Sequence[Sample]) -> DurationBuckets:
-        rates = (sample.rates for sample in slot)
-        return _merge_histograms(r.put_times if kind == "put" else r.get_times for r in rates)
+        return _merge_histograms(_times_without_refusals(sample, kind) for sample in slot)
 
     rows = [
         aggregate_by_time_slot(n.samples, span, kind, aggregate)
@@ -312,6 +311,23 @@ def latency_curves(
         if n.samples
     ]
     return _CURVES.get_for_all(rows, kind, lambda: _percentile_curves(rows))
+
+
+def _times_without_refusals(sample: Sample, kind: RequestKind) -> DurationBuckets:
+    """Return the histogram without the requests that failed in no time, which would make a cluster
+    that refuses everything look fast.
+
+    Nodes count the failures of reads and writes together. A write can't succeed in no time, but a
+    local read can, so only the failures that writes don't explain are taken for reads.
+    """
+    rates = sample.rates
+    times, failed = rates.put_times, rates.failed
+    if kind == "get":
+        times, failed = rates.get_times, rates.failed - rates.puts
+    if failed <= 0 or 0 not in times:
+        return times
+    remaining = times | {0: times[0] - failed}
+    return {bucket: count for bucket, count in remaining.items() if count > 0}
 
 
 def _percentile_curves(node_histograms: list[Sequence[DurationBuckets | None]]) -> list[Curve]:

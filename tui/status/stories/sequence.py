@@ -56,7 +56,7 @@ from tui.status.stories.story import (
     failure_reason,
     operation_kind,
 )
-from tui.view.format import counted, joined, latency
+from tui.view.format import LATENCY_MIN_US, counted, joined, latency
 from tui.view.key_operation import STALE_CAUSES, KeyOperation, describe_missed_write
 from tui.view.memo import IdentityCache
 from tui.view.message_rates import message_family_of
@@ -515,10 +515,13 @@ def _first_state_change_row(fact: Fact, subject: NodeId, state: MemberState) -> 
 
 def _last_state_change_row(changes: list[Fact], subject: NodeId, state: MemberState) -> SequenceRow:
     last = changes[-1]
-    delay = latency(max(fact.at for fact in changes) - min(fact.at for fact in changes))
+    delay_us = max(fact.at for fact in changes) - min(fact.at for fact in changes)
+    within, later = f"within {latency(delay_us)} of each other", f"{latency(delay_us)} later"
+    if delay_us < LATENCY_MIN_US:
+        within, later = "at the same time", "at once"
     count = f"{len(changes)}{'+' if len(changes) >= LEARNERS_MAX else ''}"
     nodes = joined([fact.node for fact in changes])
-    text = (f"{nodes} marked {subject} as {state.label} within {delay} of each other.",)
-    labels = (f"{state.label} on {count} nodes, {delay} later", f"{state.label} on {count} nodes")
+    text = (f"{nodes} marked {subject} as {state.label} {within}.",)
+    labels = (f"{state.label} on {count} nodes, {later}", f"{state.label} on {count} nodes")
     role = "warn" if state is MemberState.SUSPECT else "bad"
     return annotation_row(last, "note", labels, role, "Agreement", *text)

@@ -42,7 +42,16 @@ from tui.status.stories.story import (
 )
 from tui.status.stories.trace_index import TraceIndex
 from tui.status.text.event_log import fault_fact_text
-from tui.view.format import StatusLine, Tone, counted, duration, join_spaced, joined, latency
+from tui.view.format import (
+    StatusLine,
+    Tone,
+    after_latency,
+    counted,
+    duration,
+    join_spaced,
+    joined,
+    latency,
+)
 from tui.view.key_operation import KeyOperation
 from tui.view.message_rates import message_family_of
 
@@ -69,7 +78,7 @@ def step_label(fact: Fact, omit_name_of: NodeId | None = None) -> str:
         case OperationStarted(kind=kind, key=key):
             return f"{kind} {key}"
         case OperationFinished() as result:
-            return f"{result_labels(result)[0]} after {latency(result.took_us)}"
+            return f"{result_labels(result)[0]} {after_latency(result.took_us)}"
         case CopyStored():
             return "stored"
         case MessageReceived(kind=kind):
@@ -122,7 +131,7 @@ def describe_step(step: TraceStep, story: CausalTrace) -> str:
             return f"{fact.node} receives {kind} {key}; replicas: {join_spaced(owners)}"
         case OperationFinished(replicas=replicas, took_us=took) as result:
             confirmation = f", confirmed by {joined(replicas)}" if replicas else ""
-            return f"{fact.node} returns “{result_labels(result)[0]}” after {latency(took)}{confirmation}"
+            return f"{fact.node} returns “{result_labels(result)[0]}” {after_latency(took)}{confirmation}"
         case ProbeMissed(target=target, waited_us=waited, asked=asked):
             others = f" and asks {joined(asked)} to probe it" if asked else ""
             return f"{fact.node} gets no ack from {target} in {latency(waited)}{others}"
@@ -146,7 +155,7 @@ def _message_delivery_text(step: TraceStep, trace: CausalTrace) -> str:
         return "presumed lost (inferred)"
     arrival = trace.find_step(arrow.received)
     took = arrival.fact.at - step.fact.at if arrival is not None else 0
-    return f"arrived after {latency(max(0, took))}"
+    return f"arrived {after_latency(max(0, took))}"
 
 
 def trace_title(story: CausalTrace) -> str:
@@ -210,7 +219,7 @@ def _summarize_operation(trace: CausalTrace, read: KeyOperation | None) -> Statu
     else:
         tone, outcome = (
             "bad",
-            f"ended as “{result_labels(result)[0]}” after {latency(result.took_us)}",
+            f"ended as “{result_labels(result)[0]}” {after_latency(result.took_us)}",
         )
         if reason := failure_reason(result):
             clauses.append(reason)

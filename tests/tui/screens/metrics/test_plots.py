@@ -15,6 +15,7 @@ from cluster.facts import Fact
 from cluster.messages import KINDS
 from cluster.values.snapshot import bucket_midpoint_us, duration_bucket_index
 from tests.tui.picture import assert_golden_body, assert_known_roles
+from tests.tui.screens.overview.simulated import SimulatedCluster
 from tests.tui.story import (
     BACK,
     DEAD,
@@ -137,6 +138,15 @@ def test_missing_data_shows_a_message_instead_of_zero() -> None:
 
 
 # --- data series ---------------------------------------------------------------------------------
+
+
+@pytest.mark.slow
+def test_refused_writes_have_no_latency() -> None:
+    kills = [f"kill n{number}" for number in range(1, 5)]
+    scene = SimulatedCluster(answers_per_s=40).run(3, *kills, 14).scene
+    assert any(sample.rates.put_times for sample in scene.view.nodes["n5"].samples[-8:])
+    curves = latency_curves(scene.view, scene.now, 60, "put")
+    assert [curve.latest_value for curve in curves] == [None] * 3
 
 
 def test_percentiles_cover_the_requests_of_all_nodes() -> None:
