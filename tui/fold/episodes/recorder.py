@@ -196,14 +196,14 @@ def _with_progress(
     assert incident is not None
     if episode.ended != incident.ended:
         episode = replace(episode, ended=incident.ended)
-    if incident.stage("hints").open and not scope.returned_at:
+    hints = incident.stage("hints")
+    has_more_hints = before is None or hints.count > before.stage("hints").count
+    if hints.open and has_more_hints and not scope.returned_at:
         episode = with_reports(episode, _stored_hints(state, scope))
-    ended: list[str] = []
-    for stage in incident.stages:
-        was_ended = before is not None and before.stage(stage.name).ended
-        if stage.ended and not was_ended and stage.name != "hints":
-            ended.append(stage.name)
-    if incident.stage("hints").open and "hints" not in episode.snapshots:
+    known = {stage.name for stage in before.stages if stage.ended} if before else set[str]()
+    ended: list[str] = [each.name for each in incident.stages if each.ended]
+    ended = [name for name in ended if name not in known and name != "hints"]
+    if hints.open and "hints" not in episode.snapshots:
         ended.append("hints")  # The stage ends with the repair, so its cards are from before that.
     return _with_snapshots(episode, state, scope, ended)
 

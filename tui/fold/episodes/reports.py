@@ -63,8 +63,10 @@ def reports_from(fact: Fact, scope: Scope, followed_master: NodeId) -> list[Repo
         found = _master_reports(fact, payload)
     elif isinstance(payload, MessageReceived) and payload.sender == followed_master:
         found = [Report("copied master", fact.node, fact.at, payload.sender)]
-    is_after_return = scope.is_after_return(fact.at)
-    return [replace(each, is_after_return=is_after_return, last_at=each.at) for each in found]
+    return [
+        replace(each, is_after_return=scope.is_after_return(fact.at), last_at=each.at)
+        for each in found
+    ]
 
 
 def _membership_reports(fact: Fact, payload: _MembershipPayload, scope: Scope) -> Iterator[Report]:

@@ -15,6 +15,7 @@ from tui.status.details.pictures import join_or_drain_picture, stage_picture
 from tui.status.details.pictures.model import StagePicture
 from tui.status.details.write_steps import Step, condense
 from tui.view.format import duration
+from tui.view.memo import IdentityCache
 
 _IMPORTANCE: Final = (
     "returned", "rebuilt", "promoted", "hints", "dead", "suspected", "silent", "back",
@@ -51,6 +52,10 @@ class ChapterStory(NamedTuple):
     titles: tuple[str, ...]
 
 
+_STORIES: Final = IdentityCache[ChapterStory](4)
+_FITTED: Final = IdentityCache[tuple[Step, ...]](8)
+
+
 def chapter_story(scene: Scene, chapter: Chapter) -> ChapterStory | None:
     """Return the story of a chapter, or None if none of its stages was observed."""
     source, key = chapter.source, highlighted_key(scene)
@@ -62,6 +67,19 @@ def chapter_story(scene: Scene, chapter: Chapter) -> ChapterStory | None:
     pictures = [stage_picture(scene.view, source, stage, key) for stage in stages]
     if not any(picture.is_observed for picture in pictures):
         return None
+    identity = chapter.kind, source.began, tuple((each.name, bool(each.ended)) for each in stages)
+    return _STORIES.get_for_all(
+        pictures, identity, lambda: _combine(scene, chapter, source, stages, pictures)
+    )
+
+
+def _combine(
+    scene: Scene,
+    chapter: Chapter,
+    source: Incident,
+    stages: list[IncidentStage],
+    pictures: list[StagePicture],
+) -> ChapterStory:
     sections: list[Section] = []
     for stage, title, picture in zip(stages, stage_titles(scene, stages), pictures, strict=True):
         sections.append(section_of(picture, source.began, title, _rank(stage, picture)))
@@ -120,23 +138,28 @@ def offset_text(span_us: int) -> str:
 
 def fit_sections(sections: Sequence[Section], rows: int) -> tuple[Step, ...]:
     """Return at most `rows` rows. Every stage gets one row before any stage gets all of its rows."""
+    return _FITTED.get(sections, rows, lambda: _fit_sections(sections, rows))
+
+
+def _fit_sections(sections: Sequence[Section], rows: int) -> tuple[Step, ...]:
+    forms = [_forms(section) for section in sections]
     chosen: dict[int, tuple[Step, ...]] = {}
     by_rank = sorted(range(len(sections)), key=lambda index: sections[index].rank)
     for level in range(_DETAIL_LEVELS):
         for index in by_rank:
             free = rows - sum(len(steps) for other, steps in chosen.items() if other != index)
-            steps = _forms(sections[index], free)[level]
+            steps = forms[index][level]
+            if level > 1 and any(step.is_reply for step in steps):
+                steps = condense(steps, free)  # Only a write's rows can be merged without a count.
             is_more = len(steps) > len(chosen.get(index, ())) or level >= _COMPLETE_LEVEL
             if is_more and len(steps) <= free:
                 chosen[index] = steps
     return tuple(step for index in sorted(chosen) for step in chosen[index])
 
 
-def _forms(section: Section, rows: int) -> tuple[tuple[Step, ...], ...]:
+def _forms(section: Section) -> tuple[tuple[Step, ...], ...]:
     """Return a section's rows at each level of detail, the shortest first."""
     steps = section.steps
-    if any(step.is_reply for step in steps):  # Only a write's rows can be merged without a count.
-        steps = condense(steps, rows)
     without_notes = (*steps[:1], *(step for step in steps[1:] if not step.note))
     return (
         section.brief_steps[:1],

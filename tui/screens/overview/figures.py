@@ -26,6 +26,7 @@ from tui.status.state.agreement import is_live
 from tui.status.state.masters import architecture_of
 from tui.status.state.sides import blocked_links
 from tui.view.format import counted, short_number
+from tui.view.memo import IdentityCache
 from tui.view.model import NodeView
 from tui.view.series import (
     max_across_series,
@@ -41,6 +42,7 @@ _SPARKLINE_MIN: Final = 3
 _SLOT_US: Final = 1_000_000
 """Microseconds per character of a sparkline."""
 _NAMED_MAX: Final = 4
+_HISTORIES: Final = IdentityCache[list[str]](2)
 
 
 class FigureRow(NamedTuple):
@@ -250,13 +252,22 @@ def _paint_load_history(frame: Frame, scene: Scene, layout: ColumnLayout, y: int
     width = (columns[0].width - 5) // 2 if columns else 0
     if width < _SPARKLINE_MIN:
         return
-    histories = [
-        node_series(nodes[c.nodes[0]], scene.now, width, operations_per_second, width * _SLOT_US)
-        for c in columns
-    ]
-    top = 1.5 * max_across_series(histories)
-    for column, history in zip(columns, histories, strict=True):
-        if not _reporting(scene, column):
-            continue
-        text = sparkline_text(history, top, scene.glyphs)
-        paint_sparkline(frame, (column.x + column.width - width, y), text, "band", scene.glyphs)
+    texts = _load_histories(scene, [nodes[column.nodes[0]] for column in columns], width)
+    for column, text in zip(columns, texts, strict=True):
+        if _reporting(scene, column):
+            position = column.x + column.width - width, y
+            paint_sparkline(frame, position, text, "band", scene.glyphs)
+
+
+def _load_histories(scene: Scene, nodes: list[NodeView], width: int) -> list[str]:
+    """Return the sparklines of the completed slots, which change only once per slot."""
+    end = scene.now // _SLOT_US * _SLOT_US - 1
+    latest = [next((s for s in reversed(node.samples) if s.at <= end), None) for node in nodes]
+
+    def draw() -> list[str]:
+        span_us = width * _SLOT_US
+        series = [node_series(node, end, width, operations_per_second, span_us) for node in nodes]
+        top = 1.5 * max_across_series(series)
+        return [sparkline_text(each, top, scene.glyphs) for each in series]
+
+    return _HISTORIES.get_for_all(latest, (end, width, scene.glyphs), draw)

@@ -274,7 +274,9 @@ def _failure_and_first_hint_traces(
     search_us = FRESH_US if first_hint is None else RECENT_US
     if accused_at is None or (saved.at and saved.at - accused_at > search_us and now >= saved.at):
         return detection, first_hint
-    index = TraceIndex(view.trace)
+    # Indexing the chunks from before the failure would delay the frame that shows it.
+    starts = [each.began for each in view.incidents if not 0 < each.ended < accused_at - EPISODE_US]
+    index = TraceIndex(view.trace, min(starts, default=0))
     roots = trace_roots(index, now, 0)
     if (
         detection is not None

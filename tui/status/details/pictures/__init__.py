@@ -32,6 +32,7 @@ _PICTURES: Final[dict[StageName, Callable[[Stage], StagePicture]]] = {
     "trees clean": rejoin.anti_entropy,
     "one view": rejoin.converged,
 }
+_DETECTION: Final = ("silent", "suspected", "dead")
 _CACHE: Final = IdentityCache[StagePicture](32)
 
 
@@ -42,11 +43,15 @@ def stage_picture(
     episode_id = episode_id_of(incident)
     episode = view.episodes.find(episode_id) or Episode(episode_id)
 
+    snapshot = episode.snapshots.get(record.name) if record.ended else None
+
     def derive() -> StagePicture:
         stage = Stage(view, episode, incident, record, key, architecture_of(view))
-        snapshot = episode.snapshots.get(record.name) if record.ended else None
         return _PICTURES[record.name](stage)._replace(snapshot=snapshot)
 
+    if snapshot is not None and record.name in _DETECTION:
+        # The episode changes with every hint, but only a further report can change these pictures.
+        return _CACHE.get(snapshot, (record, len(episode.reports), incident.false_alarm), derive)
     return _CACHE.get_for_all((episode, incident, view.followed), (record, key), derive)
 
 
