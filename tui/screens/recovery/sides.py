@@ -38,7 +38,10 @@ def _describe_side_ring_writes_hints(scene: Scene, side: Side) -> tuple[str, str
         service = "accepts some writes"
     if architecture_of(scene.view) != "masterless" or side.ring is None:
         return f"master {side.master}" if side.master else "no master", service, ""
-    hints = counted(sum(side.hints_by_target.values()), "hint")
+    # The split's stage counts only the hints for other sides, but the Overview's columns count all.
+    hints, stored = counted(side.hints, "hint"), sum(side.hints_by_target.values())
+    if stored != side.hints:
+        hints += f" for other sides, {stored:,} in all"
     return f"ring of {len(side.ring.members)}", service, hints
 
 
@@ -66,7 +69,8 @@ def describe_netsplit_side(scene: Scene, side: Side) -> list[StyledVariants]:
         return [([title], "title"), served]
     stored = sum(bool(holders) for holders in side.holders)
     titles = [f"{title} nodes, {stored} of {side.ring.partitions} partitions here", title]
-    held = [f"  holds {counted(side.hints, 'hint')} for unreachable nodes", f"  holds {hints}"]
+    hints = counted(side.hints, "hint")
+    held = [f"  holds {hints} for unreachable nodes", f"  holds {hints}"]
     return [(titles, "title"), served, (held, "warn" if side.hints else "muted")]
 
 

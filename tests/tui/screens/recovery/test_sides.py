@@ -111,4 +111,4 @@ def test_a_side_counts_the_hints_for_its_own_nodes_too() -> None:
     _, majority = assess(scene.view, scene.now).sides
     stored = sum(each.count for name in majority.nodes for each in scene.view.nodes[name].hints)
     assert stored > majority.hints
-    assert netsplit_summary_line(scene, None, 56).endswith(f" {stored} hints")
+    assert netsplit_summary_line(scene, None, 110).endswith(f" {stored} in all")
