@@ -263,7 +263,7 @@ class Witness:
         """
         after, statements = on_disk(simulation), 0
         changed = {name for name in after if after[name] != before.get(name)}
-        storing = re.findall(rf"{NODES} stored cat = (\w+(?: \| \w+)*)", sentence)
+        storing = re.findall(rf"{NODES} stored (\w+(?: \| \w+)*)", sentence)
         for names, values in storing:
             for name in re.findall(r"n\d", names):
                 assert after[name] == tuple(sorted(values.split(" | "))), sentence
