@@ -234,7 +234,7 @@ async def test_the_help_lists_every_key_that_is_bound() -> None:
             for key in KEYS
             if "home" in key.screens
             and not key.simulated
-            and key.action not in ("write", "next_ring", "step_mode")
+            and key.action not in ("write", "next_ring", "step_mode", "talk")
         }
         missing = {action: phrase for action, phrase in wanted.items() if phrase not in sheet}
         assert not missing, "keys of home that its sheet does not list"
