@@ -121,7 +121,7 @@ def test_checker_detects_a_master_that_recovers_without_a_majority(
 
     recover = Majority._advance_recovery
     monkeypatch.setattr(Majority, "_advance_recovery", planted)
-    assert seen_within(20)
+    assert seen_within(20, first=51)
 
 
 @pytest.mark.slow
