@@ -189,7 +189,7 @@ def test_wiped_master_merges_the_saved_data_with_its_own(release: Path, tmp_path
     with ExitStack() as stack:
         wiped = start_failover_node(stack, data, "n1", seed)
         wait_until(lambda: wiped.send("PUT", "/kv/new", b"new")[0] in (200, 201))
-        assert wiped.send("POST", "/kv/compat/count?type=counter", {"add": 100})[0] == 200
+        assert wiped.send("POST", "/kv/compat/count?type=counter", {"add": 100})[0] == 201
         options = ("--architecture", "failover", "--founders", "n1,n2,n3", "--gossip", seed)
         start_saved_node(stack, data, "n2", *options)
         wait_until(lambda: wiped.json("/kv/compat/count").get("value") == 112)
