@@ -164,7 +164,7 @@ def test_kill_shortcut_stops_a_node_and_the_verdict_reports_it(
     terminal.press("2")
     terminal.see("Ownership")
     assert terminal.colours(), "so that the test without colour can fail"
-    terminal.press("Down", "Down", "Down", "Down")
+    terminal.press("Down")  # The first selection is the first replica of the followed key.
     terminal.see(" on n4")
     terminal.press("k")
     terminal.see("n4", line=VERDICT)
