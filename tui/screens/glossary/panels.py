@@ -86,7 +86,7 @@ ENTRIES: Final = (
       "The share of client operations that succeeded.",
       more="A strip's height shows it over time.",
       screens=_COMPARE),
-    E(("outage",), "The longest period in which no operation succeeded.",
+    E(("outage", "none"), "The longest period in which no operation succeeded.",
       more="A wait of less than 0.2 s counts as latency.",
       screens=_COMPARE),
     E(("lost", "lost writes"), "Acknowledged writes that are missing afterwards.",
