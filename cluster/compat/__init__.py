@@ -11,6 +11,9 @@ The tables in this package list what has changed. Current modules contain no com
 - `restored_names.tsv` has a row for each name that needs more than a rename. `restore` describes it.
 - `shared_names.tsv` has a row for each current module with names that old programs use differently.
   The columns are the module and the names. `shim._share` describes the effect.
+- `old_pages.tsv` has a row for each page of the manual that moved, and for each group of headings
+  that moved or were removed. The columns are the page, the address that replaced it, and the anchors
+  of the headings, if any. `help` and the site read it through `tui.cli.manual_pages`.
 
 `shim` is the import hook. At start-up, it loads only `tables` and `aliases`. The other modules,
 including the adapters here, in `tui.compat` and in `talk.compat`, are loaded when a program first

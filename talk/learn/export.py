@@ -24,14 +24,14 @@ from talk.learn.card_text import outcome_paragraphs
 from talk.learn.lesson import Lesson, LessonStep, manual_page_name
 from talk.learn.recorder import FRAME_US, SIZES, RecordedLesson, SvgRowStore
 from talk.learn.state import StepOutcome
-from tui.cli.manual_pages import page_files
+from tui.cli.manual_pages import current_page, page_files
 from tui.draw.svg import CELL_H, CELL_W, FONT
 
 TITLE: Final = "The road to a masterless system"
 INTRODUCTION: Final = (
     "In each lesson you predict what a fault will do, watch it, and see if you were right."
 )
-_IMAGE_OR_ANCHOR: Final = re.compile(r'!\[[^\]]*\]\([^)]*\)|<a id="[^"]*"></a>')
+_IMAGE: Final = re.compile(r"!\[[^\]]*\]\([^)]*\)")
 """The parts of a manual page that have no use in a single exported file."""
 _MANUAL_LINK: Final = re.compile(r'<a href="(?!https?:)[^"]*">(.*?)</a>', re.DOTALL)
 _POLICY: Final = "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'"
@@ -169,6 +169,11 @@ def _styled_text_html(runs: tuple[StyledRun, ...]) -> str:
     return _blocks_html([Block("text", (runs,))]).strip().removeprefix("<p>").removesuffix("</p>")
 
 
+def _linked_page(url: str) -> str:
+    """Return the current name of the manual page that `url` refers to, or an empty string."""
+    return current_page(manual_page_name(url))
+
+
 def _blocks_html(blocks: Iterable[Block]) -> str:
     """Convert text blocks to HTML.
 
@@ -180,9 +185,7 @@ def _blocks_html(blocks: Iterable[Block]) -> str:
         replace(
             block,
             links=tuple(
-                f"#{_manual_page_html_id(manual_page_name(url))}"
-                if manual_page_name(url) in pages
-                else url
+                f"#{_manual_page_html_id(_linked_page(url))}" if _linked_page(url) in pages else url
                 for url in block.links
             ),
         )
@@ -197,9 +200,9 @@ def _manual_pages_html(lessons: Iterable[Lesson]) -> str:
     steps = (step for lesson in lessons for step in lesson.steps)
     urls = (url for step in steps for block in step.text + step.explanation for url in block.links)
     sections: list[str] = []
-    for page in dict.fromkeys(map(manual_page_name, urls)):
+    for page in dict.fromkeys(map(_linked_page, urls)):
         if page in pages:
-            text = _IMAGE_OR_ANCHOR.sub("", pages[page].read_text("utf-8"))
+            text = _IMAGE.sub("", pages[page].read_text("utf-8"))
             html = _MANUAL_LINK.sub(r"\1", markdown.render(text))
             sections.append(
                 f'<section class="manual" id="{_manual_page_html_id(page)}">'

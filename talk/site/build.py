@@ -26,7 +26,7 @@ from talk.learn.lesson import Lesson, open_lessons
 from talk.pictures.animations import AnimationPlayer, BroadcastTraces
 from talk.site.cluster_app import FRONT_PAGE
 from talk.site.diagram import diagram_to_svg
-from talk.site.manual import THEME_FIXES, build_manual, with_site_links
+from talk.site.manual import REDIRECT_SCRIPT, THEME_FIXES, build_manual, with_site_links
 from talk.site.output import NO_JEKYLL
 from talk.site.page_app import page_diagram
 from talk.site.runtime import pack_runtime
@@ -126,7 +126,11 @@ def live_page_files(
         "lock": json.loads(by_name["pyodide"]["pyodide-lock.json"]) | {"packages": {}},
     }
     assets = {f"{name}.bin": data for name, data in runtime.items()}
-    own = (path for path in sorted(PAGE.iterdir()) if path not in (*THEME_FIXES, PREVIEW))
+    own = (
+        path
+        for path in sorted(PAGE.iterdir())
+        if path not in (*THEME_FIXES, REDIRECT_SCRIPT, PREVIEW)
+    )
     assets |= {path.name: path.read_bytes() for path in own}
     assets |= {Path(p).name: by_name[name][p] for name, paths in VENDORED.items() for p in paths}
     # Not every web server knows the media type of .mjs files.

@@ -54,17 +54,7 @@ def render_tests() -> str:
         "These tests check the functions in [Read the code](../guide/read-the-code.md). "
         "Their helpers and parameters are in the repository."
     )
-    anchors = "".join(
-        f'<a id="{test}"></a>' for test in _released_anchors() if test not in sections
-    )
-    return page("Tests of the core's rules", anchors + introduction, *sections.values())
-
-
-def _released_anchors() -> list[str]:
-    """Return the tests that the page had in earlier releases, whose addresses must keep working."""
-    lines = TEMPLATE.with_name("released_anchors.txt").read_text("utf-8").splitlines()
-    (line,) = (line for line in lines if line.startswith("docs/reference/rule-tests.md "))
-    return [name for name in line.split() if name.startswith("test_")]
+    return page("Tests of the core's rules", introduction, *sections.values())
 
 
 def source_of(path: str, dotted_name: str) -> str:

@@ -32,7 +32,7 @@ VARIABLES = {
     "SSL_CERT_FILE": "A file with the CA certificates that commands and clients trust.",
     **{f"MASTERLESS_{key.upper()}": f"Overrides `{key}` in the configuration file." for key in CHOICES},
     "XDG_CONFIG_HOME": "The directory that contains `masterless/config.toml`.",
-    "XDG_STATE_HOME": "The directory that contains the [state directory](../tutorial.md#saved-progress) `masterless`.",
+    "XDG_STATE_HOME": "The directory that contains the [state directory](../guide/tutorial.md#saved-progress) `masterless`.",
     "NO_COLOR": "If this variable is set, the output has no colours.",
     "TERM": "The terminal type. If it is `dumb`, commands print lines of text instead of opening the dashboard.",
     "COLORTERM": "If this variable is `truecolor` or `24bit`, the dashboard uses 24-bit colours.",
@@ -99,7 +99,7 @@ A profile is a complete set of node parameters. Select one with `--profile`.
   of `demo` and `sim` in a dashboard, and of the site.
 - The `lan` profile is for real networks. It tolerates longer delays, so it detects failures more slowly. Its
   membership parameters follow the LAN defaults of HashiCorp's memberlist library.
-- The `lesson` profile is the `demo` profile for the nodes of [the tutorial](../tutorial.md). Its suspicion timeout is
+- The `lesson` profile is the `demo` profile for the nodes of [the tutorial](../guide/tutorial.md). Its suspicion timeout is
   6 to 7 seconds, and it keeps dead nodes on the ring and hints on disk for a year.
 
 The following table lists the main parameters, and `cluster/config.py` documents every parameter. On a real node,

@@ -58,7 +58,7 @@ Don't parse messages, because their wording can change. To fix a reported proble
 ## Exit statuses
 """
 EXIT_NOTES = """
-`talk --check` [uses 2 and 3 differently](../talk.md#check-the-claims): 2 for a step that failed, and 3 for an error in the deck.
+`talk --check` [uses 2 and 3 differently](../teaching/talk.md#check-the-claims): 2 for a step that failed, and 3 for an error in the deck.
 
 An injected fault makes `status` exit with 1 only if the fault causes a problem.
 
@@ -69,7 +69,7 @@ A command that runs until it is interrupted, such as `status --watch`, exits wit
 
 A *finding* is one conclusion about the health of a cluster. Each finding has a reason code, which is the
 `word` field in JSON and `Finding.code` in Python. masterless clusters and external systems use the same codes.
-<a id="subcodes"></a>A [subcode](subcodes.md) distinguishes the findings that share a code.
+A [subcode](subcodes.md) distinguishes the findings that share a code.
 
 ### Alarms
 

@@ -11,7 +11,7 @@ import pytest
 import masterless
 from tests.docs.code_tour import source_of
 from tests.docs.markdown import anchor
-from tui.cli.manual_pages import ALIASES, page_files, parse_index
+from tui.cli.manual_pages import current_address, old_addresses, page_files, page_name, parse_index
 
 ROOT = Path(__file__).parents[2]
 DOCS = ROOT / "docs"
@@ -43,8 +43,9 @@ def test_architecture_tables_name_every_package() -> None:
         assert packages - named == set()
 
 
-def test_every_alias_names_a_page() -> None:
-    assert set(ALIASES.values()) - set(page_files()) == set()
+def test_folders_show_the_structure_of_the_manual() -> None:
+    assert {path.name for path in DOCS.iterdir() if path.is_file()} == {"README.md", "install.md"}
+    assert set(GUIDE) == set((DOCS / "guide").iterdir())
 
 
 def test_no_manual_page_is_beside_the_source() -> None:
@@ -95,13 +96,38 @@ def test_pictures_are_used_and_small() -> None:
         assert picture.stat().st_size < (900_000 if is_animated else 100_000), picture.name
 
 
-def test_released_addresses_still_exist() -> None:
-    """Each line of the list has a page and its anchors. A removed heading needs an `<a id>`."""
-    missing = []
+def addresses_in(name: str, page: Path) -> set[str]:
+    """Return the address of a page and the addresses of its headings."""
+    text = re.sub(r"(?ms)^ *(`{3,}).*?^ *\1", "", page.read_text("utf-8"))
+    return {name, *(f"{name}#{anchor(heading)}" for heading in re.findall(r"(?m)^#+ (.+)", text))}
+
+
+def current_addresses() -> set[str]:
+    return {address for name, page in page_files().items() for address in addresses_in(name, page)}
+
+
+def test_old_addresses_lead_to_current_ones_and_hide_none() -> None:
+    current = current_addresses()
+    assert [old for old in old_addresses() if current_address(old) not in current] == []
+    assert current & set(old_addresses()) == set()
+
+
+def test_released_addresses_still_work() -> None:
+    """Each line of the list has a page and its anchors. A page or a heading that has moved needs a
+    row in cluster/compat/old_pages.tsv. Only GitHub shows the pages outside docs/, and it doesn't
+    read that table, so a heading that is removed from them needs an `<a id>`.
+    """
+    current, missing = current_addresses(), []
     for line in Path(__file__).with_name("released_anchors.txt").read_text("utf-8").splitlines():
-        page, *released = line.split()
-        text = (ROOT / page).read_text("utf-8")
-        present = {anchor(heading) for heading in re.findall(r"(?m)^#+ (.+)", text)}
-        present.update(re.findall(r'<a id="([^"]+)"', text))
-        missing += [f"{page}#{name}" for name in released if name not in present]
+        path, *anchors = line.split()
+        name = page_name(path.removeprefix("docs/")) if path.startswith("docs/") else path
+        if name == path:
+            hidden = re.findall(r'<a id="([^"]+)"', (ROOT / path).read_text("utf-8"))
+            current |= addresses_in(name, ROOT / path) | {f"{name}#{each}" for each in hidden}
+        released = (name, *(f"{name}#{each}" for each in anchors))
+        missing += [address for address in released if current_address(address) not in current]
     assert missing == []
+
+
+def test_manual_has_no_hidden_anchors() -> None:
+    assert [name for name, page in page_files().items() if "<a id" in page.read_text("utf-8")] == []

@@ -26,7 +26,7 @@ from tests.policy.changed import (
         ("tui/cli/mix/check.py", "tests/cli/mix"),
         ("tui/engines/redis/deleted/module.py", "tests/tui/engines/redis tests/tui/truth"),
         ("tui/engines/redis/client.py tui/engines/poller.py", "tests/tui/engines tests/tui/truth"),
-        ("talk/slides/deck.md docs/talk.md", "tests/docs tests/talk"),
+        ("talk/slides/deck.md docs/teaching/talk.md", "tests/docs tests/talk"),
         ("tests/rooms/conftest.py", "tests/rooms"),
         ("requirements.lock", "tests"),
         ("", ""),

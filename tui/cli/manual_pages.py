@@ -1,6 +1,7 @@
 """Finds the pages of the manual by name, in a checkout and in an installed copy.
 
 The name of a page is its path under docs/ without the extension, such as `concepts/rooms`.
+An address is the name of a page, optionally followed by `#` and the anchor of a heading.
 """
 
 from __future__ import annotations
@@ -11,36 +12,14 @@ from collections import Counter
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from cluster.compat.tables import read_lines
+
 ROOT: Final = Path(__file__).resolve().parents[2]
 PACKAGES: Final = ("cluster", "tui", "talk")
 INSTALLED_DOCS: Final = Path(__file__).with_name("manual")
 """The folder into which the build copies docs/."""
 INDEX: Final = "index"
 """The name of docs/README.md."""
-ALIASES: Final = {
-    "access": "operations/security",
-    "applications": "applications/python",
-    "applications/client": "applications/python",
-    "applications/pipelines": "pipelines",
-    "architectures": "concepts/architectures",
-    "compiled": "install",
-    "hosts": "operations/deploy",
-    "limits": "reference/limits",
-    "maelstrom": "contributing/testing",
-    "majority": "concepts/majority",
-    "measured": "reference/benchmarks",
-    "metrics": "operations/monitoring",
-    "operating": "operations/maintenance",
-    "presenting": "talk",
-    "python-api": "reference/python-api",
-    "rooms": "applications/rooms",
-    "systems": "inspect/redis",
-    "testing": "contributing/testing",
-    "topics": "applications/topics",
-    "values": "applications/keys",
-    "writing": "writing-decks",
-}
-"""Short names of pages. Like a full name, an alias takes precedence over a command or a term."""
 
 
 class IndexEntry(NamedTuple):
@@ -84,10 +63,45 @@ def page_files() -> dict[str, Path]:
     return {page_name(path.relative_to(docs).as_posix()): path for path in paths}
 
 
+def old_addresses() -> dict[str, str]:
+    """Return a mapping from each address of an earlier release to the address that replaced it."""
+    addresses: dict[str, str] = {}
+    for line in read_lines("old_pages.tsv"):
+        page, target, *anchors = line.split()
+        if anchors:
+            addresses |= {f"{page}#{anchor}": target for anchor in anchors}
+        else:
+            addresses[page] = target
+    return addresses
+
+
+def current_address(address: str) -> str:
+    """Return the address that has the contents of `address` today. The site's `redirect.js` follows
+    the same rules.
+    """
+    moved = old_addresses()
+    while True:
+        page, mark, anchor = address.partition("#")
+        if address in moved:
+            address = moved[address]
+        elif page not in moved:
+            return address
+        elif "#" in moved[page]:
+            address = moved[page]
+        else:
+            address = moved[page] + mark + anchor
+
+
+def current_page(address: str) -> str:
+    """Return the name of the page that has the contents of `address` today."""
+    return current_address(address).partition("#")[0]
+
+
 def page_files_with_aliases() -> dict[str, Path]:
-    """Return a mapping from manual page names, including aliases, to their files."""
+    """Return a mapping from manual page names, including earlier names, to their files."""
     files = page_files()
-    return {alias: files[name] for alias, name in ALIASES.items() if name in files} | files
+    aliases = {name: current_page(name) for name in old_addresses() if "#" not in name}
+    return {alias: files[name] for alias, name in aliases.items() if name in files} | files
 
 
 def full_names_by_short_name() -> dict[str, str]:

@@ -40,7 +40,7 @@ TERMS: Final = (
     Term("backpressure", ("pipeline",),
          "Flow control in which a slow consumer limits how fast its producer sends, so that queues stay bounded.",
          "Each stage of a pipeline tells the previous stage how many items it can accept.",
-         ("topic",), None, "pipelines"),
+         ("topic",), None, "applications/pipelines"),
     Term("CAP theorem", ("CAP",),
          "During a network split, a system can stay available or stay linearizable, but not both.",
          "The masterless architecture stays available. The majority architecture stays linearizable.",
@@ -85,7 +85,7 @@ TERMS: Final = (
     Term("fact", (),
          "One event that a node reports, with its time and its cause.",
          "The dashboard and recordings are built from facts.",
-         ("incident",), "events", "recordings"),
+         ("incident",), "events", "dashboard/recordings"),
     Term("failover", ("promotion",),
          "The promotion of a replica to master after the master has failed.",
          "The failover architecture promotes a replica after a timeout, without a majority. A network split "

@@ -68,6 +68,21 @@ def test_help_resolves_pages_commands_and_terms(
     assert expected in run(capsys, "help", topic)
 
 
+@pytest.mark.parametrize(
+    ("earlier", "current"),
+    [
+        ("tabs", "dashboard/tabs"),
+        ("docs/mix-messages.md", "elixir/mix"),
+        ("docs/mix.md#inject-faults", "elixir/mix"),
+        ("docs/mix.md#check-recovery-in-ci", "elixir/mix-workload"),
+    ],
+)
+def test_help_shows_the_page_that_replaced_an_earlier_address(
+    earlier: str, current: str, capsys: pytest.CaptureFixture[str]
+) -> None:
+    assert run(capsys, "help", earlier) == run(capsys, "help", current)
+
+
 @pytest.mark.wording
 def test_a_page_takes_precedence_over_the_plural_of_a_term(
     capsys: pytest.CaptureFixture[str],

@@ -16,7 +16,7 @@ from talk.stage.backend import TalkBackendError
 from talk.stage.simulated import SimulatedBackend
 from tests.talk.deck.writing import fenced, mistake, read
 
-MANUAL = Path(__file__).parents[3] / "docs" / "step-mode.md"
+MANUAL = Path(__file__).parents[3] / "docs" / "guide" / "step-mode.md"
 
 
 def test_exercise_of_the_manual_passes() -> None:

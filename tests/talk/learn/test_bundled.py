@@ -176,7 +176,10 @@ async def test_lesson_passes_on_real_nodes(lesson: Lesson) -> None:
 
 async def test_example_in_the_manual_passes() -> None:
     example = (
-        page_files()["writing-lessons"].read_text().split("````")[1].removeprefix("markdown\n")
+        page_files()["teaching/writing-lessons"]
+        .read_text()
+        .split("````")[1]
+        .removeprefix("markdown\n")
     )
     state = await run_lesson(read_lesson(example, "example.md"), SimulatedLessonBackend(1))
     assert has_passed(state)

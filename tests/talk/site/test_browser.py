@@ -443,6 +443,18 @@ async def test_all_challenges_are_solved_by_touch(host: Host) -> None:
     assert_clean(page, host)
 
 
+async def test_earlier_addresses_of_the_manual_lead_to_the_current_ones(host: Host) -> None:
+    for earlier, current in (
+        ("tabs.html#ring-2", "dashboard/tabs.html#ring-2"),
+        ("mix.html#check-recovery-in-ci", "elixir/mix-workload.html"),
+        ("mix-messages.html#limits", "elixir/mix.html#follow-your-applications-messages"),
+        ("concepts/rooms.html#network-partitions", "concepts/rooms.html#network-splits"),
+    ):
+        page = await host.browser.open(f"{host.url}manual/{earlier}")
+        await page.until(f"location.href === '{host.url}manual/{current}'", PATIENCE_S)
+        await page.close()
+
+
 async def test_the_manual_is_accessible(host: Host) -> None:
     for name, size in (("concepts/replication", PHONE), ("index", (1280, 800))):
         page = await host.browser.open(f"{host.url}manual/{name}.html", size=size)

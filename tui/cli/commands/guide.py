@@ -17,6 +17,7 @@ from tui.cli.errors import EXIT_OK, EXIT_USAGE, CommandError
 from tui.cli.manual_pages import (
     INDEX,
     ROOT,
+    current_page,
     full_names_by_short_name,
     page_files,
     page_files_with_aliases,
@@ -108,7 +109,7 @@ def add_help_commands(commands: Commands) -> None:
 def show_help(args: argparse.Namespace) -> ExitStatus:
     """Show the help for a topic.
 
-    If the name matches several topics, use the first match in this order: the full name or alias of
+    If the name matches several topics, use the first match in this order: the current or earlier name of
     a manual page, a command, the exact name of a glossary term, the last part of a manual page's
     name, and any other spelling of a glossary term. If no topic matches, search the manual.
     If the name is also a code, its entries follow the topic, or precede the search results.
@@ -121,7 +122,7 @@ def show_help(args: argparse.Namespace) -> ExitStatus:
         return EXIT_OK
     topic = " ".join((args.word, *getattr(args, "rest", ())))
     name = topic.lower()
-    path = page_files_with_aliases().get(name.removeprefix("docs/").removesuffix(".md"))
+    path = page_files().get(current_page(re.sub(r"^docs/|\.md(?=#|$)", "", name)))
     stems = full_names_by_short_name()
     code_entries = look_up_code(name)
     if path is not None:
