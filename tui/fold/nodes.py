@@ -367,8 +367,8 @@ class LastSeenTracker:
     """Collects the times at which nodes last reported and last heard from their peers.
 
     Most facts are messages, and rebuilding a row for each would take a third of the fold's time.
-    The times are therefore collected here, and `flush` writes them before any row is read. An
-    instance exists only during one call of `fold`.
+    The times are therefore collected here, and are written before a row is read. An instance exists
+    only during one call of `fold`.
     """
 
     def __init__(self, nodes: dict[NodeId, NodeView]) -> None:
@@ -395,20 +395,31 @@ class LastSeenTracker:
         heard = self._heard.get(receiver)
         if heard is None:
             heard = self._heard[receiver] = {}
-            self._reported_at.setdefault(receiver, 0)
         if time_us > heard.get(sender, 0):
             heard[sender] = time_us
 
     def flush(self) -> None:
-        """Write the collected times into the node views."""
+        """Write all collected times into the node views."""
+        self.flush_report_times()
+        for name in list(self._heard):
+            self.flush_contacts(name)
+
+    def flush_report_times(self) -> None:
+        """Write the times of the nodes' last reports, which decide which nodes are live."""
         for name, at in self._reported_at.items():
             node = self._nodes[name]
-            heard = node.heard
-            if name in self._heard:
-                newer = {s: t for s, t in self._heard[name].items() if t > heard.get(s, 0)}
-                heard = {**heard, **newer} if newer else heard
-            if at > node.reported_at or heard is not node.heard:
-                reported = max(at, node.reported_at)
-                self._nodes[name] = replace(node, reported_at=reported, heard=heard)
+            if at > node.reported_at:
+                self._nodes[name] = replace(node, reported_at=at)
         self._reported_at.clear()
-        self._heard.clear()
+
+    def flush_contacts(self, name: NodeId) -> None:
+        """Write the times at which one node heard from its peers. In the fold, only the facts of
+        that node depend on them.
+        """
+        collected = self._heard.pop(name, None)
+        if collected is None:
+            return
+        node = self._nodes[name]
+        newer = {peer: at for peer, at in collected.items() if at > node.heard.get(peer, 0)}
+        if newer:
+            self._nodes[name] = replace(node, heard=node.heard | newer)

@@ -225,7 +225,10 @@ class Incident(Struct, frozen=True):
         """
         if len(self.stages) == len(STAGES) and name in _STAGE_INDEX:
             return self.stages[_STAGE_INDEX[name]]
-        return next((s for s in self.stages if s.name == name), IncidentStage(name, skipped=True))
+        for stage in self.stages:
+            if stage.name == name:
+                return stage
+        return IncidentStage(name, skipped=True)
 
     @property
     def rows(self) -> tuple[StageName, ...]:
