@@ -69,8 +69,8 @@ class LinkNavigator:
         self._frame = Frame(0, 0)
         self._scene: Scene | None = None
         """The scene of the last frame."""
-        self._jumps: list[ScreenLink] = []
-        """The links of the last frame, including those that a sheet covers."""
+        self._uncovered_regions: list[ClickRegion] = []
+        """The click targets of the last frame, including those that a sheet covers."""
         self._explaining = False
         """Whether terms are being explained. Tab then cycles through the terms."""
         self._words: list[GlossaryWord] = []
@@ -97,10 +97,9 @@ class LinkNavigator:
         scene is used.
         """
         self._frame, self._scene = frame, scene or self._scene
-        jumps = frame.link_regions()
-        self._jumps = [hit.target for hit in jumps if isinstance(hit.target, ScreenLink)]
+        self._uncovered_regions = frame.hits.copy()
         focused = None
-        for hit in jumps if self._focus is not None else ():
+        for hit in frame.link_regions() if self._focus is not None else ():
             focused = hit if hit.target == self._focus else focused
             frame.decorate_region(hit, "focus" if hit is focused else "link")
         if (self._explaining or focused is not None) and not self._state.selection.help:
@@ -282,7 +281,8 @@ class LinkNavigator:
         self._state.selection = replace(selection, scroll=scroll)
 
     def _move_focus(self, step: int) -> None:
-        jumps = self._jumps
+        links = self._frame.links_among(self._uncovered_regions)
+        jumps = [hit.target for hit in links if isinstance(hit.target, ScreenLink)]
         if not jumps:
             self._focus = None
             self._state.show_notice("This screen has no links.")

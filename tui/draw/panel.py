@@ -59,7 +59,7 @@ class Box(NamedTuple):
         """Split the box into its top `rows` rows and the rest."""
         rows = max(0, min(rows, self.height))
         rest = Box(self.x, self.y + rows, self.width, self.height - rows)
-        return self._replace(height=rows), rest
+        return Box(self.x, self.y, self.width, rows), rest
 
     def split_bottom(self, rows: int) -> tuple[Box, Box]:
         """Split the box into an upper part and its bottom `rows` rows."""
@@ -69,7 +69,7 @@ class Box(NamedTuple):
         """Split the box into its leftmost `columns` columns and the rest."""
         columns = max(0, min(columns, self.width))
         rest = Box(self.x + columns, self.y, self.width - columns, self.height)
-        return self._replace(width=columns), rest
+        return Box(self.x, self.y, columns, self.height), rest
 
 
 TextVariants = Sequence[str]

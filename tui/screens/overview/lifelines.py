@@ -93,13 +93,14 @@ def paint_steps(
     spacing = max(1, min(2 + (box.height >= _TALL_FROM), (box.height + 1) // len(steps)))
     top = box.y + min(1, box.height - (len(steps) - 1) * spacing - 1)
     positions = {name: column.centre for column in layout.columns for name in column.nodes}
+    has_client = any(CLIENT in link[:2] for step in steps for link in step.links)
     for index, step in enumerate(steps):
-        row = box._replace(y=top + index * spacing, height=1)
+        row = whole_row = Box(box.x, top + index * spacing, box.width, 1)
         for link in step.links:
             if CLIENT in link[:2]:
                 positions[CLIENT] = _client_x(layout, link)
         step = _with_own_tick(scene, step)
-        if not any(CLIENT in link[:2] for each in steps for link in each.links):
+        if not has_client:
             row = _paint_margin(frame, layout, row, step)
         if step.marks:
             _paint_marks(frame, layout, row, step.marks)
@@ -107,11 +108,10 @@ def paint_steps(
             _paint_note(frame, layout, row, step)
         else:
             _paint_step(frame, scene, row, step, positions, layout.walls)
-        row = box._replace(y=row.y, height=1)
         if index == highlighted:
-            if not (step.margin and layout.gutter.x == row.x):
-                frame.text(row.x, row.y, SETS[scene.glyphs].here, "selection", bold=True)
-            highlight_box(frame, row)
+            if not (step.margin and layout.gutter.x == box.x):
+                frame.text(box.x, row.y, SETS[scene.glyphs].here, "selection", bold=True)
+            highlight_box(frame, whole_row)
 
 
 def _with_own_tick(scene: Scene, step: Step) -> Step:

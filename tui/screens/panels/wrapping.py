@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import textwrap
 from collections.abc import Callable, Iterable, Sequence
+from functools import lru_cache
 from typing import Final, TypeVar
 
 from tui.draw.panel import fit
@@ -28,8 +29,18 @@ def wrap(
     break_on_hyphens: bool = True,
 ) -> list[str]:
     """Wrap the text like `textwrap.wrap`, but keep each number on the same line as its unit."""
+    return list(_wrap(text, width, max_lines, placeholder, break_on_hyphens))
+
+
+@lru_cache(maxsize=128)
+def _wrap(
+    text: str, width: int, max_lines: int | None, placeholder: str, break_on_hyphens: bool
+) -> tuple[str, ...]:
+    """Wrap the text. The result is cached, because a layout measures a text before it is painted,
+    and most texts stay for many frames.
+    """
     if not is_narrow(text) and text_width(text) != len(text):
-        return _wrap_wide_characters(text, width, max_lines, placeholder)
+        return tuple(_wrap_wide_characters(text, width, max_lines, placeholder))
     lines = textwrap.wrap(
         _UNIT_SPACE.sub(_NO_BREAK_SPACE, text),
         width,
@@ -37,7 +48,7 @@ def wrap(
         placeholder=placeholder,
         break_on_hyphens=break_on_hyphens,
     )
-    return [line.replace(_NO_BREAK_SPACE, " ") for line in lines]
+    return tuple(line.replace(_NO_BREAK_SPACE, " ") for line in lines)
 
 
 def _wrap_wide_characters(
