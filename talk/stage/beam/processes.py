@@ -21,7 +21,6 @@ from cluster.values.fault_actions import (
 )
 from talk.stage.beam.conflict import message_lines
 from talk.stage.beam.players import Players
-from tui.sources.beam import MessageTap
 
 PROJECT: Final = Path(__file__).resolve().parents[2] / "elixir"
 ENDED: Final = "ended"
@@ -64,6 +63,10 @@ class BeamNodes:
         )
         if final_design:
             options = BeamOptions(PROJECT, nodes=5, connect=False, environment=quiz_app_env_vars(5))
+        # The site's download includes every module that a lesson imports, and this one needs the
+        # whole Erlang adapter.
+        from tui.sources.beam import MessageTap
+
         self._lab = BeamLab(options, LabFactEmitter(lambda _fact: None))
         self._tap = None if final_design else MessageTap(self._lab, self._on_traffic)
         self._process: Process | None = None
