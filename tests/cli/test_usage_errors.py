@@ -102,6 +102,12 @@ def test_conflicting_options_point_to_the_help_of_their_command(
     [
         ("get greeting", "kv get?"),
         ("tutorial", "learn?"),
+        ("slides", "talk?"),
+        ("Slides", "talk?"),
+        ("slide", "talk?"),
+        ("stats", "status?"),
+        ("docs", "help?"),
+        ("connect", "inspect?"),
         ("heal", "fault heal?"),
         ("target", ""),
         ("train", "ring?"),

@@ -36,9 +36,22 @@ DESTRUCTIVE_WORDS: Final = frozenset(
 ) | frozenset(("fault", "cut", "split", "partition", "lose", "loss", "slow", "delay"))
 """Commands and options that can harm a cluster. They are never suggested for another word."""
 COMMAND_FOR_WORD: Final = {
+    "attach": "inspect",
+    "connect": "inspect",
+    "dashboard": "demo",
+    "deck": "talk",
+    "docs": "help",
     "get": "kv get",
     "heal": "fault heal",
+    "health": "status",
+    "lesson": "learn",
+    "lessons": "learn",
+    "manual": "help",
+    "present": "talk",
+    "presentation": "talk",
     "put": "kv put",
+    "slide": "talk",
+    "slides": "talk",
     "tutorial": "learn",
     "version": "--version",
 }
@@ -137,8 +150,8 @@ class Parser(OptionParser):
         choices = [str(choice) for choice in action.choices or ()]
         if choices and value not in choices:
             suggestion = _suggest_harmless(str(value), choices)
-            if action.metavar == "COMMAND" and value in COMMAND_FOR_WORD:
-                suggestion = f"did you mean {COMMAND_FOR_WORD[value]}?"
+            if action.metavar == "COMMAND" and str(value).lower() in COMMAND_FOR_WORD:
+                suggestion = f"did you mean {COMMAND_FOR_WORD[str(value).lower()]}?"
             if suggestion:
                 raise argparse.ArgumentError(action, f"invalid choice {value!r}; {suggestion}")
         super()._check_value(action, value)
