@@ -109,7 +109,7 @@ class LinkFaultInjector:
         others = self._nodes_outside(side)
         if not side or not others:
             raise LabError("A split needs nodes on both sides.")
-        description = f"the links between {', '.join(side)} and {', '.join(others)}"
+        description = f"the links between ({', '.join(side)}) and ({', '.join(others)})"
         return await self._cut_between(description, side, others)
 
     async def heal(self) -> Notice:

@@ -107,6 +107,17 @@ async def test_cut_needs_at_least_one_end_that_allows_faults() -> None:
             await LinkFaultInjector(lambda: kept.view).heal()
 
 
+@pytest.mark.wording
+async def test_split_and_its_undo_name_both_sides() -> None:
+    async with ward() as kept:
+        hand = LinkFaultInjector(lambda: kept.view)
+        assert (
+            await hand.partition((N1, N2))
+            == "cut the links between (n1, n2) and (n3); press u to undo"
+        )
+        assert await hand.undo() == "Undone: cut the links between (n1, n2) and (n3)"
+
+
 async def test_cut_is_rolled_back_if_one_end_rejects_it() -> None:
     async with ward() as kept:
         kept.refusing = "n2"
