@@ -173,7 +173,7 @@ def convert_for_glyph_set(text: str, glyphs: GlyphSet) -> str:
 
 SETS: Final[dict[GlyphSet, Glyphs]] = {
     "braille": _BLOCK,
-    "block": replace(_BLOCK, crown="M", shadow="m"),  # The console font has no chess pieces.
+    "block": replace(_BLOCK, crown="M", shadow="m"),  # Simple fonts have no chess pieces.
     "ascii": _ASCII,
 }
 
