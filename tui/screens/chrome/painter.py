@@ -25,7 +25,7 @@ from tui.screens.chrome.source_labels import (
     labels_width,
     paint_labels,
 )
-from tui.screens.chrome.tabs import BAR, choose_tabs, paint_tabs, rooms_tab_title, tabs_width
+from tui.screens.chrome.tabs import BAR, Tab, choose_tabs, paint_tabs, rooms_tab_title, tabs_width
 from tui.screens.chrome.timeline import paint_recent_timeline, paint_timeline_row
 from tui.screens.chrome.verdict_bar import paint_health_summary
 from tui.view.format import StatusLine
@@ -64,11 +64,14 @@ def paint_tab_row(frame: Frame, scene: Scene, screen: ScreenName) -> None:
     labels, shown = data_source_labels(scene, width), playback_indicator(scene)
     if not scene.frozen:
         shown = shown._replace(time="")
-    if tabs_width(choose_tabs(screen, width, 0, rooms)) + shown.width >= width:
+    if _width_with_gap(choose_tabs(screen, width, 0, rooms)) + shown.width >= width:
         shown = playback_indicator(scene, is_brief=True)
     room = width - shown.width - 1
     essential = [label for label in labels if label.is_filter or label.is_sample]
-    tabs = choose_tabs(screen, width, room - labels_width(essential), rooms)
+    tabs_room = room - labels_width(essential)
+    tabs = choose_tabs(screen, width, tabs_room, rooms)
+    if _width_with_gap(tabs) > tabs_room:
+        tabs = choose_tabs(screen, width, tabs_room - 1, rooms)
     rows = [tabs]
     for _ in range(2):  # The last slot can shrink twice, if that makes room for another label.
         rows.append(choose_tabs(screen, width, tabs_width(rows[-1]) - 1, rooms))
@@ -76,10 +79,15 @@ def paint_tab_row(frame: Frame, scene: Scene, screen: ScreenName) -> None:
         (row for row in rows if len(row) == len(tabs)),
         key=lambda row: _label_fit_sort_key(labels, room - tabs_width(row)),
     )
-    labels = fit_labels(labels, room - tabs_width(tabs) - tabs[-1].is_open)
+    labels = fit_labels(labels, room - _width_with_gap(tabs))
     paint_tabs(frame, tabs)
     x = paint_indicator_and_get_left_x(frame, 0, shown, BAR)
     paint_labels(frame, x - labels_width(labels), 0, labels, BAR)
+
+
+def _width_with_gap(tabs: tuple[Tab, ...]) -> int:
+    """Return the width of the tabs, and of the empty column that must follow a highlighted tab."""
+    return tabs_width(tabs) + tabs[-1].is_open
 
 
 def _label_fit_sort_key(labels: list[DataSourceLabel], width: int) -> tuple[int, bool]:
