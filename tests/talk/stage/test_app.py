@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from cluster.config import SECOND
 from cluster.experiments.pairs.model import PAIRS
-from talk.cli import BUNDLED_DECK
+from talk.cli import BUNDLED_DECK, TITLE_KEY_HINT
 from talk.deck.parser import open_deck
 from talk.stage.app import StageApp, StageOptions
 from talk.stage.measures import MEASURES
@@ -49,6 +49,17 @@ async def test_slow_cluster_start_shows_a_notice() -> None:
     assert app.slide_scene().slow_start
     app.performance.director.preparing = False
     assert not app.slide_scene().slow_start
+
+
+async def test_key_hint_shows_until_the_talk_advances() -> None:
+    talk = RunningTalk(read(GOOD), SimulatedBackend(1))
+    app = StageApp(talk, StageOptions(key_hint=TITLE_KEY_HINT), {})
+    async with app.run_test(size=(80, 24)) as pilot:
+        await pilot.pause()
+        assert app.slide_scene().notice == TITLE_KEY_HINT
+        await pilot.press("space")
+        assert app.slide_scene().notice != TITLE_KEY_HINT
+    await talk.stop()
 
 
 async def test_traced_write_plays_while_the_recording_is_paused() -> None:
