@@ -12,7 +12,7 @@ from tui.cli.settings import CHOICES
 
 SETTINGS = {
     "theme": "Selects the colour theme. The default is `light` in a light terminal, and `dark` otherwise.",
-    "glyphs": "Selects the characters that diagrams are drawn with. The default is `unicode` in a UTF-8 locale, and `ascii` otherwise.",
+    "glyphs": "Selects the characters that diagrams are drawn with. The default is `unicode` in a UTF-8 locale. It is `ascii` in other locales, and on the Linux console, whose fonts lack the symbols.",
     "motion": "Controls animations. The default is `full`.",
 }
 CLUSTER_SETTINGS = {
@@ -33,7 +33,7 @@ VARIABLES = {
     **{f"MASTERLESS_{key.upper()}": f"Overrides `{key}` in the configuration file." for key in CHOICES},
     "XDG_CONFIG_HOME": "The directory that contains `masterless/config.toml`.",
     "XDG_STATE_HOME": "The directory that contains the [state directory](../guide/tutorial.md#saved-progress) `masterless`.",
-    "NO_COLOR": "If this variable is set, the output has no colours.",
+    "NO_COLOR": "If this variable is not empty, the output has no colours.",
     "TERM": "The terminal type. If it is `dumb`, commands print lines of text instead of opening the dashboard.",
     "COLORTERM": "If this variable is `truecolor` or `24bit`, the dashboard uses 24-bit colours.",
     "COLORFGBG": "The terminal's colours. The dashboard uses them to choose a theme if the terminal doesn't report its background colour.",
