@@ -37,6 +37,7 @@ def test_picture_of_mix_runs_the_project_and_workload_that_are_printed_above_it(
         ("members", "n4 is dead.*gossip from"),
         ("slide", r"\d+ lost, of \d+ answers"),
         ("start", "2nd copy.*saved.*quorum: 2 of 3"),
+        ("node", r"removal from ring after 20\.0 s dead"),  # The timing of `demo`
         ("split", "NETWORK SPLIT"),
         ("siblings", "bread.*honey|honey.*bread"),
         ("split-brain", "(?i)two masters"),
