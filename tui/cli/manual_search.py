@@ -8,6 +8,7 @@ from fnmatch import fnmatchcase
 from typing import Final, NamedTuple
 
 from tui.cli.manual_pages import page_files
+from tui.cli.manual_ranking import Section, is_question, phrase_pattern, rank_sections, topic_words
 
 _EXCERPT_CHARACTERS: Final = 70
 """The length of an excerpt on each side of the match."""
@@ -17,23 +18,33 @@ _CODE_PAGES: Final = ("reference/status", "reference/subcodes", "reference/http-
 """The generated pages that have tables of codes."""
 _SOURCE_PAGE: Final = "reference/rule-tests"
 """The page that only quotes tests. Its results come last, because its headings are long names."""
-_PageHeadingText = tuple[str, str, str]
+_GLOSSARY_PAGE: Final = "reference/glossary"
 
 
 class SearchResult(NamedTuple):
     page: str
     heading: str
     excerpt: str
-    score: int
+    score: float
 
 
 def search_manual(query: str) -> list[SearchResult]:
-    """Return the sections that contain `query`, the best first. If no section contains the phrase,
-    return the sections that contain all of its words. A word also matches the start of a longer word.
+    """Return the sections that contain `query` as a phrase, the best first. The phrase also matches
+    the start of a longer word. For a question, or if no section has the phrase, rank the sections
+    by the words of the query. If those words are a glossary term, its definition comes first.
     """
+    query = " ".join(query.split())
+    if not query:
+        return []
     sections = list(_read_sections())
-    words = query.split()
-    return _search(sections, [" ".join(words)]) or _search(sections, words) if words else []
+    if not is_question(query) and (results := _search_phrase(sections, query)):
+        return results
+    words = topic_words(query)
+    results = []
+    for section, score, pattern in rank_sections(sections, words):
+        excerpt = _excerpt_around_match(section.text, pattern)
+        results.append(SearchResult(section.page, section.heading, excerpt, score))
+    return _define(" ".join(words)) + _best_first(results)
 
 
 def look_up_code(code: str) -> list[SearchResult]:
@@ -89,33 +100,33 @@ def _read_code_rows() -> Iterator[tuple[str, str, dict[str, str]]]:
                 yield page, heading, dict(zip(columns, cells, strict=True))
 
 
-def _search(sections: list[_PageHeadingText], phrases: list[str]) -> list[SearchResult]:
-    patterns = [_phrase_pattern(each) for each in phrases]
+def _search_phrase(sections: list[Section], phrase: str) -> list[SearchResult]:
+    pattern = phrase_pattern(phrase)
     results = []
-    for page, heading, text in sections:
-        scores = [
-            _HEADING_WEIGHT * len(p.findall(heading)) + len(p.findall(text)) for p in patterns
-        ]
-        if all(scores):
-            names_page = all(p.search(page.replace("-", " ")) for p in patterns)
-            score = sum(scores) + _HEADING_WEIGHT * names_page
-            results.append(
-                SearchResult(page, heading, _excerpt_around_match(text, patterns[0]), score)
-            )
+    for page, _title, heading, text in sections:
+        score = _HEADING_WEIGHT * len(pattern.findall(heading)) + len(pattern.findall(text))
+        if score:
+            score += _HEADING_WEIGHT * bool(pattern.search(page.replace("-", " ")))
+            results.append(SearchResult(page, heading, _excerpt_around_match(text, pattern), score))
+    return _best_first(results)
+
+
+def _best_first(results: list[SearchResult]) -> list[SearchResult]:
     return sorted(results, key=lambda result: (result.page == _SOURCE_PAGE, -result.score))
 
 
-def _phrase_pattern(phrase: str) -> re.Pattern[str]:
-    """Return a pattern for `phrase` that ignores case, spacing and the hyphens between words. R+W
-    matches "R + W", and "exactly once" matches "exactly-once".
-    """
-    unhyphenated = re.sub(r"(?<=\w)-(?=\w)", " ", phrase)
-    tokens = map(re.escape, re.findall(r"\w+|\S", unhyphenated))
-    return re.compile(r"(?<![^\W_])" + "[ -]?".join(tokens), re.IGNORECASE)
+def _define(subject: str) -> list[SearchResult]:
+    """Return the definition of a glossary term with the page that explains it, if there is one."""
+    from tui.terms import look_up
+
+    term = look_up(subject)
+    if term is None:
+        return []
+    return [SearchResult(term.page or _GLOSSARY_PAGE, term.name, term.definition, score=0)]
 
 
-def _read_sections() -> Iterator[_PageHeadingText]:
-    """Yield the page name, the heading and the plain text of each section."""
+def _read_sections() -> Iterator[Section]:
+    """Yield each section of the manual as plain text."""
     for page, path in page_files().items():
         sections: list[list[str]] = [[page]]
         in_code = False
@@ -128,9 +139,10 @@ def _read_sections() -> Iterator[_PageHeadingText]:
                 sections[-1].append(_table_row_text(line))
             else:
                 sections[-1].append(line)
+        title = _plain_text(sections[1][0]) if len(sections) > 1 else ""
         for heading, *lines in sections:
             if lines:
-                yield page, _plain_text(heading), _plain_text(" ".join(lines))
+                yield Section(page, title, _plain_text(heading), _plain_text(" ".join(lines)))
 
 
 def _table_row_text(line: str) -> str:
@@ -144,7 +156,7 @@ def _table_row_text(line: str) -> str:
 
 def _plain_text(markdown: str) -> str:
     text = re.sub(r"!?\[([^\]]*)\]\([^)]*\)", r"\1", markdown)
-    return " ".join(re.sub(r"<!--.*?-->|<a id=[^>]*></a>|\*\*|`", "", text).split())
+    return " ".join(re.sub(r"<!--.*?-->|\*\*|`", "", text).split())
 
 
 def _excerpt_around_match(text: str, pattern: re.Pattern[str]) -> str:

@@ -216,7 +216,7 @@ TERMS: Final = (
          "A named process with its own state, which runs on one node at a time.",
          "If its node dies, another node restarts the room from its stored state. During a network split, a "
          "room can run on both sides.",
-         ("fencing token", "supervisor"), "rooms", "rooms"),
+         ("fencing token", "supervisor"), "rooms", "concepts/rooms"),
     Term("sibling", ("conflict", "conflict resolution", "concurrent write"),
          "One of several values of a key that were written concurrently, so that none replaces another.",
          "A read returns all siblings. The client merges them and writes the result.",

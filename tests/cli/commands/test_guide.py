@@ -143,7 +143,7 @@ def test_help_names_the_page_that_explains_a_topic_first(
 def test_search_ranks_headings_first_and_ignores_markup(tmp_path: Path) -> None:
     (tmp_path / "a.md").write_text(
         "# A\n\nA rolling\n`restart` is [safe](hidden.md).\n\n```sh\n# comment\n```\n\n"
-        '## Rolling restarts\n\n<a id="hidden"></a>Text.\n\n## Apart\n\nRestart it while it is rolling.\n'
+        "## Rolling restarts\n\n<!-- hidden -->Text.\n\n## Apart\n\nRestart it while it is rolling.\n"
     )
 
     def headings(query: str) -> list[str]:
