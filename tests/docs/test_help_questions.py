@@ -1,0 +1,36 @@
+"""`help` leads with a page that answers a new user's question.
+
+If a test fails after you reword a page, give the answer a heading with the question's words.
+"""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+
+import masterless
+
+
+@pytest.mark.wording
+@pytest.mark.parametrize(
+    ("question", "pages"),
+    [
+        ("what is a room", ["concepts/rooms"]),
+        ("inspect the demo", ["inspect-a-cluster"]),
+        ("How do I inspect the running demo?", ["inspect-a-cluster"]),
+        ("Why does a second PUT keep both values?", ["store-data", "keys", "conflicts"]),
+        ("How do I start the talk at section 4?", ["talk"]),
+        ("How do I make the demo end in CI?", ["local-cluster"]),
+        ("What changed in this version?", ["upgrade"]),
+        ("How do I keep my data between runs?", ["local-cluster"]),
+        ("Can I list keys?", ["applications/keys"]),
+        ("How do I run seven nodes?", ["local-cluster"]),
+    ],
+)
+def test_help_leads_with_the_page_that_answers_a_question(
+    question: str, pages: list[str], capsys: pytest.CaptureFixture[str]
+) -> None:
+    assert masterless.main(["help", *question.split()]) == 0
+    first = re.findall(r"masterless\s+help\s+([\w/-]+)", capsys.readouterr().out)[0]
+    assert any(f"/{first}".endswith(f"/{page}") for page in pages), first
