@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
+from functools import cache
 from typing import Final
 
 from msgspec.structs import replace
@@ -38,10 +39,16 @@ def available_offers(scene: Scene, screen: ScreenName) -> list[Offer]:
         offers += data_offers(scene)
         offers += split_offers(scene)
     offers += _shortcut_offers(scene, screen, {offer.shortcut for offer in offers})
-    for tab, digit in TAB_DIGITS.items():
-        title = SCREEN_TITLES[tab]
-        offers.append(Offer(f"view {tab}", title, "views", PressKey(tab), digit, tab == screen))
+    offers += _tab_offers(screen)
     return offers
+
+
+@cache
+def _tab_offers(screen: ScreenName) -> tuple[Offer, ...]:
+    return tuple(
+        Offer(f"view {tab}", SCREEN_TITLES[tab], "views", PressKey(tab), digit, tab == screen)
+        for tab, digit in TAB_DIGITS.items()
+    )
 
 
 def submenu_offers(scene: Scene, submenu: Submenu) -> list[Offer]:

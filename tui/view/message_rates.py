@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Final, Literal
 
 from msgspec import Struct
 
-from tui.view.model import ClusterView
+from tui.view.memo import IdentityCache
+from tui.view.model import ClusterView, Sample
 
 MessageFamily = Literal["probe", "gossip", "data", "repair"]
 FAMILIES: Final[tuple[MessageFamily, ...]] = ("probe", "gossip", "data", "repair")
@@ -33,6 +35,8 @@ _FAMILY: Final[dict[str, MessageFamily]] = {
     "survey": "repair",
     "surveypage": "repair",
 }
+_SENT: Final = IdentityCache[tuple[int, ...]]()
+"""The counts of the recent samples, each of which is part of the rates in several frames."""
 
 
 class MessageFamilyRate(Struct, frozen=True):
@@ -62,10 +66,15 @@ def message_rates_by_family(view: ClusterView, span_us: int = 1_000_000) -> list
         interval = sum(sample.interval_us for sample in recent)
         if not interval:
             continue
-        sent = dict.fromkeys(FAMILIES, 0)
-        for sample in recent:
-            for kind, count in sample.sent.items():
-                sent[_FAMILY.get(kind, "data")] += count
-        for family, count in sent.items():
-            totals[family] += count * 1_000_000 / interval
+        sent = [_SENT.get(sample, None, partial(_count_by_family, sample)) for sample in recent]
+        for family, counts in zip(FAMILIES, zip(*sent, strict=True), strict=True):
+            totals[family] += sum(counts) * 1_000_000 / interval
     return [MessageFamilyRate(family, totals[family]) for family in FAMILIES]
+
+
+def _count_by_family(sample: Sample) -> tuple[int, ...]:
+    """Return the number of messages that a sample reports for each of the `FAMILIES`."""
+    sent = dict.fromkeys(FAMILIES, 0)
+    for kind, count in sample.sent.items():
+        sent[_FAMILY.get(kind, "data")] += count
+    return tuple(sent.values())

@@ -26,7 +26,7 @@ from tui.screens.overview.cards import card_labels, paint_cards
 from tui.screens.overview.columns import ColumnLayout, lay_out_columns
 from tui.screens.overview.diagnosis_panel import needs_operator
 from tui.screens.overview.figures import figure_rows, paint_figures
-from tui.screens.overview.lifelines import paint_lifelines, paint_steps
+from tui.screens.overview.lifelines import highlight_step, paint_lifelines, paint_steps
 from tui.screens.overview.membership_panel import membership_status
 from tui.screens.overview.pictured_story import PicturedStory, highlighted_step, pictured_story
 from tui.screens.panels.followed import followed_copies
@@ -143,17 +143,21 @@ def _messages_frame(
 ) -> Frame:
     """Return the rows from the divider to the last step. They change far less often than the rest."""
     steps = story.steps_for(height - _MESSAGES_FRAME_ROWS)
-    highlighted = highlighted_step(scene, story)
     conditions = tuple(ring_state(scene).conditions[column.nodes[0]] for column in layout.columns)
     appearance = scene.selected, scene.glyphs, scene.colour, width, height
-    key = layout, steps, story.titles, highlighted, conditions, appearance
+    body = Box(1, 1, width - 2, height - 1)
+    rows = body.split_top(1)[1]
 
     def paint() -> Frame:
-        frame, body = Frame(width, height), Box(1, 1, width - 2, height - 1)
+        frame = Frame(width, height)
         paint_section(frame, "Messages", tab="flow", status=story.titles, status_role="muted")
         paint_lifelines(frame, scene, layout, body, steps)
         paint_walls(frame, scene, layout, body.y, body.height)
-        paint_steps(frame, scene, layout, body.split_top(1)[1], steps, highlighted)
+        paint_steps(frame, scene, layout, rows, steps, None)
         return frame
 
-    return _MESSAGES.get(None, key, paint)
+    frame = _MESSAGES.get(None, (layout, steps, story.titles, conditions, appearance), paint)
+    if (highlighted := highlighted_step(scene, story)) is not None:
+        frame = frame.copy()
+        highlight_step(frame, scene, layout, rows, steps, highlighted)
+    return frame

@@ -85,17 +85,11 @@ def paint_steps(
     steps: tuple[Step, ...],
     highlighted: int | None,
 ) -> None:
-    """Draw the steps on the lifelines. If they don't fit, the first ones and the result remain."""
-    if not steps or box.height < 1:
-        return
-    if len(steps) > box.height:
-        steps = (*steps[: box.height - 1], steps[-1])
-    spacing = max(1, min(2 + (box.height >= _TALL_FROM), (box.height + 1) // len(steps)))
-    top = box.y + min(1, box.height - (len(steps) - 1) * spacing - 1)
+    """Draw the steps on the lifelines."""
     positions = {name: column.centre for column in layout.columns for name in column.nodes}
-    has_client = any(CLIENT in link[:2] for step in steps for link in step.links)
-    for index, step in enumerate(steps):
-        row = whole_row = Box(box.x, top + index * spacing, box.width, 1)
+    placed = _steps_with_rows(box, steps)
+    has_client = any(CLIENT in link[:2] for step, _ in placed for link in step.links)
+    for step, row in placed:
         for link in step.links:
             if CLIENT in link[:2]:
                 positions[CLIENT] = _client_x(layout, link)
@@ -108,10 +102,29 @@ def paint_steps(
             _paint_note(frame, layout, row, step)
         else:
             _paint_step(frame, scene, row, step, positions, layout.walls)
-        if index == highlighted:
-            if not (step.margin and layout.gutter.x == box.x):
-                frame.text(box.x, row.y, SETS[scene.glyphs].here, "selection", bold=True)
-            highlight_box(frame, whole_row)
+    if highlighted is not None:
+        highlight_step(frame, scene, layout, box, steps, highlighted)
+
+
+def highlight_step(
+    frame: Frame, scene: Scene, layout: ColumnLayout, box: Box, steps: tuple[Step, ...], index: int
+) -> None:
+    """Highlight one of the steps that `paint_steps` has drawn."""
+    for step, row in _steps_with_rows(box, steps)[index : index + 1]:
+        if not (step.margin and layout.gutter.x == row.x):
+            frame.text(row.x, row.y, SETS[scene.glyphs].here, "selection", bold=True)
+        highlight_box(frame, row)
+
+
+def _steps_with_rows(box: Box, steps: tuple[Step, ...]) -> list[tuple[Step, Box]]:
+    """Give each step a row of `box`. If the steps don't fit, the first ones and the result remain."""
+    if not steps or box.height < 1:
+        return []
+    if len(steps) > box.height:
+        steps = (*steps[: box.height - 1], steps[-1])
+    spacing = max(1, min(2 + (box.height >= _TALL_FROM), (box.height + 1) // len(steps)))
+    top = box.y + min(1, box.height - (len(steps) - 1) * spacing - 1)
+    return [(step, Box(box.x, top + i * spacing, box.width, 1)) for i, step in enumerate(steps)]
 
 
 def _with_own_tick(scene: Scene, step: Step) -> Step:
