@@ -1,6 +1,7 @@
 // Leads from a page or heading of an earlier release to the one that replaced it, by the rules of
 // `current_address` in tui/cli/manual_pages.py. The build appends a call with the table of addresses.
 "use strict";
+/* exported redirectOldAddresses */
 
 function redirectOldAddresses(targets) {
   const root = new URL(".", document.currentScript.src);
