@@ -63,6 +63,15 @@ def test_reports_beyond_the_limit_are_still_counted() -> None:
     assert sum(each.count for each in reports) == 2 * len(many)
 
 
+def test_reports_of_a_large_rebuild_leave_room_for_those_of_the_return() -> None:
+    rebuild = [
+        Report("transferred", NodeId(f"n{index}"), 1, NodeId("n1"), count=1)
+        for index in range(2, 500)
+    ]
+    copy_back = Report("transferred", NodeId("n0"), 2, NodeId("n1"), count=1, is_after_return=True)
+    assert with_reports(EPISODE, [*rebuild, copy_back]).reports[-1] == copy_back
+
+
 def test_stage_of_a_damaged_episode_is_not_observed() -> None:
     view = fold(ClusterView(), facts_of(4, "kill n3", 2))
     (incident,) = view.incidents

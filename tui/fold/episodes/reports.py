@@ -161,7 +161,11 @@ def with_reports(episode: Episode, new_reports: Iterable[Report]) -> Episode:
 
 
 def _with_report(reports: tuple[Report, ...], new: Report) -> tuple[Report, ...]:
-    same_kind = [(index, each) for index, each in enumerate(reports) if each.kind == new.kind]
+    same_kind = [
+        (index, each)
+        for index, each in enumerate(reports)
+        if each.kind == new.kind and each.is_after_return == new.is_after_return
+    ]
     for index, old in same_kind:
         if _are_similar(old, new):
             merged = _merge(old, new)
@@ -174,7 +178,7 @@ def _with_report(reports: tuple[Report, ...], new: Report) -> tuple[Report, ...]
 
 
 def _are_similar(old: Report, new: Report) -> bool:
-    if old.node != new.node or old.is_after_return != new.is_after_return:
+    if old.node != new.node:
         return False
     if new.kind in _ONE_PER_TERM and old.count != new.count:
         return False

@@ -12,7 +12,9 @@ from cluster.values.versions import Context
 from tui.view.followed_key import FollowedKey
 
 REPORTS_PER_KIND_MAX: Final = 64
-"""Maximum number of reports of one kind. Further facts are added up in a report without a node."""
+"""Maximum number of reports of one kind before the return, and again after it. Further facts are
+added up in a report without a node.
+"""
 
 EpisodeKind = Literal["failure", "split", "network", "join", "drain"]
 ReportKind = Literal[
