@@ -119,9 +119,9 @@ def _value(example: WriteExample) -> str:
 
 
 def _hint_counts(stage: Stage, held: dict[NodeId, int], figure: Figure) -> StagePicture:
-    reports = [
-        Report("hints stored", name, stage.record.began, count=n) for name, n in held.items()
-    ]
+    counted_at = max((each.last_at for each in stage.reports("hints stored")), default=0)
+    at = max(counted_at, stage.record.began)
+    reports = [Report("hints stored", name, at, count=n) for name, n in held.items()]
     if not reports:
         return unobserved("a hint")
 

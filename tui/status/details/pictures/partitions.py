@@ -93,7 +93,12 @@ def _transfers_and_result(stage: Stage) -> tuple[list[Step], list[Step]]:
     elif stage.is_running:
         result = note(f"{count} copied so far", at=at)
     else:
-        result = note(f"✓ {count} copied in all", f"✓ {count}", role="good", at=at)
+        variants = [f"✓ {count} copied in all", f"✓ {count}"]
+        if stage.incident is not None and stage.subject and 0 < stage.record.count < total(filled):
+            # The stage counts only the lost replicas, but a ring change moves others too.
+            lost = f"{stage.record.count:,} that {stage.subject} had"
+            variants.insert(0, f"✓ {count} copied, including the {lost}")
+        result = note(*variants, role="good", at=at)
     return [*key_rows, *rows, result], [*key_rows[:1], result]
 
 
