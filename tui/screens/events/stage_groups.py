@@ -1,13 +1,15 @@
 """Groups the rows of the event log under the recovery stages of their incidents.
 
 Stages overlap, so a row's kind decides its stage, and its time decides only if the kind doesn't. The
-groups are in the order of their first rows. An injected fault ends all groups, so that no row is
-listed before its cause.
+groups of an incident are in the order of their first rows. An injected fault ends the groups of its
+incident, so that no row is listed before its cause. Overlapping incidents are listed one after the
+other, and the one with the latest injected fault or repair comes last.
 """
 
 from __future__ import annotations
 
 from collections.abc import Sequence
+from itertools import groupby
 from typing import Final, NamedTuple
 
 from cluster.analysis.incidents.model import Incident, IncidentStage, StageName
@@ -62,17 +64,37 @@ def group_by_stage(scene: Scene, rows: Sequence[EventRow]) -> list[StageGroup]:
         if index is not None and row.kind == "load.count" and row.tone == "good":
             continue  # A routine audit of the workload belongs to no stage.
         stage = None if index is None else _stage_of(row, incidents[index], stages[index])
-        is_fault = row.kind.startswith("fault.")
-        if (is_fault or index is None) and (index, stage) != previous:
+        if index is None and (index, stage) != previous:
             growing.clear()
+        elif row.kind.startswith("fault.") and (index, stage) != previous:
+            growing = {key: group for key, group in growing.items() if key[0] not in (index, None)}
         previous = index, stage
         if previous not in growing:
             growing[previous] = StageGroup(index, stage, [])
             groups.append(growing[previous])
         growing[previous].rows.append(row)
+    groups = _with_incidents_apart(groups)
     for index, shown in stages.items():
         _insert_convergence(groups, index, shown[-1])
     return [_with_collapsed_rows(group, incidents) for group in groups]
+
+
+def _with_incidents_apart(groups: list[StageGroup]) -> list[StageGroup]:
+    """Reorder each run of incidents, so that the groups of each incident are adjacent."""
+    ordered: list[StageGroup] = []
+    for _, run in groupby(groups, key=lambda group: group.incident is None):
+        by_incident: dict[int | None, list[StageGroup]] = {}
+        for group in run:
+            by_incident.setdefault(group.incident, []).append(group)
+        for own_groups in sorted(by_incident.values(), key=_latest_fault_time):
+            ordered += own_groups
+    return ordered
+
+
+def _latest_fault_time(groups: Sequence[StageGroup]) -> int:
+    """Return the time of the latest injected fault or repair, or else that of the first row."""
+    times = [row.at for group in groups for row in group.rows if row.kind.startswith("fault.")]
+    return max(times, default=groups[0].rows[0].at)
 
 
 def _with_collapsed_rows(group: StageGroup, incidents: Sequence[Incident]) -> StageGroup:

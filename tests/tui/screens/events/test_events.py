@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from itertools import groupby
 
 import pytest
 from msgspec.structs import replace
@@ -127,6 +128,15 @@ def stages_by_kind(scene: Scene) -> dict[tuple[str, str], tuple[str, str]]:
         for row in group.rows
         if group.incident is not None and group.stage is not None
     }
+
+
+def test_overlapping_incidents_are_listed_one_after_the_other() -> None:
+    cluster = SimulatedCluster().run("pause n2", 1, "kill n4", 4, "resume n2", 1)
+    scene = cluster.scene
+    groups = [g for g in group_by_stage(scene, merged_event_rows(scene)) if g.incident is not None]
+    subjects = [scene.view.incidents[group.incident].subject for group in groups]
+    assert [subject for subject, _ in groupby(subjects)] == ["n4", "n2"]
+    assert len({(group.incident, group.stage) for group in groups}) == len(groups)
 
 
 def test_rows_stand_under_the_stages_of_their_own_incident() -> None:
