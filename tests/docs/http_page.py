@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Iterator
 
 from tests.docs.http_errors import ERRORS
-from tests.docs.markdown import anchor, code_list, page, table
+from tests.docs.markdown import code_list, page, table
 from tests.docs.openapi import (
     TEXT,
     Json,
@@ -15,6 +15,7 @@ from tests.docs.openapi import (
     required_scope,
     served_operations,
 )
+from tui.cli.manual_pages import heading_anchor
 
 INTRODUCTION = """
 Every node serves this API on its HTTP address, and any node accepts requests for any key, room or topic.
@@ -157,5 +158,5 @@ def _type(name: str) -> str:
     if name.startswith("["):
         return "array" if name == "[any]" else f"array of {_type(name[1:-1])}"
     if name in TEXT["schemas"]:
-        return f"[{name}]({f'#{anchor(name)}' if name in MAIN_OBJECTS else 'openapi.yaml'})"
+        return f"[{name}]({f'#{heading_anchor(name)}' if name in MAIN_OBJECTS else 'openapi.yaml'})"
     return name.replace("|", " or ")

@@ -31,11 +31,6 @@ def fenced(text: str, language: str = "text") -> str:
     return f"```{language}\n{text.rstrip()}\n```"
 
 
-def anchor(heading: str) -> str:
-    """Return the URL fragment (anchor) that GitHub generates for a heading."""
-    return re.sub(r"[^\w -]", "", heading.lower()).strip().replace(" ", "-")
-
-
 def sentence(text: str) -> str:
     """Capitalize a help string, and end it with a period."""
     text = " ".join(text.split())

@@ -13,9 +13,10 @@ import msgspec
 from msgspec import inspect as types
 
 from cluster.values.findings import Severity
-from tests.docs.markdown import anchor, code_list, page, table
+from tests.docs.markdown import code_list, page, table
 from tests.tui.engines.tables import TABLES
 from tui.cli import errors
+from tui.cli.manual_pages import heading_anchor
 from tui.cli.text.status_report import UNANSWERED, Status
 from tui.engines.diagnoses import SHARED, Effect
 from tui.status.health.table import RULES
@@ -236,7 +237,7 @@ def _field_descriptions(name: str, struct: types.StructType) -> dict[str, str]:
 
 def _object_section(name: str, struct: types.StructType) -> Iterator[str]:
     fields = {field.encode_name: field.type for field in struct.fields}
-    elsewhere = "|".join(anchor(f"{each} object") for each in SCHEMA_ONLY)
+    elsewhere = "|".join(heading_anchor(f"{each} object") for each in SCHEMA_ONLY)
     rows = [
         (f"`{key}`", _json_type(fields[key]), re.sub(f"#({elsewhere})", "status.schema.json", text))
         for key, text in _field_descriptions(name, struct).items()

@@ -10,8 +10,14 @@ import pytest
 
 import masterless
 from tests.docs.code_tour import source_of
-from tests.docs.markdown import anchor
-from tui.cli.manual_pages import current_address, old_addresses, page_files, page_name, parse_index
+from tui.cli.manual_pages import (
+    current_address,
+    heading_anchor,
+    old_addresses,
+    page_files,
+    page_name,
+    parse_index,
+)
 
 ROOT = Path(__file__).parents[2]
 DOCS = ROOT / "docs"
@@ -99,7 +105,10 @@ def test_pictures_are_used_and_small() -> None:
 def addresses_in(name: str, page: Path) -> set[str]:
     """Return the address of a page and the addresses of its headings."""
     text = re.sub(r"(?ms)^ *(`{3,}).*?^ *\1", "", page.read_text("utf-8"))
-    return {name, *(f"{name}#{anchor(heading)}" for heading in re.findall(r"(?m)^#+ (.+)", text))}
+    return {
+        name,
+        *(f"{name}#{heading_anchor(heading)}" for heading in re.findall(r"(?m)^#+ (.+)", text)),
+    }
 
 
 def current_addresses() -> set[str]:

@@ -97,6 +97,27 @@ def current_page(address: str) -> str:
     return current_address(address).partition("#")[0]
 
 
+def heading_anchor(heading: str) -> str:
+    """Return the URL fragment (anchor) that GitHub generates for a heading."""
+    return re.sub(r"[^\w -]", "", heading.lower()).strip().replace(" ", "-")
+
+
+def find_section(markdown: str, anchor: str) -> str:
+    """Return the section with this anchor and its subsections, or an empty string if there is none."""
+    section: list[str] = []
+    level, in_code = 0, False
+    for line in markdown.splitlines():
+        in_code ^= line.lstrip().startswith("```")
+        heading = None if in_code else re.match(r"(#+) (.+)", line)
+        if heading and section and len(heading[1]) <= level:
+            break
+        if heading and not section and heading_anchor(heading[2]) == anchor:
+            level = len(heading[1])
+        if level:
+            section.append(line)
+    return "\n".join(section).rstrip()
+
+
 def page_files_with_aliases() -> dict[str, Path]:
     """Return a mapping from manual page names, including earlier names, to their files."""
     files = page_files()

@@ -40,7 +40,7 @@ near each other.
 _FACTOR_BY_FOLDER: Final = {
     "guide": 1.15,
     "inspect": 0.8,
-    "contributing": 0.7,
+    "contributing": 0.5,
     "index": 0.7,
     "reference": 0.7,
 }

@@ -14,6 +14,7 @@ import masterless
 from cluster.lab.directory import write_http_addresses
 from tui.cli import manual_pages
 from tui.cli.commands.guide import adapt_for_terminal
+from tui.cli.manual_pages import find_section
 from tui.cli.manual_search import search_manual
 
 
@@ -72,15 +73,38 @@ def test_help_resolves_pages_commands_and_terms(
     ("earlier", "current"),
     [
         ("tabs", "dashboard/tabs"),
-        ("docs/mix-messages.md", "elixir/mix"),
-        ("docs/mix.md#inject-faults", "elixir/mix"),
+        ("./docs/step-mode.md", "guide/step-mode"),
+        ("docs/mix.md#inject-faults", "elixir/mix#inject-faults"),
         ("docs/mix.md#check-recovery-in-ci", "elixir/mix-workload"),
+        ("docs/mix.md#no-such-heading", "elixir/mix"),
     ],
 )
 def test_help_shows_the_page_that_replaced_an_earlier_address(
     earlier: str, current: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert run(capsys, "help", earlier) == run(capsys, "help", current)
+
+
+def test_help_shows_only_the_section_of_an_anchor(capsys: pytest.CaptureFixture[str]) -> None:
+    page = "elixir/mix"
+    assert masterless.main(["help", "docs/mix-messages.md"]) == 0
+    section = capsys.readouterr().out.split()
+    assert masterless.main(["help", page]) == 0
+    whole = capsys.readouterr().out.split()
+    assert page in section
+    assert len(section) < len(whole)
+    assert " ".join(section[:10]) in " ".join(whole)
+
+
+def test_a_section_includes_its_subsections_and_its_code() -> None:
+    wanted = "## Two words\n```sh\n# a comment\n```\n### Part\ntext"
+    assert find_section(f"# Title\n{wanted}\n\n## Next\n", "two-words") == wanted
+    assert find_section(wanted, "a-comment") == find_section(wanted, "") == ""
+
+
+def test_help_rejects_a_long_text_without_repeating_it(capsys: pytest.CaptureFixture[str]) -> None:
+    assert masterless.main(["help", *(f"node{number}" for number in range(100))]) == 2
+    assert "node50" not in capsys.readouterr().err
 
 
 @pytest.mark.wording

@@ -17,7 +17,8 @@ from tui.cli.errors import EXIT_OK, EXIT_USAGE, CommandError
 from tui.cli.manual_pages import (
     INDEX,
     ROOT,
-    current_page,
+    current_address,
+    find_section,
     full_names_by_short_name,
     page_files,
     page_files_with_aliases,
@@ -33,6 +34,8 @@ from tui.names import SCREEN_TITLES, TAB_DIGITS
 
 WIDTH_MAX: Final = 100
 SEARCH_RESULTS_MAX: Final = 8
+TOPIC_CHARACTERS_MAX: Final = 300
+"""The longest text that `help` searches for. Each word takes another pass over the manual."""
 SHELLS: Final = ("bash", "zsh", "fish")
 LINK: Final = r"(!?)\[([^\]]*)\]\((?![a-z]+://)([^)#]*)(?:#[^)]*)?\)"
 """A relative Markdown link or image. The groups are the image mark, the text and the path."""
@@ -112,7 +115,7 @@ def show_help(args: argparse.Namespace) -> ExitStatus:
     If the name matches several topics, use the first match in this order: the current or earlier name of
     a manual page, a command, the exact name of a glossary term, the last part of a manual page's
     name, and any other spelling of a glossary term. If no topic matches, search the manual.
-    If the name is also a code, its entries follow the topic, or precede the search results.
+    An address with an anchor shows only that section. If the name is also a code, its entries follow the topic, or precede the search results.
     """
     from tui.terms import TERM_NAMES, look_up
 
@@ -121,11 +124,20 @@ def show_help(args: argparse.Namespace) -> ExitStatus:
         _list_topics(commands, args.prog)
         return EXIT_OK
     topic = " ".join((args.word, *getattr(args, "rest", ())))
+    if len(topic) > TOPIC_CHARACTERS_MAX:
+        message = f"the text is longer than {TOPIC_CHARACTERS_MAX} characters; search for a few of its words"
+        raise CommandError(message, EXIT_USAGE)
     name = topic.lower()
-    path = page_files().get(current_page(re.sub(r"^docs/|\.md(?=#|$)", "", name)))
+    written_address = re.sub(r"^(?:\./)?docs/|\.md(?=#|$)", "", name)
+    page, _, anchor = current_address(written_address).partition("#")
+    path = page_files().get(page)
     stems = full_names_by_short_name()
     code_entries = look_up_code(name)
-    if path is not None:
+    if path is not None and (section := find_section(path.read_text(encoding="utf-8"), anchor)):
+        show_page(
+            f"{section}\n\nRun `{args.prog} help {page}` for the whole page.", args.prog, page
+        )
+    elif path is not None:
         note = f"\nRun `{args.prog} {name} --help` for the options of the command.\n"
         _show_manual_file(path, args.prog, note if name in commands.parsers else "")
     elif name in commands.parsers:
