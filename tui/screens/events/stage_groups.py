@@ -100,7 +100,8 @@ def _latest_fault_time(groups: Sequence[StageGroup]) -> int:
 def _with_collapsed_rows(group: StageGroup, incidents: Sequence[Incident]) -> StageGroup:
     if group.incident is None:
         return group
-    return group._replace(rows=collapse_similar_rows(group.rows, incidents[group.incident].sides))
+    rows = collapse_similar_rows(group.rows, incidents[group.incident].sides)
+    return group._replace(rows=sorted(rows, key=lambda row: row.at))
 
 
 def _incident_of(row: EventRow, incidents: Sequence[Incident], indexes: list[int]) -> int | None:
