@@ -96,7 +96,8 @@ def _view_cell(scene: Scene, column: Column) -> StyledVariants:
     count, suspects = len(absent), states.count(MemberState.SUSPECT)
     symbol, role = state_glyph(glyphs, max(states))
     word = min(states).label
-    texts = [f"{count} nodes {word}", f"{count}× {word}", f"{symbol} ×{count}"]
+    times = "*" if scene.glyphs == "ascii" else "×"  # In ASCII, x is the symbol of a dead node.
+    texts = [f"{count} nodes {word}", f"{count}{times} {word}", f"{symbol} {times}{count}"]
     if is_mixed := 0 < suspects < count:
         counts = f"{symbol}{count - suspects}", f"{glyphs.suspect}{suspects}"
         texts = [f"{count - suspects} dead, {suspects} suspect", " ".join(counts), "".join(counts)]

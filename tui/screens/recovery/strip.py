@@ -205,11 +205,12 @@ def paint_strip(
             "running" if index == drawn else state for index, state in enumerate(marked)
         )
     cells = _lay_out_stage_row(titles, marked, current if drawn is None else drawn, box.width)
+    separator = "|" if scene.glyphs == "ascii" else "›"  # In ASCII, > marks the running stage.
     previous = -1
     for index, offset, width in cells:
         x, state = box.x + offset, states[index]
         if index:
-            frame.text(x - 1, box.y, "›" if index == previous + 1 else "…", "faint")
+            frame.text(x - 1, box.y, separator if index == previous + 1 else "…", "faint")
         previous = index
         role, background = (INVERTED.fg, INVERTED.bg) if index == drawn else _CHIP_ROLES[state]
         if drawn is not None:
