@@ -2,11 +2,10 @@
 . .ci/common.sh
 . .ci/runner.sh
 
-# Stages share a step only if each of them uses one core, so the machine is never overloaded.
+# Only stages that mostly wait for downloads share a step, so no test runs on an overloaded machine.
 steps=(
     "tools"
-    "servers environment"
-    "javascript lock"
+    "servers environment javascript lock"
     "oldest"
     "slow"
     "smoke"
