@@ -14,7 +14,7 @@ steps+=(
 
 stage_newest() { quick_tests 3.15; }
 stage_long() { run_tests "slow and long and not real and not sweep"; }
-stage_timed() { run_tests_with servers "timed"; }
+stage_timed() { run_tests_with sweep "timed"; }
 stage_properties() { run_tests "hypothesis and not real" --hypothesis-profile thorough; }
 stage_sweep() { run_tests "sweep and not real" --hypothesis-profile thorough; }
 
