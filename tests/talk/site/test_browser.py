@@ -210,7 +210,7 @@ async def test_a_visitor_kills_a_node_and_shares_the_run(host: Host) -> None:
 
 async def test_a_visitor_who_wipes_all_replicas_gets_an_answer(host: Host) -> None:
     page = await host.browser.open(host.url)
-    await wait_for(page, f"{LIVE} && {DIAGRAM}.includes('acknowledged')")
+    await wait_for(page, f"{LIVE} && {DIAGRAM}.includes('saved')")
     for node in ("n1", "n2", "n5"):
         assert "Yes" not in await page.evaluate(TEXT)
         await click(page, f"#diagram [data-id={node}]")
