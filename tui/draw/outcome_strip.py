@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from itertools import groupby
 from typing import Literal, NamedTuple
 
 from cluster.analysis.availability import OutcomeCounts
@@ -114,10 +115,13 @@ class OutcomeStrip:
         return vertical_bar_glyphs(share, rows, glyphs), "warn"
 
     def paint(self, frame: Frame, y: int, rows: int, glyphs: GlyphSet) -> None:
-        for column in range(self._axis.width):
-            characters, role = self.bar(column, rows, glyphs)
+        x = self._axis.x
+        bars = [self.bar(column, rows, glyphs) for column in range(self._axis.width)]
+        for (characters, role), equal_bars in groupby(bars):
+            width = len(list(equal_bars))
             for up, character in enumerate(characters, 1):
-                frame.text(self._axis.x + column, y + rows - up, character, role)
+                frame.text(x, y + rows - up, character * width, role)
+            x += width
 
 
 def strip_of_buckets(

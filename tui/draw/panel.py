@@ -17,6 +17,7 @@ from typing import Final, NamedTuple
 from tui.draw.frame import (
     Button,
     CellStyle,
+    ClickRegion,
     ColourRole,
     Frame,
     NextColumn,
@@ -103,8 +104,9 @@ def dim_legend_entries(*notes: str) -> list[StyledText]:
 def paste_with_click_targets(frame: Frame, picture: Frame, x: int, y: int) -> None:
     """Copy a picture and its click targets to (x, y)."""
     frame.paste(picture, x, y)
-    for hit in picture.hits:
-        frame.add_hitbox(x + hit.x, y + hit.y, hit.width, hit.height, hit.target)
+    frame.hits += [
+        ClickRegion(x + hit.x, y + hit.y, hit.width, hit.height, hit.target) for hit in picture.hits
+    ]
 
 
 def paint_panel(

@@ -176,13 +176,16 @@ def _paint_lines(
     frame: Frame, scene: Scene, box: Box, lines: list[_Line], *, clock_decimals: int
 ) -> None:
     y, previous = box.y, None
+    shown = {line.group.incident for line in lines if line.group.incident is not None}
+    stages = {index: incident_stages(scene, scene.view.incidents[index]) for index in shown}
     for _, run in groupby(lines, key=lambda line: id(line.group)):
         group_lines = list(run)
         group, rows = group_lines[0].group, [line.row for line in group_lines if line.row]
         incident = None if group.incident is None else scene.view.incidents[group.incident]
         if len(rows) < len(group_lines):
             heading = Box(box.x, y, box.width, 1)
-            x = _paint_heading(frame, scene, heading, incident, group.stage)
+            own_stages = [] if group.incident is None else stages[group.incident]
+            x = _paint_heading(frame, scene, heading, incident, own_stages, group.stage)
             if incident is not None and incident is not previous:
                 label = first_fitting([f" {fault_label(scene, incident)}"], box.right - x - 2)
                 frame.text_right(box.right, y, label, "title", bold=True)
@@ -204,11 +207,15 @@ def _paint_lines(
 
 
 def _paint_heading(
-    frame: Frame, scene: Scene, box: Box, incident: Incident | None, name: StageName | None
+    frame: Frame,
+    scene: Scene,
+    box: Box,
+    incident: Incident | None,
+    stages: list[IncidentStage],
+    name: StageName | None,
 ) -> NextColumn:
     """Draw a rule that starts with a stage's chip and its duration."""
     frame.text(box.x, box.y, SETS[scene.glyphs].line * box.width, "rule")
-    stages = incident_stages(scene, incident) if incident else []
     stage = next((stage for stage in stages if stage.name == name), None)
     if incident is None or stage is None:
         return frame.text(box.x, box.y, fit("Outside an incident ", box.width), "faint")

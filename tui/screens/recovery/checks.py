@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from itertools import accumulate
+from typing import Final
 
 from tui.draw.frame import Frame, StyledText
 from tui.draw.panel import Box, paint_panel
@@ -16,6 +17,10 @@ from tui.screens.panels.claims import (
 from tui.screens.panels.wrapping import wrap
 from tui.screens.recovery.sides import paint_lines
 from tui.status.state.assessment import assess
+from tui.view.memo import IdentityCache
+
+_MEASURED: Final = IdentityCache[list[GuaranteeResult]](1)
+"""The checks of the current frame, whose layout counts them before they are painted."""
 
 
 def _failures_first(claim: GuaranteeResult) -> tuple[bool, bool]:
@@ -24,7 +29,7 @@ def _failures_first(claim: GuaranteeResult) -> tuple[bool, bool]:
 
 def displayed_checks(scene: Scene, *, failures_first: bool = False) -> list[GuaranteeResult]:
     """Return the measured guarantees, and the audit if the workload hasn't run one yet."""
-    measured = check_guarantees(scene)
+    measured = list(_MEASURED.get(scene, None, lambda: check_guarantees(scene)))
     assessment = assess(scene.view, scene.now)
     awaits_audit = scene.view.load is not None and not (
         assessment.has_lost_data or assessment.unreachable

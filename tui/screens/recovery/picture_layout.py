@@ -85,11 +85,10 @@ def paint_picture_layout(
         top, strip = body.split_bottom(recovery_panel_height(scene, body.width, _STRIP_ROWS))
         drawn = drawn_stage_index(scene, incident, stages)
         paint_incident_panel(frame, scene, strip, incident, tab=None, drawn=drawn)
-    legend = _checks_in_border(scene)
     if has_aside:
         aside, top = top.split_left(min(ASIDE_WIDTH_MAX, body.width - PICTURE_WIDTH_MIN))
         _paint_aside(frame, scene, aside)
-        legend = []
+    legend = [] if has_aside else _checks_in_border(scene)
     paint_picture_panel(
         frame, scene, top, incident, stages, legend=legend, has_second_page=has_second_page
     )

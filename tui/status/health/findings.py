@@ -255,7 +255,7 @@ def _representative(entry: Entry, entries: Sequence[Entry]) -> Entry:
     names = {finding.code, f"{finding.code}/{finding.subcode}"}
     unexplained = set(finding.nodes)
     for other in entries:
-        if names.isdisjoint(other.rule.supersedes):
+        if not other.rule.supersedes or names.isdisjoint(other.rule.supersedes):
             continue
         unexplained.difference_update(other.finding.nodes, other.finding.must_start)
         if not (entry.rule.per_node and unexplained):

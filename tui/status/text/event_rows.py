@@ -8,6 +8,7 @@ earlier releases don't have those fields, so each of them stays a row of its own
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
+from functools import partial
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
@@ -16,6 +17,7 @@ from cluster.analysis.incidents.model import SplitSides
 from cluster.config import TimeUs
 from cluster.values.members import NodeId, natural_sort_key
 from tui.view.format import Tone, joined, singular_or_plural
+from tui.view.memo import IdentityCache
 from tui.view.model import LAB, OBSERVER, EventLine
 
 MERGE_US: Final = 2_000_000
@@ -47,6 +49,10 @@ class EventRow(NamedTuple):
     @property
     def tone(self) -> Tone:
         return self.lines[0].tone
+
+
+_ROWS: Final = IdentityCache[EventRow]()
+"""The rows by their lines, because a new line changes at most a few rows."""
 
 
 class _MergedLineTemplates(NamedTuple):
@@ -177,10 +183,15 @@ def merge_lines(
     are labelled accordingly.
     """
     groups = _merge_groups_across_nodes(_group_same_event_lines(_with_causes_first(lines)))
-    return [
-        EventRow(tuple(group), _merged_text_variants(group, nodes, faults_by_user, nodes_sampled))
-        for group in groups
-    ]
+    options = frozenset(nodes), faults_by_user, nodes_sampled
+    return [_ROWS.get_for_all(each, options, partial(_row_of, each, *options)) for each in groups]
+
+
+def _row_of(
+    lines: list[EventLine], nodes: Collection[NodeId], faults_by_user: bool, nodes_sampled: bool
+) -> EventRow:
+    texts = _merged_text_variants(lines, nodes, faults_by_user, nodes_sampled)
+    return EventRow(tuple(lines), texts)
 
 
 def _with_causes_first(lines: Iterable[EventLine]) -> list[EventLine]:
