@@ -139,6 +139,14 @@ def test_overlapping_incidents_are_listed_one_after_the_other() -> None:
     assert len({(group.incident, group.stage) for group in groups}) == len(groups)
 
 
+def test_the_collapsed_rows_of_a_stage_are_in_the_order_of_their_times() -> None:
+    scene = SimulatedCluster().run("partition n1,n2", 4, "heal", 3).scene
+    groups = group_by_stage(scene, merged_event_rows(scene))
+    for group in groups:
+        times = [row.at for row in group.rows]
+        assert times == sorted(times), group.stage
+
+
 def test_rows_stand_under_the_stages_of_their_own_incident() -> None:
     cluster = SimulatedCluster(answers_per_s=10).run("pause n2", 4, "kill n4", 3, "start n4", 2)
     stages = stages_by_kind(cluster.scene)
