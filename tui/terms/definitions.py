@@ -108,7 +108,7 @@ TERMS: Final = (
          "", ("consensus",), None, "concepts/majority"),
     Term("gossip", ("gossip protocol", "epidemic protocol", "epidemic", "fan-out"),
          "A way to spread information: each node passes what it has learned to a few others, until every node knows it.",
-         "Membership changes spread by gossip, so no node has to coordinate the others.",
+         "Membership changes spread by gossip, so no node has to coordinate its peers.",
          ("SWIM", "membership"), "matrix", "concepts/membership"),
     Term("hinted handoff", ("hint", "handoff"),
          "While a replica is unreachable, another node stores its writes as hints, and delivers them when the "
