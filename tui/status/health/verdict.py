@@ -426,7 +426,9 @@ class _Layout(NamedTuple):
         if assessment.is_external:
             return entry.finding.impact
         if entry.rule.state != "NETWORK SPLIT":
-            absent = [name for name in entry.finding.nodes if assessment.side_of(name) is None]
+            # A node that is joining has no side yet, but it reports.
+            silent = [n for n in entry.finding.nodes if n not in assessment.membership.observers]
+            absent = [name for name in silent if assessment.side_of(name) is None]
             return absences_text(self.view, dict.fromkeys(absent, "down"))
         if len(assessment.sides) != 2:
             return (

@@ -33,6 +33,17 @@ def test_a_split_after_a_kill_is_the_headline_from_its_first_second() -> None:
             assert event.when != RECONNECTED or "n3" not in figures(event.what)
 
 
+@pytest.mark.wording
+def test_a_restarted_node_is_not_down_while_its_peers_have_not_heard_from_it() -> None:
+    steps = ("kill n1", "kill n2", 4, "lose 90%", "start n2", 1)
+    *_, scene = ScenarioRun(Scenario(steps, nodes=3, partitions=16)).scenes()
+    findings = assess_health(scene.view, scene.now).findings
+    (failures,) = [finding for finding in findings if finding.code == "several-failed"]
+    assert "n2 is rejoining" in failures.impact
+    for width in range(20, 100):
+        assert "n2 are down" not in brief_verdict(scene.view, scene.now, width).text
+
+
 def test_a_split_without_a_majority_is_a_total_outage() -> None:
     for scene in split_after_a_kill("majority"):
         assert shown(brief_verdict(scene.view, scene.now, 60))[-1] == "split-service/none-serves"

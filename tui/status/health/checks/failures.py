@@ -151,12 +151,12 @@ def _several_failures_finding(assessment: Assessment, incidents: Sequence[Incide
 
 
 def _is_back(membership: MemberViews, incident: Incident) -> bool:
-    """Return whether a node has rejoined, or is running and only outdated gossip marks it as dead."""
+    """Return whether a node has rejoined, or is running again while its peers haven't noticed."""
     if incident.stage("back").ended:
         return True
     accusers = membership.suspicions.get(incident.subject)
-    if accusers is None:
-        return False
+    if accusers is None:  # The suspicions of a node's previous process aren't listed.
+        return bool(incident.stage("back").began) and incident.subject in membership.observers
     return not accusers or bool(incident.stage("dead").began)
 
 
