@@ -4,7 +4,9 @@ defmodule Samples.Owner do
 
   def start_link(_), do: GenServer.start_link(__MODULE__, [], name: __MODULE__)
   def write(id), do: GenServer.call({__MODULE__, Samples.chosen_node()}, {:write, id})
-  def read(id), do: GenServer.call({__MODULE__, Samples.chosen_node()}, {:read, id})
+
+  def read(id),
+    do: GenServer.call({__MODULE__, Samples.chosen_node()}, {:unsaved?, id}) or Samples.exists?(id)
 
   def init(unsaved) do
     Process.flag(:trap_exit, true)
@@ -17,8 +19,7 @@ defmodule Samples.Owner do
       else: {:reply, Samples.insert(id), unsaved}
   end
 
-  def handle_call({:read, id}, _from, unsaved),
-    do: {:reply, id in unsaved or Samples.exists?(id), unsaved}
+  def handle_call({:unsaved?, id}, _from, unsaved), do: {:reply, id in unsaved, unsaved}
 
   def terminate(_reason, unsaved), do: Enum.each(unsaved, &Samples.insert/1)
 end
@@ -66,7 +67,9 @@ defmodule Samples.Snapshot do
 
   def start_link(_), do: GenServer.start_link(__MODULE__, nil, name: __MODULE__)
   def write(id), do: GenServer.call({__MODULE__, Samples.chosen_node()}, {:insert, id})
-  def read(id), do: GenServer.call({__MODULE__, Samples.chosen_node()}, {:exists?, id})
+
+  def read(id),
+    do: GenServer.call({__MODULE__, Samples.chosen_node()}, :loaded?) and Samples.exists?(id)
 
   def init(state), do: {:ok, state, {:continue, :load}}
 
@@ -79,6 +82,6 @@ defmodule Samples.Snapshot do
     {:noreply, state}
   end
 
-  def handle_call({function, id}, _from, state),
-    do: {:reply, apply(Samples, function, [id]), state}
+  def handle_call({:insert, id}, _from, state), do: {:reply, Samples.insert(id), state}
+  def handle_call(:loaded?, _from, state), do: {:reply, true, state}
 end

@@ -19,7 +19,11 @@ defmodule Samples do
   def chosen?, do: node() == chosen_node()
 
   def insert(id), do: File.touch(row(id))
-  def exists?(id), do: File.exists?(row(id))
+
+  # Call this in the reader's process. If a single process reads all files, each read waits for an
+  # I/O thread in turn, and an audit of 5,000 writes runs out of time on a busy machine.
+  def exists?(id), do: File.exists?(row(id), [:raw])
+
   defp row(id), do: Path.join(System.fetch_env!("SAMPLE_DATABASE"), "#{id}")
 
   @doc "Defines an application without a process, which reads its writes from the database."
