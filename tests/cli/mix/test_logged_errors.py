@@ -47,13 +47,21 @@ spawn(fn -> raise "last" end)
 """
 HIDDEN_CRASHES = """
 defmodule Worker do
-  def init(:raise), do: raise(ArgumentError)
+  def init({:raise, parent}) do
+    send(parent, {:worker, self()})
+    raise ArgumentError
+  end
+
   def init(:machine), do: {:ok, :idle, nil}
   def callback_mode, do: :handle_event_function
   def handle_event(_, _, _, _), do: raise(ArithmeticError)
 end
 
-{:error, _} = GenServer.start(Worker, :raise)
+# On OTP 25, the start returns before the worker has logged its crash.
+{:error, _} = GenServer.start(Worker, {:raise, self()})
+monitor = receive do: ({:worker, worker} -> Process.monitor(worker))
+receive do: ({:DOWN, ^monitor, _, _, _} -> :ok)
+
 {:ok, machine} = :gen_statem.start(Worker, :machine, [])
 monitor = Process.monitor(machine)
 send(machine, :crash)
