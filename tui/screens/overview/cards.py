@@ -26,6 +26,8 @@ from tui.status.state.masters import architecture_of
 from tui.status.state.node_states import NodeState
 from tui.view.episodes.model import MasterRole
 
+_MARKED_VALUE_WIDTH: Final = 5
+"""Cells of a value of the demo and its mark, such as "✓milk"."""
 _BODY: Final = CellStyle("muted", "bar.bg")
 _NEUTRAL_HEADER: Final = CellStyle("title", "done.bg", bold=True)
 _ROLES: Final = {"single": "proxy", "primary": "worker"}
@@ -62,17 +64,19 @@ def paint_cards(
         frame.text(layout.gutter.x, y, label, "accent" if is_value else "faint")
     nodes = layout.pictured_nodes(scene)
     for column in layout.columns:
+        value_cells = _value_cells(column, layout, copies)
         if column.counts_others:
-            rows = _others_card(scene, column, copies, len(labels))
+            rows = _others_card(scene, column, copies, len(labels), value_cells.width)
         else:
             rows = _node_card(scene, nodes, column, copies)
         rows[enlarged] = rows[enlarged]._replace(height=1 + padding)
         y = box.y
-        for text, style, height in rows:
-            paint_centred(frame, Box(column.x, y, column.width, height), text, style)
+        for row, (text, style, height) in enumerate(rows):
+            cells = value_cells if row == enlarged else column
+            paint_centred(frame, Box(cells.x, y, cells.width, height), text, style)
             y += height
         target = ScreenLink("matrix") if column.counts_others else column.nodes[0]
-        frame.add_hitbox(column.x, box.y, column.width, box.height, target)
+        frame.add_hitbox(value_cells.x, box.y, value_cells.width, box.height, target)
 
 
 def header_style(scene: Scene, nodes: PicturedNodes, column: Column) -> CellStyle:
@@ -167,7 +171,19 @@ def _value_text(scene: Scene, copy: NodeCopy, width: int) -> str:
     return first_fitting([f"{tick} {text}".lstrip(" "), tick + text, text], width)
 
 
-def _others_card(scene: Scene, column: Column, copies: KeyCopies, height: int) -> list[CardRow]:
+def _value_cells(column: Column, layout: ColumnLayout, copies: KeyCopies) -> Column:
+    """Return the cells for a card's value. A narrow card of the remaining nodes adds its gap."""
+    gap = column.x - 1
+    if not column.counts_others or column.width >= _MARKED_VALUE_WIDTH or gap in layout.walls:
+        return column
+    if not any(copies.nodes[name].is_newest for name in column.nodes if name in copies.nodes):
+        return column
+    return column._replace(x=gap, width=column.width + 1)
+
+
+def _others_card(
+    scene: Scene, column: Column, copies: KeyCopies, height: int, value_width: int
+) -> list[CardRow]:
     """Return the card that counts the remaining nodes, and their copies of the newest value."""
     title = first_fitting([f"{column.label} nodes", column.label], column.width)
     rows = [CardRow(title, _NEUTRAL_HEADER), *[CardRow("")] * (height - 1)]
@@ -178,6 +194,6 @@ def _others_card(scene: Scene, column: Column, copies: KeyCopies, height: int) -
     if newest:
         ((values, count),) = newest.most_common(1)
         copy = next(each for each in stored if each.is_newest and each.values == values)
-        rows[-2] = CardRow(_value_text(scene, copy, column.width), value_style(stored_value(copy)))
+        rows[-2] = CardRow(_value_text(scene, copy, value_width), value_style(stored_value(copy)))
         rows[-1] = CardRow(first_fitting([f"on {count}", f"×{count}"], column.width))
     return rows

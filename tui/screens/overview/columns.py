@@ -16,8 +16,7 @@ PITCH_MIN: Final = 8
 """Cells of the narrowest column, including the gap before its card."""
 _PITCH_ROOMY: Final = 11
 _PITCH_MAX: Final = 26
-_OTHERS_PITCH: Final = 6
-"""Cells of a column that counts nodes. Its card fits a value of the demo and that value's mark."""
+_OTHERS_PITCH: Final = 5
 _LANE_MAX: Final = 7
 """Cells after a wall for the client of that side, if the columns can spare them."""
 _GUTTER_MIN: Final = 9
