@@ -130,6 +130,24 @@ def test_majority_data_keeps_its_values_and_etags(release: Path, tmp_path: Path)
         )
 
 
+@each_release_with("disks-etags.tar.gz")
+def test_record_that_an_election_wrote_again_keeps_its_etag(release: Path, tmp_path: Path) -> None:
+    """In the saved data, the new master wrote `seat` again, and n3 is marked as an older copy."""
+    data = unpack(release / "disks-etags.tar.gz", tmp_path)
+    cluster = json.loads((data / "n3/node.json").read_text("utf-8"))["cluster"]
+    command = ("node", "--name", "n3", "--data", data / "n3", "--cluster", cluster, "--exit-on-eof")
+    masterless(*command, "--architecture", "majority", "--founders", "n1,n2,n3", status=1)
+    (data / "n3/older-copy").unlink()
+
+    with started(3, "up", 3, "--json", "--data", data, "--architecture", "majority") as nodes:
+        node, etag = nodes[2], kept(release)["etag before an election"]
+        masterless("status", node.http, "--wait", 60)
+        assert node.send("GET", "/kv/seat")[2]["ETag"] == etag
+        statuses = [node.send("PUT", "/kv/seat", b"bob", {"If-Match": etag})[0] for _ in range(2)]
+        assert statuses == [200, 412]
+        assert [node.send("PUT", "/kv/new", b"bob")[0] for _ in range(2)] == [201, 200]
+
+
 @each_release_with("disks-loss.tar.gz")
 def test_stored_loss_is_reported_until_it_is_accepted(release: Path, tmp_path: Path) -> None:
     """In the saved data, three of the five disks were replaced at once."""

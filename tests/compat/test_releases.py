@@ -108,6 +108,11 @@ def test_program_reads_a_recording_of_packet_loss(release: Path) -> None:
     run_python(release / "program_network.py", release / "network.rec")
 
 
+@each_release_with("program_election.py")
+def test_program_reads_a_recording_of_an_election(release: Path) -> None:
+    run_python(release / "program_election.py", release / "election.rec", release / "killed-n3.rec")
+
+
 @each_release_with("program_mix.py")
 def test_program_reads_a_recording_of_mix(release: Path, tmp_path: Path) -> None:
     run_python(release / "program_mix.py", release / "mix.rec")
