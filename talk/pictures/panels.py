@@ -29,9 +29,10 @@ from tui.screens.panels.followed import (
 )
 from tui.screens.panels.matrix_tiles import paint_matrix_panel
 from tui.screens.panels.ring_state import highlighted_key_location
-from tui.screens.panels.stages import displayed_incident, incident_stages
+from tui.screens.panels.stages import displayed_incident
 from tui.screens.recovery.chart import paint_chart
 from tui.screens.recovery.panel import paint_incident_panel
+from tui.status.details.incident_stages import incident_stages
 from tui.status.state.masters import architecture_of
 from tui.status.stories.story_playback import earlier_period_label
 from tui.status.stories.story_text import trace_title
@@ -122,7 +123,7 @@ def paint_recovery_timeline(scene: Scene, width: int, height: int) -> Frame:
     above the timeline.
     """
     incident = displayed_incident(scene)
-    stages = incident_stages(scene, incident)
+    stages = incident_stages(scene.view, scene.now, incident)
     if height < CHART_ROWS_MIN:
         return paint_recovery_stages(scene, width, height)
     frame = Frame(width, height)

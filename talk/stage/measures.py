@@ -25,7 +25,8 @@ from talk.deck.model import Relation
 from talk.deck.vocabulary import RECOVERY_STAGES
 from talk.stage.evidence import REPORTS, UNKNOWN, ClusterStats, MeasuredValue
 from tui.scene import Scene
-from tui.screens.panels.stages import displayed_incident, incident_stages, stage_state
+from tui.screens.panels.stages import displayed_incident, stage_state
+from tui.status.details.incident_stages import incident_stages
 from tui.status.details.key_copies import NodeCopy, key_copies
 from tui.status.health.rooms import check_rooms, room_host_liveness
 from tui.status.state.agreement import live_observers, member_agreement
@@ -130,7 +131,9 @@ def finished_stage_count(evidence: ClusterStats, args: MeasureArgs) -> MeasuredV
     scene = Scene(view=evidence.view, now=evidence.now)
     if (incident := displayed_incident(scene)) is None:
         return UNKNOWN
-    states = {stage.name: stage_state(stage) for stage in incident_stages(scene, incident)}
+    states = {
+        stage.name: stage_state(stage) for stage in incident_stages(scene.view, scene.now, incident)
+    }
     return MeasuredValue(float(states.get(RECOVERY_STAGES[args[0]]) == "finished"), 1, "incident")
 
 

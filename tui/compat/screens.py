@@ -6,7 +6,7 @@ import re
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any, Final
 
-from cluster.analysis.incidents.model import StageName
+from cluster.analysis.incidents.model import Incident, StageName
 from cluster.compat.aliases import rename_keywords
 from cluster.compat.signatures import record_with_inserted_fields, stand_in
 from cluster.compat.tables import RENAMED
@@ -19,6 +19,7 @@ from tui.keys import Key, footer_label
 from tui.scene import Scene, format_clock, node_colour_index
 from tui.screens.chrome.layout import HEADER_ROWS, body_box
 from tui.screens.panels.parts import TONE_ROLE, filtered_lines, link_for_event_line, matches_filter
+from tui.status.details.incident_stages import incident_stage_names
 from tui.status.state.coverage import most_common_ring
 from tui.status.stories.trace_index import TraceIndex
 from tui.view.format import abbreviate_name, abbreviate_names, joined, log_source_label
@@ -284,3 +285,7 @@ def bucket_points(
     if use_max:
         return [s if n else None for s, n in zip(sums, counts, strict=True)]
     return [s / n if n else None for s, n in zip(sums, counts, strict=True)]
+
+
+def stage_names_of_scene(scene: Scene, incident: Incident | None) -> tuple[StageName, ...]:
+    return incident_stage_names(scene.view, incident)

@@ -19,11 +19,11 @@ from tui.screens.overview.stage_panel import paint_stage_picture
 from tui.screens.panels.stages import (
     displayed_incident,
     format_stage_duration,
-    incident_stages,
     stage_state,
     stage_symbol,
     stage_titles,
 )
+from tui.status.details.incident_stages import incident_stages
 from tui.status.text.incident_summary import stage_count_text_and_verb
 
 STAGE_TILE_ROWS: Final = 4
@@ -43,7 +43,9 @@ def paint_stage_tiles(
     frame = Frame(width, height)
     order = list(RECOVERY_STAGES.values())
     position = order.index(RECOVERY_STAGES[current])
-    stages = [s for s in incident_stages(scene, displayed_incident(scene)) if _has_tile(s)]
+    stages = [
+        s for s in incident_stages(scene.view, scene.now, displayed_incident(scene)) if _has_tile(s)
+    ]
     stages = [stage for stage in stages if order.index(stage.name) <= position]
     titles = stage_titles(scene, stages)
     text_columns = sum(map(len, titles))
@@ -70,7 +72,9 @@ def paint_stage(scene: Scene, name: str, width: int, height: int) -> Frame | Non
     """
     if (incident := displayed_incident(scene)) is None:
         return None
-    begun = [stage.name for stage in incident_stages(scene, incident) if stage.began]
+    begun = [
+        stage.name for stage in incident_stages(scene.view, scene.now, incident) if stage.began
+    ]
     if name:
         begun = [stage for stage in begun if stage == RECOVERY_STAGES[name]]
     if not begun:

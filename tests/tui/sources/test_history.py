@@ -34,11 +34,11 @@ from tui.recording.live_buffer import LiveBuffer
 from tui.recording.playback import PlaybackController
 from tui.scene import Scene
 from tui.screens.members.gossip_tree import latest_membership_change
-from tui.screens.panels.stages import incident_stages
 from tui.screens.recovery.stage_selection import selection_of
 from tui.screens.registry import paint_screen
 from tui.sources.history import SourceWithHistory, first_view, prepend_history
 from tui.sources.live import LiveSource
+from tui.status.details.incident_stages import incident_stages
 from tui.status.health.findings import assess_health
 from tui.status.state.masters import master_role
 from tui.view.model import ClusterView
@@ -160,7 +160,11 @@ async def test_an_earlier_failover_is_shown_if_the_master_failed(architecture, v
 
     scene = await attachment.scene()
     (incident,) = scene.view.incidents
-    (failover,) = [stage for stage in incident_stages(scene, incident) if stage.name == "promoted"]
+    (failover,) = [
+        stage
+        for stage in incident_stages(scene.view, scene.now, incident)
+        if stage.name == "promoted"
+    ]
     assert failover.skipped == (not has_failed_over)
     role = master_role(scene.view, scene.view.nodes[victim], scene.now)
     assert (role == "former master") == has_failed_over
@@ -192,7 +196,7 @@ async def test_the_step_of_a_finding_about_a_lost_primary_is_not_repeated() -> N
 async def test_a_truncated_history_shows_no_running_node_as_joining(architecture) -> None:
     scene = await attach_after_kill(architecture, "n1", 30).scene()
     (incident,) = scene.view.incidents
-    for stage in incident_stages(scene, incident):
+    for stage in incident_stages(scene.view, scene.now, incident):
         selected = replace(scene, stage=selection_of(incident, stage.name))
         assert "joining" not in screen_text(selected, "recovery")
 
@@ -295,7 +299,7 @@ async def test_the_text_of_incidents_has_the_stages_of_the_recovery_tab(architec
     assert [stage.name for stage in document.incidents[0].stages] == list(STAGES)
 
     scene = await attachment.scene()
-    drawn = incident_stages(scene, scene.view.incidents[0])
+    drawn = incident_stages(scene.view, scene.now, scene.view.incidents[0])
     (listed,) = document_for_text(document, history).incidents
     assert [(s.name, s.ended) for s in listed.stages] == [(s.name, s.ended) for s in drawn]
     assert [s.state for s in listed.stages if s.name == "promoted"] == ["done"]

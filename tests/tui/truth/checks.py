@@ -25,13 +25,9 @@ from tui.screens.panels.cluster_picture.summary import summarise_cluster
 from tui.screens.panels.forecast import upcoming_events
 from tui.screens.panels.members_table import hint_count, summarize_members
 from tui.screens.panels.ring_state import ring_state
-from tui.screens.panels.stages import (
-    displayed_incident,
-    incident_stages,
-    recent_incident,
-    stage_state,
-)
+from tui.screens.panels.stages import displayed_incident, recent_incident, stage_state
 from tui.screens.registry import paint_screen
+from tui.status.details.incident_stages import incident_stages
 from tui.status.health.findings import assess_health
 from tui.status.health.verdict import brief_verdict
 from tui.status.text.incident_summary import stage_count_text_and_verb
@@ -134,7 +130,7 @@ def _irreplaceable_nodes(run: Run) -> set[NodeId]:
 
 def stages(run: Run, scene: Scene) -> Faults:
     incident, config = displayed_incident(scene), run.world.config
-    shown = {stage.name: stage for stage in incident_stages(scene, incident)}
+    shown = {stage.name: stage for stage in incident_stages(scene.view, scene.now, incident)}
     if config.architecture.kind != "masterless" and (rebuilt := shown.get("rebuilt")):
         yield f"{config.architecture.kind} has no Re-replicate stage, but shows {rebuilt}"
     if incident is None:
@@ -178,7 +174,7 @@ def stranded_data(run: Run, scene: Scene) -> Faults:
         yield "a partition without a replica isn't red"
     if any("are rebuilt on" in each.what for each in upcoming_events(scene)):
         yield "a rebuild is promised for partitions without a replica"
-    for stage in incident_stages(scene, displayed_incident(scene)):
+    for stage in incident_stages(scene.view, scene.now, displayed_incident(scene)):
         if stage.name in ("rebuilt", "one view") and stage_state(stage) == "finished":
             yield f"{stage.name} is ticked, but {len(stranded)} partitions have no replica"
 

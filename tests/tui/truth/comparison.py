@@ -20,8 +20,9 @@ from tui.draw.frame import Frame, style_by_id
 from tui.scene import has_stage_pictures
 from tui.screens.overview.pictured_nodes import snapshot_nodes
 from tui.screens.panels.parts import filtered_nodes
-from tui.screens.panels.stages import displayed_incident, incident_stages
+from tui.screens.panels.stages import displayed_incident
 from tui.screens.recovery.stage_selection import drawn_stage_index
+from tui.status.details.incident_stages import incident_stages
 from tui.status.details.pictures import stage_picture
 from tui.status.health.findings import assess_health
 from tui.status.health.table import rule_for
@@ -110,7 +111,7 @@ def _words_of_drawn_stage(out: Outputs) -> set[tuple[NodeId, str]]:
     incident = displayed_incident(out.scene)
     if incident is None or not has_stage_pictures(out.view):
         return set()
-    stages = incident_stages(out.scene, incident)
+    stages = incident_stages(out.scene.view, out.scene.now, incident)
     stage = stages[drawn_stage_index(out.scene, incident, stages)]
     snapshot = stage_picture(out.view, incident, stage, "").snapshot if stage.ended else None
     states = snapshot_nodes(snapshot).states if snapshot is not None else {}

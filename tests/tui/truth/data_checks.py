@@ -19,7 +19,8 @@ from tests.tui.truth.verdict_checks import can_time_out, cause, effect, mistaken
 from tui.screens.panels.claims import NO_WRITE_LOST, check_guarantees
 from tui.screens.panels.cluster_picture.summary import summarise_cluster
 from tui.screens.panels.forecast import RECONNECTED, upcoming_events
-from tui.screens.panels.stages import displayed_incident, incident_stages, stage_state
+from tui.screens.panels.stages import displayed_incident, stage_state
+from tui.status.details.incident_stages import incident_stages
 from tui.status.health.cluster_state import cluster_state
 from tui.status.health.verdict import brief_verdict
 from tui.status.state.assessment import assess
@@ -66,7 +67,7 @@ def ticked_stages(run: ScenarioRun, seen: Observation) -> Faults:
     missing = seen.missing & previous.missing
     earlier = [each for each in run.observations if each.scene.now <= incident.began][-1]
     own = {p for p in missing if not earlier.holders[p].isdisjoint(incident.subjects)}
-    for stage in incident_stages(seen.scene, incident):
+    for stage in incident_stages(seen.scene.view, seen.scene.now, incident):
         if stage.ended <= previous.scene.now or stage_state(stage) != "finished":
             continue
         if stage.name == "back" and incident.is_network_wide:
@@ -128,7 +129,9 @@ def finished_incidents(run: ScenarioRun, seen: Observation) -> Faults:
             for stage in old.stages:
                 if stage.ended and stage.name != "one view" and stage != new.stage(stage.name):
                     yield f"the return of {old.subject} has changed the stage {stage.name!r}"
-        elif old != new or incident_stages(before, old) != incident_stages(seen.scene, new):
+        elif old != new or incident_stages(before.view, before.now, old) != incident_stages(
+            seen.scene.view, seen.scene.now, new
+        ):
             yield f"the finished incident of {old.subject} has changed"
 
 

@@ -30,7 +30,7 @@ from tests.tui.truth.run import REPORT_US, Truth
 from tests.tui.truth.scenario_run import ScenarioRun
 from tests.tui.truth.scenarios import Scenario
 from tui.scene import Scene
-from tui.screens.panels.stages import incident_stages
+from tui.status.details.incident_stages import incident_stages
 from tui.status.details.key_copies import snapshot_copies
 from tui.status.details.pictures import join_or_drain_picture, stage_picture
 from tui.status.details.pictures.model import StagePicture
@@ -269,7 +269,7 @@ def picture_faults(run: WiretappedRun, scene: Scene) -> Iterator[str]:
     """Yield what is false in the pictures of all incidents, and of the latest join or drain."""
     view, key = scene.view, scene.view.followed.key
     for incident in view.incidents:
-        for stage in incident_stages(scene, incident):
+        for stage in incident_stages(scene.view, scene.now, incident):
             if stage.began:
                 judge = Judge(run, incident.began - SECOND, (stage.ended or scene.now) - REPORT_US)
                 for fault in judge.faults(stage_picture(view, incident, stage, key)):

@@ -19,7 +19,7 @@ from tui.fold.fold import fold
 from tui.footer import footer_actions
 from tui.scene import Scene
 from tui.screens.panels.cluster_picture.summary import summarise_cluster
-from tui.screens.panels.stages import incident_stages
+from tui.status.details.incident_stages import incident_stages
 from tui.status.details.node_detail import summarize_node
 from tui.status.health.checks.agreement import FRESH_US
 from tui.status.health.cluster_state import cluster_state
@@ -145,7 +145,7 @@ def test_killed_master_of_one_side_needs_a_failover() -> None:
         next(scenes)
         run.simulation.apply_action(fault)
         scene = next(scene for scene in scenes if run.elapsed_s >= until_s)
-    stages = incident_stages(scene, scene.view.incidents[-1])
+    stages = incident_stages(scene.view, scene.now, scene.view.incidents[-1])
     assert [stage.witness for stage in stages if stage.name == "promoted"] == ["n2"]
 
 

@@ -28,13 +28,13 @@ from tui.recording.history import (
     notable_impacts,
     observed_stages,
 )
-from tui.scene import Scene
-from tui.screens.panels.stages import incident_stages, stage_title
+from tui.status.details.incident_stages import incident_stages
 from tui.status.health.table import RANKS
 from tui.status.state.node_states import node_states
 from tui.status.state.system import engine_info, traits_of
 from tui.status.text.finding_text import uncapitalize
 from tui.status.text.incident_summary import fault_label, format_stage_item_count, headline
+from tui.status.text.stage_text import stage_title
 from tui.view.format import counted, duration, joined, log_source_label, with_verb
 from tui.view.model import EventLine
 
@@ -272,7 +272,7 @@ def displayed_stages(history: RecordedHistory, incident: Incident) -> list[Incid
     """
     if engine_info(history.view) is not None:
         return observed_stages(history, incident)
-    return incident_stages(Scene(history.view, history.end_us), incident)
+    return incident_stages(history.view, history.end_us, incident)
 
 
 def _stage_rows(history: RecordedHistory, episode: _Episode) -> Iterator[Row]:

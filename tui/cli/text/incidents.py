@@ -42,13 +42,13 @@ from tui.recording.history import (
     observed_stages,
     timeline_events,
 )
-from tui.screens.panels.stages import DeclaredTitles, describe_stage_blocker, stage_title
 from tui.sources.history import with_former_masters
 from tui.status.health.secrets import find_secret_mismatch
 from tui.status.state.agreement import member_agreement
 from tui.status.state.node_states import node_states
 from tui.status.state.system import engine_info
 from tui.status.text.incident_summary import format_stage_item_count, headline
+from tui.status.text.stage_text import DeclaredTitles, describe_stage_blocker, stage_title
 from tui.view.format import counted, duration
 from tui.view.model import ClusterView
 

@@ -28,12 +28,12 @@ from tui.screens.panels.parts import filtered_lines, hidden_rows_text, uses_room
 from tui.screens.panels.stages import (
     fault_label,
     format_stage_duration,
-    incident_stages,
     recent_incident,
     stage_state,
     stage_symbol,
     stage_titles,
 )
+from tui.status.details.incident_stages import incident_stages
 from tui.status.health.incidents import detected_before_first_poll
 from tui.status.text.event_rows import EventRow, format_log_line, most_informative_rows
 from tui.view.format import NAME, counted, duration
@@ -177,7 +177,10 @@ def _paint_lines(
 ) -> None:
     y, previous = box.y, None
     shown = {line.group.incident for line in lines if line.group.incident is not None}
-    stages = {index: incident_stages(scene, scene.view.incidents[index]) for index in shown}
+    stages = {
+        index: incident_stages(scene.view, scene.now, scene.view.incidents[index])
+        for index in shown
+    }
     for _, run in groupby(lines, key=lambda line: id(line.group)):
         group_lines = list(run)
         group, rows = group_lines[0].group, [line.row for line in group_lines if line.row]

@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 
 from cluster.analysis.incidents.model import Incident, IncidentStage, StageName
 from tui.scene import Scene
-from tui.screens.panels.stages import incident_stages
+from tui.status.details.incident_stages import incident_stages
 from tui.status.text.event_rows import EventRow, collapse_similar_rows
 
 _STAGE_OF_KIND: Final[dict[str, StageName]] = {
@@ -52,7 +52,7 @@ def group_by_stage(scene: Scene, rows: Sequence[EventRow]) -> list[StageGroup]:
     incidents = scene.view.incidents
     oldest = rows[0].at if rows else scene.now
     stages = {
-        index: incident_stages(scene, incident)
+        index: incident_stages(scene.view, scene.now, incident)
         for index, incident in enumerate(incidents)
         if not incident.ended or incident.ended >= oldest
     }

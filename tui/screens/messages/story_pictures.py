@@ -5,7 +5,8 @@ from __future__ import annotations
 from typing import Final
 
 from tui.scene import Scene, has_stage_pictures
-from tui.screens.panels.stages import fault_label, incident_stages, stage_state, stage_titles
+from tui.screens.panels.stages import fault_label, stage_state, stage_titles
+from tui.status.details.incident_stages import incident_stages
 from tui.status.stories.story_list import TraceListEntry
 
 _ROLES: Final = {"finished": "good", "failed": "bad", "running": "warn"}
@@ -16,7 +17,11 @@ def picture_entries(scene: Scene) -> list[TraceListEntry]:
     if not scene.view.incidents or not has_stage_pictures(scene.view):
         return []
     incident = max(scene.view.incidents, key=lambda each: each.began)
-    stages = [each for each in incident_stages(scene, incident) if each.began and not each.skipped]
+    stages = [
+        each
+        for each in incident_stages(scene.view, scene.now, incident)
+        if each.began and not each.skipped
+    ]
     group = f"STAGES: {fault_label(scene, incident)}"
     return [
         TraceListEntry(

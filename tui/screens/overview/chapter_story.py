@@ -9,8 +9,9 @@ from cluster.analysis.incidents.model import Incident, IncidentStage
 from tui.scene import Scene
 from tui.screens.overview.chapters import CHAPTER_STAGES, Chapter, ChapterKind
 from tui.screens.panels.followed import highlighted_key
-from tui.screens.panels.stages import incident_stages, stage_titles
+from tui.screens.panels.stages import stage_titles
 from tui.status.details.caption.moment import Caption
+from tui.status.details.incident_stages import incident_stages
 from tui.status.details.pictures import join_or_drain_picture, stage_picture
 from tui.status.details.pictures.model import StagePicture
 from tui.status.details.write_steps import Step, condense
@@ -63,7 +64,11 @@ def chapter_story(scene: Scene, chapter: Chapter) -> ChapterStory | None:
         picture = join_or_drain_picture(scene.view, source, key)
         section = section_of(picture, source.began, "", 0)
         return ChapterStory((section,), picture.caption, _titles(chapter, source.subject))
-    stages = [each for each in incident_stages(scene, source) if _is_part_of(chapter, source, each)]
+    stages = [
+        each
+        for each in incident_stages(scene.view, scene.now, source)
+        if _is_part_of(chapter, source, each)
+    ]
     pictures = [stage_picture(scene.view, source, stage, key) for stage in stages]
     if not any(picture.is_observed for picture in pictures):
         return None

@@ -15,7 +15,7 @@ from typing import Final, Literal, NamedTuple
 from cluster.analysis.incidents.model import Incident, StageName
 from cluster.config import SECOND
 from tui.scene import Scene
-from tui.screens.panels.stages import incident_stages
+from tui.status.details.incident_stages import incident_stages
 from tui.status.state.masters import architecture_of
 from tui.view.episodes.model import EpisodeId
 
@@ -120,7 +120,7 @@ def _incident_chapters(scene: Scene, incident: Incident) -> Iterator[Chapter]:
     yield Chapter("detection", incident.began, detected_at, incident)
     architecture = architecture_of(scene.view)
     if architecture in ("failover", "majority") and incident.stage("suspected").began:
-        for stage in incident_stages(scene, incident):
+        for stage in incident_stages(scene.view, scene.now, incident):
             if stage.name == "promoted" and stage.began and not stage.overtaken:
                 due = stage.ended or dead.began
                 yield from [Chapter("failover", due, stage.ended, incident)] if due else []

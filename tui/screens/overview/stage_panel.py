@@ -24,7 +24,7 @@ from tui.screens.overview.pictured_nodes import (
 )
 from tui.screens.overview.pictured_story import PicturedStory
 from tui.screens.panels.followed import followed_copies, highlighted_key
-from tui.screens.panels.stages import incident_stages
+from tui.status.details.incident_stages import incident_stages
 from tui.status.details.key_copies import NO_COPIES, KeyCopies, snapshot_copies
 from tui.status.details.pictures import stage_picture
 from tui.status.details.pictures.model import StagePicture
@@ -50,7 +50,10 @@ def paint_stage_picture(
 
     A slide shows only the main step, without its time, and enlarges the nodes that take part.
     """
-    stage = next((each for each in incident_stages(scene, incident) if each.name == name), None)
+    stage = next(
+        (each for each in incident_stages(scene.view, scene.now, incident) if each.name == name),
+        None,
+    )
     if stage is None or box.width < _WIDTH_MIN or box.height < 1:
         return
     picture = stage_picture(scene.view, incident, stage, highlighted_key(scene))

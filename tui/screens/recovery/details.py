@@ -10,11 +10,8 @@ from tui.draw.frame import StyledVariants
 from tui.draw.panel import first_fitting, fit
 from tui.scene import Scene
 from tui.screens.panels.ring_state import master_role_name
-from tui.screens.panels.stages import (
-    REPLACED,
-    describe_stage_blocker,
-    suggest_remedy,
-)
+from tui.screens.panels.stages import suggest_remedy
+from tui.status.details.incident_stages import REPLACED
 from tui.status.details.stage_durations import (
     StageDurations,
 )
@@ -23,6 +20,7 @@ from tui.status.state.assessment import assess
 from tui.status.state.masters import architecture_of
 from tui.status.state.system import engine_info, has_suspect_state
 from tui.status.text.incident_summary import stage_count_text_and_verb
+from tui.status.text.stage_text import describe_stage_blocker
 from tui.view.format import duration, with_verb
 from tui.view.text_width import text_width
 

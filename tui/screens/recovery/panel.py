@@ -34,15 +34,14 @@ from tui.screens.panels.links import find_text_links
 from tui.screens.panels.stages import (
     concurrent_failures,
     current_stage_index,
-    describe_stage_blocker,
     fault_label,
-    incident_stages,
     recent_incident,
     suggest_remedy,
 )
 from tui.screens.panels.wrapping import wrap
 from tui.screens.recovery.sides import netsplit_summary_line
 from tui.screens.recovery.strip import paint_strip
+from tui.status.details.incident_stages import incident_stages
 from tui.status.details.next_steps import diagnosed_step_texts, outlook_text, required_action_texts
 from tui.status.health.findings import assess_health
 from tui.status.state.agreement import member_agreement
@@ -54,6 +53,7 @@ from tui.status.text.incident_summary import (
     outage_and_recovery_us,
     summary,
 )
+from tui.status.text.stage_text import describe_stage_blocker
 from tui.view.format import capitalized, duration, with_verb
 from tui.view.text_width import text_width
 
@@ -83,7 +83,7 @@ def paint_incident_panel(
     """Draw the Recovery panel for a given incident. If the panel is more than five rows high, each
     extra row shows one more expected event. `drawn` is the index of the stage whose picture is shown.
     """
-    stages, due = incident_stages(scene, incident), upcoming_events(scene)
+    stages, due = incident_stages(scene.view, scene.now, incident), upcoming_events(scene)
     strip_rows = 2 if box.height >= 5 else 1 if box.height >= 4 else 0
     step, split = next_step_lines(scene, box.width - 4), ""
     if (tab or drawn is not None) and not step and not _has_countdown(scene):

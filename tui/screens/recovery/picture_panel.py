@@ -13,7 +13,6 @@ from tui.screens.chrome.footer import format_key_label
 from tui.screens.overview.stage_panel import paint_stage_picture
 from tui.screens.panels.stages import (
     ended_before_first_poll,
-    is_end_time_unknown,
     stage_explanation,
     stage_texts,
     stage_titles,
@@ -21,6 +20,7 @@ from tui.screens.panels.stages import (
 from tui.screens.recovery.details import describe_stage_status
 from tui.screens.recovery.outcome import INTRODUCTION, paint_paragraphs
 from tui.screens.recovery.stage_selection import drawn_stage_index, selected_stage_index
+from tui.status.details.incident_stages import is_end_time_unknown
 from tui.view.format import capitalized
 from tui.view.text_width import text_width
 

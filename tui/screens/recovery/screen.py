@@ -20,12 +20,7 @@ from tui.screens.observed.picture import is_diagram_worth_showing, paint_cluster
 from tui.screens.observed.recovery import find_recovery, paint_external_recovery
 from tui.screens.panels.clients import clients_panel_height, paint_clients_panel
 from tui.screens.panels.forecast import upcoming_events
-from tui.screens.panels.stages import (
-    displayed_incident,
-    incident_stages,
-    incident_unless_superseded,
-    stage_titles,
-)
+from tui.screens.panels.stages import displayed_incident, incident_unless_superseded, stage_titles
 from tui.screens.recovery.chart_panel import paint_chart_panel
 from tui.screens.recovery.checks import checks_legend, displayed_checks, paint_checks_panel
 from tui.screens.recovery.details import describe_stage_status, truncate_at_comma
@@ -44,6 +39,7 @@ from tui.screens.recovery.panel import (
 )
 from tui.screens.recovery.picture_layout import paint_picture_layout
 from tui.screens.recovery.sides import paint_lines
+from tui.status.details.incident_stages import incident_stages
 
 FULL_WIDTH: Final = 100
 FULL_BODY_ROWS: Final = 26
@@ -66,7 +62,7 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
     frame = Frame(width, height)
     paint_chrome(frame, scene, "recovery")
     body, incident = body_box(width, height), displayed_incident(scene)
-    stages = incident_stages(scene, incident)
+    stages = incident_stages(scene.view, scene.now, incident)
     if has_stage_pictures(scene.view):
         paint_picture_layout(frame, scene, body, incident, stages)
         return frame

@@ -10,7 +10,8 @@ from cluster.analysis.incidents.model import ALL_STAGES, Incident, IncidentStage
 from cluster.config import SECOND
 from tui.draw.frame import ScreenLink
 from tui.scene import Scene, StageSelection
-from tui.screens.panels.stages import current_stage_index, displayed_incident, incident_stages
+from tui.screens.panels.stages import current_stage_index, displayed_incident
+from tui.status.details.incident_stages import incident_stages
 from tui.status.stories.story_selection import STORY_TARGET, TraceSelection, apply_trace_click
 from tui.view.model import ClusterView
 
@@ -55,7 +56,7 @@ def drawn_stage_index(scene: Scene, incident: Incident | None, stages: list[Inci
 def adjacent_stage(scene: Scene, step: int) -> StageSelection:
     """Return the selection of the stage after or before the one that is drawn."""
     incident = displayed_incident(scene)
-    stages = incident_stages(scene, incident)
+    stages = incident_stages(scene.view, scene.now, incident)
     index = (drawn_stage_index(scene, incident, stages) + step) % len(stages)
     return selection_of(incident, stages[index].name)
 
@@ -74,7 +75,7 @@ def clicked_stage(scene: Scene, target: str) -> StageSelection | None:
 def drawn_stage_messages(scene: Scene) -> ScreenLink | None:
     """Return a link to the messages at the end of the drawn stage, or None if it hasn't begun."""
     incident = displayed_incident(scene)
-    stages = incident_stages(scene, incident)
+    stages = incident_stages(scene.view, scene.now, incident)
     stage = stages[drawn_stage_index(scene, incident, stages)]
     if incident is None or not stage.began or stage.skipped:
         return None
@@ -84,7 +85,7 @@ def drawn_stage_messages(scene: Scene) -> ScreenLink | None:
 def with_story_of_drawn_stage(scene: Scene, view_at_end: ClusterView) -> TraceSelection:
     """Return the state of the Messages tab that shows the drawn stage's story, if one was traced."""
     incident = displayed_incident(scene)
-    stages = incident_stages(scene, incident)
+    stages = incident_stages(scene.view, scene.now, incident)
     stage = stages[drawn_stage_index(scene, incident, stages)]
     unpinned = replace(scene.story_selection, story=None, step=None, only=None)
     if incident is None or stage.name not in _STORIES:

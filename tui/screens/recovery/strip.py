@@ -37,7 +37,6 @@ from tui.screens.panels.stages import (
     StageState,
     current_stage_index,
     ended_before_first_poll,
-    is_end_time_unknown,
     stage_state,
     stage_symbol,
     stage_texts,
@@ -46,6 +45,7 @@ from tui.screens.panels.stages import (
 )
 from tui.screens.panels.stages import format_stage_duration as stage_duration
 from tui.screens.recovery.stage_selection import stage_click_target
+from tui.status.details.incident_stages import is_end_time_unknown
 from tui.status.state.assessment import assess
 from tui.status.state.client_writes import ReadBack, read_back_result
 from tui.status.state.observed import stage_progress_text

@@ -10,8 +10,9 @@ from tests.tui.engines.etcd import scenarios
 from tests.tui.engines.etcd.recorded import Recorded
 from tui.engines.etcd.client import METRICS
 from tui.screens.observed.picture import is_diagram_worth_showing
-from tui.screens.panels.stages import fault_label, incident_stage_names
+from tui.screens.panels.stages import fault_label
 from tui.screens.registry import paint_screen
+from tui.status.details.incident_stages import incident_stage_names
 from tui.status.text.incident_summary import headline
 
 
@@ -77,4 +78,6 @@ async def test_member_that_answers_polls_has_not_stopped(monkeypatch, is_restart
     first, second = (each for each in cluster.view.incidents if each.subject == "n3")
     assert (first.kept_responding, second.kept_responding) == (not is_restarted, False)
     assert ("silent" in headline(first, cluster.at)) == is_restarted
-    assert ("silent" in incident_stage_names(cluster.observations[-1].scene, first)) == is_restarted
+    assert (
+        "silent" in incident_stage_names(cluster.observations[-1].scene.view, first)
+    ) == is_restarted

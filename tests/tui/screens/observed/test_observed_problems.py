@@ -17,8 +17,8 @@ from tui.engines.poll import PolledState
 from tui.names import ScreenName
 from tui.screens.panels.event_list import drop_clauses_to_fit
 from tui.screens.panels.forecast import upcoming_events
-from tui.screens.panels.stages import incident_stage_names
 from tui.screens.registry import PAINTERS, paint_screen
+from tui.status.details.incident_stages import incident_stage_names
 from tui.status.details.next_steps import required_action_texts
 from tui.status.health.alarms import alarms
 from tui.status.health.cluster_state import cluster_state
@@ -291,7 +291,7 @@ def test_estimated_suspicion_has_a_stage() -> None:
     cluster.overrides = {name: {"groups": (), "opinions": opinions} for name in NAMES}
     cluster.down = {D}
     cluster.poll(4)
-    assert "suspected" in incident_stage_names(cluster.scene(), cluster.view.incidents[0])
+    assert "suspected" in incident_stage_names(cluster.view, cluster.view.incidents[0])
 
 
 def test_verdict_does_not_repeat_the_state_of_a_node() -> None:

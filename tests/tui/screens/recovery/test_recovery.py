@@ -39,10 +39,11 @@ from tui.screens.chrome.layout import body_box
 from tui.screens.chrome.painter import paint_chrome
 from tui.screens.panels.claims import check_guarantees
 from tui.screens.panels.forecast import upcoming_events
-from tui.screens.panels.stages import displayed_incident, incident_stages
+from tui.screens.panels.stages import displayed_incident
 from tui.screens.recovery.details import truncate_at_comma
 from tui.screens.recovery.figures import impact_metrics, incident_time_axis, stage_time_limits_us
 from tui.screens.recovery.screen import paint
+from tui.status.details.incident_stages import incident_stages
 from tui.status.health.verdict import brief_verdict
 from tui.status.state.agreement import member_agreement
 from tui.status.text.incident_summary import summary
@@ -113,7 +114,7 @@ def test_an_instant_stage_has_a_tick_instead_of_a_bar() -> None:
 
 def test_the_stages_of_a_return_are_skipped_only_after_a_replacement() -> None:
     def skipped(scene: Scene) -> list[str]:
-        stages = incident_stages(scene, displayed_incident(scene))
+        stages = incident_stages(scene.view, scene.now, displayed_incident(scene))
         return [stage.name for stage in stages if stage.skipped]
 
     assert skipped(scene_at(DEAD, removed_story)) == []

@@ -28,8 +28,10 @@ from tests.tui.story import (
 from tui.draw.frame import Frame
 from tui.draw.panel import Box
 from tui.scene import Scene
-from tui.screens.panels.stages import RECENT_US, TERMS, displayed_incident, incident_stages
+from tui.screens.panels.stages import RECENT_US, displayed_incident
 from tui.screens.recovery.panel import paint_recovery_panel
+from tui.status.details.incident_stages import incident_stages
+from tui.status.text.stage_text import TERMS
 
 TITLES = [TERMS[name].title for name in STAGES]
 
@@ -154,7 +156,9 @@ def test_a_split_shows_the_failover_on_either_side(previous: str) -> None:
     reigns = replace(old, node=NodeId(previous)), replace(new, node=elected)
     scene = replace(scene, view=replace(scene.view, court=replace(scene.view.court, terms=reigns)))
     (incident,) = scene.view.incidents
-    (stage,) = (each for each in incident_stages(scene, incident) if each.name == "promoted")
+    (stage,) = (
+        each for each in incident_stages(scene.view, scene.now, incident) if each.name == "promoted"
+    )
     assert (stage.began, stage.ended, stage.witness) == (KILLED, USURPED, elected)
 
 

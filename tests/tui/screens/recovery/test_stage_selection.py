@@ -17,7 +17,7 @@ from tui.fold.fold import fold
 from tui.keys import resolve_action
 from tui.names import Action
 from tui.scene import Scene
-from tui.screens.panels.stages import displayed_incident, incident_stages
+from tui.screens.panels.stages import displayed_incident
 from tui.screens.recovery.screen import paint
 from tui.screens.recovery.stage_selection import (
     STAGE_TARGET,
@@ -25,6 +25,7 @@ from tui.screens.recovery.stage_selection import (
     drawn_stage_messages,
     with_story_of_drawn_stage,
 )
+from tui.status.details.incident_stages import incident_stages
 from tui.view.model import ClusterView
 
 ON_TAB = Selection(screen="recovery")
@@ -41,7 +42,7 @@ def press(scene: Scene, *actions: Action, selection: Selection = ON_TAB) -> Sele
 def drawn(scene: Scene, selection: Selection = ON_TAB) -> str:
     scene = replace(scene, stage=selection.stage)
     incident = displayed_incident(scene)
-    stages = incident_stages(scene, incident)
+    stages = incident_stages(scene.view, scene.now, incident)
     return stages[drawn_stage_index(scene, incident, stages)].name
 
 
@@ -54,7 +55,9 @@ def test_the_tab_draws_an_election_and_not_the_convergence_that_waits_for_it() -
     cluster = SimulatedCluster(architecture="failover").run("kill n1")
     cluster.advance(50 * MS)
     cluster.run("start n1").advance(300 * MS)
-    stages = incident_stages(cluster.scene, displayed_incident(cluster.scene))
+    stages = incident_stages(
+        cluster.scene.view, cluster.scene.now, displayed_incident(cluster.scene)
+    )
     election, convergence = [stage.name for stage in stages if stage.open]
     assert convergence == "one view"
     assert drawn(cluster.scene) == election

@@ -1,0 +1,114 @@
+"""The names and explanations of the stages of an incident."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final, NamedTuple
+
+from cluster.analysis.incidents.model import (
+    Incident,
+    IncidentStage,
+    StageName,
+)
+from tui.view.format import joined
+
+DeclaredTitles = Sequence[tuple[str, str]]
+
+
+class StageTexts(NamedTuple):
+    title: str
+    captions: tuple[str, ...]
+    """Variants of a few words about the stage, longest first."""
+    explanation: str
+    """An explanation of the stage, as a format string with the placeholder `node`."""
+
+
+# fmt: off
+TERMS: Final[dict[StageName, StageTexts]] = {
+    "silent": StageTexts(
+        "Silent", ("a probe gets no ack", "no ack"),
+        "{node} has stopped responding, but no node suspects it yet. A node is suspected only after "
+        "a probe or heartbeat has timed out."),
+    "suspected": StageTexts(
+        "Suspect", ("other nodes probe it", "others try", "timeout"),
+        "{node} is suspected of having failed. It might only be slow, so it has until a timeout to "
+        "respond before it is declared dead."),
+    "dead": StageTexts(
+        "Dead", ("gossip spreads it", "gossip"),
+        "One node has declared {node} dead. The stage ends when the news has reached every live node "
+        "that it can reach."),
+    "promoted": StageTexts(
+        "Failover", ("a replica takes over", "new master"),
+        "A master is unreachable. Its data can't be written until another node has been elected in its place."),
+    "covered": StageTexts(
+        "Reroute", ("clients are redirected", "redirects"),
+        "A replica has replaced {node}. The stage ends when every live node sends clients to the new master."),
+    "hints": StageTexts(
+        "Hinted handoff", ("others store its writes", "keep its writes", "store hints"),
+        "Other nodes keep the writes that {node} misses as hints. They deliver the hints when "
+        "{node} returns."),
+    "rebuilt": StageTexts(
+        "Re-replicate", ("new replicas are built", "new replicas"),
+        "{node} has been removed from the ring. New owners copy each of its partitions that still "
+        "has a reachable replica."),
+    "back": StageTexts(
+        "Rejoin", ("the node returns", "it returns", "returns"),
+        "{node} rejoins when it runs and is reachable again. The stage ends when every live node has "
+        "marked it as alive."),
+    "returned": StageTexts(
+        "Catch up", ("it receives its hints", "gets hints", "hints"),
+        "{node} receives the hints that other nodes stored for it, and copies the partitions that it lacks."),
+    "trees clean": StageTexts(
+        "Anti-entropy", ("replicas are compared", "compare data"),
+        "{node} compares Merkle trees with the other replicas of its partitions, and repairs the keys "
+        "that differ."),
+    "one view": StageTexts(
+        "Converged", ("all views agree", "views agree", "all agree"),
+        "The cluster has converged when all live nodes report the same members and the same data placement."),
+}
+# fmt: on
+
+
+def stage_title(name: StageName, declared: DeclaredTitles) -> str:
+    """Return the name of a recovery stage in all text output. An adapter can declare its own."""
+    return dict(declared).get(name) or TERMS[name].title
+
+
+def describe_stage_blocker(
+    stage: IncidentStage, incident: Incident, max_names: int = 4, *, has_suspicion: bool = True
+) -> str:
+    """Describe what a recovery stage is waiting for, such as "a node to suspect n3". Return an
+    empty string if the stage isn't waiting.
+
+    The text follows the words "waiting for". If there are more than `max_names` nodes, the text gives
+    their number instead of their names. `has_suspicion` says whether the system has a suspect state.
+    """
+    node = "the other side" if incident.sides else incident.subject or "all nodes"
+    nodes = joined(stage.wait_nodes, max_names)
+    state = "dead" if stage.name == "dead" else "alive"
+    role = "master" if has_suspicion else "leader"
+    texts = {
+        "detection": f"a node to suspect {node}"
+        if has_suspicion
+        else f"a peer to notice that {node} is down",
+        "refutation": f"{node} to respond",
+        "gossip": f"{nodes} to mark {node} as {state}",
+        "hints-stored": "the heal" if incident.sides else f"{node} to return",
+        "hints-delivered": f"hints from {nodes}",
+        "ring-removal": f"{nodes} to remove {node} from the ring",
+        "same-ring": "all nodes to use the same ring",
+        "same-members": "all nodes to agree on the members",
+        "transfers": f"partition transfers to {nodes or node}",
+        "reports": f"a new report from {nodes}" if nodes else "new reports",
+        "tree-comparison": f"a comparison with {nodes}",
+        "tree-repair": f"repairs from {nodes}",
+        "election": f"the election of a new {role}",
+        "routing": f"{nodes or 'all nodes'} to use the new {role}",
+        "first-report": f"the first report from {node}",
+        "reconnection": f"the other nodes to reach {node}",
+        "response": f"{node} to respond",
+        "restart": f"{node} to be restarted",
+        "resume": f"{node} to be resumed",
+        "heal": "the network to be healed",
+    }
+    return texts.get(stage.wait_code, stage.waiting_on)  # Recordings of release 0.1 have no codes.
