@@ -9,11 +9,22 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from typing import Final, Literal, NamedTuple
 
-from cluster.facts import MessageSent
+from cluster.facts import (
+    CopyStored,
+    HintStored,
+    MessageReceived,
+    MessageSent,
+    OperationFinished,
+    OperationStarted,
+)
 from cluster.values.members import NodeId
+from tui.status.details.meaning import MarkKind, Meaning
 from tui.status.stories.sequence import CLIENT, SequenceDiagram
 from tui.status.stories.sequence_row import SequenceRow
 from tui.status.stories.story import CausalTrace, operation_kind, operation_result
+
+_DECISIONS: Final[dict[str, MarkKind]] = {"good": "quorum", "warn": "sloppy quorum"}
+"""The kind of a successful operation's decision, by its role."""
 
 
 class Remark(NamedTuple):
@@ -23,6 +34,7 @@ class Remark(NamedTuple):
     labels: tuple[str, ...]
     role: str
     is_decision: bool = False
+    meaning: Meaning | None = None
 
 
 class Link(NamedTuple):
@@ -48,6 +60,8 @@ class Step(NamedTuple):
     """The time of the row's first fact, if it belongs to the picture of a stage."""
     margin: tuple[str, ...] = ()
     """Variants of the text to the left of the lifelines."""
+    meaning: Meaning | None = None
+    """What the arrow or the note states. A row that has only remarks has none."""
 
 
 def steps_of(
@@ -67,7 +81,7 @@ def steps_of(
     if is_write and has_client and operation_result(trace) is None:
         link = Link(trace.about, CLIENT, "in flight" if can_respond else "lost")
         label, role = ("waiting", "muted") if can_respond else ("unknown", "warn")
-        steps.append(Step((link,), (label,), role, is_reply=True))
+        steps.append(Step((link,), (label,), role, is_reply=True, meaning=Meaning("response")))
     return tuple(steps)
 
 
@@ -76,7 +90,11 @@ def _arrow_step(row: SequenceRow, diagram: SequenceDiagram) -> Step:
     # The Overview puts a label beside an arrow that is too short, so it never drops the value.
     named = tuple(label for label in row.labels if label.endswith(f" {diagram.written}"))
     step = Step(
-        (Link(row.source, row.target, ending),), named or row.labels, row.role, row.shape == "reply"
+        (Link(row.source, row.target, ending),),
+        named or row.labels,
+        row.role,
+        is_reply=row.shape == "reply",
+        meaning=_meaning_of(row, (diagram.written,) if named else ()),
     )
     sent = row.fact.payload
     if (
@@ -86,9 +104,29 @@ def _arrow_step(row: SequenceRow, diagram: SequenceDiagram) -> Step:
     ):
         # The remark names the absent replica, in place of the longest label.
         absent = diagram.hints[row.target]
-        remark = Remark(row.target, (f"instead of {absent}", f"for {absent}"), step.role)
+        labels = f"instead of {absent}", f"for {absent}"
+        remark = Remark(row.target, labels, step.role, meaning=Meaning("fallback", about=absent))
         return step._replace(labels=named or row.labels[1:], remark=remark)
     return step
+
+
+def _meaning_of(row: SequenceRow, values: tuple[str, ...] = ()) -> Meaning:
+    payload = row.fact.payload
+    if not row.is_arrow and (row.copy_number or isinstance(payload, CopyStored)):
+        return Meaning("copy", count=row.copy_number)
+    match payload:
+        case MessageSent(kind=kind) | MessageReceived(kind=kind) if row.is_arrow:
+            return Meaning("message", count=row.copy_number, values=values, code=kind)
+        case OperationStarted(kind=kind) if row.is_arrow:
+            return Meaning("request", values=values, code=kind)
+        case OperationFinished(outcome=outcome) if row.is_arrow:
+            return Meaning("response", code=outcome)
+        case OperationFinished(replicas=replicas) if row.shape == "decision":
+            return Meaning(_DECISIONS.get(row.role, "no quorum"), replicas, count=len(replicas))
+        case HintStored(target=target):
+            return Meaning("fallback", about=target)
+        case _:
+            return Meaning("comment")
 
 
 def _add_arrow(steps: list[Step], step: Step) -> None:
@@ -106,7 +144,7 @@ def _add_remark(steps: list[Step], row: SequenceRow) -> None:
     has followed that request.
     """
     labels = row.labels[:-1] if row.copy_number else row.labels  # The last is only a number.
-    remark = Remark(row.source, labels, row.role, row.shape == "decision")
+    remark = Remark(row.source, labels, row.role, row.shape == "decision", _meaning_of(row))
     for index in () if remark.is_decision else reversed(range(len(steps))):
         step = steps[index]
         if step.is_reply:

@@ -1,0 +1,63 @@
+"""What a mark or a caption states, as data. Painters and tests read this, and never a label's wording."""
+
+from __future__ import annotations
+
+from typing import Literal, NamedTuple
+
+from cluster.values.members import NOBODY, NodeId
+
+MarkKind = Literal[
+    # A traced operation or exchange.
+    "request",  # A client sent an operation to the node. `values` has the written value, if known.
+    "response",  # The client got the outcome `code`. It is empty if the client has no response.
+    "message",  # The source sent the target a message of the kind `code`, with `values`.
+    "copy",  # The node stored or read a copy, which the coordinator counted as number `count`.
+    "fallback",  # The node keeps the write as a hint for `about`.
+    "quorum",  # The operation succeeded with the `count` copies on `nodes`.
+    "sloppy quorum",  # Likewise, but one of those nodes isn't a replica.
+    "no quorum",  # The operation failed.
+    "comment",  # Any other remark of a sequence diagram.
+    # Membership.
+    "unanswered ping",  # A ping to `about` got no reply.
+    "probe request",  # The source asked the target to ping `about`.
+    "opinion",  # The node gave `about` the state `code`, or gave it to `count` peers.
+    "news",  # The source told the target that `about` has the state `code`.
+    "denial",  # The node denied that it had failed.
+    "agreement",  # The node has the same view as the other running nodes.
+    "drain",  # The node has begun to give up its partitions.
+    "drained",  # The node owns no partitions any more.
+    # Data.
+    "hints kept",  # The node held `count` hints.
+    "hints delivered",  # The nodes delivered `count` hints.
+    "followed hint",  # A hint carried the followed key's `values`.
+    "value changed",  # The node's copy of the followed key changed from `before` to `values`.
+    "replicas copied",  # The nodes received `count` partition replicas.
+    "replicas missing",  # No reachable node had the data of `count` partitions.
+    "followed copy",  # A partition transfer carried the followed key's `values`.
+    "partitions owned",  # The node owned `count` partitions.
+    "comparison",  # The nodes compared their hash trees.
+    "keys repaired",  # The comparisons repaired `count` keys.
+    # Masters.
+    "no master",  # The node stopped following its master.
+    "vote",  # The source voted for the target.
+    "takeover",  # The node chose itself as master.
+    "serves",  # The node began to serve as master in the term `count`.
+    "follows",  # The node began to follow `about`.
+    "steps down",  # The node stopped acting as master.
+    "master data",  # The source sent its data to a follower.
+    "discarded",  # The nodes discarded their writes to `count` keys.
+    # The picture itself.
+    "no report",  # No node has reported work of the kind `code`, which is another of these kinds.
+]
+
+
+class Meaning(NamedTuple):
+    kind: MarkKind
+    nodes: tuple[NodeId, ...] = ()
+    """The nodes that acted, unless an arrow or a lifeline identifies them."""
+    about: NodeId = NOBODY
+    """The node that the action concerns. Empty if it concerns several, such as a side of a split."""
+    count: int = 0
+    values: tuple[str, ...] = ()
+    before: tuple[str, ...] = ()
+    code: str = ""
