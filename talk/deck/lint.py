@@ -124,7 +124,7 @@ def _check_empty_slide(slide: Slide) -> Iterator[LintWarning]:
 
 def _check_word_count(slide: Slide) -> Iterator[LintWarning]:
     pictures = diagrams_of(slide)
-    if all(live.place == "whole" for live in pictures) and not slide.diagrams:
+    if all(live.place == "whole" for live in pictures) and slide.has_step_without_diagram:
         return
     beside = [
         block

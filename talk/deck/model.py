@@ -341,6 +341,11 @@ class Slide(Struct, frozen=True):
         """
         return bool(self.cue_steps(Show)) and any(block.kind == "code" for block in self.blocks)
 
+    @property
+    def has_step_without_diagram(self) -> bool:
+        """Whether the slide starts without a diagram, or has a `hide` step."""
+        return not self.diagrams or any(step.live is None for step in self.cue_steps(Show))
+
     def shows_code_before(self, diagram: Diagram) -> bool:
         """Return whether the slide's code has been displayed by the time `diagram`
         appears.

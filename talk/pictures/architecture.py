@@ -320,7 +320,7 @@ def _paint_partial_membership(grid: _GridPainter) -> DiagramCaption:
         role = "crown" if peer == 0 else "accent" if peer in active else "alive"
         position = box.x + int(x) // DOTS_X, box.y + int(y) // DOTS_Y
         grid.frame.text(*position, SETS[grid.scene.glyphs].alive, role, bold=True)
-    return "With three links, the top node reaches every node."
+    return "A small example: the top node needs only 3 links."
 
 
 def _paint_join(grid: _GridPainter) -> DiagramCaption:

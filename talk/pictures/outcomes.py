@@ -43,8 +43,8 @@ def parse_outcomes(options: Mapping[str, str]) -> list[Outcome]:
 def paint_outcomes(scene: Scene, options: Mapping[str, str], width: int, height: int) -> Frame:
     """Draw one column for each design, with the source of the figures below them.
 
-    If only some designs lose no answer and refuse few, those are framed, and the other designs keep
-    their colour only where they fail.
+    All figures have the same size, and a figure's colour depends only on its value. If only some
+    designs lose no answer and refuse few, those are framed.
     """
     frame, outcomes = Frame(width, height), parse_outcomes(options)
     pitch, rows = width // len(outcomes), (height - HEADER_ROWS - 2) // 2
@@ -52,34 +52,30 @@ def paint_outcomes(scene: Scene, options: Mapping[str, str], width: int, height:
     for index, outcome in enumerate(outcomes):
         header = Box(index * pitch + 1, 0, pitch - 2, HEADER_ROWS)
         is_winner = has_winner and outcome.is_good
-        is_minor = has_winner and not is_winner
-        good = "muted" if is_minor else "good"
         if is_winner:
             paint_outline(frame, Box(header.x - 1, 1, pitch, height - 2), [], "good")
         fill = "good" if is_winner else "done.bg"
         paint_tile(frame, header, [outcome.design], fill, half_blocks=supports_half_blocks(scene))
         lost = header._replace(y=header.bottom, height=rows)
-        role = "bad" if outcome.lost_percent else good
+        role = "bad" if outcome.lost_percent else "good"
         label = first_fitting(("lost after “Got it”", "lost"), lost.width - 2)
-        _paint_figure(frame, scene, lost, outcome.lost_percent, label, role, is_minor=is_minor)
+        _paint_figure(frame, scene, lost, outcome.lost_percent, label, role)
         refused = lost._replace(y=lost.bottom)
-        role = "warn" if outcome.refused_percent > REFUSED_FEW_PERCENT else good
+        role = "warn" if outcome.refused_percent > REFUSED_FEW_PERCENT else "good"
         label = first_fitting(("told to try again", "refused"), refused.width - 2)
-        _paint_figure(
-            frame, scene, refused, outcome.refused_percent, label, role, is_minor=is_minor
-        )
+        _paint_figure(frame, scene, refused, outcome.refused_percent, label, role)
     source = f"Source: {options['source'].replace('_', ' ')}"
     paint_centred(frame, Box(0, 0, width, height), height - 1, source, "muted")
     return frame
 
 
 def _paint_figure(
-    frame: Frame, scene: Scene, box: Box, percent: int, label: str, role: str, *, is_minor: bool
+    frame: Frame, scene: Scene, box: Box, percent: int, label: str, role: str
 ) -> None:
     text = f"{percent}%"
     # The large font uses full blocks only if they take at most half of the rows that it is given.
     is_roomy = box.height > HEIGHT + 1 and box.width >= LARGE_FIGURE_WIDTH
-    rows_offered = 2 * HEIGHT if is_roomy and not is_minor else min(HEIGHT, box.height - 1)
+    rows_offered = 2 * HEIGHT if is_roomy else min(HEIGHT, box.height - 1)
     letters = None
     if scene.glyphs != "ascii":
         letters = render_large_text(str(percent), box.width, rows_offered)

@@ -17,7 +17,7 @@ from talk.check import DeckReport, check_deck, experiments_with_claims
 from talk.cli import BUNDLED_DECK
 from talk.cli_files import lint_warnings
 from talk.deck.lint import speaking_time_s
-from talk.deck.model import Deck, Hold, Slide, diagrams_of, is_in_main_sequence, line_text
+from talk.deck.model import Deck, Hold, Show, Slide, diagrams_of, is_in_main_sequence, line_text
 from talk.deck.parser import open_deck
 from talk.stage.app import StageOptions
 from talk.stage.claims import format_claim
@@ -103,6 +103,13 @@ def test_final_design_is_drawn_whole_in_parts_and_again_at_the_end() -> None:
         ["drain"],
     )
     assert drawn[30] == ["masterless"]
+
+
+def test_summary_starts_with_the_design_and_ends_on_its_six_points() -> None:
+    summary = main_slides()[29]
+    assert [diagram.subject for diagram in summary.diagrams] == ["masterless"]
+    assert summary.cue_steps(Show)[-1].live is None
+    assert [block.kind for block in summary.blocks] == ["number"] * 6
 
 
 def test_every_slide_has_notes() -> None:

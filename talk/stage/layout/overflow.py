@@ -62,7 +62,7 @@ def _diagram_caption_pairs(slide: Slide) -> Iterator[tuple[Diagram | None, Say |
     """Return every combination of a slide's diagrams and captions, including combinations that never
     occur during the talk.
     """
-    no_diagram = (None,) if slide.alternates_code_and_diagram or not slide.diagrams else ()
+    no_diagram = (None,) if slide.has_step_without_diagram else ()
     return product((*no_diagram, *diagrams_of(slide)), slide.cue_steps(Say) or (None,))
 
 

@@ -64,6 +64,7 @@ def test_more_than_18_words_beside_a_picture_get_a_warning() -> None:
 def test_words_beside_a_full_slide_picture_get_a_warning() -> None:
     assert "words" in kinds("some\n\n" + fenced("live", "home"))
     assert kinds("T\n===\n\n" + fenced("live", "home")) == set()
+    assert "words" not in kinds("some\n\n" + fenced("live", "home") + fenced("cue", "on key\nhide"))
 
 
 def test_wait_without_a_fallback_recording_gets_a_warning() -> None:

@@ -107,6 +107,27 @@ def test_only_design_without_a_weakness_is_highlighted() -> None:
     assert text_on(draw("outcomes a=0%,4% b=0%,5% source=test"), "good") == []
 
 
+@pytest.mark.parametrize(("width", "height"), [(75, 18), (114, 28)])
+def test_equal_outcomes_look_equal_in_every_column(width: int, height: int) -> None:
+    frame = draw("outcomes a=50%,4% b=0%,44% c=0%,4% source=test", width, height)
+    pitch, middle = width // 3, height // 2
+
+    def figure(column: int, rows: range) -> list[tuple[int, int, str, int]]:
+        cells = ((x, y, column * pitch + x) for y in rows for x in range(1, pitch - 1))
+        drawn = ((x, y, frame.chars[y][at], frame.inks[y][at]) for x, y, at in cells)
+        return [cell for cell in drawn if cell[2] != " "]
+
+    lost, refused = range(3, middle), range(middle, height - 2)
+    assert figure(0, lost) != figure(1, lost) == figure(2, lost)
+    assert figure(1, refused) != figure(0, refused) == figure(2, refused)
+
+
+@pytest.mark.wording
+def test_partial_views_are_drawn_as_a_small_example() -> None:
+    frame = draw("architecture partial-views figure=2552_links source=test", 74, 18)
+    assert "A small example: the top node needs only 3 links." in "\n".join(frame.lines())
+
+
 def test_single_node_has_a_supervisor_for_each_room() -> None:
     words = text_on(draw("architecture single"), "node.bg")
     assert words.count("supervisor") == words.count("room") == 3
