@@ -813,6 +813,21 @@ REASSIGN_AFTER_US: Final = 500 * MS
 """Time before `primary` reassigns a dead worker's partitions, in microseconds. It doesn't wait for
 the worker's data to return.
 """
+TEACHING_PARTITIONS: Final = 8
+"""Number of partitions with which a dashboard can name every replica. The nodes' shares are uneven."""
+
+
+def dashboard_partitions(architecture: ArchitectureName, nodes: int, replicas: int | None) -> int:
+    """Return the default number of partitions of a cluster that `demo` or `sim` starts in a
+    dashboard, or 0 for the number that it has without a dashboard.
+
+    The teaching size needs a ring on which every node owns a partition, and the names of a
+    partition's replicas fit into its slice. `replicas` is None for the default.
+    """
+    replicas = replicas or min(nodes, RingConfig().replicas)
+    if architecture == "masterless" and nodes <= TEACHING_PARTITIONS and replicas in (2, 3):
+        return TEACHING_PARTITIONS
+    return 0
 
 
 def apply_architecture_quorums(config: Config) -> Config:

@@ -30,8 +30,11 @@ KEY: Final = "cart"
 SPARE_KEYS: Final = (
     "bag", "box", "tray", "list", "menu", "meal", "dish", "bowl",
     "pot", "pan", "jar", "cup", "shelf", "lunch", "snack", "order",
+    "mug", "tub", "bin",
 )  # fmt: skip
-"""The keys to which the writer can switch if a fault would miss all replicas of `KEY`."""
+"""The keys to which the writer can switch if a fault would miss all replicas of `KEY`. With and
+without `REAL_PREFIX`, they cover every partition of a ring of the teaching size.
+"""
 VALUES: Final = (
     "milk", "tea", "eggs", "rice", "jam", "figs", "oats", "soup",
     "corn", "salt", "nuts", "kale", "tofu", "plum", "cake", "peas",

@@ -126,13 +126,18 @@ def run_tutorial(
 def _run_demo(
     appearance: AppearanceOptions, menu: LessonMenu, talk_outline: ListFactory
 ) -> ExitStatus:
+    from msgspec.structs import replace
+
+    from cluster.config import dashboard_partitions
     from cluster.lab.lab_facts import LabError
     from cluster.lab.options import DemoOptions
     from tui.app import run_demo
 
+    options = DemoOptions(seed=SEED)
+    partitions = dashboard_partitions(options.architecture, options.nodes, options.replicas)
     try:
         return run_demo(
-            DemoOptions(seed=SEED),
+            replace(options, partitions=partitions),
             appearance=appearance,
             offer_tutorial=True,
             lesson_list=lambda: menu,

@@ -165,7 +165,7 @@ def _watch(terminal: int, until: float) -> None:
 @contextmanager
 def running_demo() -> Generator[tuple[int, int]]:
     """Run the demo on a pseudo-terminal, and yield its process id and the terminal."""
-    pid, terminal = spawn([str(ROOT / "masterless.py"), "demo"])
+    pid, terminal = spawn([str(ROOT / "masterless.py"), "demo", "--partitions", "64"])
     try:
         yield pid, terminal
         os.write(terminal, b"q")

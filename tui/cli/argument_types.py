@@ -122,6 +122,15 @@ def parse_replica_count(text: str) -> int:
     return parse_whole_number(text, 1, 9, "number of replicas", "a whole number from 1 to 9")
 
 
+def parse_partition_count(text: str) -> int:
+    """Parse a number of partitions. The limit is `PARTITIONS_MAX` of `cluster.runtime.options`."""
+    name, hint = "number of partitions", "a power of two from 1 to 4096"
+    count = parse_whole_number(text, 1, 4_096, name, hint)
+    if count.bit_count() != 1:
+        raise argparse.ArgumentTypeError(f"invalid {name} {text!r}: must be {hint}")
+    return count
+
+
 def port(text: str) -> int:
     """Parse a TCP port number. Port 0 selects a free port."""
     return parse_whole_number(text, 0, 65_535, "port", "between 0 and 65535")

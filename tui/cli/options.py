@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Final
 from tui.cli.argument_types import (
     address,
     parse_output_file,
+    parse_partition_count,
     parse_replica_count,
     parse_seconds,
     port,
@@ -207,6 +208,15 @@ def replicas_from_args(args: argparse.Namespace, node_count: int) -> int | None:
         message = f"--replicas {args.replicas} needs at least {args.replicas} nodes, but the cluster has {node_count}"
         raise OptionError(message)
     return args.replicas
+
+
+def add_partitions_option(parser: Parser) -> None:
+    parser.add_argument(
+        "--partitions",
+        type=parse_partition_count,
+        metavar="N",
+        help="Number of partitions, a power of two up to 4096 (default: 8 in the dashboard of a masterless cluster with up to 8 nodes and 2 or 3 replicas, and otherwise at least 64)",
+    )
 
 
 def add_log_option(parser: Parser) -> None:

@@ -10,6 +10,7 @@ from msgspec import Struct
 from cluster.config import (
     ArchitectureName,
     ProfileName,
+    dashboard_partitions,
 )
 from cluster.facts import (
     Fact,
@@ -47,6 +48,16 @@ class Setup(Struct, frozen=True, tag="setup"):
     """Number of partitions, or 0 to choose it by the size of the cluster."""
     background_writes: bool = False
     """Whether a client writes the demo key every few seconds. Links of earlier releases ran without."""
+
+    @property
+    def effective_architecture(self) -> ArchitectureName:
+        """The architecture that the nodes run. The `voters` schedule requires `majority`."""
+        return "majority" if self.faults == "voters" else self.architecture
+
+    @property
+    def dashboard_partitions(self) -> int:
+        """The value of `partitions` that the dashboard of `sim` uses by default."""
+        return dashboard_partitions(self.effective_architecture, self.nodes, self.replicas)
 
 
 class ObserveKey(Struct, frozen=True, tag="observe"):

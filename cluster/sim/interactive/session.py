@@ -117,7 +117,7 @@ class InteractiveSim:
         self.setup = setup
         options = options_from_seed(setup.seed, setup.faults, setup.duration_us, setup.nodes)
         options = replace(options, replicas=3, read_quorum=2, write_quorum=2)
-        kind = "majority" if setup.faults == "voters" else setup.architecture
+        kind = setup.effective_architecture
         config = config_for_cluster(
             setup.nodes, kind, setup.profile, setup.replicas, partitions=setup.partitions
         )

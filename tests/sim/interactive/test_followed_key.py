@@ -5,13 +5,14 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from cluster.config import MS, SECOND, ArchitectureName
-from cluster.demo_key.writer import KEY, PERIOD_US
+from cluster.config import MS, SECOND, TEACHING_PARTITIONS, ArchitectureName
+from cluster.demo_key.writer import KEY, PERIOD_US, REAL_PREFIX, DemoKeyWriter
 from cluster.sim.interactive.commands import AdvanceTime, ObserveKey, Rewind, Setup, SimCommand
 from cluster.sim.interactive.links import DEFAULT_SETUP, ReplayLink, format_link, parse_link
 from cluster.sim.interactive.manual_requests import ManualRequest, ReplicaQuery
 from cluster.sim.interactive.session import WatchSession
 from cluster.sim.simulator import START
+from cluster.store.ring import partition_of
 from cluster.values.fault_actions import FaultAction, parse_fault
 from cluster.values.members import NodeId
 from cluster.values.steps import StepCommand
@@ -296,3 +297,20 @@ def test_link_has_background_writes_only_if_it_says_so() -> None:
     assert not parse_link("#seed=7&do=8+kill+n3").setup.background_writes
     link = ReplayLink(replace(DEFAULT_SETUP, background_writes=True))
     assert parse_link(f"#{format_link(link)}") == link
+
+
+@pytest.mark.parametrize("prefix", ["", REAL_PREFIX])
+def test_spare_keys_cover_every_partition_of_the_teaching_size(prefix: str) -> None:
+    keys = DemoKeyWriter(prefix).spare_keys
+    covered = {partition_of(key.encode(), TEACHING_PARTITIONS) for key in keys}
+    assert covered == set(range(TEACHING_PARTITIONS))
+
+
+@pytest.mark.parametrize("victim", [NodeId(f"n{number}") for number in range(1, 9)])
+def test_every_kill_has_a_key_to_follow_with_eight_partitions(victim: NodeId) -> None:
+    """With two replicas, n3 and n8 own only one partition each."""
+    viewer = Viewer(replace(QUIET, nodes=8, replicas=2, partitions=TEACHING_PARTITIONS))
+    viewer.fault(f"kill {victim}")
+    world, key = viewer.session.simulation.world, viewer.view.followed.key.encode()
+    ring = next(host.node.placement.ring for host in world.hosts.values() if host.node)
+    assert victim in ring.owners[partition_of(key, ring.partitions)]

@@ -15,6 +15,7 @@ from tui.cli.options import (
     add_appearance_options,
     add_duration_option,
     add_log_option,
+    add_partitions_option,
     add_replicas_option,
     add_serve_options,
     appearance_from_args,
@@ -39,6 +40,7 @@ def add_launch_commands(commands: Commands) -> None:
     )
     parser.add_argument("--nodes", type=parse_node_count, default=5, metavar="N", help=NODES_HELP)
     _add_cluster_options(parser)
+    add_partitions_option(parser)
     parser.set_defaults(profile=None)
     parser.add_argument(
         "--seed",
@@ -112,6 +114,7 @@ def demo_command(args: argparse.Namespace) -> ExitStatus:
     """
     from msgspec.structs import replace
 
+    from cluster.config import dashboard_partitions
     from cluster.lab.lab_facts import LabError
     from cluster.lab.options import DemoOptions
     from cluster.lab.processes import new_fork_server
@@ -123,6 +126,7 @@ def demo_command(args: argparse.Namespace) -> ExitStatus:
         seed=seed,
         architecture=args.architecture,
         replicas=replicas_from_args(args, args.nodes),
+        partitions=args.partitions or 0,
     )
     log = open_log(args)
     with exit_on_error(EXIT_FAILURE, LabError):
@@ -136,7 +140,12 @@ def demo_command(args: argparse.Namespace) -> ExitStatus:
                     options, make_line_printer(log, ignore_closed_pipe=is_timed), args.lasting
                 )
             )
-        options = replace(options, profile=args.profile or "interactive")
+        default_partitions = dashboard_partitions(args.architecture, args.nodes, options.replicas)
+        options = replace(
+            options,
+            profile=args.profile or "interactive",
+            partitions=args.partitions or default_partitions,
+        )
         # Fork before Textual is imported, so that the nodes don't inherit it.
         server = new_fork_server(inherit_modules=True) if is_ansi_terminal() else None
         appearance = appearance_from_args(args)

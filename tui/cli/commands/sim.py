@@ -23,6 +23,7 @@ from tui.cli.options import (
     JSON_HELP,
     add_appearance_options,
     add_duration_option,
+    add_partitions_option,
     add_replicas_option,
     add_serve_options,
     appearance_from_args,
@@ -84,7 +85,7 @@ vanish (processes disappear after a network split), multiply (a process is dupli
 removed), forget (state is lost after a network split or a node failure), stuck (the registry stops
 synchronizing after many crashes) and twins (two copies of a process keep running after a network split)."""
 OPTION_GROUPS: Final = {
-    "cluster": ("--nodes", "--architecture", "--replicas", "--rooms"),
+    "cluster": ("--nodes", "--architecture", "--replicas", "--partitions", "--rooms"),
     "simulation": ("--faults", "--seed", "--for"),
     "watch": ("--speed", "--serve", "--host"),
     "record": ("--record", "--inject"),
@@ -152,6 +153,7 @@ def add_sim_command(commands: Commands) -> None:
     )
     add("--architecture", choices=ARCHITECTURES, metavar="NAME", help=ARCHITECTURE_HELP)
     add_replicas_option(command)
+    add_partitions_option(command)
     add_serve_options(command)
     add(
         "--record",
@@ -294,6 +296,9 @@ def sim_command(args: argparse.Namespace) -> ExitStatus:
     if args.replicas is not None:
         message = "--check cannot be used with --replicas, because each seed chooses N, R and W"
         raise OptionError(message)
+    if args.partitions is not None:
+        message = "--check cannot be used with --partitions, because each seed chooses their number"
+        raise OptionError(message)
     args.faults = args.faults or "hell"
     files = OutputFiles(args.history, args.elle, args.shiviz)
     if args.seeds is not None and (args.seed is not None or args.only is not None or any(files)):
@@ -329,7 +334,8 @@ def _parse_share_link(args: argparse.Namespace) -> ReplayLink | None:
         simulator_fingerprint,
     )
 
-    options = ("seed", "nodes", "rooms", "faults", "lasting", "architecture", "replicas", "record")
+    cluster_options = ("nodes", "architecture", "replicas", "partitions", "rooms")
+    options = (*cluster_options, "seed", "faults", "lasting", "record")
     if args.check or any(getattr(args, name) is not None for name in options):
         message = "a link defines the whole simulation. Use only --speed, --serve and the display options with it."
         raise OptionError(message)
@@ -365,6 +371,8 @@ def watch_or_record_simulation(
             "--check."
         )
         raise OptionError(message)
+    from msgspec.structs import replace
+
     from cluster.sim.interactive.commands import Setup
     from tui.app import run_sim
     from tui.cli.commands.run import fresh_seed
@@ -383,6 +391,7 @@ def watch_or_record_simulation(
         architecture=args.architecture or "masterless",
         profile="interactive" if recorded is None and nodes < LARGE else None,
         replicas=replicas_from_args(args, nodes) or 3,
+        partitions=args.partitions or 0,
         background_writes=nodes <= WATCHED_ALL,
     )
     if recorded is not None:
@@ -391,6 +400,7 @@ def watch_or_record_simulation(
         return record_simulation(
             setup, recorded, lasting_us, parse_fault_plan(args.do, lasting_us), args.prog
         )
+    setup = replace(setup, partitions=args.partitions or setup.dashboard_partitions)
     with exit_on_error(EXIT_FAILURE, SimError), serve_errors_as_command_errors():
         setup = setup if link is None else link.setup
         return run_sim(setup, args.speed, None, page, appearance_from_args(args), link)
