@@ -180,7 +180,8 @@ TERMS: Final = (
     Term("partition", ("vnode", "virtual node", "shard", "sharding", "slot", "hash slot"),
          "A fixed share of all keys, which is stored and moved as a unit. Other systems call it a vnode, shard "
          "or slot.",
-         "The hash of a key selects its partition. There are 64 partitions by default.",
+         "The hash of a key selects its partition. There are 64 partitions by default. The demo's dashboard "
+         "uses eight, a teaching size at which the nodes' shares are uneven.",
          ("ring", "replica", "network split"), "ring", "concepts/partitioning"),
     Term("probe", ("ping", "indirect probe"),
          "A message that checks whether a peer is alive. If it gets no reply, the node asks other peers to "

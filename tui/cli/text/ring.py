@@ -30,8 +30,14 @@ from tui.status.state.observed import (
     range_bounds,
     ring_availability,
 )
-from tui.status.state.placement import PartitionLocation, format_slot_range, locate_partition
+from tui.status.state.placement import (
+    PartitionLocation,
+    format_slot_range,
+    locate_partition,
+    members_without_partitions,
+)
 from tui.status.state.system import engine_info
+from tui.status.text.small_rings import no_partitions_text
 from tui.view.format import counted
 from tui.view.key_hashes import KEY_HASHES
 from tui.view.model import ClusterView
@@ -167,13 +173,16 @@ def ring_text(document: dict[str, Any], table: RingTable | None = None) -> list[
     if table is not None and table.slots:
         parts = f"{table.slots:,} slots in groups of {table.slots // count}"
         labels = [f"{format_slot_range(table, number):>11}" for number in range(count)]
-    return [
+    lines = [
         f"ring {document['digest']}: {parts}, {counted(document['n'], 'owner')} each",
         *(
             f"{label}  {' '.join(owners)}"
             for label, owners in zip(labels, document["owners"], strict=True)
         ),
     ]
+    if idle := members_without_partitions(table):
+        lines.append(no_partitions_text(idle))
+    return lines
 
 
 def _locate_own_key(view: ClusterView, now: int, key: str) -> PartitionLocation:

@@ -23,6 +23,7 @@ from tui.status.details.node_detail import (
 )
 from tui.status.state.agreement import is_live, member_agreement
 from tui.status.state.masters import architecture_of
+from tui.status.state.placement import members_without_partitions
 from tui.status.state.system import reports_metric
 from tui.view.format import (
     age,
@@ -87,7 +88,8 @@ def storage_fields(scene: Scene, node: NodeView, width: int) -> list[LabelledVal
         *_transfer_and_fault_fields(node),
     ]
     is_masterless = node.engine_info is None and architecture_of(scene.view) == "masterless"
-    if is_masterless and is_live(node, scene.now):
+    owns_nothing = node.name in members_without_partitions(node.ring)
+    if is_masterless and is_live(node, scene.now) and not owns_nothing:
         fields.append(_anti_entropy_field(scene, node))
     count, rooms = room_count_and_names(scene.view, node.name)
     room = max(8, width - _LABEL_WIDTH)
@@ -105,6 +107,11 @@ def _replica_fields(scene: Scene, node: NodeView) -> list[LabelledValue]:
         return [LabelledValue("replicas", "not reported", "faint")] * reports_metric(
             scene.view, "ring"
         )
+    if node.name in members_without_partitions(node.ring):
+        return [
+            LabelledValue("owns", f"none of the {counted(node.ring.partitions, 'partition')}"),
+            LabelledValue("", "normal with few partitions", "muted"),
+        ]
     owned = sum(map(len, partitions_by_replica_rank(scene.view, node.name, scene.now)))
     keys = f", {counted(node.keys, 'key')}" if owned else ""
     share = format_ring_share(node.ring, owned)

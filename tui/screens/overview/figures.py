@@ -23,7 +23,9 @@ from tui.screens.panels.ring_state import ring_state, short_node_labels
 from tui.status.details.key_detail import format_context
 from tui.status.details.pictures.model import Figure
 from tui.status.state.agreement import is_live
+from tui.status.state.coverage import most_common_ring
 from tui.status.state.masters import architecture_of
+from tui.status.state.placement import members_without_partitions
 from tui.status.state.sides import blocked_links
 from tui.view.format import counted, short_number
 from tui.view.memo import IdentityCache
@@ -154,6 +156,9 @@ def _partitions_cell(scene: Scene, column: Column) -> StyledVariants:
     filling = sum(node.filling for node in _reporting(scene, column))
     if 0 < filling <= count:
         return (f"{count - filling} of {count}", f"{count - filling}/{count}", str(count)), "joining"  # fmt: skip
+    ring = None if count else most_common_ring(scene.view.nodes, scene.now)
+    if column.nodes[0] in members_without_partitions(ring):
+        return ("none", "0"), role
     return _number_texts(count), role
 
 

@@ -29,6 +29,7 @@ from tui.status.state.assessment import assess
 from tui.status.state.masters import architecture_of
 from tui.status.state.system import engine_info
 from tui.status.text.external_systems import with_operator_advice
+from tui.view.episodes.model import START, episode_id_of
 from tui.view.memo import IdentityCache
 from tui.view.model import ClusterView
 
@@ -116,12 +117,18 @@ def _stages_skipped_by_replacement(
     view: ClusterView, incident: Incident
 ) -> dict[StageName, IncidentStage]:
     """Mark the stages of a return as skipped if the cluster converges without the failed node. The
-    record keeps those stages pending, because a return reopens the incident.
+    record keeps those stages pending, because a return reopens the incident. Hinted handoff is
+    skipped too if no write was addressed to the node.
     """
     is_replaced = incident.removed and incident.stage("one view").began
     if not is_replaced or incident.stage("back").began or engine_info(view) is not None:
         return {}
-    return {name: IncidentStage(name, skipped=True, waiting_on=REPLACED) for name in _RETURN_STAGES}
+    skipped: dict[StageName, IncidentStage] = {
+        name: IncidentStage(name, skipped=True, waiting_on=REPLACED) for name in _RETURN_STAGES
+    }
+    if not incident.stage("hints").began:
+        skipped["hints"] = IncidentStage("hints", skipped=True)
+    return skipped
 
 
 def _unobserved_failover_stages(
@@ -140,7 +147,7 @@ def _too_few_nodes_to_rebuild(view: ClusterView, now: int, incident: Incident) -
     if stage.count or assessment.is_external:
         return False
     if stage.settled:  # The present cluster says nothing about a stage that is over.
-        return bool(stage.ended) and not stage.overtaken
+        return bool(stage.ended) and not stage.overtaken and not _owned_nothing(view, incident)
     rings = {n.ring.digest: n.ring for n in view.nodes.values() if n.ring is not None}.values()
     remaining = {name for ring in rings for name in ring.members}.difference(incident.subjects)
     shared = {name for ring in rings if len(ring.members) > 1 for name in ring.members}
@@ -148,6 +155,16 @@ def _too_few_nodes_to_rebuild(view: ClusterView, now: int, incident: Incident) -
         return True  # The other nodes' ring has already shrunk, and with it its replica count.
     remaining.difference_update(assessment.down)
     return len(remaining) < max((ring.replicas for ring in rings), default=0)
+
+
+def _owned_nothing(view: ClusterView, incident: Incident) -> bool:
+    """Return whether the incident's nodes are known to have had no partitions when it began."""
+    episode = view.episodes.find(episode_id_of(incident))
+    snapshot = episode.snapshots.get(START) if episode is not None else None
+    if snapshot is None:
+        return False
+    owners = {node.name for node in snapshot.nodes if node.partitions}
+    return bool(owners) and owners.isdisjoint(incident.subjects)
 
 
 def _adjust_stage_end_for_netsplit(

@@ -69,6 +69,13 @@ def partitions_by_node(ring: RingTable) -> dict[NodeId, frozenset[int]]:
     return _OWNED.get(ring, None, lambda: _group_partitions_by_owner(ring, None))
 
 
+def members_without_partitions(ring: RingTable | None) -> list[NodeId]:
+    """Return the members of the ring to which it assigns none of its partitions."""
+    if ring is None or ring.slots:  # A master without slots has a diagnosis of its own.
+        return []
+    return [name for name, owned in partitions_by_node(ring).items() if not owned]
+
+
 def primary_partitions_by_node(ring: RingTable) -> dict[NodeId, frozenset[int]]:
     """Return the partitions of which each member is the first owner. The result is cached, so don't
     modify it.
