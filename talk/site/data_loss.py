@@ -18,8 +18,8 @@ from cluster.values.members import NodeId
 from cluster.values.versions import Context
 from tui.scene import Scene
 from tui.screens.panels.followed import followed_copies
-from tui.status.details.key_copies import shortened
 from tui.status.details.key_writes import version_id_of
+from tui.status.details.short_values import shortened
 from tui.view.followed_key import includes
 from tui.view.format import joined
 

@@ -22,12 +22,11 @@ from tui.screens.overview.pictured_nodes import PicturedNodes
 from tui.screens.panels.cluster_picture.values import stored_value
 from tui.screens.panels.ring_state import shorten
 from tui.status.details.key_copies import KeyCopies, NodeCopy
+from tui.status.details.short_values import shortened
 from tui.status.state.masters import architecture_of
 from tui.status.state.node_states import NodeState
 from tui.view.episodes.model import MasterRole
 
-_MARKED_VALUE_WIDTH: Final = 5
-"""Cells of a value of the demo and its mark, such as "✓milk"."""
 _BODY: Final = CellStyle("muted", "bar.bg")
 _NEUTRAL_HEADER: Final = CellStyle("title", "done.bg", bold=True)
 _ROLES: Final = {"single": "proxy", "primary": "worker"}
@@ -64,19 +63,17 @@ def paint_cards(
         frame.text(layout.gutter.x, y, label, "accent" if is_value else "faint")
     nodes = layout.pictured_nodes(scene)
     for column in layout.columns:
-        value_cells = _value_cells(column, layout, copies)
         if column.counts_others:
-            rows = _others_card(scene, column, copies, len(labels), value_cells.width)
+            rows = _others_card(scene, column, copies, len(labels))
         else:
             rows = _node_card(scene, nodes, column, copies)
         rows[enlarged] = rows[enlarged]._replace(height=1 + padding)
         y = box.y
-        for row, (text, style, height) in enumerate(rows):
-            cells = value_cells if row == enlarged else column
-            paint_centred(frame, Box(cells.x, y, cells.width, height), text, style)
+        for text, style, height in rows:
+            paint_centred(frame, Box(column.x, y, column.width, height), text, style)
             y += height
         target = ScreenLink("matrix") if column.counts_others else column.nodes[0]
-        frame.add_hitbox(value_cells.x, box.y, value_cells.width, box.height, target)
+        frame.add_hitbox(column.x, box.y, column.width, box.height, target)
 
 
 def header_style(scene: Scene, nodes: PicturedNodes, column: Column) -> CellStyle:
@@ -158,32 +155,20 @@ def _value_text(scene: Scene, copy: NodeCopy, width: int) -> str:
     """Return a copy's values. A question mark follows each unconfirmed one."""
     if not copy.values:
         return ""
-    values = [value.translate(CONTROL_REPLACEMENTS) for value in copy.values]
-    marks = ["?" * (copy.is_newest and value in copy.unconfirmed) for value in copy.values]
     tick = SETS[scene.glyphs].yes * copy.is_saved
-    if len(values) == 1:
-        texts = [fit(values[0], width - len(marks[0]) - len(tick)) + marks[0]]
+    marks = ["?" * (copy.is_newest and value in copy.unconfirmed) for value in copy.values]
+    marked = [value + mark for value, mark in zip(copy.values, marks, strict=True)]
+    count = len(marked)
+    if count == 1:
+        # A shortened value always leaves room for a mark, so its name is the same on every card.
+        texts = [marked[0], shortened(copy.values[0], copy.known_values, width - 1) + marks[0]]
     else:
-        marked = [value + mark for value, mark in zip(values, marks, strict=True)]
-        count = len(values)
         texts = [" / ".join(marked), "/".join(marked), f"{count} values", f"{count} vals"]
-    text = first_fitting(texts, width)
+    text = first_fitting([each.translate(CONTROL_REPLACEMENTS) for each in texts], width)
     return first_fitting([f"{tick} {text}".lstrip(" "), tick + text, text], width)
 
 
-def _value_cells(column: Column, layout: ColumnLayout, copies: KeyCopies) -> Column:
-    """Return the cells for a card's value. A narrow card of the remaining nodes adds its gap."""
-    gap = column.x - 1
-    if not column.counts_others or column.width >= _MARKED_VALUE_WIDTH or gap in layout.walls:
-        return column
-    if not any(copies.nodes[name].is_newest for name in column.nodes if name in copies.nodes):
-        return column
-    return column._replace(x=gap, width=column.width + 1)
-
-
-def _others_card(
-    scene: Scene, column: Column, copies: KeyCopies, height: int, value_width: int
-) -> list[CardRow]:
+def _others_card(scene: Scene, column: Column, copies: KeyCopies, height: int) -> list[CardRow]:
     """Return the card that counts the remaining nodes, and their copies of the newest value."""
     title = first_fitting([f"{column.label} nodes", column.label], column.width)
     rows = [CardRow(title, _NEUTRAL_HEADER), *[CardRow("")] * (height - 1)]
@@ -194,6 +179,12 @@ def _others_card(
     if newest:
         ((values, count),) = newest.most_common(1)
         copy = next(each for each in stored if each.is_newest and each.values == values)
-        rows[-2] = CardRow(_value_text(scene, copy, value_width), value_style(stored_value(copy)))
-        rows[-1] = CardRow(first_fitting([f"on {count}", f"×{count}"], column.width))
+        value = _value_text(scene, copy, column.width)
+        tick = SETS[scene.glyphs].yes * copy.is_saved
+        if value.startswith(
+            tick
+        ):  # Otherwise, the value fills its row, and the count has the tick.
+            tick = ""
+        rows[-2] = CardRow(value, value_style(stored_value(copy)))
+        rows[-1] = CardRow(first_fitting([f"{tick}on {count}", f"{tick}×{count}"], column.width))
     return rows

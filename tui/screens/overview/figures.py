@@ -6,11 +6,10 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Final, NamedTuple
 
-from cluster.values.members import ALIVE, MemberState, NodeId
+from cluster.values.members import ALIVE, DEAD, SUSPECT, MemberState, NodeId
 from tui.draw.frame import Frame, ScreenLink, StyledVariants
 from tui.draw.panel import first_fitting, fit
 from tui.draw.sparkline import paint_sparkline, sparkline_text
-from tui.glyphs import SETS
 from tui.names import ScreenName
 from tui.scene import Scene
 from tui.screens.overview.cards import header_names_state
@@ -18,7 +17,6 @@ from tui.screens.overview.columns import Column, ColumnLayout
 from tui.screens.overview.pictured_nodes import present_nodes
 from tui.screens.panels.followed import followed_copies
 from tui.screens.panels.members_table import hint_count
-from tui.screens.panels.parts import state_glyph
 from tui.screens.panels.ring_state import ring_state, short_node_labels
 from tui.status.details.key_detail import format_context
 from tui.status.details.pictures.model import Figure
@@ -27,6 +25,7 @@ from tui.status.state.coverage import most_common_ring
 from tui.status.state.masters import architecture_of
 from tui.status.state.placement import members_without_partitions
 from tui.status.state.sides import blocked_links
+from tui.status.text.sees import ALL_ALIVE, sees_texts
 from tui.view.format import counted, short_number
 from tui.view.memo import IdentityCache
 from tui.view.model import NodeView
@@ -43,7 +42,6 @@ _NO_REPORT: Final[StyledVariants] = ("–",), "faint"
 _SPARKLINE_MIN: Final = 3
 _SLOT_US: Final = 1_000_000
 """Microseconds per character of a sparkline."""
-_NAMED_MAX: Final = 4
 _HISTORIES: Final = IdentityCache[list[str]](2)
 
 
@@ -93,22 +91,18 @@ def _view_cell(scene: Scene, column: Column) -> StyledVariants:
     if not absent:
         if len(beliefs) < len(members) - 1:
             return (f"{len(beliefs)} of {len(members) - 1}", str(len(beliefs))), "joining"
-        return ("all alive", "all up"), "alive"
-    states, glyphs = [beliefs[name] for name in absent], SETS[scene.glyphs]
-    count, suspects = len(absent), states.count(MemberState.SUSPECT)
-    symbol, role = state_glyph(glyphs, max(states))
-    word = min(states).label
-    times = "*" if scene.glyphs == "ascii" else "×"  # In ASCII, x is the symbol of a dead node.
-    texts = [f"{count} nodes {word}", f"{count}{times} {word}", f"{symbol} {times}{count}"]
-    if is_mixed := 0 < suspects < count:
-        counts = f"{symbol}{count - suspects}", f"{glyphs.suspect}{suspects}"
-        texts = [f"{count - suspects} dead, {suspects} suspect", " ".join(counts), "".join(counts)]
-    if count <= _NAMED_MAX:
-        labels = short_node_labels(scene)
-        names = " ".join(labels[name] for name in absent)
-        marked = " ".join(state_glyph(glyphs, beliefs[name])[0] + labels[name] for name in absent)
-        texts[:0] = [marked] if is_mixed else [f"{names} {word}", f"{symbol} {names}"]
-    return texts, role
+        return ALL_ALIVE, "alive"
+    labels = short_node_labels(scene)
+    suspects = [labels[name] for name in absent if beliefs[name] is SUSPECT]
+    dead = [labels[name] for name in absent if beliefs[name] is not SUSPECT]
+    suspect_texts = sees_texts(SUSPECT, len(suspects), suspects)
+    dead_texts = sees_texts(DEAD, len(dead), dead)
+    if not dead:
+        return suspect_texts, "suspect"
+    if not suspects:
+        return dead_texts, "dead"
+    both = [f"{dead_texts[0]}, {suspect_texts[0]}", f"{dead_texts[-1]}, {suspect_texts[-1]}"]
+    return [*both, *(f"{text}…" for text in dead_texts)], "dead"
 
 
 def _version_cell(scene: Scene, column: Column) -> StyledVariants:

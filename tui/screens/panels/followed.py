@@ -9,10 +9,10 @@ from cluster.outbox import format_key
 from cluster.values.members import NodeId
 from tui.draw.cluster_diagram import Arrow
 from tui.draw.frame import CONTROL_REPLACEMENTS
-from tui.draw.panel import fit
 from tui.scene import Scene
-from tui.status.details.key_copies import VALUE_CHARS_MAX, KeyCopies, key_copies
+from tui.status.details.key_copies import KeyCopies, key_copies
 from tui.status.details.key_writes import unquoted_text
+from tui.status.details.short_values import shortened
 from tui.status.stories.message_wording import KnownValues
 from tui.status.stories.sequence import CLIENT, SequenceDiagram, SequenceRow, sequence_diagram_of
 from tui.status.stories.story import CausalTrace, operation_kind
@@ -67,7 +67,7 @@ def playing_trace_and_rows_played(scene: Scene) -> tuple[CausalTrace | None, int
 def diagram_with_values(scene: Scene, trace: CausalTrace) -> SequenceDiagram:
     """Return the sequence diagram of a trace, whose arrows name the values that are known."""
     written = _written_value(scene, trace) if operation_kind(trace) == "put" else ""
-    written = fit(written.translate(CONTROL_REPLACEMENTS), VALUE_CHARS_MAX)
+    written = shortened(written, followed_copies(scene).values).translate(CONTROL_REPLACEMENTS)
     return sequence_diagram_of(trace, scene.view, KnownValues(written, find_own_read(scene, trace)))
 
 

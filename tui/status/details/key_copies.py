@@ -24,6 +24,7 @@ from tui.status.details.key_writes import (
     unquoted_text,
     version_id_of,
 )
+from tui.status.details.short_values import shortened
 from tui.status.state.coverage import most_common_ring
 from tui.status.state.system import has_left
 from tui.view.episodes.model import ClusterSnapshot
@@ -48,8 +49,6 @@ CopyState = Literal[
 """
 ARRIVAL_US: Final = 4 * SECOND
 """Time for which a node is marked after it has received a write that it had missed."""
-VALUE_CHARS_MAX: Final = 16
-"""Maximum number of characters of a key or a value in a caption."""
 _STATE_LABELS: Final[dict[CopyState, tuple[str, Tone]]] = {
     "unknown": ("unknown", "muted"),
     "wiped": ("wiped", "bad"),
@@ -93,6 +92,8 @@ class NodeCopy(Struct, frozen=True):
     """A short description, such as "replica", "outdated" or "hint for n3". Empty for `none`."""
     tone: Tone = "plain"
     """The tone of `label`."""
+    known_values: tuple[str, ...] = ()
+    """The key's recent values, from which a shortened value must differ."""
 
     @property
     def is_newest(self) -> bool:
@@ -120,6 +121,8 @@ class KeyCopies(Struct, frozen=True):
     """The description below the ring. Its `short` form is for narrow screens."""
     writes: tuple[KeyWrite, ...] = ()
     """The latest traced writes, oldest first."""
+    values: tuple[str, ...] = ()
+    """The key's recent values, from which a shortened value must differ."""
 
 
 NO_COPIES: Final = KeyCopies()
@@ -201,6 +204,7 @@ def _compare_copies(followed: FollowedKey, situation: _Situation) -> KeyCopies:
     saved = {write.version_id for write in writes if write.outcome == "saved"}
     unconfirmed = {write.version_id for write in writes if write.outcome != "saved"}
     confirmed = _confirmed_history(followed, newest, unconfirmed)
+    values = known_values(followed)
     nodes: dict[NodeId, NodeCopy] = {}
     for name, copy in observed.items():
         held = copy.held
@@ -233,12 +237,19 @@ def _compare_copies(followed: FollowedKey, situation: _Situation) -> KeyCopies:
             unconfirmed=_values_among(held, unconfirmed),
             is_last_saved=is_last_saved,
             branch=newest.index(copy.history) if state == "conflicting" else 0,
+            known_values=values,
         )
         nodes[name] = _with_label(node_copy)
     if not followed.copies:
         return KeyCopies(situation.key, nodes)
     caption = _caption(situation, list(nodes.values()), was_stored=followed.was_stored)
-    return KeyCopies(situation.key, nodes, caption, writes)
+    return KeyCopies(situation.key, nodes, caption, writes, values)
+
+
+def known_values(followed: FollowedKey) -> tuple[str, ...]:
+    """Return the recent values of the followed key, and the older ones that a node still stores."""
+    held = (value for copy in followed.copies.values() for value in _values_of(copy.held))
+    return tuple(dict.fromkeys((*map(unquoted_text, followed.versions), *held)))
 
 
 def _newest_histories(histories: list[Context]) -> list[Context]:
@@ -312,7 +323,7 @@ def _label_and_tone(copy: NodeCopy) -> tuple[str, Tone]:
     if copy.state == "siblings":
         return ("merged", "muted") if copy.is_mergeable else ("siblings", "warn")
     if copy.dropped:
-        return f"lost {shortened(copy.dropped[0])}", "bad"
+        return f"lost {shortened(copy.dropped[0], copy.known_values)}", "bad"
     if copy.caught_up:
         return "caught up", "good"
     return ("replica" if copy.is_replica else "temporary"), "muted"
@@ -349,7 +360,7 @@ def _caption(situation: _Situation, copies: list[NodeCopy], *, was_stored: bool)
         text = f"Concurrent writes left siblings: {write}."
         return StatusLine(text, "warn", f"Siblings: {value}.")
     if overwritten := [copy for copy in holders if copy.dropped]:
-        lost = shortened(overwritten[0].dropped[0])
+        lost = shortened(overwritten[0].dropped[0], overwritten[0].known_values)
         text = f"{joined(_names(overwritten))} discarded {lost} and took {write}."
         return StatusLine(text, "bad", f"{lost} was discarded.")
     if lagging := lagging_copies(copies):
@@ -420,11 +431,7 @@ def _lag_caption(
 
 
 def value_phrase(copy: NodeCopy) -> str:
-    return " and ".join(map(shortened, copy.values))
-
-
-def shortened(text: str) -> str:
-    return text if len(text) <= VALUE_CHARS_MAX else f"{text[: VALUE_CHARS_MAX - 1]}…"
+    return " and ".join(shortened(value, copy.known_values) for value in copy.values)
 
 
 def _names(copies: list[NodeCopy]) -> list[NodeId]:
