@@ -29,20 +29,21 @@ MarkKind = Literal[
     # Data.
     "hints kept",  # The node held `count` hints.
     "hints delivered",  # The nodes delivered `count` hints.
-    "followed hint",  # A hint carried the followed key's `values`.
+    "followed hint",  # One hint. It has `values` if it carried the followed key.
     "value changed",  # The node's copy of the followed key changed from `before` to `values`.
     "replicas copied",  # The nodes received `count` partition replicas.
+    "replicas started",  # The nodes began to serve `count` replicas without any transfer.
     "replicas missing",  # No reachable node had the data of `count` partitions.
-    "followed copy",  # A partition transfer carried the followed key's `values`.
-    "partitions owned",  # The node owned `count` partitions.
-    "comparison",  # The nodes compared their hash trees.
+    "followed copy",  # One partition transfer, likewise.
+    "partitions owned",  # The node owned `count` partitions, and `part` before the stage.
+    "comparison",  # The nodes compared the hash trees of `count` partitions.
     "keys repaired",  # The comparisons repaired `count` keys.
     # Masters.
     "no master",  # The node stopped following its master.
     "vote",  # The source voted for the target.
-    "takeover",  # The node chose itself as master.
+    "takeover",  # The node chose itself as master for the term `count`.
     "serves",  # The node began to serve as master in the term `count`.
-    "follows",  # The node began to follow `about`.
+    "follows",  # The node began to follow `about` in the term `count`.
     "steps down",  # The node stopped acting as master.
     "master data",  # The source sent its data to a follower.
     "discarded",  # The nodes discarded their writes to `count` keys.
@@ -55,9 +56,13 @@ class Meaning(NamedTuple):
     kind: MarkKind
     nodes: tuple[NodeId, ...] = ()
     """The nodes that acted, unless an arrow or a lifeline identifies them."""
+    targets: tuple[NodeId, ...] = ()
+    """The nodes that received their messages, unless an arrow identifies them."""
     about: NodeId = NOBODY
     """The node that the action concerns. Empty if it concerns several, such as a side of a split."""
     count: int = 0
+    part: int = 0
+    """A second number. By default, it is the share of `count` that belonged to `about`."""
     values: tuple[str, ...] = ()
     before: tuple[str, ...] = ()
     code: str = ""

@@ -9,6 +9,7 @@ from cluster.values.faults import FaultKind
 from cluster.values.members import NodeId
 from tui.status.details.key_copies import KeyCopies, NodeCopy, shortened
 from tui.status.details.key_writes import KeyWrite
+from tui.status.details.meaning import Meaning
 from tui.status.state.assessment import Assessment, assess
 from tui.status.state.node_states import NodeState, node_states, state_predicate
 from tui.view.format import Tone, joined, singular_or_plural
@@ -25,6 +26,11 @@ class Caption(NamedTuple):
     tone: Tone
     wordings: tuple[Sentences, ...]
     """Variants of the two sentences, longest first."""
+    meanings: tuple[Meaning, ...] = ()
+    """What the sentences state about particular nodes, counts and values."""
+
+    def stating(self, *meanings: Meaning) -> Caption:
+        return self._replace(meanings=meanings)
 
 
 def caption(term: str, tone: Tone, *wordings: Sentences) -> Caption:

@@ -5,20 +5,24 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from tui.status.details.caption.moment import Caption, caption
+from tui.status.details.meaning import Meaning
 from tui.status.details.pictures.model import Stage, StagePicture
 from tui.status.details.pictures.parts import (
     GOSSIP,
     arrows,
     gossip_rows,
     marks,
+    no_report,
     nodes_of,
     note,
+    opinion_meaning,
     opinions_figure,
     picture,
     unobserved,
     who,
 )
 from tui.status.details.write_steps import Link, Step
+from tui.status.health.statements import sorted_nodes
 from tui.view.episodes.model import Report
 from tui.view.format import counted, singular_or_plural
 
@@ -32,9 +36,10 @@ def silent(stage: Stage) -> StagePicture:
     prober, target = miss.node, miss.peer
     ping = _unanswered_ping(miss)
     requests = [each for each in stage.reports("asked") if each.node == prober]
-    helpers = sorted(each.peer for each in requests)
+    helpers = sorted_nodes(each.peer for each in requests)
     relayed = [each for each in stage.reports("relayed probe") if each.node in helpers]
     steps = [ping, *_indirect_probe_rows(requests, relayed)]
+    brief = steps[:2]
     in_time = stage.reports_until_end("missed probe")
     unanswered = [
         each for each in (*relayed[1:], *in_time) if each.node != prober and each.peer == target
@@ -43,20 +48,24 @@ def silent(stage: Stage) -> StagePicture:
         gets = singular_or_plural(others, "gets", "get")
         steps.append(
             note(
+                Meaning("unanswered ping", others, (target,), target),
                 f"{who(others)} {gets} no reply from {target} either",
                 f"{who(others)} {gets} no reply either",
+                "no reply either",
             )
         )
     first = f"{prober} sent {target} a ping, and got no reply."
-    text = caption("probe", "warn", (first, "Nodes check each other with such a probe."))
+    missed = Meaning("unanswered ping", (prober,), (target,), target)
+    second = "Nodes check each other with such a probe."
+    text = caption("probe", "warn", (first, second)).stating(missed)
     if helpers:
         text = caption(
             "indirect probe",
             "warn",
             (first, f"It asked {who(helpers)} to try too, which is called an indirect probe."),
             (first, "It asked others to try, with an indirect probe."),
-        )
-    return picture(steps, [ping], text, opinions_figure(stage))
+        ).stating(missed, Meaning("probe request", (prober,), helpers, target))
+    return picture(steps, brief, text, opinions_figure(stage))
 
 
 def _indirect_probe_rows(requests: Sequence[Report], relayed: Sequence[Report]) -> list[Step]:
@@ -65,47 +74,58 @@ def _indirect_probe_rows(requests: Sequence[Report], relayed: Sequence[Report]) 
     if not followed:
         return []
     request = followed[0]
-    label = f"ping {request.about} for me"
-    rows = [arrows([(request.node, request.peer)], (label,), GOSSIP, request.at)]
+    labels = f"ping {request.about} for me", f"try {request.about}"
+    meaning = Meaning("probe request", about=request.about)
+    rows = [arrows(meaning, [(request.node, request.peer)], labels, GOSSIP, request.at)]
     return rows + [_unanswered_ping(each) for each in relayed[:1]]
 
 
 def _unanswered_ping(report: Report) -> Step:
-    labels = f"ping {report.peer}, no reply", f"ping {report.peer}"
-    return Step((Link(report.node, report.peer, "lost"),), labels, GOSSIP, at=report.at)
+    labels = f"ping {report.peer}, no reply", f"ping {report.peer}", "ping"
+    link, meaning = (
+        Link(report.node, report.peer, "lost"),
+        Meaning("unanswered ping", about=report.peer),
+    )
+    return Step((link,), labels, GOSSIP, at=report.at, meaning=meaning)
 
 
 def _silent_without_probe(stage: Stage) -> StagePicture:
     if stage.is_running:
-        steps = [note("no node has noticed yet")]
+        steps = [no_report("unanswered ping", "no node has noticed yet", "not noticed yet")]
         first = "The network has split, but no node has noticed yet."
         if stage.subject:
             first = f"{stage.subject} is silent, but no node has noticed yet."
         text = caption("probe", "warn", (first, "A node finds out when its probe gets no reply."))
         return picture(steps, steps, text)
-    return unobserved("a missed probe")
+    return unobserved("unanswered ping", "a missed probe")
 
 
 def suspect(stage: Stage) -> StagePicture:
     suspicions = stage.reports_until_end("suspect")
     if not suspicions:
-        return unobserved("a suspicion")
+        return unobserved("opinion", "a suspicion")
     own = [each for each in suspicions if not each.peer]
     decided = marks(
-        own, lambda each: (f"suspects {each.about}", "suspects", f"◐ {each.about}"), "suspect"
+        "opinion",
+        own,
+        lambda each: (f"suspects {each.about}", "suspects", f"◐ {each.about}"),
+        "suspect",
     )
-    told = gossip_rows(suspicions, lambda each: _gossip_labels(stage, each, "suspect"))
+    told = gossip_rows(suspicions, _gossip_labels)
     steps = decided + told
     brief = steps[:1]
-    text = _suspicion_caption(stage, suspicions)
+    accused = opinion_meaning(suspicions, stage.subject)
+    text = _suspicion_caption(stage, accused).stating(accused)
     incident = stage.incident
     if incident is not None and (incident.false_alarm or incident.is_network_wide):
         denials = stage.episode.reports_of("refuted")
-        steps += marks(denials, lambda _: ("denies it", "denies"), "good")
+        steps += marks("denial", denials, lambda _: ("denies it", "denies"), "good")
         brief = [*brief, *steps[-1:]] if denials else brief
         if not incident.is_network_wide:
             steps += alive_rows(stage.episode.reports_of("alive"))
-        text = _false_alarm_caption(stage, suspicions, denials) if denials else text
+        if denials:
+            denied = Meaning("denial", nodes_of(denials))
+            text = _false_alarm_caption(stage, accused, denied).stating(accused, denied)
     return picture(steps, brief, text, opinions_figure(stage))
 
 
@@ -114,19 +134,19 @@ def alive_rows(reports: Sequence[Report]) -> list[Step]:
 
     def labels(report: Report) -> tuple[str, ...]:
         if report.peer == report.about:
-            return ("I am alive",)
-        return f"gossip: {report.about} is alive", f"{report.about} is alive"
+            return "I am alive", "alive"
+        return f"gossip: {report.about} is alive", f"{report.about} is alive", "gossip"
 
     return gossip_rows(reports, labels)
 
 
-def _suspicion_caption(stage: Stage, suspicions: Sequence[Report]) -> Caption:
-    accusers = who(nodes_of(suspicions))
+def _suspicion_caption(stage: Stage, accused: Meaning) -> Caption:
+    accusers = who(accused.nodes)
     if stage.subject:
         first = f"{accusers} marked {stage.subject} as suspect."
-        long = f"{stage.subject} didn't answer pings, so {accusers} marked it as suspect."
+        long = f"{stage.subject} didn't answer, so {accusers} marked it as suspect."
     elif stage.is_split:
-        first = f"{accusers} marked the other side as suspect."
+        first = f"{accusers} marked a node on the other side as suspect."
         long = f"No ping crosses the split, so {first}"
     else:
         first = f"{accusers} marked a running node as suspect."
@@ -139,10 +159,8 @@ def _suspicion_caption(stage: Stage, suspicions: Sequence[Report]) -> Caption:
     )
 
 
-def _false_alarm_caption(
-    stage: Stage, suspicions: Sequence[Report], denials: Sequence[Report]
-) -> Caption:
-    accusers, deniers = who(nodes_of(suspicions)), who(nodes_of(denials))
+def _false_alarm_caption(stage: Stage, accused: Meaning, denied: Meaning) -> Caption:
+    accusers, deniers = who(accused.nodes), who(denied.nodes)
     if not stage.subject:
         first = f"The network is unreliable, so {accusers} marked a running node as suspect."
         second = f"{deniers} denied a suspicion, which made it a false alarm."
@@ -157,33 +175,25 @@ def _false_alarm_caption(
     )  # fmt: skip
 
 
-def _gossip_labels(stage: Stage, report: Report, state: str) -> tuple[str, ...]:
-    labels = f"gossip: {report.about} is {state}", f"gossip: {report.about} {state}"
-    # The wall of a split can leave no room beside an arrow.
-    return (*labels, "gossip") if stage.is_split else labels
+def _gossip_labels(report: Report) -> tuple[str, ...]:
+    about, state = report.about, report.kind
+    return f"gossip: {about} is {state}", f"gossip: {about} {state}", f"{about} {state}", "gossip"
 
 
 def dead(stage: Stage) -> StagePicture:
     verdicts = stage.reports_until_end("dead")
     if not verdicts:
-        return unobserved("a dead node")
+        return unobserved("opinion", "a dead node")
     own = [each for each in verdicts if not each.peer]
-    decided = marks(own, lambda each: (f"{each.about} is dead", f"{each.about} dead", f"✕ {each.about}"), "dead")  # fmt: skip
-    if stage.is_split:
-        decided = marks(
-            own,
-            lambda each: (
-                "other side is dead",
-                "others dead",
-                f"{each.about} dead",
-                f"✕ {each.about}",
-            ),
-            "dead",
-        )
-    told = gossip_rows(verdicts, lambda each: _gossip_labels(stage, each, "dead"))
+    decided = marks("opinion", own, _dead_labels, "dead")
+    told = gossip_rows(verdicts, _gossip_labels)
     steps = decided + told
     text = _verdict_caption(stage, own, [each for each in verdicts if each.peer])
     return picture(steps, [*decided, *told][:2], text, opinions_figure(stage))
+
+
+def _dead_labels(report: Report) -> tuple[str, ...]:
+    return f"{report.about} is dead", f"{report.about} dead", f"✕ {report.about}"
 
 
 def _verdict_caption(stage: Stage, own: Sequence[Report], told: Sequence[Report]) -> Caption:
@@ -192,8 +202,9 @@ def _verdict_caption(stage: Stage, own: Sequence[Report], told: Sequence[Report]
         long = f"{stage.subject} didn't answer before the timeout, so {deciders} declared it dead."
         short = f"{stage.subject} didn't answer, so {deciders} declared it dead."
     else:
-        long = f"No reply crossed the split, so {deciders} declared the other side dead."
-        short = f"{deciders} declared the other side dead."
+        dead_nodes = "the other side" if stage.is_complete else "a node beyond it"
+        long = f"No reply crossed the split, so {deciders} declared {dead_nodes} dead."
+        short = f"{deciders} declared {'the other side' if stage.is_complete else 'a peer'} dead."
     if own and told:
         learners = counted(len(told), "other node") if len(told) > 3 else who(nodes_of(told))
         second = f"{learners} learned of that by gossip."
@@ -203,4 +214,5 @@ def _verdict_caption(stage: Stage, own: Sequence[Report], told: Sequence[Report]
         second = "Each node decided by itself, without any gossip."
     else:
         second = "It decided by itself, without any gossip."
-    return caption("gossip", "bad", (long, second), (short, second))
+    meanings = (opinion_meaning(group, stage.subject) for group in (own, told) if group)
+    return caption("gossip", "bad", (long, second), (short, second)).stating(*meanings)

@@ -10,28 +10,39 @@ from cluster.values.members import NodeId
 from tui.status.details.caption.moment import Caption, caption
 from tui.status.details.key_copies import shortened
 from tui.status.details.key_detail import is_mergeable
+from tui.status.details.meaning import Meaning
 from tui.status.details.pictures.model import Cell, Figure, Stage, StagePicture
-from tui.status.details.pictures.partitions import transfer_rows
+from tui.status.details.pictures.partitions import (
+    key_transfer_rows,
+    receiver_rows,
+    replicas,
+    transfer_example,
+    transfer_total,
+)
 from tui.status.details.pictures.parts import (
     DATA,
+    HINT,
     ROWS_MAX,
+    arrival_meaning,
     arrival_remark,
     arrival_rows,
     arrows,
-    change_cell,
     marks,
+    no_report,
     nodes_of,
     note,
     partitions_figure,
     picture,
     total,
+    total_meaning,
     unobserved,
     values_text,
     who,
 )
 from tui.status.details.write_steps import Step, steps_of
+from tui.status.health.statements import sorted_nodes
 from tui.status.stories.message_wording import KnownValues
-from tui.status.stories.sequence import CLIENT, sequence_diagram_of
+from tui.status.stories.sequence import sequence_diagram_of
 from tui.status.stories.story import LATE_US, CausalTrace, build_trace, operation_result
 from tui.status.stories.trace_index import TraceIndex
 from tui.view.episodes.model import KeyArrival, KeyDelivery, Report, WriteExample
@@ -46,23 +57,20 @@ _TRACES: Final = IdentityCache[CausalTrace | None](8)
 def hinted_handoff(stage: Stage) -> StagePicture:
     """Draw the followed key's latest write that left a hint, or one write for each side of a split."""
     held = _hints_by_holder(stage)
-    figure = Figure("hints", {name: Cell((f"{count:,}",), "warn") for name, count in held.items()})
+    cells = {
+        name: Cell((f"{n:,}",), HINT, Meaning("hints kept", count=n)) for name, n in held.items()
+    }
+    figure = Figure("hints", cells)
     examples = [each for each in stage.episode.writes if each.key == stage.key]
     writes = [(each, trace) for each in examples if (trace := _trace_of(each)) is not None]
     if not writes:
         return _hint_counts(stage, held, figure)
     steps: list[Step] = []
-    brief: list[Step] = []
     for example, trace in writes:
         diagram = sequence_diagram_of(trace, stage.view, KnownValues(example.value))
-        rows = steps_of(trace, diagram, can_respond=True)
-        rows = (rows[0]._replace(at=example.began), *rows[1:])
-        hints = [row for row in rows if row.links and row.links[0].target in diagram.hints]
-        result = [row for row in rows if row.links and row.links[0].target == CLIENT]
-        outline = [rows[0], *hints[:1], *result]
-        steps += rows if len(writes) == 1 else outline
-        brief += outline if len(writes) == 1 else [rows[0], *result]
-    return picture(steps, brief, _write_caption(writes), figure, shows_key=True)
+        first, *rest = steps_of(trace, diagram, can_respond=True)
+        steps += [first._replace(at=example.began), *rest]
+    return picture(steps, steps, _write_caption(writes), figure, shows_key=True)
 
 
 def _hints_by_holder(stage: Stage) -> dict[NodeId, int]:
@@ -91,27 +99,39 @@ def _trace_of(example: WriteExample) -> CausalTrace | None:
 
 def _write_caption(writes: Sequence[tuple[WriteExample, CausalTrace]]) -> Caption:
     example, trace = writes[-1]
+    requests = [_request_meaning(each) for each, _ in writes[-2:]]
+    on_a_side = "A side keeps hints for the replicas that it can't reach."
     if len(writes) > 1:
         first = f"A client wrote {_value(writes[-2][0])} on one side, and another wrote {_value(example)} on the other."
-        short = "Each side received its own write."
-        second = "Each side keeps hints for the replicas that it can't reach."
-        return caption("hints", "warn", (first, second), (short, "A side keeps hints for unreachable replicas."))  # fmt: skip
-    stored = [step.fact for step in trace.steps if isinstance(step.fact.payload, HintStored)]
-    targets = [each.payload.target for each in stored if isinstance(each.payload, HintStored)]
+        short = "Each side received its own write.", "A side keeps hints for unreachable replicas."
+        return caption("hints", "warn", (first, on_a_side), short).stating(*requests)
+    stored = [
+        Meaning(
+            "fallback", (step.fact.node,), about=step.fact.payload.target, values=requests[0].values
+        )
+        for step in trace.steps
+        if isinstance(step.fact.payload, HintStored)
+    ]
     if not stored:
         first = f"A client wrote {_value(example)} on the side of {example.node}."
-        return caption("hints", "warn", (first, "A side keeps hints for unreachable replicas."))
-    holders = list(dict.fromkeys(each.node for each in stored))
-    missed = f"{who(list(dict.fromkeys(targets)))} missed {_value(example)}"
+        return caption("hints", "warn", (first, on_a_side)).stating(*requests)
+    holders = sorted_nodes(each.nodes[0] for each in stored)
+    missed = f"{who(sorted_nodes(each.about for each in stored))} missed {_value(example)}"
     first = f"{missed}, so {who(holders)} kept it as a hint."
     result = operation_result(trace)
-    if result is not None and result.outcome == "ok":
-        copies = counted(len(result.replicas), "node")
-        second = f"The write was saved all the same, because {copies} had stored it."
-        return caption(
-            "hint", "warn", (first, second), (first, "The write was saved all the same.")
-        )
-    return caption("hint", "warn", (first, "The client wasn't told that the write is saved."))
+    if result is None or result.outcome != "ok":
+        second = "The client wasn't told that the write is saved."
+        return caption("hint", "warn", (first, second)).stating(*stored)
+    saved = Meaning("copy", result.replicas, values=requests[0].values)
+    copies = counted(len(saved.nodes), "node")
+    second = f"The write was saved all the same, because {copies} had stored it."
+    short = first, "The write was saved all the same."
+    return caption("hint", "warn", (first, second), short).stating(*stored, saved)
+
+
+def _request_meaning(example: WriteExample) -> Meaning:
+    values = (example.value,) if example.value else ()
+    return Meaning("request", targets=(example.node,), values=values, code="put")
 
 
 def _value(example: WriteExample) -> str:
@@ -123,63 +143,75 @@ def _hint_counts(stage: Stage, held: dict[NodeId, int], figure: Figure) -> Stage
     at = max(counted_at, stage.record.began)
     reports = [Report("hints stored", name, at, count=n) for name, n in held.items()]
     if not reports:
-        return unobserved("a hint")
+        return unobserved("hints kept", "a hint")
 
     def labels(report: Report) -> tuple[str, ...]:
         hints = counted(report.count, "hint")
         return f"keeps {hints}", hints, str(report.count)
 
-    steps = marks(reports, labels, "warn")
+    steps = marks("hints kept", reports, labels, HINT)
     absent = stage.subject or "the other side"
     first = f"{who(nodes_of(reports))} kept the writes that {absent} missed, as hints."
-    second = f"Each hint waits until {stage.subject} returns."
-    if stage.is_split:
-        second = "Each hint waits until the split heals."
-    return picture(steps, steps, caption("hint", "warn", (first, second)), figure)
+    text = caption("hint", "warn", (first, "A hint waits for its replica to return."))
+    return picture(steps, steps, text.stating(Meaning("hints kept", nodes_of(reports))), figure)
 
 
 def catch_up(stage: Stage) -> StagePicture:
-    """Draw the delivery of the hints, and the partitions that a removed node copies back."""
+    """Draw the delivery of the hints, and the replicas that a removed node copies back."""
     delivered = stage.episode.reports_of("hints delivered")
-    carried = [
-        each
-        for each in stage.deliveries
-        if any(each.kind == "hint" and (each.source, each.target) == (r.node, r.peer) for r in delivered)
-    ]  # fmt: skip
+    pairs = {(each.node, each.peer): each for each in delivered if each.node}
+    carried = [e for e in stage.deliveries if e.kind == "hint" and (e.source, e.target) in pairs]
     arrivals = catch_up_arrivals(stage)
-    transfers, key_transfers = transfer_rows(stage)
-    if not delivered and not transfers:
+    copied = transfer_total(stage)
+    if not delivered and not copied:
         return _nothing_delivered(stage, arrivals)
-    key_rows = _key_hint_rows(delivered, carried, arrivals)
-    pairs = {(each.source, each.target) for each in carried[: len(key_rows)]}
-    others = [each for each in delivered if (each.node, each.peer) not in pairs]
-    other_rows = _hint_rows(others, are_further=bool(key_rows))
-    hinted = {row.links[0].target for row in key_rows}
-    key_transfers = [
-        row._replace(remark=None) if row.links[0].target in hinted else row for row in key_transfers
-    ]
-    explained = hinted | {row.links[0].target for row in key_transfers}
-    changes = arrival_rows([each for each in arrivals if each.node not in explained])
-    key_steps = [*key_rows, *key_transfers, *changes]
-    hint_rows = [*key_rows, *other_rows]
-    brief = key_steps[:1]
-    if delivered:
-        result = _hints_result(stage, delivered)
-        hint_rows += [result] if len(hint_rows) > 1 else []
-        brief = [*brief, result] if brief else [_all_hints_row(delivered)]
-    steps = [*hint_rows, *key_transfers[: 2 - bool(delivered)], *transfers, *changes]
+    changes = {each.node: arrival_remark(each) for each in arrivals}
+    key_rows = [_hint_row(pairs[e.source, e.target], e.values) for e in carried[: ROWS_MAX - 1]]
+    key_rows += key_transfer_rows(stage)[: 2 - bool(delivered)]
+    key_rows = [row._replace(remark=changes.pop(row.links[0].target, None)) for row in key_rows]
+    unexplained = arrival_rows([each for each in arrivals if each.node in changes])
+    counts = [_hint_count_row(each) for each in pairs.values()] if len(pairs) <= ROWS_MAX else []
+    other_example = [_hint_row(each, ()) for each in list(pairs.values())[:1]]
+    example = key_rows[:1] or other_example or transfer_example(stage)
+    totals = [*_hints_total(stage, delivered), *copied]
+    details = [*key_rows, *counts] or example
+    steps = [*details, *receiver_rows(stage), *unexplained, *totals]
     text = _catch_up_caption(stage, delivered, carried, arrivals)
     snapshots = stage.episode.snapshots
     figure = partitions_figure(snapshots.get("rebuilt"), snapshots.get("returned"))
     figure = figure or _delivered_figure(stage, delivered)
-    return picture(steps, brief or transfers[-1:], text, figure, shows_key=bool(key_steps))
+    brief = [*example, *([] if key_rows else unexplained), totals[0]]
+    return picture(steps, brief, text, figure, shows_key=bool(key_rows or unexplained))
 
 
-def _hints_result(stage: Stage, delivered: Sequence[Report]) -> Step:
-    count, last_at = counted(total(delivered), "hint"), max(each.last_at for each in delivered)
-    if stage.is_running:
-        return note(f"{count} so far", at=last_at)
-    return note(f"✓ {count} arrived in all", f"✓ {count}", role="good", at=last_at)
+def _hint_row(delivered: Report, values: tuple[str, ...]) -> Step:
+    """Return the arrow of one hint. `values` are empty unless it carried the followed key."""
+    value = " / ".join(values)
+    labels = (f"hint {value}", value, "hint") if values else ("a hint", "hint")
+    meaning = Meaning("followed hint", values=values)
+    return arrows(meaning, [(delivered.node, delivered.peer)], labels, HINT, delivered.at)
+
+
+def _hint_count_row(delivered: Report) -> Step:
+    meaning = Meaning("hints delivered", count=delivered.count)
+    labels = counted(delivered.count, "hint"), f"{delivered.count:,}"
+    return arrows(meaning, [(delivered.node, delivered.peer)], labels, "muted", delivered.at)
+
+
+def _hints_total(stage: Stage, delivered: Sequence[Report]) -> list[Step]:
+    if not delivered:
+        return []
+    meaning, at = _delivered_meaning(delivered), max(each.last_at for each in delivered)
+    count, senders = counted(meaning.count, "hint"), who(meaning.nodes)
+    if not stage.is_complete:
+        return [note(meaning, f"{count} so far, from {senders}", f"{count} so far", count, at=at)]
+    variants = f"✓ {count} in all, from {senders}", f"✓ {count} in all", f"✓ {count}"
+    return [note(meaning, *variants, role="good", at=at)]
+
+
+def _delivered_meaning(delivered: Sequence[Report]) -> Meaning:
+    targets = sorted_nodes(each.peer for each in delivered if each.peer)
+    return total_meaning("hints delivered", delivered)._replace(targets=targets)
 
 
 def catch_up_arrivals(stage: Stage) -> list[KeyArrival]:
@@ -192,55 +224,22 @@ def catch_up_arrivals(stage: Stage) -> list[KeyArrival]:
 
 def _nothing_delivered(stage: Stage, arrivals: Sequence[KeyArrival]) -> StagePicture:
     if not stage.is_running and stage.record.count:
-        return unobserved("a delivered hint")
-    steps = [note("no hint has arrived yet" if stage.is_running else "no hint was delivered")]
-    steps += arrival_rows(arrivals)
+        return unobserved("hints delivered", "a delivered hint")
+    label = "no hint has arrived yet" if stage.is_running else "no hint was delivered"
+    steps = [*arrival_rows(arrivals), no_report("hints delivered", label, "no hints")]
     first = "No hint has been delivered yet." if stage.is_running else "No hint was delivered."
     text = caption("hint", "plain", (first, "A hint is a write that a replica has missed."))
     return picture(steps, steps, text)
 
 
-def _key_hint_rows(
-    delivered: Sequence[Report], carried: Sequence[KeyDelivery], arrivals: Sequence[KeyArrival]
-) -> list[Step]:
-    changes = {each.node: arrival_remark(each) for each in arrivals}
-    rows: list[Step] = []
-    for delivery in carried[: ROWS_MAX - 1]:
-        pair = delivery.source, delivery.target
-        reports = [each for each in delivered if (each.node, each.peer) == pair]
-        count, value = total(reports), " / ".join(delivery.values)
-        labels = (f"hint {value}",)
-        if count > 1:
-            labels = f"{count:,} hints, with {value}", f"{count:,} hints ({value})"
-        row = arrows([pair], labels, DATA, reports[0].at)
-        rows.append(row._replace(remark=changes.pop(delivery.target, None)))
-    return rows
-
-
-def _hint_rows(delivered: Sequence[Report], *, are_further: bool) -> list[Step]:
-    """Return a row for each sender and receiver, or one row if those are too many."""
-    pairs: dict[tuple[NodeId, NodeId], list[Report]] = {}
-    for each in delivered:
-        pairs.setdefault((each.node, each.peer), []).append(each)
-    if len(pairs) > ROWS_MAX:
-        return [_all_hints_row(delivered, "more hint" if are_further else "hint")]
-    return [_all_hints_row(group) for group in pairs.values()]
-
-
-def _all_hints_row(delivered: Sequence[Report], noun: str = "hint") -> Step:
-    count, at = counted(total(delivered), noun), delivered[0].at
-    if len({each.peer for each in delivered}) > 1 or not delivered[0].peer:
-        return note(f"the nodes exchange {count}", count, role=DATA, at=at)
-    senders = nodes_of(delivered)
-    labels = (f"{count} from {len(senders)} nodes", count) if len(senders) > 1 else (count,)
-    return arrows(((each.node, each.peer) for each in delivered), labels, DATA, at)
-
-
 def _delivered_figure(stage: Stage, delivered: Sequence[Report]) -> Figure | None:
     if stage.is_running:
         return None
-    counts = {name: total(e for e in delivered if e.node == name) for name in nodes_of(delivered)}
-    return Figure("hints", {name: change_cell(count, 0) for name, count in counts.items()})
+    cells: dict[NodeId, Cell] = {}
+    for name in nodes_of(delivered):
+        meaning = _delivered_meaning([each for each in delivered if each.node == name])
+        cells[name] = Cell((f"{meaning.count:,}",), DATA, meaning)
+    return Figure("hints sent", cells)
 
 
 def _is_mergeable(stage: Stage) -> bool:
@@ -255,41 +254,47 @@ def _catch_up_caption(
     arrivals: Sequence[KeyArrival],
 ) -> Caption:
     if siblings := [each for each in arrivals if len(each.after) > 1 and stage.is_split]:
-        values, holders = (
-            values_text(siblings[-1].after),
-            who(sorted({each.node for each in siblings})),
-        )
-        has = singular_or_plural(siblings, "has", "have")
-        if _is_mergeable(stage):
-            first = f"The sides exchanged their updates of {shortened(stage.key)}."
-            return caption("CRDT", "good", (first, "A value that merges itself is called a CRDT."))
-        return caption(
-            "siblings",
-            "warn",
-            (f"The sides exchanged their writes, so {holders} now {has} {values}.", "Neither write knew of the other, so both are kept as siblings."),
-            (f"The sides exchanged {values}.", "Both values are kept as siblings."),
-        )  # fmt: skip
-    filled = stage.reports("filled")
-    copied = counted(total(filled), "partition")
+        return _siblings_caption(stage, siblings)
+    copied = total_meaning("replicas copied", stage.reports("filled"))
+    copy_clause = f"{who(copied.nodes)} copied {replicas(copied.count)}" if copied.nodes else ""
     if not delivered:
-        first = f"{stage.subject or who(nodes_of(filled))} copied {copied} from other nodes."
-        if stage.incident is not None and stage.incident.removed:
-            text = first, "Such rebalancing restores the ring as it was before."
-            return caption("rebalancing", "good", text)
-        text = first, "Such re-replication restores the missing replicas."
-        return caption("re-replication", "good", text)
+        term = "rebalancing" if stage.incident and stage.incident.removed else "re-replication"
+        sentences = f"{copy_clause} from other nodes.", f"That is called {term}."
+        return caption(term, "good", sentences).stating(copied)
     second = "Keeping a missed write and delivering it later is called hinted handoff."
-    brief = "That is called hinted handoff."
-    if filled:
-        second = f"Beside that hinted handoff, {who(nodes_of(filled))} copied {copied}."
+    meanings: list[Meaning] = []
+    if copy_clause:
+        second = f"Beside that hinted handoff, {copy_clause}."
+        meanings.append(copied)
     if carried:
-        source, target, value = carried[0].source, carried[0].target, values_text(carried[0].values)
-        short = f"{source} delivered the hint {value} to {target}."
-        first = f"{source} delivered {value} to {target}, which had missed that write."
+        source, target, values = carried[0].source, carried[0].target, carried[0].values
+        meanings.append(Meaning("followed hint", (source,), (target,), values=values))
+        first = short = f"{source} delivered the hint {values_text(values)} to {target}."
         for each in arrivals:
-            if (each.node, each.after) == (target, carried[0].values) and each.before:
-                first = f"{source} delivered its hint, so {target} now stores {value} instead of {values_text(each.before)}."
-        return caption("hinted handoff", "good", (first, second), (short, brief))
-    senders, count = who(nodes_of(delivered)), counted(total(delivered), "hint")
-    first = f"{senders} delivered {count} to {stage.subject or 'the other side'}."
-    return caption("hinted handoff", "good", (first, second), (first, brief))
+            if (each.node, each.after) == (target, values) and each.before:
+                first = f"{source} delivered its hint, so {target} now stores {values_text(values)} instead of {values_text(each.before)}."
+                meanings.append(arrival_meaning(each))
+    else:
+        hints = _delivered_meaning(delivered)
+        meanings.append(hints)
+        count = counted(hints.count, "hint")
+        first = short = (
+            f"{who(hints.nodes)} delivered {count} to {stage.subject or 'the other side'}."
+        )
+    wordings = (first, second), (short, "That is called hinted handoff.")
+    return caption("hinted handoff", "good", *wordings).stating(*meanings)
+
+
+def _siblings_caption(stage: Stage, siblings: Sequence[KeyArrival]) -> Caption:
+    if _is_mergeable(stage):
+        first = f"The sides exchanged their updates of {shortened(stage.key)}."
+        return caption("CRDT", "good", (first, "A value that merges itself is called a CRDT."))
+    after = siblings[-1].after
+    holders = sorted_nodes(each.node for each in siblings)
+    values, has = values_text(after), singular_or_plural(holders, "has", "have")
+    return caption(
+        "siblings",
+        "warn",
+        (f"The sides exchanged their writes, so {who(holders)} now {has} {values}.", "Neither write knew of the other, so both are kept as siblings."),
+        (f"The sides exchanged {values}.", "Both values are kept as siblings."),
+    ).stating(Meaning("value changed", holders, values=after))  # fmt: skip

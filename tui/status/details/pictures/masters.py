@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from cluster.values.members import NodeId
 from tui.status.details.caption.moment import Caption, caption
+from tui.status.details.meaning import Meaning
 from tui.status.details.pictures.model import Stage, StagePicture
 from tui.status.details.pictures.parts import (
     DATA,
@@ -13,15 +15,17 @@ from tui.status.details.pictures.parts import (
     arrival_rows,
     arrows,
     marks,
+    no_report,
     nodes_of,
     note,
     picture,
-    total,
+    total_meaning,
     unobserved,
     values_text,
     who,
 )
 from tui.status.details.write_steps import Step
+from tui.status.health.statements import sorted_nodes
 from tui.view.episodes.model import Report
 from tui.view.format import counted, singular_or_plural
 
@@ -35,26 +39,30 @@ def failover(stage: Stage) -> StagePicture:
         winners = [each for each in winners if each.node == terms[0].node]
     until = winners[-1].at if winners else stage.record.ended
     waiting = [e for e in episode.reports_of("lost master") if e.at <= (until or e.at)]
-    steps = marks(waiting, lambda _: ("no master", "none"), "warn")
+    steps = marks("no master", waiting, lambda _: ("no master", "none"), "warn")
     if not winners:
         return _without_new_master(stage, steps)
     chosen = winners[-1]
     master, term = chosen.node, chosen.count
     votes = [each for each in episode.reports_of("vote") if (each.node, each.count) == (master, term)]  # fmt: skip
-    if votes:
-        labels = f"vote for {master}", "vote"
-        cause = arrows(((each.peer, master) for each in votes), labels, GOSSIP, chosen.at)
+    voters = sorted_nodes(each.peer for each in votes)
+    took_over = Meaning("takeover", (master,), count=term)
+    voted = Meaning("vote", voters, (master,), count=term)
+    if voters:
+        links = [(name, master) for name in voters]
+        cause = arrows(voted, links, (f"vote for {master}", "vote"), GOSSIP, chosen.at)
     elif stage.architecture == "majority":
-        cause = note(f"{master} is elected, but its votes weren't reported", f"{master} is elected", at=chosen.at)  # fmt: skip
+        cause = note(took_over, f"{master} is elected, but its votes weren't reported", f"{master} is elected", at=chosen.at)  # fmt: skip
     else:
         timer = f"takes over: {chosen.reason}", "its timer expires", "timeout"
-        (cause,) = marks([chosen], lambda _: timer, "warn")
-    crowned = marks(terms[:1], _master_labels, "good")
+        (cause,) = marks("takeover", [chosen], lambda _: timer, "warn")
+    crowned = marks("serves", terms[:1], _master_labels, "good")
     followers = [e for e in episode.reports_of("follows") if (e.peer, e.count) == (master, term)]
     followers = [e for e in followers if e.is_after_return == chosen.is_after_return]
-    following = marks(followers, lambda _: (f"follows {master}", "follows"), "accent")
+    following = marks("follows", followers, lambda _: (f"follows {master}", "follows"), "accent")
     steps += [cause, *sorted(crowned + following, key=lambda row: row.at)]
-    return picture(steps, [cause, *crowned], _failover_caption(stage, chosen, votes))
+    text = _failover_caption(stage, master, voters).stating(voted if voters else took_over)
+    return picture(steps, [cause, *crowned], text)
 
 
 def _master_labels(report: Report) -> tuple[str, ...]:
@@ -63,12 +71,12 @@ def _master_labels(report: Report) -> tuple[str, ...]:
 
 def _without_new_master(stage: Stage, steps: list[Step]) -> StagePicture:
     if stage.record.overtaken:
-        steps = [*steps, note("no other node became master")]
+        steps = [*steps, no_report("serves", "no other node became master", "no new master")]
         first = "No other node became master before the fault ended."
         return picture(steps, steps, caption("failover", "plain", (first, "There was no failover.")))  # fmt: skip
     if not stage.is_running:
-        return unobserved("a new master")
-    steps = [*steps, note("no node has taken over yet")]
+        return unobserved("takeover", "a new master")
+    steps = [*steps, no_report("takeover", "no node has taken over yet", "no new master yet")]
     first = "No node has replaced the master yet."
     if stage.architecture == "majority":
         text = caption("election", "bad", (first, "An election needs votes from a majority."))
@@ -77,8 +85,7 @@ def _without_new_master(stage: Stage, steps: list[Step]) -> StagePicture:
     return picture(steps, steps, text)
 
 
-def _failover_caption(stage: Stage, chosen: Report, votes: Sequence[Report]) -> Caption:
-    master = chosen.node
+def _failover_caption(stage: Stage, master: NodeId, voters: Sequence[NodeId]) -> Caption:
     if stage.architecture != "majority":
         return caption(
             "failover",
@@ -87,8 +94,8 @@ def _failover_caption(stage: Stage, chosen: Report, votes: Sequence[Report]) -> 
             (f"{master} made itself the master.", "Such a failover needs only a timer, and no vote."),
         )  # fmt: skip
     first = f"{master} was elected as the new master."
-    if votes:
-        first = f"{who(sorted(each.peer for each in votes))} voted for {master}, the new master."
+    if voters:
+        first = f"{who(voters)} voted for {master}, the new master."
     return caption(
         "election",
         "good",
@@ -103,7 +110,13 @@ def master_copy_rows(copies: Sequence[Report]) -> list[Step]:
         by_master.setdefault(each.peer, []).append(each)
     labels = "copy of the master's data", "copy of data", "copy"
     return [
-        arrows(((each.peer, each.node) for each in group), labels, DATA, group[0].at)
+        arrows(
+            Meaning("master data"),
+            ((each.peer, each.node) for each in group),
+            labels,
+            DATA,
+            group[0].at,
+        )
         for group in list(by_master.values())[:ROWS_MAX]
     ]
 
@@ -124,8 +137,10 @@ def repair_by_master(stage: Stage) -> StagePicture | None:
         master_copy_rows(copies),
         arrival_rows(stage.arrivals, lost_role if discards else "good"),
     )
-    lost = marks(discards, discard_labels, lost_role)
-    steps = [*marks(resigned, lambda _: ("steps down", "resigns"), "warn"), *marks(stage.reports("term began"), _master_labels, "good"), *copy_rows, *changes, *lost]  # fmt: skip
+    lost = marks("discarded", discards, discard_labels, lost_role)
+    stepped_down = marks("steps down", resigned, lambda _: ("steps down", "resigns"), "warn")
+    crowned = marks("serves", stage.reports("term began"), _master_labels, "good")
+    steps = [*stepped_down, *crowned, *copy_rows, *changes, *lost]
     brief = [*copy_rows[:1], *(lost or changes)] or steps
     text = _repair_caption(stage, discards, copies or resigned)
     return picture(steps, brief, text, shows_key=bool(changes))
@@ -133,23 +148,31 @@ def repair_by_master(stage: Stage) -> StagePicture | None:
 
 def _repair_caption(stage: Stage, discards: Sequence[Report], others: Sequence[Report]) -> Caption:
     if discards:
-        nodes, keys = who(nodes_of(discards)), counted(total(discards), "key")
-        first = f"{nodes} took the master's data, and discarded writes to {keys}."
-        short = f"{nodes} discarded writes to {keys}."
-        if stage.architecture == "majority":
-            second = "No majority had stored those writes, so they never counted as saved."
-            return caption("majority", "warn", (first, second), (short, "No majority had stored them."))  # fmt: skip
-        second = "Those writes had been saved, but a failover can lose saved writes."
-        return caption("failover", "bad", (first, second), (short, "A failover can lose saved writes."))  # fmt: skip
-    second = "The master sends each replica what it has missed."
+        discarded = total_meaning("discarded", discards)
+        return _discard_caption(stage, discarded).stating(discarded)
     if stage.arrivals:
-        changed = list(dict.fromkeys(each.node for each in stage.arrivals))
+        values = stage.arrivals[-1].after
+        changed = sorted_nodes(each.node for each in stage.arrivals)
+        meaning = Meaning("value changed", changed, values=values)
         stores = singular_or_plural(changed, "stores", "store")
-        first = (
-            f"{who(changed)} caught up, and now {stores} {values_text(stage.arrivals[-1].after)}."
-        )
+        first = f"{who(changed)} caught up, and now {stores} {values_text(values)}."
     elif others[0].kind == "term ended":
-        first = f"{who(nodes_of(others))} stopped acting as master."
+        meaning = Meaning("steps down", nodes_of(others))
+        first = f"{who(meaning.nodes)} stopped acting as master."
     else:
-        first = f"{who(nodes_of(others))} copied the data of the master, {others[0].peer}."
-    return caption("replica", "good", (first, second))
+        master = others[0].peer
+        meaning = Meaning("master data", (master,), nodes_of(others))
+        first = f"{who(meaning.targets)} copied the data of the master, {master}."
+    second = "The master sends each replica what it has missed."
+    return caption("replica", "good", (first, second)).stating(meaning)
+
+
+def _discard_caption(stage: Stage, discarded: Meaning) -> Caption:
+    nodes, keys = who(discarded.nodes), counted(discarded.count, "key")
+    first = f"{nodes} took the master's data, and discarded writes to {keys}."
+    short = f"{nodes} discarded writes to {keys}."
+    if stage.architecture == "majority":
+        second = "No majority had stored those writes, so they never counted as saved."
+        return caption("majority", "warn", (first, second), (short, "No majority had stored them."))
+    second = "Those writes had been saved, but a failover can lose saved writes."
+    return caption("failover", "bad", (first, second), (short, "A failover can lose saved writes."))

@@ -8,6 +8,7 @@ from cluster.analysis.incidents.model import Incident, IncidentStage
 from cluster.config import ArchitectureName
 from cluster.values.members import NodeId
 from tui.status.details.caption.moment import Caption
+from tui.status.details.meaning import Meaning
 from tui.status.details.write_steps import Step
 from tui.view.episodes.model import (
     ClusterSnapshot,
@@ -23,7 +24,8 @@ from tui.view.model import ClusterView
 class Cell(NamedTuple):
     texts: tuple[str, ...]
     """Variants of the text, longest first."""
-    role: str = ""
+    role: str
+    meaning: Meaning
 
 
 class Figure(NamedTuple):
@@ -36,7 +38,7 @@ class Figure(NamedTuple):
 class StagePicture(NamedTuple):
     steps: tuple[Step, ...]
     brief_steps: tuple[Step, ...]
-    """The same picture in as few rows as make sense, the most important first."""
+    """The stage's one example, and then at most one total, which is a note."""
     caption: Caption
     figure: Figure | None = None
     is_observed: bool = True
@@ -63,6 +65,11 @@ class Stage(NamedTuple):
     @property
     def is_running(self) -> bool:
         return not self.record.ended
+
+    @property
+    def is_complete(self) -> bool:
+        """Whether the stage has done its work. A later stage or another failure can cut it short."""
+        return not self.is_running and not self.record.overtaken
 
     @property
     def subject(self) -> NodeId:

@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-
 from cluster.values.members import NodeId
 from tui.status.details.caption.moment import Caption, caption
+from tui.status.details.meaning import Meaning
 from tui.status.details.pictures.detection import alive_rows
 from tui.status.details.pictures.masters import master_copy_rows
 from tui.status.details.pictures.model import Figure, Stage, StagePicture
@@ -16,11 +15,11 @@ from tui.status.details.pictures.parts import (
     arrows,
     gossip_rows,
     marks,
-    nodes_of,
     note,
+    opinion_meaning,
     partitions_figure,
     picture,
-    total,
+    total_meaning,
     unobserved,
     values_text,
     who,
@@ -30,133 +29,162 @@ from tui.view.episodes.model import END, START, KeyDelivery, Report
 from tui.view.format import counted
 
 
-def transfer_rows(stage: Stage) -> tuple[list[Step], list[Step]]:
-    """Return the rows that count the copied partitions, and the rows that follow the key."""
+def replicas(count: int) -> str:
+    """Return a number of copied partitions. They are replicas, which can outnumber the partitions."""
+    return counted(count, "replica")
+
+
+def missing_replicas(stage: Stage) -> list[Meaning]:
+    return [Meaning("replicas missing", count=stage.record.missing)] if stage.record.missing else []
+
+
+def transfer_example(stage: Stage) -> list[Step]:
+    """Return the transfer that carried the followed key, or else the first transfer."""
     transfers = [each for each in stage.reports("transferred") if each.node]
-    key_rows = _key_transfer_rows(stage, transfers)
+    if rows := key_transfer_rows(stage):
+        return rows[:1]
+    labels = "copy a replica", "copy"
+    return [
+        arrows(Meaning("followed copy"), [(each.peer, each.node)], labels, DATA, each.at)
+        for each in transfers[:1]
+    ]
+
+
+def receiver_rows(stage: Stage) -> list[Step]:
+    """Return a row with the number of replicas that each node copied, if several nodes did."""
     filled = [each for each in stage.reports("filled") if each.node]
-    if not transfers or not filled:
-        return [], key_rows
-    if len(filled) == 1:
-        receiver, count = filled[0].node, counted(filled[0].count, "partition")
-        links = ((each.peer, receiver) for each in transfers if each.node == receiver)
-        return [
-            arrows(links, (f"{receiver} copies {count}", count), DATA, transfers[0].at)
-        ], key_rows
-    rows: list[Step] = []
-    if not key_rows:
-        example = max(transfers, key=lambda each: each.count)
-        count = counted(example.count, "partition")
-        rows.append(
-            arrows([(example.peer, example.node)], (f"copy {count}", count), DATA, example.at)
-        )
+    if len(filled) < 2 or not stage.reports("transferred"):
+        return []
 
     def labels(report: Report) -> tuple[str, ...]:
-        count = report.count
-        return f"copies {counted(count, 'partition')}", f"copies {count}", f"+{count}"
+        return f"copies {replicas(report.count)}", f"copies {report.count}", f"+{report.count}"
 
-    return [*rows, *marks(filled, labels, DATA)], key_rows
+    return marks("replicas copied", filled, labels, DATA)
 
 
 def _key_transfers(stage: Stage) -> list[KeyDelivery]:
     return [each for each in stage.deliveries if each.kind == "transfer"]
 
 
-def _key_transfer_rows(stage: Stage, transfers: Sequence[Report]) -> list[Step]:
+def _transfer_meaning(delivery: KeyDelivery) -> Meaning:
+    return Meaning("followed copy", (delivery.source,), (delivery.target,), values=delivery.values)
+
+
+def key_transfer_rows(stage: Stage) -> list[Step]:
     changes = {each.node: arrival_remark(each) for each in stage.arrivals}
-    began = {(each.peer, each.node): each.at for each in transfers}
+    began = {(each.peer, each.node): each.at for each in stage.reports("transferred")}
     marked: set[NodeId] = set()
     rows: list[Step] = []
     for each in sorted(_key_transfers(stage)[:2], key=lambda e: began.get((e.source, e.target), 0)):
-        pair, label = (each.source, each.target), f"copy {' / '.join(each.values)}"
-        row = arrows([pair], (label,), DATA, began.get(pair, 0))
+        pair, values = (each.source, each.target), " / ".join(each.values)
+        labels = f"copy {values}", values, "copy"
+        row = arrows(_transfer_meaning(each), [pair], labels, DATA, began.get(pair, 0))
         if each.target not in marked:
             marked.add(each.target)
-            new_replica = Remark(each.target, ("new replica",), "good")
+            copied = Meaning("followed copy", (each.source,), (each.target,))
+            new_replica = Remark(each.target, ("new replica", "new"), "good", True, copied)
             row = row._replace(remark=changes.get(each.target, new_replica))
         rows.append(row)
     return rows
 
 
-def _transfers_and_result(stage: Stage) -> tuple[list[Step], list[Step]]:
-    """Return all rows about the partitions that a stage moved, and their brief form."""
-    rows, key_rows = transfer_rows(stage)
+def transfer_total(stage: Stage) -> list[Step]:
+    """Return a note about all the replicas that a stage moved, or no row if it moved none."""
     filled = stage.reports("filled")
     if not filled:
-        return key_rows, key_rows[:1]
-    count, at = counted(total(filled), "partition"), max(each.last_at for each in filled)
-    if stage.record.missing:
-        missing = counted(stage.record.missing, "partition")
-        result = note(f"✕ {missing} had no reachable replica", f"✕ {missing}", role="bad", at=at)
-    elif not rows:
-        result = note(f"{count} started without a transfer", count, role="warn", at=at)
-    elif stage.is_running:
-        result = note(f"{count} copied so far", at=at)
-    else:
-        variants = [f"✓ {count} copied in all", f"✓ {count}"]
-        if stage.incident is not None and stage.subject and 0 < stage.record.count < total(filled):
-            # The stage counts only the lost replicas, but a ring change moves others too.
-            lost = f"{stage.record.count:,} that {stage.subject} had"
-            variants.insert(0, f"✓ {count} copied, including the {lost}")
-        result = note(*variants, role="good", at=at)
-    return [*key_rows, *rows, result], [*key_rows[:1], result]
+        return []
+    copied, at = total_meaning("replicas copied", filled), max(each.last_at for each in filled)
+    count = replicas(copied.count)
+    if missing := missing_replicas(stage):
+        lost = counted(missing[0].count, "partition")
+        return [
+            note(missing[0], f"✕ {lost} had no reachable replica", f"✕ {lost}", role="bad", at=at)
+        ]
+    if not stage.reports("transferred"):
+        started = copied._replace(kind="replicas started")
+        return [note(started, f"{count} started without a transfer", count, role="warn", at=at)]
+    text = f"{copied.nodes[0]} copied {count}" if len(copied.nodes) == 1 else f"{count} copied"
+    if not stage.is_complete:
+        return [note(copied, f"{text} so far", count, at=at)]
+    variants = [f"✓ {text}", f"✓ {count}"]
+    if stage.record.name == "rebuilt" and stage.subject and 0 < stage.record.count < copied.count:
+        # The stage counts only the lost replicas, but a ring change moves others too.
+        copied = copied._replace(about=stage.subject, part=stage.record.count)
+        variants.insert(0, f"✓ {text}, including the {copied.part:,} that {stage.subject} had")
+    return [note(copied, *variants, role="good", at=at)]
+
+
+def _transfers_and_total(stage: Stage) -> tuple[list[Step], list[Step]]:
+    """Return all rows about the replicas that a stage moved, and their brief form."""
+    example, result = transfer_example(stage), transfer_total(stage)
+    rows = key_transfer_rows(stage) or example
+    return [*rows, *receiver_rows(stage), *result], [*example, *result]
 
 
 def _figure(stage: Stage, end: str) -> Figure | None:
     return partitions_figure(stage.episode.snapshots.get(START), stage.episode.snapshots.get(end))
 
 
-def _copy_clause(stage: Stage, nodes: str) -> str:
-    """Return a clause such as "4 nodes copied 41 partitions, with jam"."""
-    clause = f"{nodes} copied {counted(total(stage.reports('filled')), 'partition')}"
+def _copies_in_words(stage: Stage) -> tuple[str, list[Meaning]]:
+    """Return a clause such as "the nodes copied 41 replicas, and n3 got jam", and its meanings."""
+    copied = total_meaning("replicas copied", stage.reports("filled"))
+    nodes = who(copied.nodes) if len(copied.nodes) <= 3 else "the nodes"
+    clause = f"{nodes} copied {replicas(copied.count)}"
     if deliveries := _key_transfers(stage):
-        return f"{clause}, and {deliveries[0].target} got {values_text(deliveries[0].values)}"
-    return clause
+        clause += f", and {deliveries[0].target} got {values_text(deliveries[0].values)}"
+    return clause, [copied, *map(_transfer_meaning, deliveries[:1])]
 
 
 def re_replicate(stage: Stage) -> StagePicture:
-    removals, filled = stage.reports("removed"), stage.reports("filled")
-    if not removals and not filled:
-        return unobserved("a change of the ring")
+    removals = stage.reports("removed")
+    if not removals and not stage.reports("filled"):
+        return unobserved("replicas copied", "a change of the ring")
     absent = stage.subject or "the other side"
     steps: list[Step] = []
     if removals:
-        removers = who(nodes_of(removals))
-        variants = f"{absent} is removed from the ring by {removers}", f"{absent} leaves the ring"
-        steps.append(note(*variants, role="warn", at=removals[0].at))
-    rows, brief = _transfers_and_result(stage)
-    first = f"{absent[0].upper() + absent[1:] if stage.is_split else absent} stayed dead, so the ring gave its partitions to other nodes."  # fmt: skip
+        removed = opinion_meaning(removals, stage.subject)
+        variants = (
+            f"{absent} is removed from the ring by {who(removed.nodes)}",
+            f"{absent} leaves the ring",
+            "the ring shrinks",
+        )
+        steps.append(note(removed, *variants, role="warn", at=removals[0].at))
+    rows, brief = _transfers_and_total(stage)
+    text, figure = _rebuild_caption(stage, absent), _figure(stage, "rebuilt")
+    return picture(steps + rows, brief or steps, text, figure, shows_key=bool(_key_transfers(stage)))  # fmt: skip
+
+
+def _rebuild_caption(stage: Stage, absent: str) -> Caption:
+    first = f"The ring dropped {absent}, which stayed dead, and chose new replicas."
     short = f"The ring dropped {absent}."
-    if stage.record.missing:
-        missing = counted(stage.record.missing, "partition")
-        second = f"Re-replication found no reachable replica of {missing}."
-        text = caption("Re-replication", "bad", (first, second), (short, second))
-    elif filled:
-        receivers = who(nodes_of(filled))
-        text = caption(
-            "re-replication",
-            "warn" if stage.is_running else "good",
-            (first, f"{_copy_clause(stage, receivers)}, which is re-replication."),
-            (f"Without {absent}, {receivers} copied {counted(total(filled), 'partition')}.", "That is called re-replication."),
-        )  # fmt: skip
-    else:
+    if missing := missing_replicas(stage):
+        lost = counted(missing[0].count, "partition")
+        second = f"Re-replication found no reachable replica of {lost}."
+        return caption("Re-replication", "bad", (first, second), (short, second)).stating(*missing)
+    if not stage.reports("filled") or not stage.reports("transferred"):
         second = "No node has finished any re-replication yet."
         if not stage.is_running:
             second = "No node copied data, so there was no re-replication."
-        text = caption("re-replication", "warn", (short, second))
-    figure = _figure(stage, "rebuilt")
-    return picture(steps + rows, brief or steps, text, figure, shows_key=bool(_key_transfers(stage)))  # fmt: skip
+        return caption("re-replication", "warn", (short, second))
+    clause, meanings = _copies_in_words(stage)
+    count = replicas(meanings[0].count)
+    return caption(
+        "re-replication",
+        "warn" if stage.is_running else "good",
+        (first, f"Then {clause}, which is re-replication."),
+        (f"Without {absent}, the nodes copied {count}.", "That is called re-replication."),
+    ).stating(*meanings)
 
 
 def join(stage: Stage) -> StagePicture:
     announcement = alive_rows(stage.reports("alive"))
-    rows, brief = _transfers_and_result(stage)
+    rows, brief = _transfers_and_total(stage)
     copy = master_copy_rows([e for e in stage.reports("copied master") if e.node == stage.subject])
     changes = [] if _key_transfers(stage) else arrival_rows(stage.arrivals)
     steps = [*announcement, *rows, *copy, *changes]
     if not steps:
-        return unobserved("the new node")
-    brief = [*announcement[:1], *(brief or copy)[:1]]
+        return unobserved("news", "the new node")
+    brief = [*announcement[:1], *(brief or copy[:1])]
     return picture(steps, brief, _join_caption(stage, bool(copy)), _figure(stage, END))
 
 
@@ -167,21 +195,22 @@ def _join_caption(stage: Stage, has_copied_master: bool) -> Caption:
         return caption("master", "plain", (joined, "It copies the data of the master."))
     if not filled:
         return caption("gossip", "plain", (joined, "The nodes pass the news on by gossip."))
-    count = counted(total(filled), "partition")
+    copied = total_meaning("replicas copied", filled)
     return caption(
         "rebalancing",
         "plain",
-        (f"{name} joined, and copied {count} from the other nodes.", "That is called rebalancing, and no other partition moves."),
-        (f"{name} joined, and copied {count}.", "That is called rebalancing."),
-    )  # fmt: skip
+        (f"{name} joined, and copied {replicas(copied.count)} from other nodes.", "Moving replicas to a new node is called rebalancing."),
+        (f"{name} joined, and copied {replicas(copied.count)}.", "That is called rebalancing."),
+    ).stating(copied)  # fmt: skip
 
 
 def drain(stage: Stage) -> StagePicture:
     name, departures = stage.subject, stage.reports("left")
-    start = [note(f"{name} gives up its partitions", f"{name} drains", at=stage.record.began)]
-    rows, brief = _transfers_and_result(stage)
-    drained = marks(stage.reports("drained"), lambda _: ("drained",), "good")
-    goodbye = gossip_rows(departures, lambda each: ("I am leaving", "leaving") if each.peer == name else (f"gossip: {name} has left", f"{name} left"))  # fmt: skip
+    variants = f"{name} gives up its partitions", f"{name} drains"
+    start = [note(Meaning("drain", (name,)), *variants, at=stage.record.began)]
+    rows, brief = _transfers_and_total(stage)
+    drained = marks("drained", stage.reports("drained"), lambda _: ("drained",), "good")
+    goodbye = gossip_rows(departures, lambda each: ("I am leaving", "leaving", "bye") if each.peer == name else (f"gossip: {name} has left", f"{name} left", "gossip"))  # fmt: skip
     steps = [*start, *rows, *drained, *goodbye] if rows or not goodbye else goodbye
     first = f"{name} is moving its data to the other nodes."
     if departures:
@@ -189,9 +218,9 @@ def drain(stage: Stage) -> StagePicture:
     elif drained:
         first = f"{name} is running, but it owns no partitions any more."
     second = "After a drain, a node can stop safely."
-    wordings = [(first, second)]
-    if filled := stage.reports("filled"):
-        clause = _copy_clause(stage, who(nodes_of(filled)))
-        wordings.insert(0, (first, f"During its drain, {clause}."))
-    text = caption("drain", "plain", *wordings)
+    text = caption("drain", "plain", (first, second))
+    if stage.reports("filled"):
+        clause, meanings = _copies_in_words(stage)
+        during = f"During its drain, {clause}."
+        text = caption("drain", "plain", (first, during), (first, second)).stating(*meanings)
     return picture(steps, brief or steps[:2], text, _figure(stage, END))

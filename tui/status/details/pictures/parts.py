@@ -5,10 +5,12 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from typing import Final
 
-from cluster.values.members import MemberState, NodeId
+from cluster.values.members import NOBODY, MemberState, NodeId
 from tui.status.details.caption.moment import Caption, caption, names
+from tui.status.details.meaning import MarkKind, Meaning
 from tui.status.details.pictures.model import Cell, Figure, Stage, StagePicture
 from tui.status.details.write_steps import Link, Remark, Step
+from tui.status.health.statements import sorted_nodes
 from tui.view.episodes.model import ClusterSnapshot, KeyArrival, Report
 from tui.view.format import counted
 
@@ -16,7 +18,9 @@ ROWS_MAX: Final = 4
 """Maximum number of similar arrows that get a row each."""
 GOSSIP: Final = "gossip"
 DATA: Final = "accent"
-"""The colour roles of membership messages and of data."""
+HINT: Final = "warn"
+"""The colour roles of membership messages, of data, and of the followed hint."""
+Labels = Callable[[Report], tuple[str, ...]]
 _STATE_ROLES: Final = {
     MemberState.ALIVE: "alive",
     MemberState.SUSPECT: "suspect",
@@ -27,8 +31,8 @@ _STATE_ROLES: Final = {
 _STATE_SYMBOLS: Final = dict(zip(MemberState, "●◐✕✕○", strict=True))
 
 
-def nodes_of(reports: Iterable[Report]) -> list[NodeId]:
-    return sorted({each.node for each in reports if each.node}, key=lambda name: (len(name), name))
+def nodes_of(reports: Iterable[Report]) -> tuple[NodeId, ...]:
+    return sorted_nodes(each.node for each in reports if each.node)
 
 
 def who(nodes: Sequence[NodeId]) -> str:
@@ -40,27 +44,52 @@ def total(reports: Iterable[Report]) -> int:
     return sum(each.count for each in reports)
 
 
+def total_meaning(kind: MarkKind, reports: Sequence[Report]) -> Meaning:
+    """Return the meaning of the sum of some reports, whose nodes acted."""
+    return Meaning(kind, nodes_of(reports), count=total(reports))
+
+
+def opinion_meaning(reports: Sequence[Report], subject: NodeId) -> Meaning:
+    """Return the meaning of reports that all give a state to `subject`, or to the other side."""
+    return Meaning("opinion", nodes_of(reports), about=subject, code=reports[0].kind)
+
+
 def values_text(values: Sequence[str]) -> str:
     return " and ".join(values) if len(values) <= 2 else counted(len(values), "value")
 
 
-def note(*variants: str, role: str = "muted", at: int = 0) -> Step:
-    return Step(role=role, note=variants, at=at)
+def note(meaning: Meaning, *variants: str, role: str = "muted", at: int = 0) -> Step:
+    return Step(role=role, note=variants, at=at, meaning=meaning)
 
 
-def marks(reports: Sequence[Report], labels: Callable[[Report], tuple[str, ...]], role: str) -> list[Step]:  # fmt: skip
+def no_report(kind: MarkKind, *variants: str) -> Step:
+    """Return a note that no node has reported work of this kind."""
+    return note(Meaning("no report", code=kind), *variants)
+
+
+def marks(kind: MarkKind, reports: Sequence[Report], labels: Labels, role: str) -> list[Step]:
     """Return a row with a mark on each node that made a report, or no row if there is none."""
     if not reports:
         return []
-    each_node = {each.node: Remark(each.node, labels(each), role, True) for each in reports}
+    each_node: dict[NodeId, Remark] = {}
+    for each in reports:
+        meaning = Meaning(kind, about=each.about or each.peer, count=each.count, code=each.kind)
+        each_node[each.node] = Remark(each.node, labels(each), role, True, meaning)
     return [Step(role=role, marks=tuple(each_node.values()), at=reports[0].at)]
 
 
-def arrows(links: Iterable[tuple[NodeId, NodeId]], labels: tuple[str, ...], role: str, at: int) -> Step:  # fmt: skip
-    return Step(tuple(Link(*each) for each in dict.fromkeys(links)), labels, role, at=at)
+def arrows(
+    meaning: Meaning,
+    links: Iterable[tuple[NodeId, NodeId]],
+    labels: tuple[str, ...],
+    role: str,
+    at: int,
+) -> Step:
+    unique = tuple(Link(*each) for each in dict.fromkeys(links))
+    return Step(unique, labels, role, at=at, meaning=meaning)
 
 
-def gossip_rows(reports: Sequence[Report], labels: Callable[[Report], tuple[str, ...]]) -> list[Step]:  # fmt: skip
+def gossip_rows(reports: Sequence[Report], labels: Labels) -> list[Step]:
     """Return an arrow to each node that another node told, with one row for each teller and news."""
     by_teller: dict[tuple[NodeId, NodeId], list[Report]] = {}
     for each in reports:
@@ -68,29 +97,36 @@ def gossip_rows(reports: Sequence[Report], labels: Callable[[Report], tuple[str,
             by_teller.setdefault((each.peer, each.about), []).append(each)
     groups = list(by_teller.values())
     shown = groups if len(groups) <= ROWS_MAX else groups[:1]
-    rows = [
-        arrows(((each.peer, each.node) for each in group), labels(group[0]), GOSSIP, group[0].at)
-        for group in shown
-    ]
+    rows: list[Step] = []
+    for group in shown:
+        first, links = group[0], [(each.peer, each.node) for each in group]
+        news = Meaning("news", about=first.about, code=first.kind)
+        rows.append(arrows(news, links, labels(first), GOSSIP, first.at))
     if rest := [each for group in groups[len(shown) :] for each in group]:
-        count = counted(len(rest), "more node")
-        rows.append(note(f"gossip reaches {count}", count, at=min(each.at for each in rest)))
+        learned = opinion_meaning(rest, NOBODY)
+        count, at = counted(len(learned.nodes), "more node"), min(each.at for each in rest)
+        rows.append(note(learned, f"gossip reaches {count}", count, at=at))
     return rows
 
 
-def arrival_remark(arrival: KeyArrival) -> Remark:
+def arrival_meaning(arrival: KeyArrival) -> Meaning:
+    return Meaning("value changed", (arrival.node,), values=arrival.after, before=arrival.before)
+
+
+def arrival_remark(arrival: KeyArrival, role: str = "good") -> Remark:
     """Return "milk → tea" for a node whose copy has changed."""
     after = " / ".join(arrival.after)
     before = " / ".join(arrival.before) or "nothing"
-    labels = f"{before} → {after}", f"→ {after}", f"→ {counted(len(arrival.after), 'value')}", "new"
-    return Remark(arrival.node, labels, "good")
+    unnamed = f"{len(arrival.after)} values" if len(arrival.after) > 1 else "new"
+    labels = f"{before} → {after}", f"→ {after}", "/".join(arrival.after), unnamed, "new"
+    return Remark(arrival.node, labels, role, True, arrival_meaning(arrival))
 
 
 def arrival_rows(arrivals: Sequence[KeyArrival], role: str = "good") -> list[Step]:
     """Return a row that marks the changes which no known message explains."""
     if not arrivals:
         return []
-    changes = tuple(arrival_remark(each)._replace(role=role, is_decision=True) for each in arrivals)
+    changes = tuple(arrival_remark(each, role) for each in arrivals)
     return [Step(role=role, marks=changes, at=min(each.at for each in arrivals))]
 
 
@@ -119,7 +155,8 @@ def opinions_figure(stage: Stage) -> Figure | None:
                 f"{count} {worst.label}",
                 worst.label,
             )
-        cells[node.name] = Cell(texts, _STATE_ROLES[worst])
+        meaning = Meaning("opinion", about=stage.subject, count=count, code=worst.label)
+        cells[node.name] = Cell(texts, _STATE_ROLES[worst], meaning)
     return Figure("sees", cells)
 
 
@@ -127,14 +164,15 @@ def partitions_figure(before: ClusterSnapshot | None, after: ClusterSnapshot | N
     if before is None or after is None:
         return None
     earlier = {node.name: node.partitions for node in before.nodes}
-    cells = {node.name: change_cell(earlier.get(node.name, 0), node.partitions) for node in after.nodes}  # fmt: skip
+    cells: dict[NodeId, Cell] = {}
+    for node in after.nodes:
+        had = earlier.get(node.name, 0)
+        now, meaning = node.partitions, Meaning("partitions owned", count=node.partitions, part=had)
+        cells[node.name] = Cell((f"{now:,}",), "muted", meaning)
+        if now != had:
+            texts = f"{had:,} → {now:,}", f"{had}→{now}", f"→{now}"
+            cells[node.name] = Cell(texts, DATA, meaning)
     return Figure("partitions", cells)
-
-
-def change_cell(before: int, after: int) -> Cell:
-    if before == after:
-        return Cell((f"{after:,}",), "muted")
-    return Cell((f"{before:,} → {after:,}", f"{before}→{after}", f"→{after}"), "accent")
 
 
 def picture(
@@ -148,8 +186,8 @@ def picture(
     return StagePicture(tuple(steps), tuple(brief_steps), text, figure, shows_key=shows_key)
 
 
-def unobserved(work: str) -> StagePicture:
+def unobserved(kind: MarkKind, work: str) -> StagePicture:
     """Return the picture of a stage whose `work`, such as "a missed probe", no node reported."""
-    steps = (note("not observed"),)
+    steps = (no_report(kind, "not observed"),)
     text = caption("node", "muted", ("This stage wasn't observed.", f"No node reported {work}."))
     return StagePicture(steps, steps, text, is_observed=False)

@@ -5,17 +5,21 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from tui.status.details.caption.moment import Caption, caption
+from tui.status.details.meaning import Meaning
 from tui.status.details.pictures.detection import alive_rows
 from tui.status.details.pictures.hints import catch_up_arrivals
 from tui.status.details.pictures.masters import repair_by_master
 from tui.status.details.pictures.model import Stage, StagePicture
+from tui.status.details.pictures.partitions import missing_replicas
 from tui.status.details.pictures.parts import (
     DATA,
     ROWS_MAX,
+    arrival_meaning,
     arrival_rows,
     arrows,
-    nodes_of,
+    no_report,
     note,
+    opinion_meaning,
     opinions_figure,
     picture,
     total,
@@ -24,6 +28,7 @@ from tui.status.details.pictures.parts import (
     who,
 )
 from tui.status.details.write_steps import Remark, Step
+from tui.status.health.statements import sorted_nodes
 from tui.view.episodes.model import KeyArrival, Report
 from tui.view.format import counted
 
@@ -33,7 +38,8 @@ def rejoin(stage: Stage) -> StagePicture:
     steps = alive_rows(reports)
     if not steps:
         return _rejoin_without_news(stage)
-    learners = who(nodes_of(reports))
+    learned = opinion_meaning(reports, stage.subject)
+    learners = who(learned.nodes)
     if not stage.subject:
         first = f"The network has healed, and {learners} saw the others alive again."
         short = "The nodes can reach each other again."
@@ -45,18 +51,19 @@ def rejoin(stage: Stage) -> StagePicture:
     if stage.subject and all(each.peer == stage.subject for each in reports):
         first = f"{stage.subject} told {learners} that it is alive."
         text = caption("gossip", "good", (first, "No node had to pass that on by gossip."))
-    return picture(steps, steps[:1], text, opinions_figure(stage))
+        learned = learned._replace(kind="news", nodes=(stage.subject,), targets=learned.nodes)
+    return picture(steps, steps[:1], text.stating(learned), opinions_figure(stage))
 
 
 def _rejoin_without_news(stage: Stage) -> StagePicture:
     returned = f"{stage.subject} is back" if stage.subject else "The network has healed"
     if stage.is_running:
-        steps = [note("no node has reported the return yet")]
+        steps = [no_report("news", "no node has reported the return yet", "no news yet")]
         second = "The news will spread by gossip."
         return picture(steps, steps, caption("gossip", "plain", (f"{returned}.", second)))
     if stage.incident is None or stage.incident.stage("suspected").began:
-        return unobserved("the return")
-    steps = [note("no node had noticed the fault")]
+        return unobserved("news", "the return")
+    steps = [no_report("opinion", "no node had noticed the fault", "not noticed")]
     second = "No node had marked another node as suspect."
     return picture(steps, steps, caption("suspect", "good", (f"{returned}.", second)), opinions_figure(stage))  # fmt: skip
 
@@ -68,54 +75,59 @@ def anti_entropy(stage: Stage) -> StagePicture:
     comparisons = [each for each in pairs.values() if each.node]
     if not comparisons:
         if not stage.is_running:
-            return unobserved("a comparison")
-        steps = [note("waiting for the first comparison", "waiting")]
+            return unobserved("comparison", "a comparison")
+        steps = [no_report("comparison", "waiting for the first comparison", "waiting")]
         first = "The replicas will now compare their data."
         return picture(steps, steps, caption("anti-entropy", "plain", (first, "That is called anti-entropy.")))  # fmt: skip
-    shown = comparisons if len(comparisons) <= ROWS_MAX else comparisons[: ROWS_MAX - 1]
-    steps = sorted((_comparison_row(each, repairs) for each in shown), key=lambda row: row.at)
-    if rest := len(comparisons) - len(shown):
-        steps.append(note(f"{rest} more pairs of nodes compare their data", f"{rest} more pairs"))
+    steps = [_comparison_row(each, repairs) for each in comparisons[:ROWS_MAX]]
+    steps.sort(key=lambda row: row.at)
     elsewhere = catch_up_arrivals(stage)
     arrivals = [each for each in stage.arrivals if each not in elsewhere]
     changes = arrival_rows(arrivals)
-    result = _anti_entropy_result(stage, total(repairs))
-    text = _anti_entropy_caption(stage, total(repairs), arrivals)
-    brief = [steps[0], *changes] if changes else [steps[0], result]
-    return picture([*steps, *changes, result], brief, text, shows_key=bool(changes))
+    nodes = sorted_nodes(name for each in comparisons for name in (each.node, each.peer))
+    repaired = Meaning("keys repaired", nodes, count=total(repairs))
+    result = _anti_entropy_result(stage, repaired)
+    text = _anti_entropy_caption(stage, repaired.count, arrivals)
+    text = text.stating(repaired, *map(arrival_meaning, arrivals[-1:]))
+    return picture([*steps, *changes, result], [*changes, result], text, shows_key=bool(changes))
 
 
 def _comparison_row(comparison: Report, repairs: Sequence[Report]) -> Step:
     one, other = comparison.node, comparison.peer
-    labels = ("compare",)
+    labels, shared = ("compare",), 0
     if comparison.kind == "compared":
-        labels = (
-            f"compare {counted(comparison.count, 'shared partition')}",
-            "compare data",
-            "compare",
-        )
-    row = arrows([(one, other), (other, one)], labels, DATA, comparison.at)
+        shared = comparison.count
+        labels = f"compare {counted(shared, 'shared partition')}", "compare data", "compare"
+    meaning = Meaning("comparison", count=shared)
+    row = arrows(meaning, [(one, other), (other, one)], labels, DATA, comparison.at)
     if count := total(each for each in repairs if (each.node, each.peer) == (one, other)):
-        keys = counted(count, "key")
-        return row._replace(remark=Remark(other, (f"{keys} repaired", keys), "good"))
+        keys, repaired = counted(count, "key"), Meaning("keys repaired", (one, other), count=count)
+        return row._replace(
+            remark=Remark(other, (f"{keys} repaired", keys), "good", False, repaired)
+        )
     return row
 
 
-def _anti_entropy_result(stage: Stage, repaired: int) -> Step:
-    keys = counted(repaired, "key") if repaired else "no key"
-    if stage.is_running:
-        return note(f"{keys} repaired so far")
-    variants = f"✓ the replicas match; {keys} needed a repair", f"✓ {keys} repaired"
-    return note(*variants, role="good", at=stage.record.ended)
+def _anti_entropy_result(stage: Stage, repaired: Meaning) -> Step:
+    keys = counted(repaired.count, "key") if repaired.count else "no key"
+    nodes = who(repaired.nodes)
+    if not stage.is_complete:
+        result = f"{keys} repaired so far"
+        return note(repaired, f"{nodes} compare their data: {result}", result, f"{keys} repaired")
+    variants = f"✓ {nodes} compared their data: {keys} needed a repair", f"✓ {keys} needed a repair"
+    return note(repaired, *variants, f"✓ {keys} repaired", role="good", at=stage.record.ended)
 
 
 def _anti_entropy_caption(stage: Stage, repaired: int, arrivals: Sequence[KeyArrival]) -> Caption:
-    compared = "The replicas are comparing their data" if stage.is_running else "The replicas compared their data"  # fmt: skip
-    short = f"{compared}."
-    first = short if stage.is_running else f"{compared}, and found nothing to repair."
+    first = short = "The replicas compared their data."
     if repaired:
         keys = counted(repaired, "key")
-        first, short = f"The replicas compared their data, and repaired {keys}.", f"The replicas repaired {keys}."  # fmt: skip
+        first = f"The replicas compared their data, and repaired {keys}."
+        short = f"The replicas repaired {keys}."
+    elif stage.is_running:
+        first = short = "The replicas are comparing their data."
+    elif stage.is_complete:
+        first = "The replicas compared their data, and found nothing to repair."
     if arrivals:
         first = (
             f"{short[:-1]}, and {arrivals[-1].node} now stores {values_text(arrivals[-1].after)}."
@@ -130,15 +142,18 @@ def converged(stage: Stage) -> StagePicture:
     agreeing = [node.name for node in snapshot.nodes if node.sees] if snapshot is not None else []
     topic = "the ring" if stage.architecture in ("masterless", "primary") else "the master"
     if stage.is_running:
-        steps = [note("the nodes don't all agree yet")]
+        steps = [no_report("agreement", "the nodes don't all agree yet", "no agreement yet")]
         first = f"The nodes don't all agree on the members and {topic} yet."
         text = caption("gossip", "plain", (first, "They exchange their views by gossip."))
     elif not agreeing:
-        return unobserved("its view at that time")
+        return unobserved("agreement", "its view at that time")
     else:
-        ticks = tuple(Remark(name, ("✓ agrees", "✓"), "good", True) for name in agreeing)
+        agreed = Meaning("agreement", tuple(agreeing))
+        ticks = tuple(Remark(name, ("✓ agrees", "✓"), "good", True, agreed) for name in agreeing)
         steps = [Step(role="good", marks=ticks, at=stage.record.ended)]
-        text = _agreement_caption(stage, len(agreeing), topic)
+        text = _agreement_caption(stage, len(agreeing), topic).stating(
+            agreed, *missing_replicas(stage)
+        )
     repair = repair_by_master(stage) if stage.architecture != "masterless" else None
     if repair is None:
         return picture(steps, steps, text, opinions_figure(stage))
