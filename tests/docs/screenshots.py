@@ -17,7 +17,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.analysis.incidents.model import StageName
-from cluster.config import MS, SECOND
+from cluster.config import MS, SECOND, ArchitectureName
 from cluster.demo_key.writer import REAL_PREFIX, DemoKeyWriter
 from cluster.experiments.compare import simulated as compare
 from cluster.experiments.compare.results import ARCHITECTURES
@@ -72,7 +72,16 @@ SIZES: Final = {
 STEP_US: Final = 50 * MS
 KEY: Final = "greeting"
 VICTIM: Final = NodeId("n4")
-DEMO: Final = Setup(SEED, nodes=5, rooms=40, background_writes=True, profile="interactive")
+
+
+def demo_setup(architecture: ArchitectureName = "masterless") -> Setup:
+    """Return the simulation that resembles `demo --architecture NAME` in a dashboard."""
+    setup = Setup(SEED, nodes=5, rooms=40, background_writes=True, profile="interactive")
+    setup = replace(setup, architecture=architecture)
+    return replace(setup, partitions=setup.dashboard_partitions)
+
+
+DEMO: Final = demo_setup()
 
 
 class Tutorial:
@@ -205,7 +214,7 @@ def split_scenes() -> Iterator[tuple[str, ScreenName, Scene]]:
     cluster = Tutorial()
     cluster.run(16 * SECOND)
     cluster.enter(split)
-    cluster.run(6 * SECOND)
+    cluster.run(10 * SECOND)  # The demo has written its key on both sides.
     yield "split", "home", cluster.scene()
 
     cluster.enter(first_put, first_node)
@@ -220,7 +229,7 @@ def design_scene(picture: str) -> Scene:
     """Start the demo above a picture of "Compare five designs", and enter the page's faults."""
     page = "guide/compare-designs.md"
     architecture = option_value(command_above(page, picture), "--architecture")
-    cluster = Tutorial(replace(DEMO, architecture=architecture))
+    cluster = Tutorial(demo_setup(architecture))
     cluster.run(16 * SECOND)
     _, _, steps = text_above(page, picture).rpartition("./demo.sh")
     for command in typed_commands(steps):
