@@ -185,7 +185,7 @@ LIVES: Final[dict[str, DiagramKind]] = {
         DiagramKind("flow", "", "below", "messages over time, with one lane per node"),
         DiagramKind("rooms", "", "below", "the node on which each room runs"),
         DiagramKind("events", "", "below", "the event log, newest last"),
-        DiagramKind("plots", "", "below", "latency, throughput, convergence over time"),
+        DiagramKind("plots", "", "below", "requests, latency and messages over time"),
         DiagramKind("pair", "NAME", "below", "the progress and results of a do/don't experiment"),
         DiagramKind(
             "overlay",

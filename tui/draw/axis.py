@@ -200,6 +200,7 @@ class EventOrderAxis(Struct, frozen=True):
 
 
 _STEPS: Final = (1.0, 2.0, 5.0, 10.0)
+_TICK_GAPS_MAX: Final = 6
 DECADES_MAX: Final = 7
 """Maximum number of ticks on a logarithmic axis. Smaller values are drawn on the lowest line."""
 
@@ -239,3 +240,18 @@ def logarithmic_axis(values: Iterable[float | None]) -> ValueAxis:
     return ValueAxis(
         float(low), float(high), tuple(10.0**n for n in range(low, high + 1)), decades=True
     )
+
+
+def linear_axis_for_rows(peak: float, rows: int) -> ValueAxis:
+    """Return the shortest linear axis that reaches `peak`, and whose round ticks are evenly spaced rows."""
+    gaps = max(1, rows - 1)
+    closest = max(1, min(2, gaps // 2), gaps // _TICK_GAPS_MAX)
+    candidates: list[ValueAxis] = []
+    for spacing in range(closest, max(closest, gaps // 2) + 1):
+        least = max(1.0, peak * spacing / gaps)
+        step = linear_axis([least]).high
+        if step >= 50 and step / 2 >= least:  # A step of 25 or 250 is round enough.
+            step /= 2
+        ticks = tuple(step * n for n in range(gaps // spacing + 1))
+        candidates.append(ValueAxis(0.0, step * gaps / spacing, ticks))
+    return min(candidates, key=lambda each: each.high)

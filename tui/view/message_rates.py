@@ -12,6 +12,13 @@ from tui.view.model import ClusterView, Sample
 
 MessageFamily = Literal["probe", "gossip", "data", "repair"]
 FAMILIES: Final[tuple[MessageFamily, ...]] = ("probe", "gossip", "data", "repair")
+FAMILY_LABELS: Final[dict[MessageFamily, tuple[str, str]]] = {
+    "data": ("data", "accent"),
+    "probe": ("probes", "gossip"),
+    "gossip": ("gossip", "gossip"),
+    "repair": ("repair", "muted"),
+}
+"""The label and the colour role of each family, in the order of a legend."""
 _FAMILY: Final[dict[str, MessageFamily]] = {
     "ping": "probe",
     "ack": "probe",
@@ -66,13 +73,13 @@ def message_rates_by_family(view: ClusterView, span_us: int = 1_000_000) -> list
         interval = sum(sample.interval_us for sample in recent)
         if not interval:
             continue
-        sent = [_SENT.get(sample, None, partial(_count_by_family, sample)) for sample in recent]
+        sent = [_SENT.get(sample, None, partial(count_by_family, sample)) for sample in recent]
         for family, counts in zip(FAMILIES, zip(*sent, strict=True), strict=True):
             totals[family] += sum(counts) * 1_000_000 / interval
     return [MessageFamilyRate(family, totals[family]) for family in FAMILIES]
 
 
-def _count_by_family(sample: Sample) -> tuple[int, ...]:
+def count_by_family(sample: Sample) -> tuple[int, ...]:
     """Return the number of messages that a sample reports for each of the `FAMILIES`."""
     sent = dict.fromkeys(FAMILIES, 0)
     for kind, count in sample.sent.items():

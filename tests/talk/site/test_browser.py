@@ -177,7 +177,7 @@ async def test_a_visitor_kills_a_node_and_shares_the_run(host: Host) -> None:
         # Give the app time to draw the tab, so that a rendering error would crash it now.
         await asyncio.sleep(0.2)
         if screen == "plots":
-            await wait_for(page, f"/Latency.*█{{5}} write p99 \\d/.test({SCREEN})")
+            await wait_for(page, f"/⣿{{5}}.*Latency.* write p99 \\d/s.test({SCREEN})")
     assert "quit" not in await page.evaluate(SCREEN)
     await page.press("1", "R")
     await wait_for(page, f"{NOTICE}.includes('needs the terminal version')")

@@ -8,9 +8,9 @@ from msgspec.structs import replace
 from cluster.config import SECOND
 from cluster.values.members import NodeId
 from tests.tui.screens.overview.simulated import SimulatedCluster
+from tui.screens.members.screen import paint as paint_members
 from tui.screens.rooms.screen import paint as paint_rooms
 from tui.status.details.key_copies import key_copies
-from tui.status.details.metrics import convergence_summary, membership_changes
 from tui.view.series import node_series, operations_per_second
 
 
@@ -27,14 +27,12 @@ def test_only_a_silent_node_has_gaps_in_a_short_sparkline(columns):
 
 
 @pytest.mark.wording
-def test_a_split_is_not_described_as_news_that_is_spreading():
-    cluster = SimulatedCluster().run("split n4,n5", 7)
-    summary = convergence_summary(membership_changes(cluster.view, cluster.now))
-    assert summary.startswith("blocked by the split for ")
-    cluster.run("heal", 5)
-    assert "blocked" not in convergence_summary(membership_changes(cluster.view, cluster.now))
-    cluster.run("split n4,n5", 5)  # The earlier split lasted longer.
-    assert "blocked" in convergence_summary(membership_changes(cluster.view, cluster.now))
+@pytest.mark.parametrize("fault", ["split n4,n5", "isolate n5"])
+def test_a_disagreement_is_named_after_the_split_of_its_incident(fault):
+    cluster = SimulatedCluster().run(fault, 7)
+    assert cluster.view.incidents[-1].sides
+    shown = "\n".join(paint_members(cluster.scene, 200, 55).lines())
+    assert "network split" in shown.partition("Disagreements")[2]
 
 
 @pytest.mark.wording

@@ -7,11 +7,7 @@ from random import Random
 
 from msgspec import Struct
 
-from tests.tui.story import DEAD, SECOND
-from tui.draw.themes import CALM_US
-from tui.screens.metrics.plot_pane import plot_area_width
-from tui.screens.metrics.screen import WIDE
-from tui.status.details.metrics import LATE_US, PLOT_STAGGER_US, SPAN_US, axis_end_us
+from tui.status.details.metrics import LATE_US, SPAN_US
 from tui.view.model import SAMPLES_US
 from tui.view.series import CACHE_LIFETIME_US, aggregate_by_time_slot
 
@@ -80,26 +76,12 @@ def test_unchanged_row_is_reused_without_recomputation() -> None:
     assert next_one[:-1] == first[1:]
 
 
-def test_adjacent_plots_advance_in_different_frames() -> None:
-    across = plot_area_width(WIDE // 2)
-    frames = range(DEAD, DEAD + 10 * SECOND, CALM_US)
-    before = [axis_end_us(DEAD, across, place) for place in range(3)]
-    moved: list[int] = []
-    for now in frames:
-        after = [axis_end_us(now, across, place) for place in range(3)]
-        moved.append(sum(a != b for a, b in zip(after, before, strict=True)))
-        before = after
-    assert max(moved) == 1
-    assert sum(moved) >= 3 * 4
-
-
 def test_view_retains_enough_samples_for_one_minute_of_slots() -> None:
     """The history must be longer than the chart. Otherwise, the oldest visible time slot would lose
     samples and keep changing.
     """
     for columns_ in range(24, 200):
-        late = LATE_US + 2 * PLOT_STAGGER_US
-        assert SPAN_US + SPAN_US // columns_ + late <= SAMPLES_US
+        assert SPAN_US + SPAN_US // columns_ + LATE_US <= SAMPLES_US
 
 
 def test_samples_of_a_hidden_chart_are_released() -> None:

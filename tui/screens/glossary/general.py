@@ -164,7 +164,7 @@ ENTRIES: Final = (
       screens=("home", "ring", "plots")),
     E(("forward", "relay"),
       "A request that is passed to the node that must serve it.",
-      screens=("home", "plots")),
+      screens=("home",)),
     E(("rebuild", "repair"),
       "Data that is sent to replicas that lack it after a failure, a join or a lost message.",
       screens=("home", "ring", "plots")),

@@ -6,7 +6,7 @@ from typing import Final
 
 from tui.names import ScreenName
 from tui.screens.glossary.entry import E
-from tui.screens.glossary.figures import describe_membership_agreement, describe_room_count, p99_now
+from tui.screens.glossary.figures import describe_room_count, p99_now
 
 _COMPARE: Final[tuple[ScreenName, ...]] = ("compare",)
 _PLOTS: Final[tuple[ScreenName, ...]] = ("plots",)
@@ -35,24 +35,17 @@ ENTRIES: Final = (
     E(("home",), "The node to which the ring assigns this room.", screens=_ROOMS),
     E(("quiz",), "The room's behaviour: a quiz that counts its answers.", screens=_ROOMS),
     E(("Placement", "one tile per room", "one mark per room"), "The rooms on each node, in ring order.", screens=_ROOMS),
-    E(("latency", "Latency", "Write latency", "Read latency"),
-      "The time that a client waits for a response. In the enlarged charts, each step of the scale is a factor of ten.", p99_now,
+    E(("latency", "Latency", "no request completed", "none completed"),
+      "The time that a node takes to respond. Each step of the scale is a factor of ten.", p99_now,
       screens=_PLOTS,
       figure="latencies"),
-    E(("Throughput", "requests/s", "ok", "failed"), "The requests that succeed and fail per second. The demo's clients count a write as failed only after retries.",
+    E(("Requests", "saved", "served", "failed"), "The requests that succeed and fail per second. The demo's clients count a write as failed only after retries.",
       screens=_PLOTS),
-    E(("max",), "Each lane shows one curve. Its highest value is on the left, and its latest value is on the right.",
-      screens=_PLOTS),
-    E(("Traffic", "traffic", "between nodes"), "The total that all nodes send to each other, by message type.",
-      screens=_PLOTS),
-    E(("Convergence", "changes", "converged", "ongoing", "spreading"),
-      "The time that each membership change took to reach every node.", describe_membership_agreement,
+    E(("Messages", "between nodes"), "The messages that all nodes send to each other per second, by kind.",
       screens=_PLOTS),
     E(("at the clients", "at the nodes"), "Where the requests were counted.", screens=_PLOTS),
     E(("Memory", "as reported"), "The memory of all nodes together. Erlang and CouchDB report allocated memory, and the others resident memory.", screens=_PLOTS),
     E(("Network",), "The bytes that all nodes send per second.", screens=_PLOTS),
-    E(("Disk",), "The bytes that all nodes write to disk per second.", screens=_PLOTS),
-    E(("Event loop lag",), "The delay with which the slowest node runs its timers.", screens=_PLOTS),
     E(("Hints",), "The writes that fallback nodes store for unreachable replicas.", screens=_PLOTS),
     E(("Nodes", "reporting", "outdated"),
       "The nodes that report to the dashboard. An outdated node has missed a membership change.",

@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
+from msgspec.structs import replace
+
 from tui.draw.frame import Frame, ScreenLink
 from tui.draw.panel import Box, first_fitting, fit, paint_panel
 from tui.glyphs import SETS
 from tui.scene import Scene, format_clock
-from tui.status.details.metrics import relabel_if_split
 from tui.status.state.system import poll_interval_us
 from tui.view.format import counted, duration, latency
-from tui.view.model import Disagreement
+from tui.view.model import ClusterView, Disagreement
 from tui.view.text_width import text_width
 
 
@@ -26,7 +27,9 @@ def paint_disagreements_panel(frame: Frame, scene: Scene, box: Box) -> None:
         return
     if not periods:
         frame.text(inner.x, inner.y, "No views have differed yet.", "faint")
-    shown = [relabel_if_split(scene.view, period, scene.now) for period in periods[-inner.height :]]
+    shown = [
+        _relabel_if_split(scene.view, period, scene.now) for period in periods[-inner.height :]
+    ]
     lengths = [(period.ended or scene.now) - period.began for period in shown]
     times = [_duration_text(scene, period) for period in shown]
     text_x, text_right = inner.x + 9, inner.right - max(map(len, times), default=0) - 1
@@ -43,6 +46,19 @@ def paint_disagreements_panel(frame: Frame, scene: Scene, box: Box) -> None:
             bar = max(1, round(us / max(1, *lengths) * (text_right - bar_x)))
             frame.text(bar_x, y, SETS[scene.glyphs].bar * bar, role or "gossip")
         frame.text_right(inner.right, y, time, role)
+
+
+def _relabel_if_split(view: ClusterView, period: Disagreement, now: int) -> Disagreement:
+    """Name a disagreement after the network split that it overlaps, because each side of a split reports
+    the other side as failed.
+    """
+    is_during_split = any(
+        incident.sides
+        and incident.began <= (period.ended or now)
+        and period.began <= (incident.stage("back").began or incident.ended or now)
+        for incident in view.incidents
+    )
+    return replace(period, text="network split") if period.cut_off and is_during_split else period
 
 
 def _duration_text(scene: Scene, period: Disagreement) -> str:

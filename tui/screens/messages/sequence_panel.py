@@ -37,17 +37,11 @@ from tui.status.text.external_systems import unavailable_reason
 from tui.view.format import counted, latency
 from tui.view.key_operation import STALE_CAUSES
 from tui.view.memo import IdentityCache
-from tui.view.message_rates import MessageFamily, message_rates_by_family
+from tui.view.message_rates import FAMILY_LABELS, message_rates_by_family
 from tui.view.model import ClusterView
 
 _FOOTER_MIN_HEIGHT: Final = 12
 """Panel height in rows from which the rates have their own row, and are not in the border."""
-_RATE_LABELS: Final[dict[MessageFamily, tuple[str, str]]] = {
-    "data": ("data", "accent"),
-    "probe": ("probes", "gossip"),
-    "gossip": ("gossip", "gossip"),
-    "repair": ("repair", "muted"),
-}
 _PANELS: Final = IdentityCache[Frame](8)
 _RATES: Final = IdentityCache[list[StyledText]](4)
 
@@ -178,6 +172,6 @@ def _format_message_rates(view: ClusterView) -> list[StyledText]:
         return []
     heading = "per second" if view.sample is None else "per second, sampled nodes"
     entries: list[StyledText] = [[(heading, "muted")]]
-    for family, (label, role) in _RATE_LABELS.items():
+    for family, (label, role) in FAMILY_LABELS.items():
         entries.append([(f"{label} ", role), (f"{per_second[family]:,.0f}", "")])
     return entries

@@ -1,16 +1,13 @@
 """One chart in a titled panel.
 
-    ╭ Latency ───────────────────────────── p99 8.2 ms ─╮
-    │ 100 ms│          │                                │
-    │       │     ⡠⠤⣀  │                     p99 8.2 ms │
-    │   1 ms│⠤⠤⠤⠒⠉  ⠉⠒⠒⠤⠤⠤⠤⠤⠤⠤⠤⠤⠤⠤⠤⠤⠤⠤⠤⠤⠤⠤⠤⠤ p50 2.1 ms │
-    │       ───────────✕ n4 killed ─────────            │
-    │        14:21:07               14:22:07            │
-    ╰───────────────────────────────────────────────────╯
+    ╭ Requests writes per second ─────────────────────────╮
+    │       ──────✕ n1 killed ─────◌ n1 restarted ─       │
+    │    40 ┤⣶⣶⣶⣶⣶┆├ none saved ──┤┆⣶⣶⣶⣶⣶⣶⣶⣶⣶⣶ saved 36   │
+    │     0 ┤⠛⠛⠛⠛⠛⠒⠒⠒⠒⠒⠒⠒⠒⠒⠒⠒⠒⠒⠒⠒⠒⠒⠒⠛⠛⠛⠛⠛⠛⠛⠛⠛⠛ failed 0   │
+    ╰────────── 14:21:10 ────────── 14:21:20 ─────────────╯
 
-Each curve is labelled at its end, so the chart is readable without colour. A fault or its repair is
-a vertical line through the chart, with a label on the time axis. In a stack of charts, only the lowest
-one has that axis.
+Each curve is labelled at its end, so the chart is readable without colour. The bottom border is the time
+axis. A fault or its repair is a dashed line behind the curves.
 """
 
 from __future__ import annotations
@@ -26,14 +23,19 @@ from typing import Final, Literal, NamedTuple
 
 from msgspec import Struct
 
-from tui.draw.axis import ValueAxis
-from tui.draw.frame import CellStyle, DotRaster, Frame, intern_style
-from tui.draw.panel import Box, dim_legend_entries, first_fitting, fit, paint_panel
-from tui.draw.sparkline import vertical_bar_glyphs
-from tui.glyphs import SETS, GlyphSet
-from tui.scene import Scene, format_clock
+from tui.draw.axis import TimeAxis, ValueAxis, linear_axis_for_rows
+from tui.draw.frame import DOTS_X, DotRaster, Frame, Point, points_along
+from tui.draw.panel import Box, fit, paint_panel
+from tui.glyphs import GlyphSet
+from tui.scene import Scene
+from tui.screens.metrics.plot_annotations import (
+    EmptyPeriod,
+    paint_empty_periods,
+    paint_fault_labels,
+    paint_fault_lines,
+    paint_time_ticks,
+)
 from tui.screens.panels.wrapping import wrap
-from tui.view.model import TimelineMark
 
 # --- curves ---------------------------------------------------------------------------------------
 
@@ -44,7 +46,7 @@ from tui.view.model import TimelineMark
 
 Values = tuple[float | None, ...]
 """One value per column, oldest first. None marks a column without data."""
-PlotKind = Literal["line", "stem"]
+PlotKind = Literal["line", "stem", "area"]
 CACHED_MAX: Final = 32
 """Maximum number of cached charts, at about 10 kB each."""
 _MARKERS: Final[dict[GlyphSet, tuple[str, ...]]] = {
@@ -110,11 +112,12 @@ def render_curves(
         symbol = _MARKERS[glyphs][number % 8]
         marker = library.marker(symbol, library.pixel(number + 1))
         for run in _split_at_gaps(values):
-            points = _drop_points_inside_flat_runs(run) if kind == "line" else run
+            points = run if kind == "stem" else _drop_points_inside_flat_runs(run)
             xs = [float(column) for column, _ in points]
             ys = [min(max(value, 0.0), top) for _, value in points]
             signal = figure.signal(xs, ys, marker=marker)
-            figure.draw(signal.lines() if kind == "line" else signal.fillx())
+            signal.lines(kind != "stem").fillx(kind != "line")
+            figure.draw(signal.density("full") if kind == "area" else signal)
     return _parse_plotext_output(str(figure.build()), width, height)
 
 
@@ -138,10 +141,12 @@ def rasterize_curves(
 
     for number, values in enumerate(curves):
         for run in _split_at_gaps(values):
-            starts = [run[0], *run] if kind == "line" else [(column, 0.0) for column, _ in run]
-            for start, end in zip(starts, run, strict=False):
-                raster.draw_line(position(*start), position(*end), number, priority=number)
-                raster.draw_dot(*position(*end), number, number)
+            dots = [position(*point) for point in run]
+            if kind != "stem":
+                dots += [dot for ends in pairwise(dots) for dot in points_along(*ends, 1.0)]
+            if kind != "line":
+                dots = _dots_below(dots, floor_y=position(0, 0.0)[1])
+            raster.draw_dots(dots, number, number)
     raster.copy_to_frame(frame, 0, 0, glyphs)  # The ink of a cell is the number of its curve.
     return tuple(
         CurveSegment(y, x, curve_marker(curve, glyphs) or char, curve)
@@ -149,6 +154,13 @@ def rasterize_curves(
         for x, (char, curve) in enumerate(zip(frame.chars[y], frame.inks[y], strict=True))
         if char != " "
     )
+
+
+def _dots_below(outline: list[Point], floor_y: float) -> list[Point]:
+    tops: dict[int, int] = {}
+    for x, y in outline:
+        tops[int(x)] = min(int(y), tops.get(int(x), int(y)))
+    return [(x, y) for x, top in tops.items() for y in range(top, int(floor_y) + 1)]
 
 
 CurvePoints = list[tuple[int, float]]
@@ -198,13 +210,12 @@ def _parse_plotext_output(text: str, width: int, height: int) -> tuple[CurveSegm
 
 SCALE: Final = 1_000.0
 """The height of the canvas in plotext's units. It is large because plotext rounds its limits."""
-LEFT: Final = 11
-RIGHT: Final = 18
-RIGHT_SMALL: Final = 8
-LEAST: Final = (28, 1)
+LEFT: Final = 8
+RIGHT: Final = 17
+RIGHT_SMALL: Final = 9
+LEAST: Final = (28, 2)
 """The smallest width of a panel's content, and the smallest height of its curves."""
-AXIS_ROWS: Final = 2
-TROUBLE_ROLES: Final = ("warn", "bad")
+_TROUBLE_ROLES: Final = ("warn", "bad")
 
 
 class PlotLine(Struct, frozen=True):
@@ -217,42 +228,24 @@ class PlotLine(Struct, frozen=True):
     """The formatted last value, or an empty string if there is none."""
 
 
-class Caption(NamedTuple):
-    """A text beside the point of a chart with this time and value."""
-
-    at: int
-    value: float
-    text: str
-
-
 class PlotPane(Struct, frozen=True):
     title: str
     subtitle: str
-    """The subtitle."""
     brief: str
-    """The current values, for the panel's status and the list of metrics."""
+    """A remark for the right end of the top border."""
     lines: tuple[PlotLine, ...]
     axis: ValueAxis
     number: Callable[[float], str]
     """Formats a tick of the vertical axis."""
     end: int
-    """The time at the right edge. It is in the future while the last slot is incomplete."""
+    """The time at the right edge."""
     span_us: int
     empty: str
     """The reason to show if there are no values."""
     kind: PlotKind = "line"
-    shortest: str = ""
-    """A shorter form of `brief` for narrow terminals. Empty if there is none."""
-    note: str = ""
-    """Text for the bottom border."""
-    minimal: str = ""
-    """A shorter form of `shortest` for the list of charts. Empty if there is none."""
-    has_lanes: bool = False
-    """Whether each curve gets its own rows, if the chart is high enough."""
-    captions: tuple[Caption, ...] = ()
-    """The captions, most important first. Those that have no room are left out."""
-    lanes_share_scale: bool = True
-    has_time_axis: bool = True
+    empty_periods: tuple[EmptyPeriod, ...] = ()
+    names_faults: bool = False
+    """Whether the first row labels the lines of the faults."""
 
     @property
     def has_values(self) -> bool:
@@ -264,197 +257,112 @@ def plot_area_width(panel_width: int) -> int:
     return max(2, panel_width - 4 - LEFT - (RIGHT if panel_width >= 54 else RIGHT_SMALL))
 
 
-def _plot_height(pane: PlotPane, panel: Box) -> int:
-    """Return the number of rows left for the curves after the border, the time axis and its labels."""
-    return panel.height - 2 - AXIS_ROWS * pane.has_time_axis
+def _plot_area(pane: PlotPane, box: Box) -> Box:
+    inner, top = box.inset(2, 1), int(pane.names_faults)
+    return Box(inner.x + LEFT, inner.y + top, plot_area_width(box.width), inner.height - top)
+
+
+def _fitted_axis(pane: PlotPane, rows: int) -> ValueAxis:
+    if pane.axis.decades:
+        return pane.axis
+    peak = max(max(filter(None, line.values), default=0.0) for line in pane.lines)
+    return linear_axis_for_rows(peak, rows)
 
 
 def paint_pane(frame: Frame, scene: Scene, pane: PlotPane, box: Box) -> None:
     """Draw a chart. A box that is too small for the curves shows only the panel."""
-    status = (pane.shortest or pane.brief,) if box.width < 90 else (pane.brief, pane.shortest)
-    if _can_stack_curves(pane, _plot_height(pane, box)):
-        status = ()  # Each lane ends with its own figure.
-    inner = paint_panel(
-        frame,
-        box,
-        pane.title,
-        subtitle=pane.subtitle,
-        status=status,
-        legend=dim_legend_entries(pane.note),
-    )
-    if inner.width < LEAST[0] or _plot_height(pane, box) < LEAST[1]:
+    inner = paint_panel(frame, box, pane.title, subtitle=pane.subtitle, status=(pane.brief,))
+    if inner.width < LEAST[0]:
         return
     if not pane.has_values:
         frame.write_lines(inner.x, inner.y, wrap(pane.empty, inner.width)[: inner.height], "muted")
         return
-    area = Box(inner.x + LEFT, inner.y, plot_area_width(box.width), _plot_height(pane, box))
-    _paint_axes(frame, scene, pane, area)
-    if _can_stack_curves(pane, area.height):
-        _paint_stacked_curves(frame, scene, pane, area, inner.right + 1)
-        _paint_faults(frame, scene, pane, area, inner.right + 1)
+    area = _plot_area(pane, box)
+    if area.height < LEAST[1]:
         return
-    _paint_faults(frame, scene, pane, area, inner.right + 1)
+    values = _fitted_axis(pane, area.height)
+    times = TimeAxis(area.x, area.width, pane.end - pane.span_us, pane.span_us)
+    _paint_value_axis(frame, pane, values, area)
+    paint_time_ticks(frame, scene, times, area.bottom)
     for row, column, text, curve in render_pane_curves(pane, scene.glyphs, box):
         frame.text(area.x + column, area.y + row, text, pane.lines[curve].role)
-    _paint_curve_labels(frame, scene, pane, area, inner.right + 1)
-    _paint_captions(frame, pane, area)
-
-
-def _can_stack_curves(pane: PlotPane, rows: int) -> bool:
-    return pane.has_lanes and pane.has_values and rows >= len(pane.lines)
-
-
-def max_per_column(values: Values, width: int) -> list[float | None]:
-    """Resample a curve to `width` columns, and keep the highest value of each."""
-    peaks: list[float | None] = []
-    for column in range(width):
-        start = column * len(values) // width
-        end = max(start + 1, (column + 1) * len(values) // width)
-        peaks.append(max((v for v in values[start:end] if v is not None), default=None))
-    return peaks
-
-
-def _paint_stacked_curves(
-    frame: Frame, scene: Scene, pane: PlotPane, area: Box, label_end_x: int
-) -> None:
-    """Draw each curve as bars in its own rows, between its peak value and its label."""
-    pitch = area.height // len(pane.lines)
-    peaks = [max(filter(None, line.values), default=0.0) for line in pane.lines]
-    for index, (line, peak) in enumerate(zip(pane.lines, peaks, strict=True)):
-        top = area.bottom - (len(pane.lines) - index) * pitch
-        scale = max(peaks) if pane.lanes_share_scale else peak
-        frame.paste(
-            _render_lane(line.values, line.role, scale, (area.width, pitch), scene.glyphs),
-            area.x,
-            top,
-        )
-        text = pane.number(float(f"{peak:.2g}") if pane.axis.decades else peak).replace(".0 ", " ")
-        base = top + pitch - 1
-        frame.text_right(area.x - 1, base, first_fitting((f"max {text}", text), LEFT - 1), "muted")
-        label = _fit_lane_name(line.word, label_end_x - area.right - 1)
-        _paint_label(frame, area.right + 1, base, label, line, label_end_x)
-
-
-def _fit_lane_name(name: str, width: int) -> str:
-    """Shorten a name such as "write p99" before its last word, which tells similar lanes apart."""
-    start, _, last_word = name.rpartition(" ")
-    start_width = width - len(last_word) - 1
-    if not start or start_width < 2:
-        return name
-    return f"{fit(start, start_width)} {last_word}"
-
-
-@lru_cache(maxsize=CACHED_MAX)
-def _render_lane(
-    values: Values, role: str, scale: float, size: tuple[int, int], glyphs: GlyphSet
-) -> Frame:
-    """Render one curve as bars. A zero never has the colour of trouble."""
-    width, rows = size
-    lane, ink = Frame(width, rows), intern_style(CellStyle(role))
-    zero_ink = intern_style(CellStyle("muted")) if role in TROUBLE_ROLES else ink
-    per_unit = (1 - 0.125 / rows) / (scale or 1)  # Lanes must not touch.
-    for x, value in enumerate(max_per_column(values, width)):
-        if value is not None:
-            for up, char in enumerate(vertical_bar_glyphs(value * per_unit, rows, glyphs), 1):
-                lane.chars[-up][x], lane.inks[-up][x] = char, ink if value else zero_ink
-    return lane
-
-
-def _paint_captions(frame: Frame, pane: PlotPane, area: Box) -> None:
-    for at, value, text in pane.captions:
-        x = area.right - 1 - (pane.end - at) * area.width // pane.span_us
-        y = area.y + plot_row_for_fraction(pane.axis.height_fraction(value), area.height)
-        for start in (x + 2, x - 1 - len(text)):
-            end = start + len(text)
-            is_inside = area.x <= start and end <= area.right
-            if is_inside and not "".join(frame.chars[y][start - 1 : end + 1]).strip():
-                frame.text(start, y, text)
-                break
+    paint_fault_lines(frame, scene, times, range(area.y, area.bottom))
+    if pane.names_faults:
+        paint_fault_labels(frame, scene, times, y=inner.y, right=inner.right)
+    paint_empty_periods(frame, pane.empty_periods, times, range(area.y, area.bottom))
+    _paint_curve_labels(frame, scene, pane, values, area, max_x=inner.right + 1)
 
 
 def render_pane_curves(pane: PlotPane, glyphs: GlyphSet, box: Box) -> tuple[CurveSegment, ...]:
     """Render the curves of a chart. This is the expensive step, and its result is cached."""
-    if not pane.has_values or _can_stack_curves(pane, _plot_height(pane, box)):
+    if not pane.has_values:
         return ()
+    area = _plot_area(pane, box)
+    axis = _fitted_axis(pane, area.height)
+    return _render_lines(pane.lines, axis, pane.kind, (area.width, area.height), glyphs)
+
+
+@lru_cache(maxsize=CACHED_MAX)
+def _render_lines(
+    lines: tuple[PlotLine, ...],
+    axis: ValueAxis,
+    kind: PlotKind,
+    size: tuple[int, int],
+    glyphs: GlyphSet,
+) -> tuple[CurveSegment, ...]:
+    layers = (
+        _area_layers(lines, DOTS_X * size[0]) if kind == "area" else [line.values for line in lines]
+    )
     heights = tuple(
-        tuple(
-            None if v is None else round(pane.axis.height_fraction(v) * SCALE, 1)
-            for v in line.values
-        )
-        for line in pane.lines
+        tuple(None if v is None else round(axis.height_fraction(v) * SCALE, 1) for v in layer)
+        for layer in layers
     )
-    return render_curves(
-        plot_area_width(box.width), _plot_height(pane, box), SCALE, heights, pane.kind, glyphs
-    )
+    segments = render_curves(*size, SCALE, heights, kind, glyphs)
+    return tuple(segment._replace(curve=segment.curve % len(lines)) for segment in segments)
 
 
-def _paint_axes(frame: Frame, scene: Scene, pane: PlotPane, area: Box) -> None:
-    """Draw the axes and their ticks."""
-    glyphs = SETS[scene.glyphs]
-    x, y, across, rows = area
-    frame.write_lines(x - 1, y, [glyphs.upright] * rows, "border")
-    taken: set[int] = set()
-    for tick in () if _can_stack_curves(pane, rows) else reversed(pane.axis.ticks):
-        row = plot_row_for_fraction(pane.axis.height_fraction(tick), rows)
-        if row not in taken:
-            taken.add(row)
-            frame.text_right(x - 1, y + row, pane.number(tick).replace(".0 ", " "), "muted")
-    if pane.has_time_axis:
-        frame.text(x - 1, y + rows, glyphs.line * (across + 1), "border")
-        _paint_time_labels(frame, scene, pane, area)
+def _area_layers(lines: tuple[PlotLine, ...], dots: int) -> list[Values]:
+    """Return the areas to draw, from back to front. Each slot is a flat step, so that no failure appears
+    before its time, and a zero never has the colour of trouble.
+    """
+    layers = [
+        tuple(value or None for value in line.values)
+        if line.role in _TROUBLE_ROLES
+        else line.values
+        for line in lines
+    ]
+    if len(layers) == 2:  # The first area is drawn again where the second area would hide it.
+        layers.append(tuple(a if a and b and a < b else None for a, b in zip(*layers, strict=True)))
+    return [tuple(layer[dot * len(layer) // dots] for dot in range(dots)) for layer in layers]
 
 
-def _paint_faults(frame: Frame, scene: Scene, pane: PlotPane, area: Box, label_end_x: int) -> None:
-    """Draw each fault and repair as a vertical line. A bar on that line takes its colour."""
-    glyphs, latest = SETS[scene.glyphs], dict[int, TimelineMark]()
-    for mark in scene.view.marks:
-        back = pane.end - mark.at
-        if mark.kind in ("fault", "heal") and 0 <= back < pane.span_us and mark.at <= scene.now:
-            latest[area.right - 1 - back * area.width // pane.span_us] = mark
-    columns = sorted(latest)
-    for x, next_x in pairwise((*columns, label_end_x)):
-        is_fault = latest[x].kind == "fault"
-        symbol, role = (glyphs.dead, "dead") if is_fault else (glyphs.joining, "good")
-        for y in range(area.y, area.bottom):
-            frame.text(x, y, frame.chars[y][x].strip() or glyphs.upright, role)
-        if pane.has_time_axis:
-            label = first_fitting((f"{symbol} {latest[x].label} ", symbol), next_x - x)
-            frame.text(x, area.bottom, label, role, bold=True)
+def _paint_value_axis(frame: Frame, pane: PlotPane, axis: ValueAxis, area: Box) -> None:
+    frame.write_lines(area.x - 1, area.y, "│" * area.height, "border")
+    ticks = {plot_row_for_fraction(axis.height_fraction(t), area.height): t for t in axis.ticks}
+    for row, tick in ticks.items():
+        frame.text(area.x - 1, area.y + row, "┤", "border")
+        frame.text_right(area.x - 2, area.y + row, pane.number(tick), "muted")
 
 
-def _paint_time_labels(frame: Frame, scene: Scene, pane: PlotPane, area: Box) -> None:
-    x, y = area.x, area.bottom + 1
-    first = format_clock(scene, pane.end - pane.span_us, 0)
-    last = format_clock(scene, min(pane.end, scene.now), 0)
-    frame.text(x, y, first, "faint")
-    if area.width >= 2 * len(first) + 2:
-        frame.text_right(x + area.width, y, last, "faint")
-    middle = format_clock(scene, pane.end - pane.span_us // 2, 0)
-    if area.width >= 3 * len(first) + 6:
-        frame.text(x + area.width // 2 - len(middle) // 2, y, middle, "faint")
-
-
-def _paint_curve_labels(frame: Frame, scene: Scene, pane: PlotPane, area: Box, max_x: int) -> None:
+def _paint_curve_labels(
+    frame: Frame, scene: Scene, pane: PlotPane, axis: ValueAxis, area: Box, *, max_x: int
+) -> None:
     """Label the end of each curve with its name and last value, moving labels apart where they
     collide.
     """
-    wanted: list[tuple[int, int]] = []
+    wanted: list[tuple[float, int]] = []
     for number, line in enumerate(pane.lines):
-        known = [value for value in line.values if value is not None]
-        if known:
-            wanted.append(
-                (plot_row_for_fraction(pane.axis.height_fraction(known[-1]), area.height), number)
-            )
+        last = next((value for value in reversed(line.values) if value is not None), None)
+        if last is not None:
+            wanted.append((-last, number))
+    wanted = sorted(wanted)[: area.height]
     row = -1
-    for index, (wanted_row, number) in enumerate(sorted(wanted)[: area.height]):
+    for index, (negated, number) in enumerate(wanted):
+        wanted_row = plot_row_for_fraction(axis.height_fraction(-negated), area.height)
         row = max(row + 1, min(wanted_row, area.height - (len(wanted) - index)))
-        line = pane.lines[number]
-        letter = curve_marker(number, scene.glyphs)
-        text = f"{letter} {line.word}" if letter else line.word
-        _paint_label(frame, area.right + 1, area.y + row, text, line, max_x)
-
-
-def _paint_label(frame: Frame, x: int, y: int, text: str, line: PlotLine, max_x: int) -> None:
-    end = frame.text(x, y, fit(text, max_x - x), line.role, bold=True)
-    if max_x - end - 1 >= len(line.figure):
-        frame.text(end + 1, y, line.figure, "")
+        line, x, y = pane.lines[number], area.right + 1, area.y + row
+        text = f"{curve_marker(number, scene.glyphs)} {line.word}".strip()
+        role = "muted" if line.role in _TROUBLE_ROLES and not any(line.values) else line.role
+        end = frame.text(x, y, fit(text, max_x - x), role, bold=True)
+        if max_x - end - 1 >= len(line.figure):
+            frame.text(end + 1, y, line.figure)

@@ -37,7 +37,7 @@ _ABOUT: Final[dict[ScreenName, str]] = {
     "the share of requests that succeeded.",
     "rooms": "The rooms that each node runs, in ring order, and rooms that are moving, down or running twice.",
     "key": "The value and the version of one key on each node. Concurrent writes leave several values, called siblings.",
-    "plots": "Latency, throughput, traffic and convergence time. Vertical lines mark the start and the end "
+    "plots": "Requests, latency and messages during the last minute. Dashed lines mark the start and the end "
     "of faults.",
     "node": "One node's card, its metrics for the last minute, each on its own scale, and how it and its peers see "
     "each other.",

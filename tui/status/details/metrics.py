@@ -1,12 +1,9 @@
-"""Cluster-wide time series: latency percentiles, throughput, traffic by kind and convergence time.
+"""Cluster-wide time series: requests, latency percentiles and messages by family.
 
 Each series has one value per time slot. Slots end on multiples of their width, and the incomplete
 slot is omitted, so that a plot changes once per slot and does not flicker. Percentiles are computed
 from the merged histograms of all nodes, because a mean or maximum of per-node percentiles is not a
 percentile. Missing data appears as a gap, never as zero.
-
-Repainting a line chart takes several milliseconds. Two of them on one screen therefore advance in
-different frames, staggered by their position (`plot_index`).
 """
 
 from __future__ import annotations
@@ -18,13 +15,12 @@ from operator import attrgetter
 from typing import Final, Literal
 
 from msgspec import Struct
-from msgspec.structs import replace
 
 from cluster.config import MembershipConfig
 from cluster.values.snapshot import DurationBuckets, percentile_us
-from tui.view.format import counted, duration
 from tui.view.memo import IdentityCache
-from tui.view.model import ClusterSample, ClusterView, Disagreement, Sample
+from tui.view.message_rates import FAMILIES, FAMILY_LABELS, count_by_family
+from tui.view.model import ClusterSample, ClusterView, Sample
 from tui.view.series import (
     Series,
     aggregate_by_time_slot,
@@ -32,12 +28,11 @@ from tui.view.series import (
     max_slots_between_samples,
     per_second,
 )
-from tui.view.trace import FAMILIES, message_counts_by_family
 
 # --- plot selection ----------------------------------------------------------------------------------
 
-PlotName = Literal["latency", "answers", "traffic", "agreement"]
-PLOTS: Final[tuple[PlotName, ...]] = ("latency", "answers", "traffic", "agreement")
+PlotName = Literal["answers", "latency", "traffic"]
+PLOTS: Final[tuple[PlotName, ...]] = ("answers", "latency", "traffic")
 PLOT_TARGET_PREFIX: Final = "plot/"
 """Prefix of a plot's click target. It can't collide with a node name."""
 
@@ -53,115 +48,6 @@ def next_plot(chosen: PlotName | None, step: int) -> PlotName | None:
 def plot_for_click_target(target: str) -> PlotName | None:
     """Return the plot that a click target refers to, or None if the target is not a plot."""
     return next((plot for plot in PLOTS if target == PLOT_TARGET_PREFIX + plot), None)
-
-
-# --- convergence time -----------------------------------------------------------------------------
-#
-# A change is a period during which the membership views of the live nodes differ (`Disagreement`).
-# It lasts from the first node's update until all nodes agree. Changes to keys are not counted.
-
-SPAN_US_MAX: Final = 900_000_000
-SPANS_US: Final = (60_000_000, 180_000_000, 300_000_000, 600_000_000, SPAN_US_MAX)
-"""Possible lengths of the time axis, in microseconds. The plot uses the shortest that shows every
-change of the last fifteen minutes.
-"""
-
-
-class MemberChange(Struct, frozen=True):
-    """A membership change, and the time that it took to reach all live nodes."""
-
-    began: int
-    took_us: int
-    """Microseconds until all nodes agreed, or the elapsed time if the change is still spreading."""
-    text: str
-    """Description of the change, such as "n4 is suspect"."""
-    open: bool = False
-    is_split: bool = False
-    """Whether a network split caused the change. The nodes can't agree until the split heals."""
-
-
-def relabel_if_split(view: ClusterView, period: Disagreement, now: int) -> Disagreement:
-    """Relabel a membership disagreement as a network split if a split caused it.
-
-    The original label would mislead, because each side of a split reports the other side as failed.
-    """
-    if _is_caused_by_split(view, period, now):
-        return replace(period, text="network split")
-    return period
-
-
-def _is_caused_by_split(view: ClusterView, period: Disagreement, now: int) -> bool:
-    return bool(period.cut_off) and any(
-        incident.fault == "partition"
-        and incident.began <= (period.ended or now)
-        and period.began <= (incident.stage("back").began or incident.ended or now)
-        for incident in view.incidents
-    )
-
-
-def membership_changes(view: ClusterView, now: int) -> list[MemberChange]:
-    """Return the membership changes of the last fifteen minutes, oldest first."""
-    recent: list[MemberChange] = []
-    for disagreement in view.disagreements:
-        if now - SPAN_US_MAX < disagreement.began <= now:
-            has_ended = bool(disagreement.ended) and disagreement.ended <= now
-            took = (disagreement.ended if has_ended else now) - disagreement.began
-            text = relabel_if_split(view, disagreement, now).text
-            is_split = _is_caused_by_split(view, disagreement, now)
-            recent.append(
-                MemberChange(disagreement.began, max(0, took), text, not has_ended, is_split)
-            )
-    return recent
-
-
-def time_axis_span_us(changes: list[MemberChange], now: int) -> int:
-    """Return the length of the time axis that fits all the given changes, in microseconds."""
-    oldest = now - changes[0].began if changes else 0
-    return next((span for span in SPANS_US if oldest < span * 19 // 20), SPAN_US_MAX)
-
-
-def convergence_axis_end_us(now: int, span_us: int, columns: int) -> int:
-    """Return the time at the right edge of the chart of membership changes.
-
-    The edge is the end of the current time slot. A new change is therefore visible immediately, and
-    all changes scroll together.
-    """
-    slot = span_us // columns
-    return (now // slot + 1) * slot
-
-
-def convergence_seconds_series(
-    changes: list[MemberChange], end_us: int, span_us: int, columns: int
-) -> list[list[float | None]]:
-    """Return chart data for how many seconds each membership change took to reach all nodes.
-
-    The first series has the completed changes, and the second has those that are still spreading.
-    If several changes fall into one column, the longest is shown.
-    """
-    completed: list[float | None] = [None] * columns
-    spreading: list[float | None] = [None] * columns
-    for change in changes:
-        column = columns - 1 - (end_us - change.began) * columns // span_us
-        row = spreading if change.open else completed
-        if 0 <= column < columns:
-            row[column] = max(row[column] or 0.0, change.took_us / 1e6)
-    return [completed, spreading]
-
-
-def convergence_summary(changes: list[MemberChange], *, show_median: bool = True) -> str:
-    """Summarize how long membership changes took to spread."""
-    if not changes:
-        return ""
-    if blocked := [change.took_us for change in changes if change.open and change.is_split]:
-        return f"blocked by the split for {duration(max(blocked))}"
-    times = sorted(change.took_us for change in changes)
-    worst = max(changes, key=lambda change: change.took_us)
-    if worst.open:
-        description = f": {worst.text}" if worst.text else ""
-        return f"still spreading after {duration(worst.took_us)}{description}"
-    summary = f"{counted(len(changes), 'change')}, worst {duration(worst.took_us)}"
-    description = f" ({worst.text})" if worst.text else ""
-    return f"{summary}{description}" + f", median {duration(times[len(times) // 2])}" * show_median
 
 
 # --- theoretical gossip convergence ---------------------------------------------------------------
@@ -248,16 +134,13 @@ def max_gossip_spread_us(node_count: int, config: MembershipConfig) -> int:
     return rounds * config.gossip_period_us
 
 
+# --- time slots -----------------------------------------------------------------------------------
+
 SPAN_US: Final = 60_000_000
 """Length of the time axis for metrics that nodes report, in microseconds."""
 LATE_US: Final = 300_000
 """Microseconds to wait after the end of a slot for late metrics reports."""
-PLOT_STAGGER_US: Final = 150_000
-"""Delay in microseconds between the updates of consecutive plots. It exceeds the duration of one
-frame (`CALM_US`).
-"""
 
-TrafficUnit = Literal["bytes", "messages"]
 MetricsPerSlot = Sequence[Sequence[float] | None]
 
 
@@ -275,17 +158,19 @@ class Curve(Struct, frozen=True):
         return next((v for v in reversed(self.values[-3:]) if v is not None), None)
 
 
-def axis_end_us(now: int, columns: int, plot_index: int = 0) -> int:
-    """Return the time at the right edge of a plot, which is the end of the last complete time slot.
-
-    `plot_index` is the plot's position on the screen. It staggers the times at which the plots scroll.
-    """
+def axis_end_us(now: int, columns: int) -> int:
+    """Return the time at the right edge of a plot, which is the end of the last complete time slot."""
     slot = _column_duration_us(columns)
-    return (now - LATE_US - plot_index * PLOT_STAGGER_US) // slot * slot
+    return (now - LATE_US) // slot * slot
 
 
 def _column_duration_us(columns: int) -> int:
     return max(1, SPAN_US // max(1, columns))
+
+
+def time_slots(now: int, columns: int) -> tuple[int, int, int]:
+    """Return the end, the number and the width of a plot's time slots."""
+    return axis_end_us(now, columns), columns, _column_duration_us(columns)
 
 
 # --- latency -------------------------------------------------------------------------------------
@@ -296,11 +181,9 @@ _CURVES: Final = IdentityCache[list[Curve]](64)
 """Cache of the curves of the last few frames."""
 
 
-def latency_curves(
-    view: ClusterView, now: int, columns: int, kind: RequestKind, plot_index: int = 0
-) -> list[Curve]:
+def latency_curves(view: ClusterView, now: int, columns: int, kind: RequestKind) -> list[Curve]:
     """Return the cluster-wide latency percentiles in milliseconds. Slots without requests are gaps."""
-    span = (axis_end_us(now, columns, plot_index), columns, _column_duration_us(columns))
+    span = time_slots(now, columns)
 
     def aggregate(slot: Sequence[Sample]) -> DurationBuckets:
         return _merge_histograms(_times_without_refusals(sample, kind) for sample in slot)
@@ -357,25 +240,35 @@ OperationRates = tuple[float, float]
 """Successful and failed operations per second."""
 
 
-def throughput_curves(
-    view: ClusterView, now: int, columns: int, plot_index: int = 0
-) -> list[Curve]:
-    """Return the curves of successful and failed operations per second.
+def has_workload(view: ClusterView) -> bool:
+    return view.load is not None and view.load.interval_us > 0
 
-    The rates come from the built-in workload if one is running, and otherwise from the nodes that
-    handled the requests.
+
+def counts_saved_writes(view: ClusterView) -> bool:
+    """Return whether the history has the workload's writes apart from its reads."""
+    return has_workload(view) and all(sample.saved >= 0 for sample in view.history[:1])
+
+
+def throughput_curves(view: ClusterView, now: int, columns: int) -> list[Curve]:
+    """Return the curves of successful and failed requests per second.
+
+    These are the writes of the built-in workload if one is running, and otherwise the reads and writes
+    that the nodes handled.
     """
-    span = (axis_end_us(now, columns, plot_index), columns, _column_duration_us(columns))
-    load = view.load
-    if load is not None and load.interval_us:
-        scale = 1e6 / load.interval_us
+    span, writes_only = time_slots(now, columns), counts_saved_writes(view)
+    if view.load is not None and has_workload(view):
+        scale = 1e6 / view.load.interval_us
 
         def mean_rates(slot: Sequence[ClusterSample]) -> Sequence[float] | None:
-            rates = [(m.answers_per_s, m.failed * scale) for m in slot if m.answers_per_s >= 0]
-            return _column_means(rates) if rates else None
+            rates = [
+                (m.saved * scale if writes_only else m.answers_per_s, m.failed * scale)
+                for m in slot
+                if m.answers_per_s >= 0
+            ]
+            return column_means(rates) if rates else None
 
         rows: list[MetricsPerSlot] = [
-            aggregate_by_time_slot(view.history, span, ("workload", scale), mean_rates)
+            aggregate_by_time_slot(view.history, span, ("workload", scale, writes_only), mean_rates)
         ]
     else:
         histories = (node.samples for node in view.nodes.values() if node.samples)
@@ -384,18 +277,15 @@ def throughput_curves(
             for each in histories
         ]
     gap = max_slots_between_samples(view.nodes.values(), span[2])
-    return _CURVES.get_for_all(
-        rows, ("answers", gap), lambda: _build_throughput_curves(rows, columns, gap)
-    )
 
+    def build_curves() -> list[Curve]:
+        succeeded, failed = (tuple(sum_across_nodes(rows, index, columns, gap)) for index in (0, 1))
+        if not any((*succeeded, *failed)):
+            return []
+        word = "saved" if writes_only else "served"
+        return [Curve(word, succeeded, "good"), Curve("failed", failed, "bad")]
 
-def _build_throughput_curves(
-    rates: list[MetricsPerSlot], columns: int, max_gap: int
-) -> list[Curve]:
-    succeeded, failed = (_sum_across_nodes(rates, index, columns, max_gap) for index in (0, 1))
-    if not any((*succeeded, *failed)):
-        return []
-    return [Curve("ok", tuple(succeeded), "good"), Curve("failed", tuple(failed), "bad")]
+    return _CURVES.get_for_all(rows, ("answers", gap), build_curves)
 
 
 def _mean_ok_and_failed_rates(samples: Sequence[Sample]) -> Sequence[float]:
@@ -403,77 +293,48 @@ def _mean_ok_and_failed_rates(samples: Sequence[Sample]) -> Sequence[float]:
     for sample in samples:
         succeeded = max(0, sample.rates.puts + sample.rates.gets - sample.rates.failed)
         rates.append((per_second(sample, succeeded), per_second(sample, sample.rates.failed)))
-    return _column_means(rates)
+    return column_means(rates)
 
 
 # --- messages ------------------------------------------------------------------------------------
 
-_ROLES: Final = {"members": "gossip", "other": "muted"}
-"""The colours of the families that carry no data. Red and amber would mean trouble."""
+_FAMILY_ROLES: Final = {"gossip": "plain", "repair": "good"}
+"""Curves need more colours than a legend does, because they cross."""
 
 
-def traffic_unit(view: ClusterView) -> TrafficUnit:
-    """Return the unit of the traffic plot: "bytes" if nodes report sizes by message kind, and
-    otherwise "messages".
-    """
-    weights = any(n.samples and n.samples[-1].bytes_by_family for n in view.nodes.values())
-    return "bytes" if weights else "messages"
-
-
-def traffic_curves(view: ClusterView, now: int, columns: int, plot_index: int = 0) -> list[Curve]:
-    """Return the cluster's bytes or messages per second for each message family, omitting families
-    without traffic.
-    """
-    span = (axis_end_us(now, columns, plot_index), columns, _column_duration_us(columns))
-    unit = traffic_unit(view)
-    aggregate = _mean_byte_rates if unit == "bytes" else _mean_message_rates
+def message_curves(view: ClusterView, now: int, columns: int) -> list[Curve]:
+    """Return the messages per second that all nodes send, with one curve for each family."""
+    span = time_slots(now, columns)
     rows = [
-        aggregate_by_time_slot(n.samples, span, unit, aggregate)
+        aggregate_by_time_slot(n.samples, span, "messages", _mean_message_rates)
         for n in view.nodes.values()
         if n.samples
     ]
-    return _CURVES.get_for_all(rows, unit, lambda: _traffic_curves(rows, columns))
+    return _CURVES.get_for_all(rows, "messages", lambda: _build_message_curves(rows, columns))
 
 
-def _traffic_curves(node_rates: list[MetricsPerSlot], columns: int) -> list[Curve]:
+def _build_message_curves(node_rates: list[MetricsPerSlot], columns: int) -> list[Curve]:
     curves: list[Curve] = []
-    for index, (label, _) in enumerate(FAMILIES):
-        values = _sum_across_nodes(node_rates, index, columns)
-        if any(values):
-            curves.append(Curve(label, tuple(values), _ROLES.get(label, "accent")))
-    curves.sort(key=lambda curve: -sum(value or 0.0 for value in curve.values))
-    return curves
-
-
-_NO_TRAFFIC: Final = (0,) * len(FAMILIES)
-
-
-def _mean_byte_rates(samples: Sequence[Sample]) -> Sequence[float]:
-    return _column_means(
-        [[per_second(s, sums) for sums in s.bytes_by_family or _NO_TRAFFIC] for s in samples]
-    )
+    for family, (label, role) in reversed(FAMILY_LABELS.items()):
+        values = sum_across_nodes(node_rates, FAMILIES.index(family), columns)
+        curves.append(Curve(label, tuple(values), _FAMILY_ROLES.get(family, role)))
+    return curves if any(any(curve.values) for curve in curves) else []
 
 
 def _mean_message_rates(samples: Sequence[Sample]) -> Sequence[float]:
-    return _column_means(
-        [
-            [per_second(s, sums) for sums in message_counts_by_family(s.sent) or _NO_TRAFFIC]
-            for s in samples
-        ]
-    )
+    return column_means([[per_second(s, count) for count in count_by_family(s)] for s in samples])
 
 
 # --- resources and node counts -------------------------------------------------------------------
 
 
 class Gauge(Struct, frozen=True):
-    """A per-node metric, and the function that combines its values across nodes."""
+    """A per-node metric whose values are added up across nodes."""
 
     word: str
     field: Callable[[Sample], int]
     is_rate: bool = False
     """Whether the field counts over the sample's interval, and is shown per second."""
-    combine: Callable[[list[float]], float] = sum
 
     def value(self, sample: Sample) -> float:
         return per_second(sample, self.field(sample)) if self.is_rate else self.field(sample)
@@ -481,18 +342,14 @@ class Gauge(Struct, frozen=True):
 
 MEMORY: Final = Gauge("total", attrgetter("resident_bytes"))
 NETWORK: Final = Gauge("sent", attrgetter("bytes_out"), is_rate=True)
-DISK: Final = Gauge("total", attrgetter("disk_bytes"), is_rate=True)
-LAG: Final = Gauge("max", attrgetter("lag_us"), combine=max)
 HINTS: Final = Gauge("total", attrgetter("hints"))
 
 
-def gauge_curves(
-    view: ClusterView, now: int, columns: int, gauge: Gauge, plot_index: int = 0
-) -> list[Curve]:
+def gauge_curves(view: ClusterView, now: int, columns: int, gauge: Gauge) -> list[Curve]:
     """Return the plot line of a per-node metric, combined across nodes. The list is empty if every
     node reported only zero.
     """
-    span = (axis_end_us(now, columns, plot_index), columns, _column_duration_us(columns))
+    span = time_slots(now, columns)
 
     def mean(slot: Sequence[Sample]) -> float:
         return sum(map(gauge.value, slot)) / len(slot)
@@ -507,26 +364,24 @@ def gauge_curves(
         gap = max_slots_between_samples(view.nodes.values(), span[2])
         filled = (fill_gaps(row, gap) for row in rows)
         slots = ([v for v in slot if v is not None] for slot in zip(*filled, strict=True))
-        values = tuple(gauge.combine(slot) if slot else None for slot in slots)
+        values = tuple(sum(slot) if slot else None for slot in slots)
         return [Curve(gauge.word, values, "accent")] if any(values) else []
 
     return _CURVES.get_for_all(rows, gauge, combine_across_nodes)
 
 
-def node_count_curves(
-    view: ClusterView, now: int, columns: int, plot_index: int = 0
-) -> list[Curve]:
+def node_count_curves(view: ClusterView, now: int, columns: int) -> list[Curve]:
     """Return two plot lines: the number of reporting nodes, and the number of nodes whose member
     list is out of date.
     """
-    span = (axis_end_us(now, columns, plot_index), columns, _column_duration_us(columns))
+    span = time_slots(now, columns)
 
     def counts(slot: Sequence[ClusterSample]) -> Sequence[float]:
         outdated = max(sum(map(bool, m.behind.values())) for m in slot)
         return min(len(m.behind) for m in slot), outdated
 
     rows: list[MetricsPerSlot] = [aggregate_by_time_slot(view.history, span, "nodes", counts)]
-    reporting, outdated = (tuple(_sum_across_nodes(rows, index, columns)) for index in (0, 1))
+    reporting, outdated = (tuple(sum_across_nodes(rows, index, columns)) for index in (0, 1))
     if not any(reporting):
         return []
     return [Curve("reporting", reporting, "good"), Curve("outdated", outdated, "warn")]
@@ -535,12 +390,12 @@ def node_count_curves(
 # --- slots ---------------------------------------------------------------------------------------
 
 
-def _column_means(rows: Sequence[Sequence[float]]) -> Sequence[float]:
+def column_means(rows: Sequence[Sequence[float]]) -> Sequence[float]:
     """Return the element-wise mean of rows of equal length."""
     return tuple(sum(column) / len(rows) for column in zip(*rows, strict=True))
 
 
-def _sum_across_nodes(
+def sum_across_nodes(
     node_metrics: list[MetricsPerSlot], metric_index: int, columns: int, max_gap_slots: int = 1
 ) -> Series:
     """Return the sum of the metric at `metric_index` across all nodes, for each time slot.

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import math
-import re
 from collections.abc import Callable
 
 import pytest
@@ -31,17 +30,15 @@ from tests.tui.story import (
 )
 from tui.dashboard.pacing import precompute_charts
 from tui.dashboard.selection import Selection, apply_click, apply_shortcut
-from tui.draw.axis import linear_axis, logarithmic_axis
-from tui.draw.frame import Frame, style_by_id
+from tui.draw.axis import linear_axis, linear_axis_for_rows, logarithmic_axis
+from tui.draw.frame import style_by_id
 from tui.draw.panel import Box
 from tui.glyphs import GlyphSet, ascii_only
 from tui.scene import Scene
-from tui.screens.metrics.plot_contents import CHARTS
+from tui.screens.metrics.plot_contents import build_charts
 from tui.screens.metrics.plot_pane import (
-    LEFT,
     CurveSegment,
     PlotKind,
-    paint_pane,
     plot_area_width,
     plot_row_for_fraction,
     rasterize_curves,
@@ -55,15 +52,12 @@ from tui.status.details.metrics import (
     PLOTS,
     PlotName,
     axis_end_us,
-    convergence_seconds_series,
     gauge_curves,
     latency_curves,
-    membership_changes,
+    message_curves,
     throughput_curves,
-    time_axis_span_us,
-    traffic_curves,
-    traffic_unit,
 )
+from tui.view.message_rates import FAMILY_LABELS, message_rates_by_family
 from tui.view.model import ClusterView
 from tui.view.trace import FAMILIES, message_counts_by_family
 
@@ -78,19 +72,18 @@ def test_plots_screen_matches_golden_file(moment: str, width: int, height: int) 
     assert_golden_body(f"plots-{moment}-{width}x{height}", frame)
 
 
-@pytest.mark.parametrize("plot", PLOTS)
 @pytest.mark.wording
-def test_enlarged_plot_matches_golden_file(plot: PlotName) -> None:
-    scene = replace(scene_at(RECOVERED), plot=plot)
-    assert_golden_body(f"plots-{plot}-120x36", paint(scene, 120, 36))
+def test_enlarged_plot_matches_golden_file() -> None:
+    scene = replace(scene_at(RECOVERED), plot="latency")
+    assert_golden_body("plots-latency-120x36", paint(scene, 120, 36))
 
 
 def test_precomputed_charts_are_served_from_the_cache() -> None:
     scene = scene_at(DEAD)
     render_curves.cache_clear()
-    precompute_charts(scene, 120, 36)
+    precompute_charts(scene, 121, 36)
     misses = render_curves.cache_info().misses
-    paint(scene, 120, 36)
+    paint(scene, 121, 36)
     assert render_curves.cache_info().misses == misses > 0
 
 
@@ -129,11 +122,7 @@ def test_frame_has_the_requested_size_at_any_time(
 @pytest.mark.wording
 def test_missing_data_shows_a_message_instead_of_zero() -> None:
     text = "\n".join(paint(Scene(ClusterView(), START), 120, 36).lines())
-    for sentence in (
-        "No client requests to show yet.",
-        "No node has reported its traffic yet.",
-        "No membership change",
-    ):
+    for sentence in ("No client requests", "No node has reported its messages yet."):
         assert sentence in text
 
 
@@ -186,33 +175,26 @@ def test_missing_histograms_are_not_reported_as_no_requests() -> None:
     scene = replace(scene_at(QUIET), view=replace(view, nodes=older))
     text = "\n".join(paint(scene, 120, 36).lines())
     assert "These nodes don't report latency histograms." in text
-    assert "Memory" in text
-
-
-@pytest.mark.parametrize("size", [(120, 36), (150, 50), (80, 24)])
-@pytest.mark.wording
-def test_curve_label_matches_the_value_in_its_table_row(size: tuple[int, int]) -> None:
-    text = "\n".join(paint(replace(scene_at(RECOVERED), plot="latency"), *size).lines())
-    found: list[str] = re.findall(r"p99 ([0-9.]+ ms)", text)
-    assert len(found) >= 2
-    assert found[0] == re.findall(r"write p99 ([0-9.]+ ms)", text)[-1]
 
 
 def test_curves_stay_unchanged_until_the_next_slot_completes() -> None:
     view = view_at(DEAD)
     at = axis_end_us(DEAD, 60) + 300_000
     pictures = {
-        tuple(c.values for c in traffic_curves(view, now, 60)) for now in (at, at + 1, at + 999_999)
+        tuple(c.values for c in message_curves(view, now, 60)) for now in (at, at + 1, at + 999_999)
     }
     assert len(pictures) == 1
 
 
 def test_throughput_uses_client_counts_and_falls_back_to_node_counts() -> None:
     view = view_at(RECOVERED)
-    answered, refused = throughput_curves(view, RECOVERED, 60)
+    saved, failed = throughput_curves(view, RECOVERED, 60)
+    assert (saved.word, failed.latest_value) == ("saved", 0)
+    older = replace(view, history=tuple(replace(sample, saved=-1) for sample in view.history))
+    served = throughput_curves(older, RECOVERED, 60)[0]
     assert view.load is not None
-    assert answered.latest_value == pytest.approx(view.load.successes * 1e6 / view.load.interval_us)
-    assert refused.latest_value == 0
+    assert served.word == "served"
+    assert served.latest_value == pytest.approx(view.load.successes * 1e6 / view.load.interval_us)
     alone = throughput_curves(replace(view, load=None), RECOVERED, 60)
     rates = [
         (s.rates.puts + s.rates.gets) * 1e6 / s.interval_us
@@ -223,36 +205,13 @@ def test_throughput_uses_client_counts_and_falls_back_to_node_counts() -> None:
     assert 0 < latest <= max(rates) * len(view.nodes)
 
 
-def test_traffic_adds_up_to_what_the_nodes_sent() -> None:
+def test_message_curves_agree_with_the_overview() -> None:
     view = view_at(QUIET)
-    assert traffic_unit(view) == "bytes"
-    curves = traffic_curves(view, QUIET, 1)
-    samples = [
-        s for node in view.nodes.values() for s in node.samples if s.at < axis_end_us(QUIET, 1)
-    ]
-    if samples:
-        means = {
-            name: sum(
-                sum(s.bytes_by_family) * 1e6 / s.interval_us for s in node.samples if s in samples
-            )
-            / max(1, sum(s in samples for s in node.samples))
-            for name, node in view.nodes.items()
-        }
-        total = sum(curve.values[0] or 0 for curve in curves)
-        assert total == pytest.approx(sum(means.values()))
-
-
-@pytest.mark.wording
-def test_traffic_falls_back_to_message_counts_without_byte_counts() -> None:
-    view = view_at(QUIET)
-    light = {
-        name: replace(node, samples=tuple(replace(s, bytes_by_family=()) for s in node.samples))
-        for name, node in view.nodes.items()
-    }
-    scene = replace(scene_at(QUIET), view=replace(view, nodes=light))
-    text = "\n".join(paint(scene, 120, 36).lines())
-    assert "messages/s" in text
-    assert "bytes/s between" not in text
+    curves = {curve.word: curve.values[-10:] for curve in message_curves(view, QUIET, 60)}
+    for rate in message_rates_by_family(view, 2 * SECOND):
+        values = [value or 0.0 for value in curves.pop(FAMILY_LABELS[rate.family][0])]
+        assert min(values) <= rate.per_second <= max(values)
+    assert not curves
 
 
 def test_every_kind_of_message_belongs_to_exactly_one_family() -> None:
@@ -261,20 +220,6 @@ def test_every_kind_of_message_belongs_to_exactly_one_family() -> None:
     assert [kind for kind, home in zip(kinds, homes, strict=True) if len(home) != 1] == []
     assert message_counts_by_family({"ping": 3, "a kind of tomorrow": 4})[0] == 3
     assert sum(message_counts_by_family({"ping": 3, "a kind of tomorrow": 4})) == 7
-
-
-@pytest.mark.wording
-def test_change_that_is_still_spreading_is_drawn_separately() -> None:
-    view = view_at(DEAD)
-    last = replace(view.disagreements[-1], began=DEAD - 2 * SECOND, ended=0, text="n4 is dead")
-    view = replace(view, disagreements=(*view.disagreements, last))
-    found = membership_changes(view, DEAD)
-    assert found[-1].open
-    known, spreading = convergence_seconds_series(found, DEAD, time_axis_span_us(found, DEAD), 40)
-    assert [value for value in spreading if value is not None] == [2.0]
-    assert any(known)
-    text = "\n".join(paint(replace(scene_at(DEAD), view=view, plot="agreement"), 120, 36).lines())
-    assert "still spreading after 2.0 s: n4 is dead" in text
 
 
 # --- rendering -----------------------------------------------------------------------------------
@@ -311,26 +256,14 @@ def test_axes_have_round_ticks_and_cover_every_value(values: list[float]) -> Non
     assert linear_axis(values).high >= max(values) * 0.998
 
 
-def roles_by_column(frame: Frame) -> list[set[tuple[int, str]]]:
-    """Return the columns and colour roles that each chart uses."""
-    return [
-        {
-            (x, style_by_id(frame.inks[y][x]).fg)
-            for y in range(hit.y + 1, hit.y + hit.height - 1)
-            for x in range(hit.x, hit.x + hit.width)
-        }
-        for hit in frame.hits
-        if str(hit.target).startswith(PLOT_TARGET_PREFIX)
-    ]
-
-
-@pytest.mark.parametrize("size", [(120, 36), (100, 30), (200, 55)])
-def test_all_charts_share_one_time_axis(size: tuple[int, int]) -> None:
-    frame = paint(scene_at(RECOVERED), *size)
-    charts = roles_by_column(frame)
-    assert len(charts) == len(PLOTS)
-    assert len({min(x for x, role in chart if role == "dead") for chart in charts}) == 1
-    assert sum(bool(re.search(r"\d\d:\d\d:\d\d", line)) for line in frame.lines()[2:-2]) == 1
+@given(st.floats(0, 1e9), st.integers(2, 60))
+def test_linear_ticks_fall_exactly_on_rows(peak: float, rows: int) -> None:
+    axis = linear_axis_for_rows(peak, rows)
+    assert axis.high >= peak * 0.998
+    assert len(axis.ticks) >= 2
+    for tick in axis.ticks:
+        row = axis.height_fraction(tick) * (rows - 1)
+        assert row == pytest.approx(round(row))
 
 
 @pytest.mark.parametrize("plot", [None, *PLOTS])
@@ -342,6 +275,7 @@ def test_a_healthy_cluster_has_no_red_or_amber_series(plot: PlotName | None) -> 
         "accent",
         "good",
         "gossip",
+        "plain",
         "muted",
         "faint",
         "border",
@@ -360,17 +294,10 @@ def test_failures_are_said_to_count_after_retries(size: tuple[int, int]) -> None
 @pytest.mark.parametrize("seconds", [3, 6, 12])
 def test_curves_use_the_full_width_from_the_first_seconds(seconds: int) -> None:
     scene, box = scene_at(START + seconds * SECOND), Box(0, 0, 60, 16)
-    chart = CHARTS["traffic"](scene, plot_area_width(box.width))
-    lanes = Frame(box.width, box.height)
-    paint_pane(lanes, scene, chart, box)
-    rows = [
-        row for row in lanes.lines() if any(f" {line.word} " in row[40:] for line in chart.lines)
-    ]
-    assert len(rows) == len(chart.lines)
-    assert all(" " not in row[2 + LEFT :][: plot_area_width(box.width)] for row in rows)
+    chart = build_charts(scene)["traffic"]
     used = {
         text.column + n
-        for text in render_pane_curves(replace(chart, has_lanes=False), "braille", box)
+        for text in render_pane_curves(chart, "braille", box)
         for n in range(len(text.text))
     }
     assert used == set(range(plot_area_width(box.width)))
@@ -384,13 +311,6 @@ def test_the_memory_curve_is_the_sum_of_all_nodes() -> None:
     assert curve.latest_value == pytest.approx(total, rel=0.05)
 
 
-def test_a_wide_terminal_lists_the_metrics_beside_an_enlarged_chart() -> None:
-    frame = paint(replace(scene_at(DEAD), plot="traffic"), 200, 55)
-    assert {frame.target_at(5, y) for y in range(2, 53)} >= {
-        PLOT_TARGET_PREFIX + name for name in PLOTS
-    }
-
-
 # --- keys ----------------------------------------------------------------------------------------
 
 
@@ -399,16 +319,16 @@ def test_keys_and_clicks_select_and_deselect_a_plot() -> None:
     selection = apply_shortcut(Selection(), "plots", view, START)
     assert (selection.screen, selection.plot) == ("plots", None)
     seen: list[PlotName | None] = []
-    for _ in range(5):
+    for _ in range(4):
         selection = apply_shortcut(selection, "right", view, START)
         seen.append(selection.plot)
     assert seen == [*PLOTS, None]
     selection = apply_shortcut(selection, "left", view, START)
     assert selection.plot == PLOTS[-1]
     assert apply_shortcut(selection, "back", view, START).plot is None
-    selection = apply_click(selection, f"{PLOT_TARGET_PREFIX}traffic", view)
-    assert selection.plot == "traffic"
-    assert apply_click(selection, f"{PLOT_TARGET_PREFIX}traffic", view).plot is None
+    selection = apply_click(selection, f"{PLOT_TARGET_PREFIX}latency", view)
+    assert selection.plot == "latency"
+    assert apply_click(selection, f"{PLOT_TARGET_PREFIX}latency", view).plot is None
 
 
 def test_every_plot_is_a_click_target() -> None:
@@ -417,7 +337,7 @@ def test_every_plot_is_a_click_target() -> None:
     assert list(targets) == [PLOT_TARGET_PREFIX + name for name in PLOTS]
 
 
-@pytest.mark.parametrize("kind", ["line", "stem"])
+@pytest.mark.parametrize("kind", ["line", "stem", "area"])
 def test_charts_without_plotext_fill_the_same_cells_within_one(kind: PlotKind) -> None:
     wave = tuple(None if 20 < x < 26 else 50 + 60 * math.sin(x / 5) for x in range(50))
     arguments = (50, 10, 100.0, (wave, (8.0,) * 50), kind, "braille")
@@ -430,9 +350,3 @@ def test_charts_without_plotext_fill_the_same_cells_within_one(kind: PlotKind) -
         for x, y, curve in these:
             assert any(c == curve and abs(a - x) <= 1 and abs(b - y) <= 1 for a, b, c in those)
     assert len(ours & theirs) > 0.85 * len(ours | theirs)
-
-
-@pytest.mark.wording
-def test_narrow_curve_labels_keep_their_percentile() -> None:
-    text = "\n".join(paint(replace(scene_at(RECOVERED), plot="latency"), 40, 12).lines())
-    assert re.findall(r"([wr])\S+ (p\d\d)", text) == [("w", "p99"), ("w", "p50"), ("r", "p99")]

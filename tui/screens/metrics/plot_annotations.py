@@ -1,0 +1,149 @@
+"""The marks along a chart's time axis: clock times, faults, and periods without a completed request."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from typing import Final, NamedTuple
+
+from cluster.config import SECOND
+from tui.draw.axis import TimeAxis, tick_interval_us
+from tui.draw.frame import Frame, StyledText
+from tui.draw.panel import first_fitting
+from tui.glyphs import SETS, event_symbol_and_colour
+from tui.scene import Scene, format_clock
+from tui.view.format import counted
+from tui.view.model import TimelineMark
+from tui.view.text_width import text_width
+
+_TICK_COLUMNS_MIN: Final = 13
+_NOUNS: Final = {"fault": "fault", "heal": "repair"}
+"""The kinds of marks that a chart shows."""
+
+
+class EmptyPeriod(NamedTuple):
+    """A period in which a chart has nothing to draw."""
+
+    began: int
+    ended: int
+    labels: tuple[str, ...]
+    """Alternative wordings, longest first."""
+    role: str
+
+
+def _x(axis: TimeAxis, time_us: int) -> int:
+    return axis.x + axis.column(time_us)
+
+
+def paint_time_ticks(frame: Frame, scene: Scene, axis: TimeAxis, y: int) -> None:
+    """Write round clock times into row `y`, each centred on its column."""
+    step = max(SECOND, tick_interval_us(axis.span_us, max(1, axis.width // _TICK_COLUMNS_MIN)))
+    for at in range(axis.began + -axis.began % step, axis.began + axis.span_us, step):
+        label = f" {format_clock(scene, at, 0)} "
+        frame.text(_x(axis, at) - len(label) // 2, y, label, "faint")
+
+
+# --- faults ---------------------------------------------------------------------------------------
+
+
+def _visible_faults(scene: Scene, axis: TimeAxis) -> list[TimelineMark]:
+    marks = (mark for mark in scene.view.marks if mark.kind in _NOUNS)
+    return sorted((m for m in marks if axis.began <= m.at <= scene.now), key=lambda mark: mark.at)
+
+
+def paint_fault_lines(frame: Frame, scene: Scene, axis: TimeAxis, rows: range) -> None:
+    """Draw a dashed line for each fault and repair, in the cells that the curves leave blank."""
+    for mark in _visible_faults(scene, axis):
+        x, (_, role) = _x(axis, mark.at), event_symbol_and_colour(SETS[scene.glyphs], mark.kind)
+        for y in rows:
+            if frame.is_blank(x, y):
+                frame.text(x, y, "┆", role)
+
+
+def paint_fault_labels(frame: Frame, scene: Scene, axis: TimeAxis, *, y: int, right: int) -> None:
+    """Name the faults in row `y`. Faults that are too close share one label."""
+    groups = [[mark] for mark in _visible_faults(scene, axis)]
+    if groups:
+        frame.text(axis.x, y, SETS[scene.glyphs].line * axis.width, "rule")
+    placed: list[tuple[int, StyledText]] = []
+    while (index := len(placed)) < len(groups):
+        left = placed[-1][0] + _width(placed[-1][1]) + 1 if placed else axis.x - 1
+        is_last = index == len(groups) - 1
+        limit = right if is_last else _x(axis, groups[index + 1][0].at)
+        if label := _place_label(scene, groups[index], axis, range(left, limit)):
+            placed.append(label)
+        elif not is_last:
+            groups[index] += groups.pop(index + 1)
+        elif placed:
+            placed.pop()
+            groups[index - 1] += groups.pop()
+        else:
+            break
+    for x, spans in placed:
+        frame.write_spans(x, y, spans)
+
+
+def _place_label(
+    scene: Scene, marks: Sequence[TimelineMark], axis: TimeAxis, free: range
+) -> tuple[int, StyledText] | None:
+    """Return the column and text of a label that starts at the first mark or ends at the last mark."""
+    start, end = _x(axis, marks[0].at), _x(axis, marks[-1].at) + 1
+    if start < free.start or end > free.stop:
+        return None
+    for names in _label_variants(marks):
+        styled = [
+            (*event_symbol_and_colour(SETS[scene.glyphs], kind), text) for kind, text in names
+        ]
+        after = [(f"{symbol} {text} ", role) for symbol, role, text in styled]
+        if start + _width(after) <= free.stop:
+            return start, after
+        before = [(f" {text} {symbol}", role) for symbol, role, text in styled]
+        if end - _width(before) >= free.start:
+            return end - _width(before), before
+    return None
+
+
+def _label_variants(marks: Sequence[TimelineMark]) -> Iterator[list[tuple[str, str]]]:
+    """Yield the labels of a group of marks as (kind, text) pairs, starting with the most detailed."""
+    yield [(mark.kind, mark.label) for mark in marks]
+    counts = Counter(mark.kind for mark in marks)
+    if len(marks) > len(counts) == 1:
+        yield [(marks[-1].kind, f"{marks[-1].label} +{len(marks) - 1}")]
+    yield [(kind, counted(count, _NOUNS[kind])) for kind, count in counts.items()]
+
+
+def _width(spans: StyledText) -> int:
+    return sum(text_width(text) for text, _ in spans)
+
+
+# --- empty periods --------------------------------------------------------------------------------
+
+
+def paint_empty_periods(
+    frame: Frame, periods: Sequence[EmptyPeriod], axis: TimeAxis, rows: range
+) -> None:
+    """Draw a bracket over each period, in the highest row that has no data there. The label is inside
+    the bracket if it fits, and otherwise beside it.
+    """
+    for period in sorted(periods, key=lambda period: period.began - period.ended):
+        left, right = _x(axis, period.began), _x(axis, period.ended - 1)
+        inside = first_fitting([f" {label} " for label in period.labels], right - left - 1)
+        bracket = f"├{inside.center(max(0, right - left - 1), '─')}┤"
+        options = [(left, bracket)] if inside else []
+        for label in period.labels:
+            options += [
+                (left, f"{bracket} {label} "),
+                (left - len(label) - 2, f" {label} {bracket}"),
+            ]
+        options = [
+            (x, text) for x, text in options if axis.x <= x <= axis.x + axis.width - len(text)
+        ]
+        places = [(x, y, text) for x, text in options for y in rows]
+        if places:
+            x, y, text = min(places, key=lambda place: _covered_cells(frame, *place))
+            frame.text(x, y, text, period.role)
+
+
+def _covered_cells(frame: Frame, x: int, y: int, text: str) -> int:
+    cells = frame.chars[y][x : x + len(text)]
+    return len(cells) - cells.count(" ") - cells.count("┆")
