@@ -3,7 +3,7 @@
     ╭ Requests writes per second ─────────────────────────╮
     │       ──────✕ n1 killed ─────◌ n1 restarted ─       │
     │    40 ┤⣶⣶⣶⣶⣶┆├ none saved ──┤┆⣶⣶⣶⣶⣶⣶⣶⣶⣶⣶ saved 36   │
-    │     0 ┤⠛⠛⠛⠛⠛⠒⠒⠒⠒⠒⠒⠒⠒⠒⠒⠒⠒⠒⠒⠒⠒⠒⠒⠛⠛⠛⠛⠛⠛⠛⠛⠛⠛ failed 0   │
+    │     0 ┤⣿⣿⣿⣿⣿┆                ┆⣿⣿⣿⣿⣿⣿⣿⣿⣿⣿ failed 0   │
     ╰────────── 14:21:10 ────────── 14:21:20 ─────────────╯
 
 Each curve is labelled at its end, so the chart is readable without colour. The bottom border is the time
@@ -17,14 +17,14 @@ from collections.abc import Callable
 from functools import lru_cache
 from importlib import import_module
 from importlib.util import find_spec
-from itertools import pairwise
+from itertools import groupby
 from math import ceil
 from typing import Final, Literal, NamedTuple
 
 from msgspec import Struct
 
 from tui.draw.axis import TimeAxis, ValueAxis, linear_axis_for_rows
-from tui.draw.frame import DOTS_X, DotRaster, Frame, Point, points_along
+from tui.draw.frame import DOTS_X, DotRaster, Frame
 from tui.draw.panel import Box, fit, paint_panel
 from tui.glyphs import GlyphSet
 from tui.scene import Scene
@@ -36,6 +36,7 @@ from tui.screens.metrics.plot_annotations import (
     paint_time_ticks,
 )
 from tui.screens.panels.wrapping import wrap
+from tui.view.memo import IdentityCache
 
 # --- curves ---------------------------------------------------------------------------------------
 
@@ -55,6 +56,16 @@ _MARKERS: Final[dict[GlyphSet, tuple[str, ...]]] = {
     "ascii": ("*", "+", "o", "x", "#", "@", "%", "&"),
 }
 """The marker of each curve. In ASCII, every curve has a different character."""
+_BRAILLE_BLANK: Final = 0x2800
+_DOT_COLUMNS: Final = ((0x01, 0x02, 0x04, 0x40), (0x08, 0x10, 0x20, 0x80))
+"""The bits of a braille character's left and right dots, from top to bottom."""
+_WHOLE_DOT_COLUMNS: Final = [
+    sum(sum(bits) for bits in _DOT_COLUMNS if dots & sum(bits)) for dots in range(256)
+]
+_DOTS_AND_BELOW: Final = [
+    sum(bits[y] for bits in _DOT_COLUMNS for y in range(4) if dots & sum(bits[: y + 1]))
+    for dots in range(256)
+]
 _WORD: Final = re.compile(r"[^ ]+")
 _PIECE: Final = re.compile(r"\x1b\[(?:0|38;5;(\d+))m|([^\x1b\n]+)|\n")
 
@@ -96,6 +107,8 @@ def render_curves(
     """
     if width < 2 or height < 2 or top <= 0:
         return ()
+    if kind == "area":
+        return _render_areas(width, height, top, curves, glyphs)
     if find_spec("plotext") is None:  # Its native library doesn't run in a browser.
         return rasterize_curves(width, height, top, curves, kind, glyphs)
     library = import_module("plotext")
@@ -112,12 +125,11 @@ def render_curves(
         symbol = _MARKERS[glyphs][number % 8]
         marker = library.marker(symbol, library.pixel(number + 1))
         for run in _split_at_gaps(values):
-            points = run if kind == "stem" else _drop_points_inside_flat_runs(run)
+            points = _drop_points_inside_flat_runs(run) if kind == "line" else run
             xs = [float(column) for column, _ in points]
             ys = [min(max(value, 0.0), top) for _, value in points]
             signal = figure.signal(xs, ys, marker=marker)
-            signal.lines(kind != "stem").fillx(kind != "line")
-            figure.draw(signal.density("full") if kind == "area" else signal)
+            figure.draw(signal.lines() if kind == "line" else signal.fillx())
     return _parse_plotext_output(str(figure.build()), width, height)
 
 
@@ -132,7 +144,7 @@ def rasterize_curves(
     """Render curves like `render_curves`, without plotext. As there, the lowest and the highest value
     are in the middle of their rows.
     """
-    raster, frame = DotRaster(width, height), Frame(width, height)
+    raster = DotRaster(width, height)
     dots_per_sample = 2 * (width - 1) / (max(map(len, curves), default=2) - 1 or 1)
 
     def position(column: int, value: float) -> tuple[float, float]:
@@ -141,26 +153,54 @@ def rasterize_curves(
 
     for number, values in enumerate(curves):
         for run in _split_at_gaps(values):
-            dots = [position(*point) for point in run]
-            if kind != "stem":
-                dots += [dot for ends in pairwise(dots) for dot in points_along(*ends, 1.0)]
-            if kind != "line":
-                dots = _dots_below(dots, floor_y=position(0, 0.0)[1])
-            raster.draw_dots(dots, number, number)
+            starts = [run[0], *run] if kind == "line" else [(column, 0.0) for column, _ in run]
+            for start, end in zip(starts, run, strict=False):
+                raster.draw_line(position(*start), position(*end), number, priority=number)
+                raster.draw_dot(*position(*end), number, number)
+    return _raster_segments(raster, glyphs)
+
+
+def _render_areas(
+    width: int, height: int, top: float, curves: tuple[Values, ...], glyphs: GlyphSet
+) -> tuple[CurveSegment, ...]:
+    """Render each curve as a line, and fill the cells below it. plotext's own fill is five times slower."""
+    raster = DotRaster(width, height)
+    for number, values in enumerate(curves):
+        if set(values) == {None}:
+            continue
+        outline = [[0] * height for _ in range(width)]
+        for row, column, text, _ in render_curves(width, height, top, (values,), "line", "braille"):
+            for x, char in enumerate(text, column):
+                outline[x][row] = ord(char) - _BRAILLE_BLANK
+        for x, cells in enumerate(outline):
+            filled = ((y * width + x, dots) for y, dots in enumerate(_fill_downward(cells)) if dots)
+            raster.draw_pattern(filled, number, number)
+    return _raster_segments(raster, glyphs)
+
+
+def _fill_downward(cells: list[int]) -> list[int]:
+    """Given the braille dots of one column of cells, set every dot below a dot."""
+    filled, above = [], 0
+    for dots in cells:
+        filled.append(above | _DOTS_AND_BELOW[dots])
+        above |= _WHOLE_DOT_COLUMNS[dots]
+    return filled
+
+
+def _raster_segments(raster: DotRaster, glyphs: GlyphSet) -> tuple[CurveSegment, ...]:
+    frame = Frame(raster.width, raster.height)
     raster.copy_to_frame(frame, 0, 0, glyphs)  # The ink of a cell is the number of its curve.
-    return tuple(
-        CurveSegment(y, x, curve_marker(curve, glyphs) or char, curve)
-        for y in range(height)
-        for x, (char, curve) in enumerate(zip(frame.chars[y], frame.inks[y], strict=True))
-        if char != " "
-    )
-
-
-def _dots_below(outline: list[Point], floor_y: float) -> list[Point]:
-    tops: dict[int, int] = {}
-    for x, y in outline:
-        tops[int(x)] = min(int(y), tops.get(int(x), int(y)))
-    return [(x, y) for x, top in tops.items() for y in range(top, int(floor_y) + 1)]
+    segments: list[CurveSegment] = []
+    for y, (chars, inks) in enumerate(zip(frame.chars, frame.inks, strict=True)):
+        x = 0
+        for (char, curve), run in groupby(zip(chars, inks, strict=True)):
+            count = len(list(run))
+            if char != " ":
+                segments.append(
+                    CurveSegment(y, x, (curve_marker(curve, glyphs) or char) * count, curve)
+                )
+            x += count
+    return tuple(segments)
 
 
 CurvePoints = list[tuple[int, float]]
@@ -216,6 +256,7 @@ RIGHT_SMALL: Final = 9
 LEAST: Final = (28, 2)
 """The smallest width of a panel's content, and the smallest height of its curves."""
 _TROUBLE_ROLES: Final = ("warn", "bad")
+_CANVASES: Final = IdentityCache[Frame](8)
 
 
 class PlotLine(Struct, frozen=True):
@@ -284,8 +325,7 @@ def paint_pane(frame: Frame, scene: Scene, pane: PlotPane, box: Box) -> None:
     times = TimeAxis(area.x, area.width, pane.end - pane.span_us, pane.span_us)
     _paint_value_axis(frame, pane, values, area)
     paint_time_ticks(frame, scene, times, area.bottom)
-    for row, column, text, curve in render_pane_curves(pane, scene.glyphs, box):
-        frame.text(area.x + column, area.y + row, text, pane.lines[curve].role)
+    frame.paste(render_canvas(pane, scene.glyphs, box), area.x, area.y)
     paint_fault_lines(frame, scene, times, range(area.y, area.bottom))
     if pane.names_faults:
         paint_fault_labels(frame, scene, times, y=inner.y, right=inner.right)
@@ -302,6 +342,20 @@ def render_pane_curves(pane: PlotPane, glyphs: GlyphSet, box: Box) -> tuple[Curv
     return _render_lines(pane.lines, axis, pane.kind, (area.width, area.height), glyphs)
 
 
+def render_canvas(pane: PlotPane, glyphs: GlyphSet, box: Box) -> Frame:
+    """Return the curves of a chart in their colours."""
+    segments, area = render_pane_curves(pane, glyphs, box), _plot_area(pane, box)
+    roles = tuple(line.role for line in pane.lines)
+
+    def paint_segments() -> Frame:
+        canvas = Frame(area.width, max(0, area.height))
+        for row, column, text, curve in segments:
+            canvas.text(column, row, text, roles[curve])
+        return canvas
+
+    return _CANVASES.get(segments, (roles, area), paint_segments)
+
+
 @lru_cache(maxsize=CACHED_MAX)
 def _render_lines(
     lines: tuple[PlotLine, ...],
@@ -310,30 +364,24 @@ def _render_lines(
     size: tuple[int, int],
     glyphs: GlyphSet,
 ) -> tuple[CurveSegment, ...]:
-    layers = (
-        _area_layers(lines, DOTS_X * size[0]) if kind == "area" else [line.values for line in lines]
-    )
+    curves = _area_layers(lines) if kind == "area" else [line.values for line in lines]
     heights = tuple(
-        tuple(None if v is None else round(axis.height_fraction(v) * SCALE, 1) for v in layer)
-        for layer in layers
+        tuple(None if v is None else round(axis.height_fraction(v) * SCALE, 1) for v in curve)
+        for curve in curves
     )
+    if kind == "area":  # Each slot is a flat step, so that no failure appears before its time.
+        dots = DOTS_X * size[0]
+        heights = tuple(tuple(h[dot * len(h) // dots] for dot in range(dots)) for h in heights)
     segments = render_curves(*size, SCALE, heights, kind, glyphs)
     return tuple(segment._replace(curve=segment.curve % len(lines)) for segment in segments)
 
 
-def _area_layers(lines: tuple[PlotLine, ...], dots: int) -> list[Values]:
-    """Return the areas to draw, from back to front. Each slot is a flat step, so that no failure appears
-    before its time, and a zero never has the colour of trouble.
-    """
-    layers = [
-        tuple(value or None for value in line.values)
-        if line.role in _TROUBLE_ROLES
-        else line.values
-        for line in lines
-    ]
+def _area_layers(lines: tuple[PlotLine, ...]) -> list[Values]:
+    """Return the areas to draw, from back to front. A zero has no area."""
+    layers = [tuple(value or None for value in line.values) for line in lines]
     if len(layers) == 2:  # The first area is drawn again where the second area would hide it.
         layers.append(tuple(a if a and b and a < b else None for a, b in zip(*layers, strict=True)))
-    return [tuple(layer[dot * len(layer) // dots] for dot in range(dots)) for layer in layers]
+    return layers
 
 
 def _paint_value_axis(frame: Frame, pane: PlotPane, axis: ValueAxis, area: Box) -> None:

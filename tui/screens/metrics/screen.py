@@ -15,7 +15,7 @@ from tui.scene import Scene
 from tui.screens.chrome.layout import body_box
 from tui.screens.chrome.painter import paint_chrome
 from tui.screens.metrics.plot_contents import build_charts
-from tui.screens.metrics.plot_pane import PlotPane, paint_pane, render_pane_curves
+from tui.screens.metrics.plot_pane import PlotPane, paint_pane, render_canvas
 from tui.status.details.metrics import PLOT_TARGET_PREFIX, PlotName
 
 _EMPTY_CHART_ROWS: Final = 3
@@ -40,7 +40,7 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
 def prerender_charts(scene: Scene, width: int, height: int) -> None:
     """Render the curves in idle time, so that the next frame finds them in the caches."""
     for _, chart, box in _lay_out_charts(scene, body_box(width, height)):
-        render_pane_curves(chart, scene.glyphs, box)
+        render_canvas(chart, scene.glyphs, box)
 
 
 def _lay_out_charts(scene: Scene, area: Box) -> list[_PlacedChart]:

@@ -337,7 +337,7 @@ def test_every_plot_is_a_click_target() -> None:
     assert list(targets) == [PLOT_TARGET_PREFIX + name for name in PLOTS]
 
 
-@pytest.mark.parametrize("kind", ["line", "stem", "area"])
+@pytest.mark.parametrize("kind", ["line", "stem"])
 def test_charts_without_plotext_fill_the_same_cells_within_one(kind: PlotKind) -> None:
     wave = tuple(None if 20 < x < 26 else 50 + 60 * math.sin(x / 5) for x in range(50))
     arguments = (50, 10, 100.0, (wave, (8.0,) * 50), kind, "braille")
