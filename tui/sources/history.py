@@ -49,12 +49,20 @@ async def first_view(history: Sequence[Fact], streamed: Sequence[Fact]) -> Clust
         view = fold(view, facts[start : start + _FACTS_PER_BATCH])
         await asyncio.sleep(0)
     view = with_former_masters(view, facts)
+    view = replace(view, history_begins_at=history_start([*history, *streamed]))
     if not any(isinstance(fact.payload, FactsLost) for fact in history):
         return view
     # A node has discarded the facts in which it discovered its peers and built its ring. Until its
     # snapshot, it therefore seemed to disagree with the other nodes.
     current = fold(ClusterView(), streamed)
     return replace(view, disagreements=current.disagreements, history=current.history)
+
+
+def history_start(facts: Iterable[Fact]) -> int:
+    """Return the time from which at least one node has retained all its events. A node retains its
+    choices of a master for longer.
+    """
+    return min((fact.at for fact in facts if not isinstance(fact.payload, MasterChosen)), default=0)
 
 
 def with_former_masters(view: ClusterView, facts: Iterable[Fact]) -> ClusterView:

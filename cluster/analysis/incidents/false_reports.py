@@ -6,12 +6,11 @@ A member that no other node accuses hasn't failed, and gets no incident.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Sequence
 from typing import Final, NamedTuple
 
 from cluster.analysis.incidents.member_views import (
     ObservedCluster,
-    PeerStatus,
 )
 from cluster.analysis.incidents.model import (
     Incident,
@@ -73,14 +72,14 @@ def _is_false_positive(
         return False
     views = cluster.status_by_observer(incident.subject)
     has_left = MemberState.LEFT in [opinion.state for opinion in views.values()]
-    return has_left or is_suspected_only_by_failed_nodes(incident, incidents, failing, views)
+    return has_left or is_suspected_only_by_failed_nodes(incident, incidents, failing, cluster)
 
 
 def is_suspected_only_by_failed_nodes(
     incident: Incident,
     incidents: tuple[Incident, ...],
     failing: MembersWithOpenIncident,
-    opinions: Mapping[NodeId, PeerStatus],
+    cluster: ObservedCluster,
 ) -> bool:
     """Return whether only failed nodes claim that the member is down, which makes the claim
     unreliable.
@@ -88,8 +87,9 @@ def is_suspected_only_by_failed_nodes(
     A report from a healthy node also counts as unreliable if that node only learned it from a
     failed node through gossip.
     """
-    if incident.confirmed:
+    if incident.confirmed or cluster.is_down_for_all(incident.subject):
         return False
+    opinions = cluster.status_by_observer(incident.subject)
     accusing = {n: o for n, o in opinions.items() if o.reports_failure}
     if not accusing:
         return False

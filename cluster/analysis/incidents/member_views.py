@@ -324,6 +324,20 @@ class ObservedCluster(Struct, frozen=True, dict=True):
             return {name: opinion for name, opinion in opinions.items() if name != subject}
         return opinions
 
+    def is_down_for_all(self, subject: NodeId) -> bool:
+        """Return whether a member sends no reports, and every live node that lists it accuses it.
+
+        No split explains that, because each side trusts its own nodes.
+        """
+        opinions = self.status_by_observer(subject).values()
+        return not self.is_live(subject) and all(each.reports_failure for each in opinions)
+
+    def runs_unobserved(self, subject: NodeId) -> bool:
+        """Return whether a member has never reported, although a live node trusts it. The history
+        of a process is lost with it, so a late observer sees a failed node's earlier life this way.
+        """
+        return not self.node(subject).epoch and not self.is_down_for_all(subject)
+
     def hint_counts_by_holder(self, subject: NodeId) -> dict[NodeId, int]:
         """Return the number of hints that each live node stores for `subject`."""
         holders = self.by_subject.hint_holders & self.live_nodes

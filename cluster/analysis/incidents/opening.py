@@ -6,7 +6,7 @@ reopened if the member returns. If a member returns and fails again before the c
 recovered, its first incident ends as interrupted and a second one opens.
 
 While a split or a fault of every link is open, only a node that stops running gets an incident of its
-own.
+own. If a node has never reported, it has stopped when no side trusts it any more.
 """
 
 from __future__ import annotations
@@ -22,6 +22,7 @@ from cluster.analysis.incidents.false_reports import (
     members_with_open_incident,
 )
 from cluster.analysis.incidents.member_views import (
+    CUTTING,
     ObservedCluster,
     PeerStatus,
 )
@@ -178,6 +179,8 @@ def _open_suspicion_incident(
     if cause is not None and cause.at <= opinion.since:
         began = cause.at
     began = min([began, *[o.suspected_at or o.since for o in views.values() if o.reports_failure]])
+    if cause is None or cause.kind in CUTTING:
+        began = max(began, _last_contact_in_split(incidents, cluster, suspect))
     if existing is not None:
         began = max(began, _member_returned_at(existing))
     fault = cause.kind if cause is not None else ""
@@ -191,11 +194,23 @@ def _is_symptom_of_network(
     node = cluster.node(suspect)
     is_live, has_never_reported = cluster.is_live(suspect), not node.epoch
     split = latest_split_incident(incidents)
-    if split is not None and not split.ended and (is_live or has_never_reported):
+    if split is not None and not split.ended and (is_live or cluster.runs_unobserved(suspect)):
         return True
     if not node.present or open_network_incident(incidents) is None:
         return False
     return is_live or (has_never_reported and opinion.state is SUSPECT)
+
+
+def _last_contact_in_split(
+    incidents: tuple[Incident, ...], cluster: ObservedCluster, name: NodeId
+) -> TimeUs:
+    """Return when any side of an open split last heard from a member, or 0 without such a split. The
+    other sides have accused the member since the split began, which doesn't date its own failure.
+    """
+    split = latest_split_incident(incidents)
+    if split is None or split.ended:
+        return 0
+    return max(cluster.node(peer).last_heard.get(name, 0) for peer in cluster.live_nodes)
 
 
 def _is_known_to_be_removed(incidents: tuple[Incident, ...], name: NodeId, epoch: int) -> bool:
@@ -253,12 +268,8 @@ def _add_incident(
     incident = Incident(
         failed_node, boot_epoch, began_at, fault_kind, stages, confirmed=fault_kind in INJECTED
     )
-    if is_suspected_only_by_failed_nodes(
-        incident,
-        incidents,
-        members_with_open_incident(incidents),
-        cluster.status_by_observer(failed_node),
-    ):
+    failing = members_with_open_incident(incidents)
+    if is_suspected_only_by_failed_nodes(incident, incidents, failing, cluster):
         return incidents
     closed = tuple(
         close_previous_incident(i, cluster, fact, boot_epoch)

@@ -189,6 +189,8 @@ def _is_replaced_by_split(incident: Incident, cluster: ObservedCluster) -> bool:
         return False
     if incident.sides:
         return True
+    if cluster.runs_unobserved(incident.subject):
+        return True
     has_restarted = incident.epoch < cluster.node(incident.subject).epoch
     return cluster.is_live(incident.subject) and not has_restarted
 

@@ -252,7 +252,7 @@ def _update_rejoin_stage(update: IncidentUpdate) -> None:
     required_epoch = node.epoch if restarted else incident.epoch
     views = update.views
     missing = [n for n, o in views.items() if o.state is not ALIVE or o.epoch < required_epoch]
-    if not cluster.is_live(update.subject):
+    if not cluster.is_live(update.subject) and not _is_known_only_to_peers(update):
         update.set_wait_reason("back", f"{update.subject} to report", code="reports")
     elif missing:
         waiting = f"{format_names_with_verb(missing, 'does', 'do')} not report it as alive yet"
@@ -269,6 +269,13 @@ def _update_rejoin_stage(update: IncidentUpdate) -> None:
         update.end_stage("rebuilt", at, cut_short=True)
         update.skip_stages("suspected", "dead", "hints", "rebuilt")
         update.end_stage("back", at, last)
+
+
+def _is_known_only_to_peers(update: IncidentUpdate) -> bool:
+    """Return whether the subject is a masterless node whose own reports are not available."""
+    cluster = update.cluster
+    is_polled = any(cluster.node(name).external for name in update.views)
+    return cluster.runs_unobserved(update.subject) and not is_polled
 
 
 def _is_only_member(update: IncidentUpdate) -> bool:

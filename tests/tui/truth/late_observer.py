@@ -1,0 +1,163 @@
+"""Plays a random schedule of overlapping faults, and opens an observer at a random moment.
+
+The observer receives what `inspect` receives: the history and the streams of the running nodes, and
+the result of probing the other nodes. Nothing reports the faults themselves.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from random import Random
+from typing import Final, NamedTuple
+
+from cluster.api.http_client import HANGS
+from cluster.config import SECOND, ArchitectureName
+from cluster.facts import Fact, MessageReceived, MessageSent, SnapshotTaken, WindowTried
+from cluster.inputs import SnapshotQuery
+from cluster.runtime.feeds import IncidentFacts
+from cluster.values.members import MemberState, NodeId
+from tui.api.simulation import Simulation
+from tui.cli.cluster_queries import FailureHistory
+from tui.fold.fold import fold
+from tui.sources.history import first_view
+from tui.view.model import OBSERVER, ClusterView
+
+Step = tuple[str, ...] | float
+"""A method of `Simulation` with its nodes, or a number of seconds to wait."""
+WHOLE_HISTORY: Final = 100_000
+_WAITS_S: Final = (0.3, 1, 3, 3, 5, 5, 12)
+_REPAIRS: Final = {"kill": "start", "pause": "resume"}
+
+
+class Schedule(NamedTuple):
+    steps: Sequence[Step]
+    nodes: int = 5
+    architecture: ArchitectureName = "masterless"
+    facts_max: int = WHOLE_HISTORY
+    """Number of events that each node retains."""
+    seed: int = 1
+
+
+def draw_schedule(seed: int) -> Schedule:
+    """Return three to six faults and repairs. At least two nodes keep running."""
+    rng = Random(seed)
+    names = [f"n{number}" for number in range(1, rng.choice((4, 5)) + 1)]
+    repairs: dict[str, tuple[str, ...]] = {}
+    steps: list[Step] = []
+    for _ in range(rng.randint(3, 6)):
+        running = [name for name in names if name not in repairs]
+        kinds = ["repair"] * 2 * len(repairs)
+        kinds += ["kill", "kill", "pause"] if len(running) > 2 else []
+        kinds += [] if "network" in repairs else ["split", "split"]
+        kind = rng.choice(kinds)
+        if kind == "repair":
+            steps.append(repairs.pop(rng.choice(list(repairs))))
+        elif kind == "split":
+            steps.append((kind, *rng.sample(names, rng.randint(1, 2))))
+            repairs["network"] = ("heal",)
+        else:
+            name = rng.choice(running)
+            steps.append((kind, name))
+            repairs[name] = (_REPAIRS[kind], name)
+        steps.append(rng.choice(_WAITS_S))
+    steps.append(rng.uniform(0, 4))
+    architecture = rng.choice(("masterless", "masterless", "failover", "majority"))
+    facts_max = rng.choice((WHOLE_HISTORY, WHOLE_HISTORY, 60, 12))
+    return Schedule(steps, len(names), architecture, facts_max, seed)
+
+
+class LateObserver:
+    """A simulated cluster after a schedule, and the views of the commands that then inspect it."""
+
+    def __init__(self, schedule: Schedule) -> None:
+        self._facts: list[Fact] = []
+        self._facts_max = schedule.facts_max
+        self.simulation = Simulation(
+            schedule.nodes,
+            seed=schedule.seed,
+            architecture=schedule.architecture,
+            on_fact=self._record,
+        )
+        self.world = self.simulation._world
+        self.stopped_at: dict[NodeId, int] = {}
+        """The time at which each node that isn't running was killed or paused."""
+        self.disturbed: set[str] = set()
+        """The nodes that have ever been stopped, or been on any side of a split."""
+        self.simulation.run(3)
+        self.play(schedule.steps)
+
+    def _record(self, fact: Fact) -> None:
+        if not isinstance(fact.payload, MessageSent | MessageReceived | SnapshotTaken):
+            self._facts.append(fact)
+
+    def play(self, steps: Sequence[Step]) -> None:
+        for step in steps:
+            if not isinstance(step, tuple):
+                self.simulation.run(step)
+                continue
+            method, *names = step
+            getattr(self.simulation, method)(*names)
+            self.disturbed.update(self.simulation.nodes if method == "split" else names)
+            if method in _REPAIRS:
+                self.stopped_at[NodeId(names[0])] = self.now
+            elif method in _REPAIRS.values():
+                del self.stopped_at[NodeId(names[0])]
+
+    @property
+    def now(self) -> int:
+        return self.world.now
+
+    @property
+    def paused(self) -> set[NodeId]:
+        return {name for name, host in self.world.hosts.items() if host.paused}
+
+    def states_of(self, name: NodeId) -> list[MemberState]:
+        """Return the state that each other running node has for a member, from the node's memory."""
+        hosts = [host for peer, host in self.world.hosts.items() if host.running and peer != name]
+        states = [host.node.members.state(name) for host in hosts if host.node is not None]
+        return [state for state in states if state is not None]
+
+    def declared_dead(self) -> set[NodeId]:
+        """Return the stopped nodes that every running node considers dead or removed."""
+        return {n for n in self.stopped_at if min(self.states_of(n)) >= MemberState.DEAD}
+
+    def dashboard(self, watched_s: float = 0) -> ClusterView:
+        """Open `inspect`, and return its view after it has watched for some seconds."""
+        snapshots = self._snapshots()
+        view = asyncio.run(first_view(self._history(snapshots), snapshots))
+        self.simulation.run(watched_s)
+        starts = {(each.node, each.epoch): each.seq for each in snapshots}
+        later = [f for f in self._facts if f.seq > starts.get((f.node, f.epoch), f.seq)]
+        return fold(view, [*later, *self._probes()])
+
+    def status(self) -> ClusterView:
+        return fold(ClusterView(), [*self._snapshots(), *self._probes()])
+
+    def failure_history(self) -> FailureHistory:
+        """Return the input of `incidents`."""
+        snapshots = self._snapshots()
+        facts = sorted(self._history(snapshots) + snapshots, key=lambda f: (f.hlc, f.node, f.seq))
+        return FailureHistory(facts, [each.node for each in snapshots], list(self.stopped_at), {})
+
+    def _snapshots(self) -> list[Fact]:
+        snapshots: list[Fact] = []
+        running = [name for name, host in self.world.hosts.items() if host.running]
+        for name in running:
+            self.world.ask(name, SnapshotQuery(), snapshots.append)
+        self.world.run_until(lambda: len(snapshots) == len(running), SECOND)
+        return snapshots
+
+    def _history(self, snapshots: list[Fact]) -> list[Fact]:
+        records = {(each.node, each.epoch): IncidentFacts(self._facts_max) for each in snapshots}
+        for fact in self._facts:
+            if (fact.node, fact.epoch) in records:
+                records[fact.node, fact.epoch].append(fact)
+        return [fact for record in records.values() for fact in record.read()]
+
+    def _probes(self) -> list[Fact]:
+        probes = [WindowTried(name, HANGS) for name in sorted(self.paused)]
+        return [
+            Fact(OBSERVER, 1, number, self.now, self.now, probe, (), "inferred")
+            for number, probe in enumerate(probes, start=1)
+        ]

@@ -1,0 +1,99 @@
+"""An observer that opens late may know less than one that watched, but says nothing false."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+import pytest
+
+from cluster.analysis.incidents.model import Incident
+from cluster.values.members import MemberState
+from tests.tui.truth.late_observer import LateObserver, Schedule, draw_schedule
+from tui.cli.text.incidents import history_of_running_nodes
+from tui.cli.text.status_report import build_status
+from tui.scene import Scene
+from tui.screens.registry import paint_screen
+from tui.sources.history import history_start
+from tui.status.health.findings import assess_health
+from tui.view.model import ClusterView
+
+RETURN_CODES = ("node-returning", "node-back", "node-recovered", "false-alarm")
+FAILURE_CODES = ("node-failed", "node-dead", "node-removed", "node-gone-again", "member-away")
+EXAMPLES = {
+    "kill-after-split": Schedule(
+        [("kill", "n3"), 3, ("start", "n3"), 4, ("split", "n4"), 4, ("heal",), ("kill", "n3"), 4]
+    ),
+    "kill-in-split": Schedule([("split", "n4", "n5"), 4, ("kill", "n3"), 4]),
+    "pause-in-split": Schedule([("split", "n4", "n5"), 4, ("pause", "n5"), 4, ("heal",), 3]),
+}
+
+
+def incident_errors(
+    observer: LateObserver, incidents: Sequence[Incident], history_begins_at: int
+) -> Iterator[str]:
+    for name in observer.declared_dead():
+        own = [incident for incident in incidents if incident.is_failure_of(name)]
+        if not own and observer.stopped_at[name] > history_begins_at:
+            yield f"{name} is down, but has no incident"
+        if own and own[-1].stage("back").began:
+            yield f"{name} is down, but has returned according to its incident"
+    for incident in incidents:
+        if not observer.disturbed.issuperset(incident.subjects):
+            yield f"{incident.subjects} never failed"
+
+
+def verdict_errors(observer: LateObserver, view: ClusterView) -> Iterator[str]:
+    report = assess_health(view, observer.now)
+    dead = observer.declared_dead()
+    if dead and report.state in ("HEALTHY", "RECOVERING"):
+        yield f"the badge is {report.state}, although {dead} are down"
+    for finding in report.findings:
+        if finding.code in RETURN_CODES and dead.intersection(finding.nodes):
+            yield f"{finding.impact}, although {dead} are down"
+        for name in finding.nodes if finding.code in FAILURE_CODES else ():
+            is_trusted = set(observer.states_of(name)) == {MemberState.ALIVE}
+            if is_trusted and name not in observer.stopped_at:
+                yield f"{finding.impact}, although {name} is up"
+
+
+def differences_from_status(observer: LateObserver, view: ClusterView) -> Iterator[str]:
+    now = observer.now
+    status = observer.status()
+    late, cold = build_status(view, now), build_status(status, observer.now)
+    if late.fine != cold.fine:
+        yield f"the verdicts differ: {late.verdict} | {cold.verdict}"
+    if late.advice != cold.advice:
+        yield f"the steps differ: {late.advice} | {cold.advice}"
+    for mine, theirs in zip(late.nodes, cold.nodes, strict=True):
+        if mine.name in observer.stopped_at and mine.label != theirs.label:
+            yield f"{mine.name} is {mine.label}, but {theirs.label} in status"
+        if mine.name in observer.declared_dead() and mine.stuck != (mine.name in observer.paused):
+            yield f"{mine.name} is {mine.label}, and {observer.paused} are paused"
+
+
+def errors_of(schedule: Schedule) -> list[str]:
+    observer = LateObserver(schedule)
+    view = observer.dashboard(watched_s=schedule.seed % 2)
+    for screen in ("home", "recovery"):
+        paint_screen(screen, Scene(view, observer.now), 120, 36)
+    errors = list(incident_errors(observer, view.incidents, view.history_begins_at))
+    errors += verdict_errors(observer, view)
+    errors += differences_from_status(observer, view)
+    history = observer.failure_history()
+    listed = history_of_running_nodes(history, observer.now).incidents
+    for error in incident_errors(observer, listed, history_start(history.facts)):
+        errors.append(f"incidents: {error}")
+    return errors
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", EXAMPLES)
+def test_a_failure_during_or_after_a_split_has_its_own_incident(name) -> None:
+    assert not errors_of(EXAMPLES[name])
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", range(60))
+def test_a_late_observer_agrees_with_the_simulator_and_with_status(seed) -> None:
+    schedule = draw_schedule(seed)
+    assert not errors_of(schedule), schedule
