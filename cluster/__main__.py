@@ -247,10 +247,17 @@ async def _run_until_shutdown(
         )
     ]
     boot_id, last_epoch = os.urandom(4).hex(), store.identity.last_epoch
-    joins, commits = bool(options.join), store.commit_count
-    driver.handle_inputs(
-        Booted(resolved.seeds, os.getpid(), boot_id, last_epoch, joins, commits, options.restored)
+    booted = Booted(
+        resolved.seeds,
+        os.getpid(),
+        boot_id,
+        last_epoch,
+        joins=bool(options.join),
+        commits=store.commit_count,
+        restored=options.restored,
+        is_address_indirect=gossip != bound[0],
     )
+    driver.handle_inputs(booted)
     ready = StartedNode(name, os.getpid(), gossip, http_address, options.data)
     warn_if_unauthenticated(options)
     shutdown.finish_startup(exit_on_eof=options.stdin_guard)

@@ -122,6 +122,10 @@ class Persist(Struct, frozen=True, gc=False):
 
     token: int
     writes: tuple[DiskWrite, ...]
+    is_counted: bool = True
+    """False until a peer has admitted this process. Such commits raise the disk's commit count only
+    if a counted `Persist` of the same process follows (`cluster.membership.disks`).
+    """
 
 
 class TopicHistory(Struct, frozen=True):

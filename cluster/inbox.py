@@ -76,7 +76,7 @@ from cluster.store.tombstones import Reaper
 from cluster.store.transfer import Transfers
 from cluster.streams.runner import Pipelines
 from cluster.streams.topics import Topics
-from cluster.values.members import ALIVE, Claim, NodeId
+from cluster.values.members import ALIVE, Address, Claim, NodeId
 from cluster.values.rooms import format_fence_error
 
 _MembershipMessage = Ping | Ack | PingReq | Nack | Gossip | PushPull | Hello
@@ -99,6 +99,14 @@ def _sender_has_new_disk(packet: Packet, sender_record: Claim) -> bool:
         claim.name == sender_record.name and claim.disk >= sender_record.disk
         for claim in (*view, *packet.claims)
     )
+
+
+def _may_be_elsewhere(event: PacketReceived, address: Address) -> bool:
+    """Return whether the sender of a packet might not own an address. The source of a TCP packet is
+    only what the sender advertises, so a push/pull also reports whether the sender has bound it.
+    """
+    body = event.packet.body
+    return event.source != address or (isinstance(body, PushPull) and body.is_address_indirect)
 
 
 @dataclass(frozen=True)
@@ -164,13 +172,15 @@ class Inbox:
             self._report_drop("foreign", sender, f"{sender} was forgotten", "forgotten")
             self.view_exchange.notify_permanently_removed(packet, sender_claim, event.source)
             return
+        is_new_process = sender_claim is not None and packet.epoch > sender_claim.epoch
+        if sender_claim is not None and is_new_process:
+            members.moves.is_sender_elsewhere = _may_be_elsewhere(event, sender_claim.gossip)
         if sender:
             members.record_contact(sender, packet.epoch)
             for claim in packet.claims:
                 members.apply_peer_update(claim, "gossip", sender)
             if not alive:
                 self.view_exchange.notify_suspected(sender, packet.epoch)
-        is_new_process = sender_claim is not None and packet.epoch > sender_claim.epoch
         if not is_new_process or not self._try_postpone(event):
             self._dispatch_messages(event)
 
@@ -179,7 +189,8 @@ class Inbox:
         Return whether the packet was postponed.
         """
         packet = event.packet
-        if isinstance(packet.body, Ping | Gossip):
+        is_inquiry = isinstance(packet.body, PushPull) and not packet.body.claims
+        if is_inquiry or isinstance(packet.body, Ping | Gossip):
             self.view_exchange.notify_withheld_process(packet.sender, packet.epoch, event.source)
         if isinstance(packet.body, _MembershipMessage):
             return False

@@ -47,6 +47,8 @@ class Booted(Struct, frozen=True):
     """Number of commits to the data directory so far, or 0 if the driver doesn't count them."""
     restored: bool = False
     """Whether the operator declared that the disk was restored from a backup."""
+    is_address_indirect: bool = False
+    """Whether the node advertises another gossip address than the one that it has bound."""
 
 
 class DnsChanged(Struct, frozen=True):

@@ -150,6 +150,10 @@ class PushPull(Struct, frozen=True, array_like=True, tag=5):
     Any other process that receives them ignores them. Empty from earlier releases, whose counts
     apply to every receiver.
     """
+    admits: bool = False
+    """In a response, whether the responder admits that process, provided that the counts don't stop it."""
+    is_address_indirect: bool = False
+    """Whether the sender advertises another gossip address than the one that it has bound."""
 
 
 class Hello(Struct, frozen=True, array_like=True, tag=28):

@@ -334,6 +334,7 @@ class Node:
         disks = self.members.disks
         disks.commits = disks.commits_at_boot = event.commits
         disks.restored = event.restored
+        self.view_exchange.is_address_indirect = event.is_address_indirect
         self.members.since[self.name] = out.now
         drained = bool(self._records.meta("left"))
         keys = 0
@@ -351,6 +352,7 @@ class Node:
         # gets a new identity, so that peers don't compare its commit count with the old one.
         new_disk = drained or event.restored or not (keys or state or self._is_empty_disk_in_use())
         disks.may_be_older_copy = not new_disk
+        out.counts_commits = new_disk
         self.members.set_disk_creation_epoch(self._load_disk_creation_epoch(is_new_disk=new_disk))
         if state is not None:
             self.members.restore_members(state.claims)

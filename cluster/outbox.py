@@ -59,6 +59,8 @@ class Outbox:
         boot from being matched to a new request, which could return the wrong value or count a
         false acknowledgement.
         """
+        self.counts_commits = True
+        """The value of `Persist.is_counted`."""
         self.now = 0
         self._stalled_at = 0
         self._backlog_until = 0
@@ -254,7 +256,7 @@ class Outbox:
             self.on_writes(writes)
         if on_stored is not None:
             self._callbacks[self._token] = (self._cause, on_stored)
-        self.effects.append(Persist(self._token, writes))
+        self.effects.append(Persist(self._token, writes, self.counts_commits))
 
     def on_persisted(self, write_token: int) -> None:
         """Run the callbacks of all writes up to and including `write_token`, in order."""

@@ -282,7 +282,9 @@ class Election:
                 if on_saved is not None:
                     on_saved()
 
-        self._out.persist((PutMeta(_STATE_KEY, msgspec.msgpack.encode(vote_state)),), on_stored)
+        blob = msgspec.msgpack.encode(vote_state)
+        is_unchanged = blob == self._records.meta(_STATE_KEY)
+        self._out.persist(() if is_unchanged else (PutMeta(_STATE_KEY, blob),), on_stored)
 
     def record_vote(
         self, term: int, candidate: NodeId, callback: Callable[[], None] | None = None

@@ -13,6 +13,10 @@ probes, push/pulls and the messages of `majority`. A push/pull response contains
 that the requester reported before its current boot. If that count exceeds the one with which the
 requester booted, its disk is an older copy. Peers keep the counts only in memory, so that a whole
 cluster can be restored from backups that were taken at different times.
+
+A process commits before any peer has admitted it, for example its election state, or the writes of
+its clients while it is isolated. Repeated starts would let a rejected copy overtake its original, so
+those commits count only once a peer has admitted their process (`Persist.is_counted`).
 """
 
 from __future__ import annotations

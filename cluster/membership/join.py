@@ -60,6 +60,8 @@ class MemberListSync:
         self._refuted_at: dict[NodeId, int] = {}
         self._reconnector = Reconnector(out, config, members.roster, rng, self._try_reconnect)
         members.on_accused = self._send_own_member_record
+        self.is_address_indirect = False
+        """The value of `Booted.is_address_indirect`."""
         self.whole: Callable[[], bool] = lambda: False
         """Callback that returns whether this node has complete data for all of its partitions."""
         self.has_data: Callable[[], bool] = lambda: True
@@ -163,6 +165,7 @@ class MemberListSync:
             losses=self.losses(),
             has_data=self.has_data(),
             origin=self._members.founders.origin,
+            is_address_indirect=self.is_address_indirect,
         )
 
     def _is_cluster_established(self) -> bool:
@@ -177,11 +180,16 @@ class MemberListSync:
         """Try to reconnect to an address with a push/pull and a datagram.
 
         The datagram doesn't need a connection. It says that the member is considered dead, which
-        prompts a live member to refute that.
+        prompts a live member to refute that. A new node instead asks a seed for the result of its
+        check, because the responses over TCP might be reaching another process at its address.
         """
         claim = self._members.claims.get(to)
         if claim is not None:
             self._out.send(to, address, "datagram", Gossip(), claims=(claim,))
+        elif self.is_address_indirect and len(self._members.claims) == 1:
+            is_join = address in self._join_targets
+            request = self._make_push_pull(is_reply=False, is_join=is_join, seed=NOWHERE)
+            self._out.send(to, address, "datagram", replace(request, claims=()))
         self._send_member_list(to, address)
 
     def push_pull(self) -> None:
@@ -215,6 +223,7 @@ class MemberListSync:
             view = self._make_push_pull(is_reply=True, is_join=body.joins, seed=body.at)
             if sender_claim is not None:
                 view = self._with_commit_counts(view, sender_claim)
+                view = replace(view, admits=self._admits(sender_claim, body.commits))
             self._out.send(
                 sender, source if sender_claim is None else sender_claim.gossip, "stream", view
             )
@@ -224,6 +233,8 @@ class MemberListSync:
             if body.at in self._seeds:
                 self._reached_seeds.add(body.at)
                 self._commanded.discard(body.at)
+            if body.admits and self._concerns_this_process(body):
+                self._out.counts_commits = True
             is_from_voter = sender_claim is not None and sender in self._members.founders.names
             if is_from_voter and self._concerns_this_process(body):
                 self._disks.checked_by.add(sender)
@@ -262,8 +273,19 @@ class MemberListSync:
             return False
         if sender.name == self._members.me:
             return sender.disk == old.disk
-        is_older_copy = 0 < commit_count < self._disks.commit_count_before_restart(sender)
+        is_older_copy = self._is_older_copy(sender, commit_count)
         return self._members.moves.withholds(sender, old, is_older_copy=is_older_copy)
+
+    def _admits(self, sender: Claim, commit_count: int) -> bool:
+        """Return whether this node accepts another member's process now, without starting a check."""
+        if sender.name == self._members.me:
+            return False
+        old = self._members.claims.get(sender.name)
+        is_older_copy = self._is_older_copy(sender, commit_count)
+        return old is None or self._members.moves.admits(sender, old, is_older_copy=is_older_copy)
+
+    def _is_older_copy(self, sender: Claim, commit_count: int) -> bool:
+        return 0 < commit_count < self._disks.commit_count_before_restart(sender)
 
     def _with_commit_counts(self, response: PushPull, requester: Claim) -> PushPull:
         """Add the counts with which the requester detects that its disk is an older copy."""
@@ -283,15 +305,15 @@ class MemberListSync:
         self._members.send(claim.name, request)
 
     def _reject_copy(self, claim: Claim) -> None:
-        self._send_commit_counts(claim, move_token(claim))
+        self._send_commit_counts(claim, move_token(claim), admits=False)
 
     def _challenge_moved_member(self, claim: Claim) -> None:
-        self._send_commit_counts(claim, NOWHERE)
+        self._send_commit_counts(claim, NOWHERE, admits=True)
         self._send_member_list(claim.name, claim.gossip)
 
-    def _send_commit_counts(self, claim: Claim, token: Address) -> None:
+    def _send_commit_counts(self, claim: Claim, token: Address, *, admits: bool) -> None:
         response = self._make_push_pull(is_reply=True, is_join=False, seed=token)
-        response = self._with_commit_counts(response, claim)
+        response = replace(self._with_commit_counts(response, claim), admits=admits)
         self._out.send(claim.name, claim.gossip, "stream", response)
 
     def notify_withheld_process(self, name: NodeId, boot_epoch: int, source: Address) -> None:

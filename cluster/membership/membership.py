@@ -232,7 +232,7 @@ class Membership:
         """
         old = self.claims.get(claim.name)
         if claim.name == self.me != sender and claim.epoch == self._out.epoch:
-            self.moves.is_admitted = True
+            self.moves.is_admitted = self._out.counts_commits = True
         if old is claim or (old == claim and claim.state is ALIVE):
             return  # Most claims in a push/pull are unchanged.
         if claim.name == self.me:
@@ -421,15 +421,21 @@ class Membership:
         )
 
     def halt_for_running_original(self, view: tuple[Claim, ...]) -> None:
-        """Halt this node because a peer has reached the process whose data directory was copied.
-        `view` is that peer's member list.
+        """Halt this node because a peer has reached the process whose data directory or address
+        this node uses. `view` is that peer's member list.
         """
         original = next((claim for claim in view if claim.name == self.me), self.own_claim)
-        self._out.halt(
-            f"this data directory is a copy of a running node's. {_advice_for_copy(original)}",
-            failed=True,
-            kind="name-taken",
-        )
+        if original.disk == self.own_claim.disk:
+            reason = (
+                f"this data directory is a copy of a running node's. {_advice_for_copy(original)}"
+            )
+        else:
+            reason = (
+                f"another process is running as {self.me} at {original.gossip}, which this node "
+                "advertises too. To add a node, give it its own --name, --advertise and --data. "
+                f"To replace {self.me}, stop the other process first"
+            )
+        self._out.halt(reason, failed=True, kind="name-taken")
 
     def _apply_update(self, claim: Claim, via: UpdateSource, source: NodeId) -> None:
         old = self.claims.get(claim.name)

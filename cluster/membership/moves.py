@@ -1,6 +1,6 @@
-"""The admission of a new process that uses a known data directory.
+"""The admission of a new process that uses a member's data directory or address.
 
-Such a process is either the member after a restart or a move, or a copy of its data directory. Its
+Such a process is either the member after a restart or a move, or a clone of its machine. Its
 boot epoch would supersede the original process, which then halts, and the order of claims can't be
 undone. A node therefore checks the new process first, unless the process advertises the member's
 known address and that address has refused a connection since the original's last packet.
@@ -19,6 +19,10 @@ either process, because connections are filed under the advertised address. For 
 request of step 1 is therefore a ping, which only the owner of the address receives. For the same
 reason, every commit count names the process that it concerns, and the node also sends its result
 to the source address of the process's datagrams.
+
+A process that advertises the known address without having bound it might be unreachable there. It is
+always checked, even with a new data directory, and only its own response to the ping ends step 3.
+Otherwise, it could replace a member that is paused or restarting, and the cluster would have neither.
 
 A claim that a peer has accepted spreads without a further check. A copy can therefore still stop
 the original if it reaches only peers that don't know a later count and can't reach the original.
@@ -67,6 +71,8 @@ class Move(Struct):
     """The check of one new process."""
 
     claim: Claim
+    must_respond: bool = False
+    """Whether the process must prove that it receives the pings for its address."""
     is_waiting: bool = True
     """Whether a challenge is still to be sent."""
     pings_left: int = 0
@@ -85,6 +91,8 @@ class MovedMembers:
         self._claims = claims
         self._suspicions = suspicions
         self._moves: dict[NodeId, Move] = {}
+        self.is_sender_elsewhere = False
+        """Whether the latest packet of a new process might not come from its member's known address."""
         self.is_admitted = False
         """Whether a peer has accepted this node's own process, which then supersedes any original."""
         self.ask_old_address: Callable[[Claim], None] = lambda _claim: None
@@ -94,26 +102,38 @@ class MovedMembers:
         self.challenge: Callable[[Claim], None] = lambda _claim: None
         """Callback that sends a commit count and a request to a new process."""
 
-    def withholds(self, claim: Claim, old: Claim, *, is_older_copy: bool = False) -> bool:
-        """Return whether a claim that a member makes about itself must wait. If so, start its check.
+    def admits(self, claim: Claim, old: Claim, *, is_older_copy: bool = False) -> bool:
+        """Return whether a claim that a member makes about itself needs no further check.
 
         `is_older_copy` means that the process has reported a lower commit count than its member.
         """
-        if claim.epoch <= old.epoch or claim.disk != old.disk or old.state is MemberState.LEFT:
+        if claim.epoch <= old.epoch:
+            return True
+        move = self.find_check(claim.name, claim.epoch)
+        if self._must_respond(claim, old) or (move is not None and move.must_respond):
+            return move is not None and move.has_passed
+        if claim.disk != old.disk or old.state is MemberState.LEFT:
+            return True
+        if move is not None:
+            return move.has_passed
+        is_restart = claim.gossip == old.gossip and claim.name in self._suspicions.refused_at
+        return is_restart and not is_older_copy
+
+    def _must_respond(self, claim: Claim, old: Claim) -> bool:
+        return self.is_sender_elsewhere and claim.gossip == old.gossip
+
+    def withholds(self, claim: Claim, old: Claim, *, is_older_copy: bool = False) -> bool:
+        """Return whether a claim must wait, as `admits` decides. If so, start its check."""
+        if self.admits(claim, old, is_older_copy=is_older_copy):
             return False
         move = self._moves.get(claim.name)
         if move is not None and move.claim.epoch == claim.epoch:
             move.claim = claim
-            if move.has_passed:
-                return False
             if not move.is_waiting:  # A message of the check might have been lost.
                 self._start_check(move)
             return True
-        is_restart = claim.gossip == old.gossip and claim.name in self._suspicions.refused_at
-        if is_restart and not is_older_copy:
-            return False
         if move is None or move.claim.epoch < claim.epoch or not move.is_waiting:
-            self._moves[claim.name] = Move(claim)
+            self._moves[claim.name] = Move(claim, self._must_respond(claim, old))
             self._start_check(self._moves[claim.name])
         return True
 
@@ -157,9 +177,17 @@ class MovedMembers:
             self.end_wait(name)
 
     def end_wait(self, name: NodeId) -> None:
-        """Challenge a member's new process, because the original hasn't responded."""
+        """Stop waiting for the original, which hasn't responded at a member's known address."""
         move = self._moves.get(name)
-        if move is not None and move.is_waiting:
+        if move is None:
+            return
+        if not move.must_respond:
+            self._challenge(move)
+        elif not move.pings_left:
+            move.is_waiting = False  # The next claim of the process repeats the check.
+
+    def _challenge(self, move: Move) -> None:
+        if move.is_waiting:
             move.is_waiting, move.was_challenged, move.is_rejected = False, True, False
             self.challenge(move.claim)
 
@@ -169,7 +197,7 @@ class MovedMembers:
         if move is None or move.has_passed or ping_number != _ping_number(move.claim):
             return
         if boot_epoch == move.claim.epoch:
-            self.end_wait(name)
+            self._challenge(move)
         elif boot_epoch < move.claim.epoch:
             self._reject(move)
 

@@ -268,7 +268,7 @@ class Driver:
                 elif self._links is not None:
                     self._links.send(effect.to, effect.address, effect.packet)
             elif type(effect) is Persist:
-                self._store.persist(effect.token, effect.writes)
+                self._store.persist(effect.token, effect.writes, is_counted=effect.is_counted)
             elif type(effect) is Reply:
                 pending = self._pending_requests.pop(effect.id, None)
                 if pending is not None:

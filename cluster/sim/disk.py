@@ -90,7 +90,11 @@ class Disk:
         self.epoch = 0
         """Epoch of the last boot that used this disk, or 0 for a new disk."""
         self.commits = 0
-        """Number of write batches that have become durable."""
+        """Number of write batches that have become durable, without those of processes that no peer
+        has admitted. Peers compare copies by this count.
+        """
+        self._uncounted_commits = 0
+        """Number of the running process's batches that count only after its admission."""
         self.full = False
         self.sync_us: tuple[int, int] = SYNC_US
         self.durable = DiskTables()
@@ -109,6 +113,7 @@ class Disk:
 
     def open(self) -> None:
         self._queued, self._committing = [], []
+        self._uncounted_commits = 0
         self._visible = self.durable.copy()
         self.found.clear()
         self.found_positions.clear()
@@ -208,7 +213,10 @@ class Disk:
         )
 
     def _make_durable(self, persist: Persist) -> None:
-        self.commits += 1
+        self._uncounted_commits += bool(persist.writes)
+        if persist.is_counted:
+            self.commits += self._uncounted_commits
+            self._uncounted_commits = 0
         self.durable.apply(persist.writes)
         if self._corrupt:
             for write in persist.writes:

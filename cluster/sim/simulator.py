@@ -149,7 +149,7 @@ class Host:
         self.address = Address(f"10.{index >> 16}.{index >> 8 & 255}.{index & 255}:7000")
         self.http_address = Address(f"10.{index >> 16}.{index >> 8 & 255}.{index & 255}:8000")
         self.advertised: Address | None = None
-        """Another host's gossip address, if this host's node advertises that instead of its own."""
+        """The gossip address that this host's node advertises without binding it, if any."""
         self.clock = Clock()
         self.disk = Disk()
         self.config: Config | None = None
@@ -333,7 +333,13 @@ class World:
         boot_token = f"{crc32(f'{self.seed}/{name}/{host.boots}'.encode()):08x}"
         contacts = tuple(self.host(s).address for s in seeds)
         booted = Booted(
-            contacts, host.boots, boot_token, last_epoch, commits=disk.commits, restored=from_backup
+            contacts,
+            host.boots,
+            boot_token,
+            last_epoch,
+            commits=disk.commits,
+            restored=from_backup,
+            is_address_indirect=host.advertised is not None,
         )
         self._deliver_input(host, booted)
 

@@ -125,11 +125,10 @@ def test_write_that_only_a_copy_has_stored_is_not_acknowledged() -> None:
     world.pause("n2")
     copy = world.start_copy("n2", world.host("n2").disk.backup(), advertises="n2")
     world.run(world.now + 20 * MS)
-    commits = copy.disk.commits
     responses: list[object] = []
     world.ask("n3", PutRequest(b"late", b"v", w=3), responses.append)
     world.run(world.now + 100 * MS)
-    assert copy.disk.commits > commits
+    assert b"late" in [key for _, key in copy.disk.partition_key_pairs()]
     assert responses == []
 
 
@@ -198,7 +197,7 @@ def test_peers_that_have_restarted_ask_the_running_node_for_its_count() -> None:
     assert_only_the_copy_exits(world, copy)
 
 
-def test_copy_that_has_overtaken_the_count_does_not_stop_the_running_node() -> None:
+def test_copy_that_has_accepted_more_writes_does_not_stop_the_running_node() -> None:
     world, backup = cluster_with_backup_of_n2()
     copy = world.host("n2-copy")
     for name in PEERS:
@@ -207,7 +206,7 @@ def test_copy_that_has_overtaken_the_count_does_not_stop_the_running_node() -> N
     for number in range(100):
         world.ask(copy.name, PutRequest(b"k%d" % number, b"v"), lambda _response: None)
     world.run(world.now + 2 * SECOND)
-    assert copy.disk.commits > world.host("n2").disk.commits
+    assert len(copy.disk.partition_key_pairs()) == 100
     world.network.heal()
     assert world.run_until(lambda: copy.halted is not None, 20 * SECOND)
     assert_only_the_copy_exits(world, copy)

@@ -8,7 +8,7 @@ from cluster.sim.cluster import SimulatedCluster
 from cluster.sim.simulator import World
 
 
-def test_older_copy_is_detected_after_its_count_has_overtaken_the_original() -> None:
+def test_older_copy_is_detected_after_it_has_accepted_writes_in_isolation() -> None:
     world = World(1, DEMO)
     SimulatedCluster(world).start_initial_nodes(3)
 
@@ -21,7 +21,6 @@ def test_older_copy_is_detected_after_its_count_has_overtaken_the_original() -> 
     host = world.host("n2")
     backup = host.disk.backup()
     write(1)
-    original_commits = host.disk.commits
     world.kill("n2")
     host.disk = backup
     for peer in ("n1", "n3"):
@@ -29,7 +28,7 @@ def test_older_copy_is_detected_after_its_count_has_overtaken_the_original() -> 
     world.start("n2")
     write(20)
     assert host.halted is None
-    assert host.disk.commits > original_commits
+    assert len(host.disk.partition_key_pairs()) == 20
     world.network.heal()
     assert world.run_until(lambda: host.halted is not None, 20 * SECOND)
     assert host.halted is not None

@@ -77,6 +77,11 @@ def test_copy_that_advertises_the_original_exits_alone(cluster: Cluster) -> None
     cluster.check_original()
 
 
+def test_empty_directory_that_advertises_the_original_exits_alone(cluster: Cluster) -> None:
+    assert cluster.error_of("empty", "--advertise", cluster.address) == "name-taken"
+    cluster.check_original()
+
+
 def test_manual_keeps_the_data_of_a_wrongly_marked_directory(cluster: Cluster) -> None:
     marker = cluster.path / "n2/older-copy"
     cluster.stop_original()

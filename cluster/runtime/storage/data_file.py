@@ -14,6 +14,7 @@ from lmdb.verify import VerifyError, verify
 
 from cluster.runtime.exhaustion import errno_in_text
 from cluster.runtime.storage.datadir import (
+    DATA_FILE,
     StoreError,
     classify_os_error,
 )
@@ -31,7 +32,7 @@ def extend_truncated_file(path: Path, env: lmdb.Environment) -> None:
     If the last page is missing or zeroed, this function therefore verifies the file in Python
     first, which reads the whole file.
     """
-    file, page_bytes = path / "data.mdb", env.stat()["psize"]
+    file, page_bytes = path / DATA_FILE, env.stat()["psize"]
     last_page_at = env.info()["last_pgno"] * page_bytes
     with file.open("rb") as opened:
         last_page = os.pread(opened.fileno(), page_bytes, last_page_at)
@@ -46,7 +47,7 @@ def extend_truncated_file(path: Path, env: lmdb.Environment) -> None:
 
 def verify_after_crash(path: Path) -> None:
     """Raise `StoreError` if the data file is damaged. LMDB doesn't open the file for this check."""
-    file = path / "data.mdb"
+    file = path / DATA_FILE
     try:
         size = file.stat().st_size if file.exists() else 0
         if not size:
@@ -64,7 +65,7 @@ def reject_empty_file(path: Path) -> None:
     """Raise `StoreError` if the data file was truncated to zero bytes, which LMDB would open as a
     new database.
     """
-    if _is_empty(path / "data.mdb"):
+    if _is_empty(path / DATA_FILE):
         raise _damaged_file_error(path)
 
 
@@ -119,7 +120,7 @@ def open_lmdb_and_tables(
     """Open the data file, and return it with its tables of records, hints and metadata. If `flushes`
     is false, a commit ends in the operating system's cache.
     """
-    on_disk = path / "data.mdb"
+    on_disk = path / DATA_FILE
     try:
         used = on_disk.stat().st_size if on_disk.exists() else 0
         env = lmdb.Environment(

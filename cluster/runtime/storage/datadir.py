@@ -23,6 +23,7 @@ from cluster.runtime.system import sync_to_disk
 from cluster.undecodable import UNDECODABLE
 
 LOCK_FILE: Final = "lock"
+DATA_FILE: Final = "data.mdb"
 PROBE_FILE: Final = "probe"
 IDENTITY_FILE: Final = "node.json"
 OLDER_COPY_FILE: Final = "older-copy"
@@ -57,6 +58,10 @@ class NodeIdentity(Struct, frozen=True):
     """
     last_epoch: int = 0
     """Epoch of the previous boot, or 0 if this is the first boot."""
+    uncounted_commits: int = 0
+    """Number of commits from starts that no peer admitted (`cluster.runtime.storage.commit_count`)."""
+    fixed_commit_count: int = 0
+    """The commit count before the latest commits if no peer has admitted their start, or 0."""
 
 
 def classify_os_error(path: Path, error: OSError) -> StoreError:
@@ -157,7 +162,7 @@ def verify_owner_and_bump_epoch(
     If the disk was lost and the clock was also set back, the node learns of its higher epoch from
     its peers and exits. `persist_boot_epoch` then allows the next boot to succeed.
     """
-    stored = _read_identity(path)
+    stored = read_identity(path)
     if (path / OLDER_COPY_FILE).exists():
         raise StoreError(
             f"{path} is an older copy of the data of {expected_identity.name}. Unless that node is running elsewhere, choose an empty --data directory, and the other nodes will restore the data. If this is the newest or the only copy (see `Keep a marked data directory` in the manual), delete {path / OLDER_COPY_FILE} and restart the node.",
@@ -166,9 +171,13 @@ def verify_owner_and_bump_epoch(
     if stored is not None:
         _check_identity(path, expected_identity, stored)
     last_epoch = 0 if stored is None else stored.epoch
-    identity = replace(expected_identity, epoch=max(wall_ms, last_epoch + 1), last_epoch=last_epoch)
+    epoch = max(wall_ms, last_epoch + 1)
+    identity = expected_identity
+    if stored is not None and (path / DATA_FILE).exists():
+        identity = stored  # Its commit counts apply only to that file.
+    identity = replace(identity, epoch=epoch, last_epoch=last_epoch)
     try:
-        _write_identity(path, identity)
+        write_identity(path, identity)
     except OSError as error:
         raise classify_os_error(path, error) from None
     return identity
@@ -180,7 +189,7 @@ def persist_boot_epoch(path: Path, identity: NodeIdentity, epoch: int) -> None:
     A write error is ignored, because the node's peers will report the epoch again.
     """
     with suppress(OSError):
-        _write_identity(path, replace(identity, epoch=epoch))
+        write_identity(path, replace(identity, epoch=epoch))
 
 
 def mark_directory_stale(path: Path) -> None:
@@ -200,7 +209,8 @@ def unmark_directory_stale(path: Path) -> None:
         (path / OLDER_COPY_FILE).unlink()
 
 
-def _read_identity(path: Path) -> NodeIdentity | None:
+def read_identity(path: Path) -> NodeIdentity | None:
+    """Return the identity that a data directory stores, or None if the directory is new."""
     try:
         data = read_file(path / IDENTITY_FILE, METADATA_FILE_BYTES_MAX)
         return msgspec.json.decode(data, type=NodeIdentity)
@@ -248,7 +258,7 @@ def _check_identity(path: Path, expected: NodeIdentity, stored: NodeIdentity) ->
         )
 
 
-def _write_identity(path: Path, identity: NodeIdentity) -> None:
+def write_identity(path: Path, identity: NodeIdentity) -> None:
     """Replace the identity file atomically, so that a crash leaves either the old or the new file."""
     target = path / IDENTITY_FILE
     temp_path = target.with_suffix(".new")

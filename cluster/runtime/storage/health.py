@@ -13,6 +13,7 @@ from cluster.errors import ErrorText
 from cluster.runtime import clock
 from cluster.runtime.storage.data_file import DAMAGE_ERRORS
 from cluster.runtime.storage.datadir import (
+    DATA_FILE,
     can_file_grow,
 )
 
@@ -45,7 +46,7 @@ class DiskHealth:
     ) -> None:
         self._path = path
         self._wake = call_soon_threadsafe
-        self._file = str(path / "data.mdb")
+        self._file = str(path / DATA_FILE)
         self._opened = os.stat(self._file)
         self._missing_file_error, self._file_checked_at = "", 0
         """Error message if the data file is missing, and the time of the latest check."""
@@ -149,5 +150,5 @@ class DiskHealth:
             if self._refused_at == refused_at:
                 self._write_error, self._refused_bytes = "", 0
 
-        if can_file_grow(self._path / "data.mdb", self._refused_bytes):
+        if can_file_grow(self._path / DATA_FILE, self._refused_bytes):
             self._wake(clear_error)

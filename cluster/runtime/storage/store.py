@@ -33,6 +33,7 @@ import lmdb
 from cluster.effects import DiskWrite, DropAll, DropHint, DropRecord, PutHint, PutMeta, PutRecord
 from cluster.inputs import CorruptionKind
 from cluster.runtime import clock
+from cluster.runtime.storage.commit_count import CommitCount
 from cluster.runtime.storage.crash_trace import CrashTrace, has_crashed
 from cluster.runtime.storage.data_file import (
     classify_lmdb_error,
@@ -44,7 +45,6 @@ from cluster.runtime.storage.datadir import (
     NodeIdentity,
     acquire_directory_lock_fd,
     mark_directory_stale,
-    persist_boot_epoch,
     verify_owner_and_bump_epoch,
 )
 from cluster.runtime.storage.health import DiskHealth
@@ -77,7 +77,7 @@ NOT_QUEUED: Final = StoredRecord(b"", Record(EMPTY))
 class WriteBatch:
     """A group of writes that are committed in one transaction."""
 
-    __slots__ = ("gained", "hints", "meta", "records", "tokens", "took_s", "written")
+    __slots__ = ("gained", "hints", "is_counted", "meta", "records", "tokens", "took_s", "written")
 
     def __init__(self) -> None:
         self.tokens: list[int] = []
@@ -86,6 +86,8 @@ class WriteBatch:
         self.meta: Table = {}
         self.gained: dict[int, int] = {}
         """Net change in the number of keys, by partition."""
+        self.is_counted = False
+        """Whether the batch has a write from after the node's admission."""
         self.written = 0
         """Total size of the keys and values in bytes. It is set when the commit is attempted."""
         self.took_s = 0.0
@@ -152,6 +154,7 @@ class Store:
             self._cleanup = cleanup.pop_all()
         self.epoch = self.identity.epoch
         self.health = DiskHealth(path, self._call_in_loop)
+        self._count = CommitCount(path, self.identity, self._env.info()["last_txnid"])
         self._commits = 0
         self.synced_commits = 0
         """The value of `commit_count` after the latest durable commit, or 0 before the first. The commit thread sets it."""
@@ -218,7 +221,7 @@ class Store:
         """Record that an earlier boot already used `epoch`, so that the next boot chooses a higher
         epoch.
         """
-        persist_boot_epoch(self._path, self.identity, epoch)
+        self._count.record_used_boot_epoch(epoch)
 
     def mark_as_outdated_copy(self) -> None:
         """Mark the data directory as a stale copy, so that the node refuses to start from it."""
@@ -226,10 +229,11 @@ class Store:
 
     @property
     def commit_count(self) -> int:
-        """Number of commits to the data file across all boots. A stale copy has a lower count."""
+        """Number of commits to the data file across all admitted boots. A stale copy has a lower count."""
         written = self._env.info()["last_txnid"]
         # The count may already include the commit in progress, which is not durable yet.
-        self._commits = max(self._commits, written - (self._committing is not None))
+        durable = written - (self._committing is not None)
+        self._commits = max(self._commits, self._count.after(durable))
         return self._commits
 
     @property
@@ -248,9 +252,12 @@ class Store:
 
     # --- writing -------------------------------------------------------------------------------
 
-    def persist(self, token: int, writes: tuple[DiskWrite, ...]) -> None:
-        """Queue writes for the next commit. Reads see the queued writes immediately."""
+    def persist(
+        self, token: int, writes: tuple[DiskWrite, ...], *, is_counted: bool = True
+    ) -> None:
+        """Queue writes for the next commit, as in `Persist`. Reads see the queued writes immediately."""
         batch = self._queued
+        batch.is_counted = is_counted
         batch.tokens.append(token)
         for write in writes:
             if type(write) is PutRecord:  # Fast path, because pattern matching is slow.
@@ -408,8 +415,17 @@ class Store:
         tables = ((self._records, records), (self._hints, batch.hints), (self._meta, meta))
         if error_message := self.health.missing_file_error():
             raise OSError(error_message)
-        if not any(table for _, table in tables):
-            return
+        if batch.is_counted:
+            self._count.release()
+        if any(table for _, table in tables):
+            if not batch.is_counted:
+                self._count.fix()
+            self._write_tables(batch, tables)
+        self.synced_commits = self._count.after(self._env.info()["last_txnid"])
+
+    def _write_tables(
+        self, batch: WriteBatch, tables: tuple[tuple[lmdb._Database, Table], ...]
+    ) -> None:
         batch.written = 0
         with self._env.begin(write=True) as txn:
             for database, table in tables:
@@ -423,7 +439,6 @@ class Store:
                     for key, value in table.items():
                         if value is None:
                             txn.delete(key, db=database)
-        self.synced_commits = self._env.info()["last_txnid"]
 
     # --- reading (`cluster.effects.Records`) ---------------------------------------------------
 
