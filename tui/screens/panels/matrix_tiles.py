@@ -5,8 +5,9 @@ from __future__ import annotations
 from string import ascii_letters
 from typing import Final, NamedTuple
 
+from cluster.config import SECOND
 from cluster.values.members import MemberState, NodeId
-from tui.draw.frame import ColourRole, Frame, StyledText, StyledVariants
+from tui.draw.frame import Frame, StyledText, StyledVariants
 from tui.draw.panel import Box, first_fitting, fit, paint_panel
 from tui.glyphs import SETS
 from tui.scene import Scene
@@ -17,17 +18,18 @@ from tui.screens.panels.ring_state import sides_in_order
 from tui.status.state.agreement import MemberViews, disagrees_with_majority, member_agreement
 from tui.status.state.coverage import has_left
 from tui.status.state.masters import architecture_of
-from tui.status.state.member_views import agreeing_peer_counts, alive_votes_and_peer_count
-from tui.status.state.node_states import node_state
+from tui.status.state.member_views import agreeing_peer_counts
 from tui.status.state.system import engine_info, has_suspect_state
 from tui.view.format import abbreviate_name, abbreviate_names, join_spaced
 from tui.view.model import NodeView
 from tui.view.text_width import clip, fitting_suffix, text_width
 
-FIXED_ROWS: Final = 4
-"""Rows of the panel besides the tiles: the border, the column names and the column totals."""
-_FIXED_COLUMNS: Final = 17
-"""Columns of a narrow panel besides the tiles: the border, the row names and the row totals."""
+FIXED_ROWS: Final = 3
+"""Rows of the panel besides the tiles: the border and the column names."""
+_FIXED_COLUMNS: Final = 10
+"""Columns of a narrow panel besides the tiles: the border and the row names."""
+_REFUTATION_US: Final = 10 * SECOND
+"""How long a node's incarnation is shown after it has refuted a suspicion."""
 _TILE_WIDTH_MAX: Final = 20
 _TILE_HEIGHT_MAX: Final = 8
 _NAME_MAX: Final = 16
@@ -55,7 +57,6 @@ class _Grid(NamedTuple):
     tile_width: int
     follows_x: int
     """0 if the cluster has no masters."""
-    right: int
     roomy: bool
 
 
@@ -100,7 +101,6 @@ def paint_matrix_panel(frame: Frame, scene: Scene, box: Box) -> None:
         y = grid.top + 1 + row * grid.step_y
         _paint_row(frame, scene, grid, y, node, labels[node.name])
         frame.add_hitbox(inner.x, y, inner.width, grid.step_y, node.name)
-    _paint_alive_counts(frame, scene, grid, membership)
 
 
 def narrowest_matrix_width(scene: Scene) -> int:
@@ -111,25 +111,22 @@ def narrowest_matrix_width(scene: Scene) -> int:
 
 def _fit_matrix_geometry(scene: Scene, box: Box) -> _Grid | None:
     count = len(scene.view.nodes)
-    if not count or box.height - 2 < count:
+    if not count or box.height - 1 < count:
         return None
     follows = _FOLLOWS_WIDTH if architecture_of(scene.view) != "masterless" else 0
-    roomy = box.width - follows >= 24 + 5 * count
+    roomy = box.width - follows >= 9 + 5 * count
     longest = min(max(map(text_width, scene.view.nodes)), _NAME_MAX if box.width >= 100 else 8)
-    label = max(longest + (3 if follows else 1), 11 if roomy else 6)
-    figures = follows + (11 if roomy else 7)
-    step_x = min(_TILE_WIDTH_MAX, (box.width - label - figures) // count)
+    label = max(longest + (3 if follows else 1), 9 if roomy else 6)
+    step_x = min(_TILE_WIDTH_MAX, (box.width - label - follows) // count)
     if step_x < 2:
         return None
-    step_y = max(1, min(_TILE_HEIGHT_MAX, (box.height - 2) // count, step_x // 2))
-    width = label + count * step_x + figures
+    step_y = max(1, min(_TILE_HEIGHT_MAX, (box.height - 1) // count, step_x // 2))
+    width = label + count * step_x + follows
     left = box.x + (box.width - width) // 2
-    top = box.y + (box.height - 2 - count * step_y) // 2
+    top = box.y + (box.height - 1 - count * step_y) // 2
     tile_width = step_x - (2 if step_x >= 11 else 1)
     follows_x = left + label + count * step_x if follows else 0
-    return _Grid(
-        left, left + label, top, step_x, step_y, tile_width, follows_x, left + width, roomy
-    )
+    return _Grid(left, left + label, top, step_x, step_y, tile_width, follows_x, roomy)
 
 
 def _membership_agreement_label(scene: Scene, membership: MemberViews) -> StyledVariants:
@@ -177,25 +174,11 @@ def _matrix_legend(
         entries.append((glyphs.joining, "joining", "unknown"))
     if any(membership.majority_state(name) is MemberState.LEFT for name in nodes):
         entries.append((glyphs.left, "muted", "left"))
-    counts = one_tile_per_node and engine_info(scene.view) is None
-    if counts and any(belief.incarnation for row in rows for belief in row.values()):
+    numbered = [name for name in nodes if one_tile_per_node and _shows_incarnation(scene, name)]
+    if any(row[name].incarnation for row in rows for name in numbered if name in row):
         # The explanation is an entry of its own, so that a narrow panel omits only that.
-        entries += [("#", "", "incarnation"), ("#", "", "rises at each refutation")]
+        entries += [("#", "", "incarnation"), ("#", "", "rises to refute a suspicion")]
     return [[(symbol, role), (f" {word}", "muted")] for symbol, role, word in entries]
-
-
-def _paint_centred(
-    frame: Frame,
-    grid: _Grid,
-    column: int,
-    y: int,
-    text: str,
-    role: ColourRole,
-    *,
-    bold: bool = False,
-) -> None:
-    x = grid.tiles_x + column * grid.step_x + (grid.tile_width - text_width(text)) // 2
-    frame.text(x, y, text, role, bold=bold)
 
 
 def _paint_headings(frame: Frame, scene: Scene, grid: _Grid) -> None:
@@ -203,10 +186,10 @@ def _paint_headings(frame: Frame, scene: Scene, grid: _Grid) -> None:
     labels = node_labels(scene, grid.step_x - 1)
     for column, name in enumerate(scene.view.nodes):
         role = node_name_colour(scene, name)
-        _paint_centred(frame, grid, column, grid.top, labels[name], role, bold=True)
+        x = grid.tiles_x + column * grid.step_x + (grid.tile_width - text_width(labels[name])) // 2
+        frame.text(x, grid.top, labels[name], role, bold=True)
     if grid.follows_x:
         frame.text(grid.follows_x, grid.top, "follows", "muted")
-    frame.text_right(grid.right, grid.top, "agrees with" if grid.roomy else "agrees", "muted")
 
 
 def _paint_row(frame: Frame, scene: Scene, grid: _Grid, y: int, node: NodeView, label: str) -> None:
@@ -224,18 +207,6 @@ def _paint_row(frame: Frame, scene: Scene, grid: _Grid, y: int, node: NodeView, 
     for column, other in enumerate(scene.view.nodes):
         tile = _peer_state_tile(scene, node, other, membership)
         _paint_tile(frame, scene, grid, grid.tiles_x + column * grid.step_x, y, tile)
-    others = len(membership.observers) - 1
-    if reporting and others:
-        matching = agreeing_peer_counts(scene.view, membership)[node.name]
-        text = f"{matching} of {others}" if grid.roomy else f"{matching}/{others}"
-        frame.text_right(grid.right, middle, text, "" if matching == others else "warn")
-    elif reporting:
-        frame.text_right(grid.right, middle, "–", "faint")
-    else:
-        state = node_state(scene.view, node.name, scene.now)
-        # The label of a node whose reports are only late would contradict its empty row.
-        label = "no report" if state.healthy else state.label
-        frame.text_right(grid.right, middle, label, "faint")
 
 
 def _differs_from_its_side(observer: NodeView, peer: NodeId, membership: MemberViews) -> bool:
@@ -244,6 +215,13 @@ def _differs_from_its_side(observer: NodeView, peer: NodeId, membership: MemberV
         return False
     opinions = membership.opinions_on_netsplit_side_of(observer.name)
     return disagrees_with_majority(observer, opinions[peer])
+
+
+def _shows_incarnation(scene: Scene, name: NodeId) -> bool:
+    """Return whether a node's column shows its incarnation, which matters only at a refutation."""
+    refuted_at = scene.view.nodes[name].refuted_at
+    is_recent = refuted_at > 0 and scene.now - refuted_at < _REFUTATION_US
+    return (is_recent or name == scene.selected) and engine_info(scene.view) is None
 
 
 def _peer_state_tile(
@@ -263,7 +241,7 @@ def _peer_state_tile(
     # Without colour, all fills look alike, so only the problems are filled.
     plain = role not in _FILLS or (role == "alive" and not scene.colour)
     role, fill = (role, "bar.bg") if plain else _FILLS[role]
-    incarnation = belief.incarnation if engine_info(scene.view) is None else 0
+    incarnation = belief.incarnation if _shows_incarnation(scene, peer) else 0
     word = belief.state.name.lower()
     return _Tile((f"{symbol} {word}", symbol), role, fill, incarnation, odd)
 
@@ -292,21 +270,3 @@ def _paint_tile(frame: Frame, scene: Scene, grid: _Grid, x: int, y: int, tile: _
     frame.text(x + (width - len(label)) // 2, middle, label, tile.role, bg=tile.fill, bold=bold)
     if tile.differs:
         frame.text(x - 1, middle, SETS[scene.glyphs].differs, "warn", bold=True)
-
-
-def _paint_alive_counts(frame: Frame, scene: Scene, grid: _Grid, membership: MemberViews) -> None:
-    """Draw the totals row of the membership matrix. Each total is the number of nodes that consider
-    the column's node alive. The row is omitted if the numbers don't fit.
-    """
-    y = grid.top + 1 + len(scene.view.nodes) * grid.step_y
-    digits = len(str(len(membership.observers)))
-    if digits >= grid.step_x or len(scene.view.nodes) < 2:
-        return
-    frame.text(grid.left, y, "seen alive" if grid.roomy else "alive", "muted")
-    for column, name in enumerate(scene.view.nodes):
-        alive, others = alive_votes_and_peer_count(scene.view, membership, name)
-        text = first_fitting(
-            [f"{alive} of {others}", f"{alive}/{others}", f"{alive}"], grid.tile_width
-        )
-        role = "muted" if alive == others else "warn" if alive else "bad"
-        _paint_centred(frame, grid, column, y, text if others else "–", role, bold=alive < others)

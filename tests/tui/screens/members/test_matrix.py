@@ -111,14 +111,13 @@ def matrix_rows(scene: Scene) -> dict[str, str]:
     row's label.
     """
     frame = paint(scene, 120, 36)
-    rows = (re.match(r"│[ ▸]+(n\d|seen alive) (.*?)│", line) for line in frame.lines())
+    rows = (re.match(r"│[ ▸]+(n\d) (.*?)│", line) for line in frame.lines())
     return {row[1]: row[2] for row in reversed([*filter(None, rows)])}
 
 
-def test_tile_that_differs_is_marked_and_its_row_agrees_with_no_other() -> None:
+def test_tile_that_differs_is_marked() -> None:
     rows = matrix_rows(scene_at(SUSPECTED))
     assert [name for name, row in rows.items() if "▐" in row] == ["n3"]
-    assert [rows[name].split()[-3] for name in ("n1", "n2", "n3", "n5")] == ["2", "2", "0", "2"]
 
 
 def test_node_without_reports_has_no_view() -> None:
@@ -126,15 +125,22 @@ def test_node_without_reports_has_no_view() -> None:
     assert (row.count("○"), row.count("●")) == (4, 0)
 
 
-@pytest.mark.wording
-def test_figures_in_a_split_count_the_tiles() -> None:
+def test_each_side_of_a_split_marks_the_other_side_as_dead() -> None:
     rows = matrix_rows(scene_at(KILLED + 5 * SECOND, split_story))
-    totals = re.findall(r"(\d) of 4", rows.pop("seen alive"))
-    assert sorted(totals) == ["1", "1", "2", "2", "2"]
     assert sum(row.count("✕") for row in rows.values()) == 12
-    for row in rows.values():
-        assert row.strip().endswith(f"{row.count('●')} of 4")
-        assert "▐" not in row
+    assert not any("▐" in row for row in rows.values())
+
+
+def test_incarnation_appears_only_after_a_refutation_or_for_the_selected_node() -> None:
+    def has_number(scene: Scene) -> bool:
+        return "#" in "".join(paint(scene, 120, 36).lines()[2:-2])
+
+    cluster = SimulatedCluster(3).run("pause n2", 2, "resume n2", 1)
+    assert cluster.view.nodes[NodeId("n2")].incarnation
+    assert has_number(cluster.scene)
+    cluster.run(10)
+    assert not has_number(cluster.scene)
+    assert has_number(replace(cluster.scene, selected=NodeId("n2")))
 
 
 @pytest.mark.parametrize(
