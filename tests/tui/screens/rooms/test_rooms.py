@@ -222,13 +222,10 @@ def test_screen_summarizes_restarts_and_handoffs() -> None:
 
 
 @pytest.mark.wording
-def test_a_wide_terminal_lists_every_room_and_marks_duplicates() -> None:
-    frame = paint(scene("twins"), 200, 55)
-    rows = {
-        line[2:].split()[0]: line[:56] for line in frame.lines() if line[2:].startswith("room-")
-    }
-    for room in view_at(TWINS, twins).rooms.by_name.values():
-        assert ("duplicate" in rows[room.name]) == (len(room.instances) == 2)
+@pytest.mark.parametrize("size", [(120, 36), (200, 55)])
+def test_rooms_are_listed_only_if_the_tiles_have_no_names(size: tuple[int, int]) -> None:
+    assert "uptime" not in text(paint(scene("twins"), *size))
+    assert "uptime" in text(paint(scene_at(CALM, thousand), *size))
 
 
 def test_no_node_has_its_own_colour() -> None:
@@ -368,6 +365,15 @@ def test_a_wall_divides_the_instances_of_each_duplicate(size: tuple[int, int]) -
 @pytest.mark.wording
 def test_the_tab_says_what_a_room_is(size: tuple[int, int]) -> None:
     assert "A room is a named process" in text(paint(scene("calm"), *size))
+
+
+@pytest.mark.wording
+@pytest.mark.parametrize("architecture", ["masterless", "single"])
+def test_the_tab_promises_a_move_only_if_rooms_move(architecture: str) -> None:
+    cluster = SimulatedCluster(3, architecture=architecture, rooms=6, answers_per_s=4).run(2)
+    promises_move = "it moves" in text(paint(cluster.scene, 120, 36))
+    rooms = cluster.run("kill n1", 10).view.rooms.by_name.values()
+    assert promises_move == all(any(i.node != "n1" for i in room.instances) for room in rooms)
 
 
 @pytest.mark.wording
