@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from cluster.api.routes_kv import replica_to_json
 from cluster.outbox import format_key
+from cluster.sim.interactive.manual_requests import ManualRequest
 from cluster.store.ring import partition_of
 from cluster.values.members import NodeId
 from cluster.values.versions import (
@@ -41,6 +42,7 @@ from tui.status.details.key_detail import (
 )
 from tui.status.state.coverage import most_common_ring
 from tui.view.key_inspection import KeyCopy, KeyInspection, KeyReadResult
+from tui.view.key_operation import KeyOperation
 from tui.view.model import ClusterView
 
 KEY = "room:7/a1"
@@ -348,3 +350,19 @@ def test_the_explanation_of_the_version_vector_is_whole_or_absent() -> None:
     texts = [text(paint(scene(whole()), 40, height)) for height in range(8, 24)]
     shown = [("The version vector" in each, "by n1." in each) for each in texts]
     assert {*shown} == {(False, False), (True, True)}
+
+
+@pytest.mark.wording
+def test_the_last_operation_disappears_after_a_later_write() -> None:
+    cluster, n1 = SimulatedCluster(3), NodeId("n1")
+    key = cluster.view.followed.key
+    operation = KeyOperation("put", key, "meow", n1, cluster.now, "ok")
+
+    def is_shown_after_write(number: int, value: bytes) -> bool:
+        cluster.send(ManualRequest(number, "put", n1, key.encode(), value))
+        cluster.advance(SECOND // 5)
+        scene = replace(cluster.scene, operation=operation)
+        return "Your last operation" in "".join(paint(scene, 120, 36).lines())
+
+    assert is_shown_after_write(1, b"meow")
+    assert not is_shown_after_write(2, b"purr")
