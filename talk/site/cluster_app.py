@@ -67,6 +67,7 @@ _BACKGROUND_CODES: Final = ("hints-waiting", "recovery-progress")
 _KILL: Final = PageButton("kill", "Kill a node", "bad")
 _SPLIT: Final = PageButton("split", "Split the network", "warn")
 _ADD: Final = PageButton("add", "Add a node")
+_RUN_COMPARISON: Final = PageButton("press run", "Run the comparison", "primary")
 _TUTORIAL: Final = PageButton("tutorial", "Start the tutorial", "primary")
 
 
@@ -146,6 +147,8 @@ class PageClusterApp(PageApp):
             card = plain_card("Step mode", scene.stepping.state.sentence, story="steps")
             docked = ("run",) if scene.stepping.state.messages else ("write", "run")
             main = [PageButton(offer.id, offer.label) for offer in offers if offer.id in docked]
+        elif any(offer.id == _RUN_COMPARISON.id for offer in offers):
+            card, main = self._card(scene), [_RUN_COMPARISON]
         else:
             card, main = self._card(scene), _main_buttons(offers)
         main_ids = {button.id for button in main}

@@ -43,6 +43,7 @@ from talk.site.controls import control_groups, needed_group
 from talk.site.lesson_picture import focus_diagram
 from talk.site.page_app import LESSON_LIST, VERDICT_CHARACTERS, PageApp
 from tui.draw.cluster_diagram import ClusterDiagram
+from tui.draw.frame import StyledText
 from tui.draw.themes import AppearanceOptions
 from tui.offers.model import Offer, OfferGroup
 from tui.scene import Scene
@@ -189,7 +190,7 @@ def _main_buttons(state: LessonState, offers: list[Offer], waiting_text: str) ->
 
 def _lesson_card(state: LessonState) -> Card:
     paragraphs = tuple(
-        CardParagraph(paragraph.text, paragraph.marker)
+        CardParagraph(name_tabs_without_keys(paragraph.text), paragraph.marker)
         for section in card_sections(state)
         for paragraph in section
         if not (paragraph.answer and state.has_open_question)
@@ -200,6 +201,17 @@ def _lesson_card(state: LessonState) -> Card:
     if state.showing_result:
         caption += " · result"
     return Card(state.step.title, (*paragraphs, *_manual_links(state)), caption)
+
+
+def name_tabs_without_keys(text: StyledText) -> StyledText:
+    """Replace the shortcut in "the Ring tab (`2`)" with the button that leads to the page's tabs."""
+    spans = list(text)
+    for index, (before, _, after) in enumerate(zip(text, text[1:], text[2:], strict=False)):
+        if before[0].endswith(" tab (") and after[0].startswith(")"):
+            spans[index] = spans[index][0].removesuffix("("), before[1]
+            spans[index + 1] = "of the Dashboard", before[1]
+            spans[index + 2] = after[0].removeprefix(")"), after[1]
+    return spans
 
 
 def _manual_links(state: LessonState) -> Iterator[CardParagraph]:

@@ -19,6 +19,7 @@ from cluster.sim.interactive.manual_requests import ReplicaQuery, stored_version
 from cluster.sim.simulator import START
 from cluster.values.fault_actions import FaultAction
 from cluster.values.members import NodeId
+from talk.learn.card_text import _blocks_to_sections
 from talk.learn.lesson import open_lessons
 from talk.site import browser, cluster_app, tutorial
 from talk.site.cluster_app import PageClusterApp
@@ -378,6 +379,27 @@ async def test_a_lesson_has_the_picture_and_its_tabs_are_one_click_away() -> Non
         await visit.press("view ring")
         await visit.press("to lesson")
         await visit.until(lambda: visit.status.picture == "diagram")
+
+
+async def test_the_comparison_can_be_run_without_a_keyboard() -> None:
+    async with visiting("#seed=1") as visit:
+        await visit.press("view compare")
+        await visit.until(lambda: visit.shows("Run +(simulates|runs)", SIZES[1]))
+        await visit.press("press run")
+        await visit.until(lambda: visit.shows("Availability", SIZES[1]))
+
+
+@pytest.mark.wording
+def test_a_lesson_names_a_tab_without_its_shortcut() -> None:
+    blocks = [
+        b for lesson in open_lessons() for s in lesson.steps for b in (*s.text, *s.explanation)
+    ]
+    paragraphs = [paragraph for section in _blocks_to_sections(blocks) for paragraph in section]
+    text = "".join(
+        words for p in paragraphs for words, _ in tutorial.name_tabs_without_keys(p.text)
+    )
+    assert "The Members tab of the Dashboard shows" in text
+    assert "tab (" not in text
 
 
 async def test_the_address_of_a_key_marks_both_keys_and_no_node() -> None:

@@ -24,7 +24,7 @@ from cluster.experiments.compare.results import (
     format_duration,
 )
 from tui.draw.axis import TimeAxis
-from tui.draw.frame import Frame, NextColumn, StyledSpan, StyledText
+from tui.draw.frame import Button, Frame, NextColumn, StyledSpan, StyledText
 from tui.draw.outcome_strip import (
     FaultMarker,
     Outcome,
@@ -43,7 +43,7 @@ from tui.draw.panel import (
     paint_panel,
 )
 from tui.glyphs import SETS
-from tui.scene import CompareState, Scene
+from tui.scene import ON_STAGE, CompareState, Scene
 from tui.screens.chrome.layout import body_box
 from tui.screens.chrome.painter import paint_chrome
 from tui.screens.compare.conclusion import conclusion_of, outage_text
@@ -264,8 +264,9 @@ def _paint_start_prompt(frame: Frame, scene: Scene, box: Box) -> None:
         frame.text(box.x, box.y, fit(state.error, box.width), "bad")
     elif state.playing is not None:
         frame.text(box.x, box.y, fit(f"Running {state.playing}…", box.width), "warn")
-    elif scene.takes_keys:
-        x = paint_badge(frame, box.x, box.y, "enter", "accent") + 1
+    elif not scene.exported and scene.source != ON_STAGE:
+        x = paint_badge(frame, box.x, box.y, "enter" if scene.takes_keys else "Run", "accent") + 1
+        frame.add_hitbox(box.x, box.y, box.width, 1, Button("run"))
         action = f"simulates {state.chosen} on each architecture."
         variants = (f"{action} The live cluster is not affected.", action, "runs the comparison.")
         frame.text(x, box.y, first_fitting(variants, box.right - x))
