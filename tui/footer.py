@@ -173,7 +173,7 @@ def _shortcut_priorities(scene: Scene, screen: ScreenName) -> dict[Action, int]:
     if screen == "ring":
         ranks |= {"replay": 6, "write": 5}
     if not has_fault:
-        ranks["add"] = 6 if selected else 4
+        ranks |= {"menu": 2, "add": 6 if selected else 4}
     if selected:
         ranks |= {"kill": ranks.get("kill", 5), "menu": 4, "pause": 5, "isolate": 5, "node": 5}
     ranks |= {"step_mode": 3, "undo": 6, **time}

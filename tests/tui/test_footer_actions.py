@@ -36,7 +36,8 @@ def footer(scene: Scene, width: int, screen: ScreenName = "home") -> list[str]:
 
 @pytest.mark.wording
 def test_footer_names_the_next_useful_action() -> None:
-    assert footer(demo(QUIET), 118)[:4] == ["↑↓ node", "k kill", "w write a key", "a add a node"]
+    assert footer(demo(QUIET), 118)[:4] == ["↑↓ node", "k kill", "w write a key", "o actions"]
+    assert "o actions" in footer(demo(QUIET), 78)
     assert footer(demo(DEAD), 118)[:4] == [
         "↑↓ node",
         "s start n4",

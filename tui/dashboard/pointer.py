@@ -211,7 +211,7 @@ class LinkNavigator:
         node, room = jump.node or destination.selected, jump.room or destination.room
         self._state.selection = replace(destination, selected=node, room=room, scroll=0)
         notice = self._feed.playback.seek(jump.at, self._feed.live_time()) if jump.at else ""
-        self._state.show_notice(notice or f"{jump.description}; backspace returns")
+        self._state.show_notice(notice or f"Opened {jump.description}. Press backspace to go back.")
 
     def _push_history(self, destination: ScreenName) -> None:
         here = NavigationEntry(self._state.selection, self._feed.playback.player, destination)

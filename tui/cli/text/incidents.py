@@ -375,4 +375,5 @@ def _stage_details(stage: RecoveryStageDocument) -> str:
 
 
 def _format_causes(causes: Sequence[FactId]) -> str:
-    return " ".join(f"{node}#{seq}" for node, _, seq in causes[:CAUSES_SHOWN])
+    shown = causes[:CAUSES_SHOWN]
+    return " and ".join(f"event {seq} of {node}" for node, _, seq in shown)

@@ -83,7 +83,7 @@ def kv_stderr_lines(
         options = f"--at {address} --context {response.context}"
         notes.append(command_line("put", f"{quote(key)} VALUE", options))
     if response.proof:
-        notes.append(f"proof: {response.proof}")
+        notes.append(f"quorum: {response.proof}")
     if response.context and response.status != 300:
         notes.append(f"context: {response.context}")
     if response.verb in ("put", "delete") and response.body:
