@@ -123,7 +123,7 @@ def test_recovery_of_an_erlang_node_has_no_suspicion(size: tuple[int, int]) -> N
 @pytest.mark.parametrize("size", SIZES)
 def test_matrix_headers_omit_a_shared_host(size: tuple[int, int]) -> None:
     lines = text_lines(matrix.paint(scene(), *size))
-    head = next(line for line in lines if "agrees" in line)
+    head = next(line for line in lines if "  view " in line)
     assert ("shop1" if size[0] >= 100 else "hop1") in head
     assert "0.5" not in head
 
