@@ -15,7 +15,14 @@ from tests.tui.truth.checks import Faults, hint_counts, node_states, replica_cou
 from tests.tui.truth.scenario_run import Observation, ScenarioRun
 from tests.tui.truth.scenarios import Scenario
 from tests.tui.truth.value_checks import drawn_values
-from tests.tui.truth.verdict_checks import can_time_out, cause, effect, mistaken_cause, totals
+from tests.tui.truth.verdict_checks import (
+    can_time_out,
+    cause,
+    effect,
+    mistaken_cause,
+    rejecting_sides,
+    totals,
+)
 from tui.screens.panels.claims import NO_WRITE_LOST, check_guarantees
 from tui.screens.panels.cluster_picture.summary import summarise_cluster
 from tui.screens.panels.forecast import RECONNECTED, upcoming_events
@@ -230,7 +237,7 @@ FRAME_CHECKS: Final = (
     mistaken_cause,
     totals,
 )
-REQUEST_CHECKS: Final = (reads, green_ring, sides, effect)
+REQUEST_CHECKS: Final = (reads, green_ring, sides, effect, rejecting_sides)
 
 
 def _check_frame(run: ScenarioRun) -> Faults:

@@ -114,15 +114,7 @@ class Outputs:
 
     @cached_property
     def banners(self) -> dict[str, Banner]:
-        """The verdict of each tab. Unless the Messages tab shows the traffic of links, it has the title
-        of its story there, which describes the past.
-        """
-        has_stories = not self.view.observed.links
-        return {
-            tab: banner_of(frame)
-            for tab, frame in self.tabs.items()
-            if not (has_stories and tab.startswith("flow"))
-        }
+        return {tab: banner_of(frame) for tab, frame in self.tabs.items()}
 
     @cached_property
     def step_mode(self) -> Frame:

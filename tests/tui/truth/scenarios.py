@@ -196,6 +196,12 @@ EXAMPLES: Final = {
         seed=609,
         partitions=16,
     ),
+    "two-rejecting-sides": Scenario(
+        ("isolate n3", 3, "partition n2", 6), nodes=3, architecture="single", partitions=8
+    ),
+    "two-masters-and-a-third-side": Scenario(
+        ("partition n1,n2", "isolate n5", 6), architecture="failover", partitions=8
+    ),
     "cut-inside-a-side": Scenario(("partition n1,n2", "cut n3,n4", 8), partitions=16),
     "wiped-in-split": Scenario(
         ("partition n1", "wipe n1", 5, "start n1", 6), architecture="single", partitions=16

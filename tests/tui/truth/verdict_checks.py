@@ -12,6 +12,7 @@ from typing import Final
 
 from cluster.values.members import NodeId
 from tests.tui.truth.checks import Faults
+from tests.tui.truth.outputs import banner_of
 from tests.tui.truth.scenario_run import Observation, ScenarioRun
 
 _SERVED: Final = "Clients can read and write"
@@ -31,8 +32,11 @@ _SUCCESS_RATE: Final = re.compile(
 )
 _NODE_LIST: Final = r"((?:n\d+,? ?(?:and )?)+)"
 _BLAME: Final = re.compile(
-    rf"{_NODE_LIST}(?:ha(?:s|ve) [^.]*and )?(?:rejects?|cannot confirm) "
-    rf"|[Rr]equests (?:fail )?through {_NODE_LIST}"
+    rf"{_NODE_LIST}(?:(?:ha(?:s|ve)|cannot reach) [^.]*and )?(?:rejects?|cannot confirm) "
+    rf"|[Rr]equests (?:fail )?(?:through|on) {_NODE_LIST}"
+)
+_COUNTED_BLAME: Final = re.compile(
+    r"(\d+) nodes (?:reject|cannot confirm)|[Rr]equests (?:fail )?(?:through|on) (\d+) nodes"
 )
 _DATA_BADGES: Final = ("DATA LOSS", "DATA AT RISK")
 _CAUSES: Final = {
@@ -119,3 +123,19 @@ def effect(run: ScenarioRun, seen: Observation) -> Faults:
             yield f"{requests.node} rejects writes too, but the verdict says: {text}"
     if "time out" in text and not any(can_time_out(run, side) for side in run.requests):
         yield f"nothing delays a request, but the verdict says: {text}"
+
+
+def rejecting_sides(run: ScenarioRun, seen: Observation) -> Faults:
+    """Check that the banner names or counts the nodes of every side on which all requests fail."""
+    sides = [side for side, sent in run.requests.items() if not sent.written and not sent.read]
+    if not sides or len(sides) == len(run.requests) or run.has_unreliable_packets():
+        return
+    if any(badge in seen.verdict for badge in _DATA_BADGES):
+        return  # A loss of data matters more.
+    rejecting = frozenset().union(*sides)
+    text = banner_of(seen.overview).text
+    named = _names(" ".join(map("".join, _BLAME.findall(text))))
+    counts = [int("".join(groups)) for groups in _COUNTED_BLAME.findall(text)]
+    is_implied = re.search("on every side|except through", text)
+    if not (rejecting <= named or len(rejecting) in counts or is_implied):
+        yield f"every request through {sorted(rejecting)} fails, but the banner says: {text}"

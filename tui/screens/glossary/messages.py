@@ -69,7 +69,7 @@ ENTRIES: Final = (
       "No traced message is available, so the panel shows the totals that each node reports.", screens=_BOTH),
     E(("True time scale", "One row per moment", "Details"),
       "Each message is a slope from its departure to its arrival, so the delays are visible.", screens=_FLOW),
-    E(("summary",), "The outcome of this story, which happened before the cluster's current state.", screens=_FLOW),
+    E(("summary",), "The outcome of this story.", screens=_FLOW),
     E(("in view",), "The messages of this story that are drawn.", screens=_FLOW),
     E(("not drawn",), "Traced messages from the same period that belong to other stories.", screens=_FLOW),
     E(("selected",), "The step that you selected.", screens=_FLOW),

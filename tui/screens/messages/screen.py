@@ -28,8 +28,6 @@ from tui.screens.messages.true_scale import (
 )
 from tui.screens.observed.traffic import paint_traffic_screen
 from tui.screens.panels.followed import find_own_read
-from tui.screens.panels.wrapping import fit_sentence
-from tui.status.health.cluster_state import cluster_state
 from tui.status.stories.sequence import has_client_request
 from tui.status.stories.story import (
     CausalTrace,
@@ -38,21 +36,16 @@ from tui.status.stories.story import (
     TraceStep,
     concurrent_gossip,
 )
-from tui.status.stories.story_playback import reflects_current_state
 from tui.status.stories.story_selection import displayed_trace, update_saved_traces
 from tui.status.stories.story_text import (
     describe_step,
     hidden_messages_text,
     message_counts_text,
-    summarize_trace,
+    summary_sentences,
     trace_title,
 )
 from tui.status.stories.trace_index import TraceIndex
-from tui.view.format import StatusLine, counted, join_spaced
-from tui.view.key_operation import describe_operation
-
-_SHORT_STATUS_COLUMNS = 60
-"""Columns that the longest badge leaves for the status line in an 80-column terminal."""
+from tui.view.format import counted, join_spaced
 
 
 def paint(scene: Scene, width: int, height: int) -> Frame:
@@ -62,14 +55,11 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
     scene = replace(scene, story_selection=saved)
     story = displayed_trace(scene.view, scene.now, saved)
     if scene.view.application.has_traffic:
-        story = None
         paint_application_screen(frame, scene, box)
     elif scene.view.observed.links:
-        story = None
         paint_traffic_screen(frame, scene, box)
     elif picture := selected_picture(scene):
         paint_picture_screen(frame, scene, picture, story, box)
-        story = None
     elif story is None and scene.story_selection.only is not None:
         _paint_no_matching_trace(frame, scene, box, scene.story_selection.only)
     elif story is None:
@@ -78,32 +68,13 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
         _paint_time_scaled_trace(frame, scene, story, box)
     else:
         paint_sequence_screen(frame, scene, story, box)
-    paint_chrome(frame, scene, "flow", "", _trace_status_line(scene, story))
+    paint_chrome(frame, scene, "flow")
     return frame
-
-
-def _trace_status_line(scene: Scene, trace: CausalTrace | None) -> StatusLine | None:
-    """Return a summary of the displayed trace for the status line. None means that the status line
-    should show the cluster's health instead.
-    """
-    if trace is None or not reflects_current_state(trace, scene.view):
-        return None
-    # These states can begin without a fault or a membership change, at a time that isn't recorded.
-    undated_states = "NO DATA", "DATA LOSS", "SPLIT BRAIN", "UNAVAILABLE"
-    if cluster_state(scene.view, scene.now) in undated_states:
-        return None
-    read = find_own_read(scene, trace)
-    if read is not None and read.missed:
-        text = describe_operation(read)
-        return StatusLine(text, "bad", fit_sentence(text, _SHORT_STATUS_COLUMNS))
-    return summarize_trace(trace, read)
 
 
 def _paint_time_scaled_trace(frame: Frame, scene: Scene, trace: CausalTrace, box: Box) -> None:
     traces = TraceIndex(scene.view.trace)
-    summary = (
-        [] if _trace_status_line(scene, trace) else [("summary", summarize_trace(trace).text, "")]
-    )
+    summary = [("summary", " ".join(summary_sentences(trace, find_own_read(scene, trace))), "")]
     is_wide = box.width >= 100
     step_rows = 3 if trace.find_step(scene.story_selection.step) is not None else int(is_wide)
     text_rows = len(summary) + step_rows + (2 if is_wide else 1) + 2

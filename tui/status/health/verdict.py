@@ -20,7 +20,13 @@ from cluster.values.members import NodeId
 from tui.status.health.absences import absences_text
 from tui.status.health.findings import Entry, HealthReport, assess_health, entry_of
 from tui.status.health.rule import ClusterState
-from tui.status.health.statements import info_finding, long_text, short_text, sorted_nodes
+from tui.status.health.statements import (
+    SHORT_NAMES_MAX,
+    info_finding,
+    long_text,
+    short_text,
+    sorted_nodes,
+)
 from tui.status.state.assessment import assess
 from tui.status.state.legacy_findings import has_legacy_format
 from tui.status.state.node_states import node_state
@@ -263,11 +269,14 @@ class _Layout(NamedTuple):
         headlines = self.report.headlines[:1]
         effect = next((entry for entry in headlines if entry in effects), effects[0])
         details = [e for e in entries if e.rule.part != "cause" and e.rule.shown != "as-effect"]
-        for shown_causes in self._selections_of_causes(causes):
+        endings = [self._unnamed_rejections(effect), []]
+        for shown_causes, ending in product(self._selections_of_causes(causes), endings):
             required = [*shown_causes, effect]
-            required += [entry for entry in headlines if entry not in required]
+            required += [entry for entry in (*headlines, *ending) if entry not in required]
             for sentences in self._ever_shorter(required):
-                if self._fits(sentences):
+                # All effects share their shortest wording.
+                is_repetitive = len({each.text for each in sentences}) < len(sentences)
+                if self._fits(sentences) and not is_repetitive:
                     return self.with_details(sentences, details)
         return []
 
@@ -296,6 +305,19 @@ class _Layout(NamedTuple):
         """Return a finding about the stopped and paused nodes that these causes don't name."""
         sentences = [_Sentence(entry, short_text(entry.finding)) for entry in causes]
         return [sentence.entry for sentence in self.reminder_of_failed_nodes(sentences)]
+
+    def _unnamed_rejections(self, shown: Entry) -> list[Entry]:
+        """Return a finding about the nodes through which every request fails, unless the shown effect
+        is about them. An alarm, such as two masters, is about something else.
+        """
+        effect = self.report.effect
+        if not effect.nodes:
+            return []
+        if not shown.finding.alarm and set(effect.nodes) <= set(shown.finding.nodes):
+            return []
+        text = f"Requests through {joined(effect.nodes, SHORT_NAMES_MAX)} fail"
+        finding = info_finding("client-effect", text, subcode=effect.kind, nodes=effect.nodes)
+        return [entry_of(finding)]
 
     # --- A line that starts with the worst finding ------------------------------------------------
 

@@ -128,21 +128,6 @@ def count_played_rows(saved: SavedTraces, now: int) -> int:
     return int(max(0, now - saved.playing_since) / (ROW_US * saved.speed)) + 1
 
 
-def reflects_current_state(trace: CausalTrace, view: ClusterView) -> bool:
-    """Return whether a trace still reflects the cluster's state.
-
-    A trace is outdated once a fault, a membership change or a completed recovery has followed its
-    start. For the trace of a failure detection, marking a node as suspect or dead doesn't count as
-    such a change.
-    """
-    own = ("suspect", "dead") if trace.subject == "accusation" else ()
-    changes = [mark.at for mark in view.marks if mark.kind not in own]
-    changes += [incident.ended for incident in view.incidents]
-    if trace.subject == "operation":
-        changes += [at for at, _ in _automatic_changes(view)]
-    return max(changes, default=0) <= trace.began
-
-
 def precedes_fault_or_repair(trace: CausalTrace, view: ClusterView, now: int) -> bool:
     """Return whether a fault, a repair or a node's return has happened since a trace began."""
     returns = (incident.stage("back").began for incident in view.incidents if incident.confirmed)

@@ -52,7 +52,7 @@ from tui.view.format import (
     joined,
     latency,
 )
-from tui.view.key_operation import KeyOperation
+from tui.view.key_operation import KeyOperation, describe_operation
 from tui.view.message_rates import message_family_of
 
 _ON_ARRIVAL: Final = {
@@ -187,6 +187,8 @@ def summary_sentences(trace: CausalTrace, read: KeyOperation | None = None) -> l
     """Return the sentences of a trace's summary."""
     if trace.subject == "accusation":
         return _summarize_failure_detection(trace)[1]
+    if read is not None and read.missed:
+        return [describe_operation(read)]
     return [summarize_trace(trace, read).text]
 
 

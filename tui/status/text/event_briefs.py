@@ -37,7 +37,7 @@ _BRIEFS: Final[dict[str, tuple[str, ...]]] = {
         "{nodes} lost {peers}",
     ),
     "removed": ("{subjects} {was} removed", "{subjects} removed"),
-    "alive": ("{subjects} {is_} alive again", "{subjects} {is_} back"),
+    "alive": ("{subjects} {is_} alive again", "{subjects} alive again"),
     "rejoined": ("{subjects} rejoined",),
     "left": ("{subjects} left the cluster", "{subjects} left"),
     "forgotten": ("{subjects} {was} forgotten",),

@@ -62,15 +62,21 @@ def outage_and_recovery_us(incidents: Sequence[Incident]) -> tuple[int, int]:
     return returned - incidents[0].began, max(incident.ended for incident in incidents) - returned
 
 
-def hint_outcome_texts(incidents: Sequence[Incident]) -> list[str]:
-    """Describe what happened to the hints that were stored for the failed nodes of these incidents."""
+def hint_outcome_texts(incidents: Sequence[Incident], scope: str = "") -> list[str]:
+    """Describe what happened to the hints that were stored for the failed nodes of these incidents.
+    `scope` follows each count, as in "3 hints for n4".
+    """
+
+    def hints(count: int) -> str:
+        return f"{counted(count, 'hint')} {scope}".rstrip()
+
     moved = sum(i.stage("hints").count for i in incidents if i.removed and not i.sides)
     stored = sum(i.stage("hints").count for i in incidents if not i.removed and not i.sides)
     delivered = sum(i.stage("returned").count for i in incidents)
-    outcomes = [f"{counted(moved, 'hint')} sent to new replicas"] if moved else []
+    outcomes = [f"{hints(moved)} sent to new replicas"] if moved else []
     if not moved and 0 < delivered < stored:  # The remaining hints are on a node that is down.
-        return [f"{delivered:,} of {counted(stored, 'hint')} delivered"]
-    return [*outcomes, f"{counted(delivered, 'hint')} delivered"] if delivered else outcomes
+        return [f"{delivered:,} of {hints(stored)} delivered"]
+    return [*outcomes, f"{hints(delivered)} delivered"] if delivered else outcomes
 
 
 _COUNTED_NOUNS: Final[dict[StageName, tuple[str, str]]] = {

@@ -39,7 +39,6 @@ from tui.status.stories.message_wording import ordinal
 from tui.status.stories.sequence import CLIENT, SequenceDiagram, sequence_diagram_of
 from tui.status.stories.story_playback import NO_STORIES, ROW_US, SavedTraces, refresh_saved_traces
 from tui.status.stories.story_selection import ROW_TARGET, TraceSelection, displayed_trace
-from tui.status.stories.story_text import summarize_trace
 from tui.status.stories.trace_index import TraceIndex
 from tui.view.model import ClusterView
 from tui.view.trace import Trace
@@ -261,13 +260,9 @@ def test_a_read_of_a_missing_key_from_every_replica_is_not_a_sloppy_quorum() -> 
     assert (len(result.replicas), result.primaries, decision.role) == (5, 3, "good")
 
 
-def test_verdict_bar_shows_a_story_only_in_the_state_in_which_it_happened() -> None:
-    for scene, current in ((put(0), False), (death(), True)):
-        story = displayed_trace(scene.view, scene.now, scene.story_selection)
-        assert story is not None
-        bar = paint(scene, 200, 55).lines()[1]
-        assert (summarize_trace(story).text in bar) == current
-        assert (brief_verdict(scene.view, scene.now, 180).text_for_width(180) in bar) != current
+def test_verdict_bar_shows_the_verdict_above_every_story() -> None:
+    for scene in (put(0), death()):
+        assert brief_verdict(scene.view, scene.now, 180).text in paint(scene, 200, 55).lines()[1]
 
 
 @pytest.mark.wording

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import re
+
 import pytest
 
 from cluster.config import ArchitectureName
 from masterless import Simulation
+from tests.tui.screens.overview.simulated import SimulatedCluster
 from tests.tui.status.diagnoses import figures, shown
 from tests.tui.truth.scenario_run import ScenarioRun
 from tests.tui.truth.scenarios import Scenario
@@ -69,3 +72,17 @@ def test_one_poll_reports_partitions_that_started_empty(
     assert report.state == state
     assert len(brief_verdict(status.view, status.at, 60).text) <= 60
     assert " ".join(status_text(build_status(status.view, status.at))).count("--accept-loss") == 1
+
+
+@pytest.mark.wording
+def test_the_verdict_says_whose_hints_it_counts_while_another_node_has_hints() -> None:
+    cluster = SimulatedCluster(answers_per_s=10, partitions=8)
+    cluster.run("isolate n2", 1, "kill n4", 2, "start n4", 1, "heal", 4)
+    text = brief_verdict(cluster.view, cluster.now, 200).text
+    assert re.search(r"\d+ hints (for n4|from the split) ", text), text
+
+
+@pytest.mark.wording
+def test_no_node_is_back_after_a_split_because_none_was_away() -> None:
+    cluster = SimulatedCluster(partitions=8).run("split n1,n2", 2, "heal", 4)
+    assert brief_verdict(cluster.view, cluster.now, 200).text.startswith("The split has ended.")

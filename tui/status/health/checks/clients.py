@@ -105,8 +105,9 @@ def _effect_of_failing_nodes(
     short = f"Only requests through {names} fail"
     if any(side.is_impaired and side.writable for side in assessment.sides):
         text = f"Requests fail through {names}, and can time out elsewhere"
-        short = "Requests fail or time out"
-    return ClientEffect("some-nodes-fail", text, short, failing, shortest=_SOME_WRITES_FAIL)
+        short = f"Requests fail through {names}"
+    shortest = f"Requests fail on {joined(failing, 1)}"
+    return ClientEffect("some-nodes-fail", text, short, failing, shortest)
 
 
 def _effect_of_serving_nodes(assessment: Assessment) -> ClientEffect:

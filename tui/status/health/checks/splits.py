@@ -13,7 +13,7 @@ from cluster.values.members import MemberState, NodeId
 from tui.status.health.checks.masters import term_suffix
 from tui.status.health.incidents import down_since_first_poll, split_sides_text
 from tui.status.health.secrets import find_secret_mismatch, lone_node_secret_mismatch
-from tui.status.health.statements import SHORT_NAMES_MAX, info_finding
+from tui.status.health.statements import SHORT_NAMES_MAX, info_finding, sorted_nodes
 from tui.status.state.agreement import MemberViews, NodeGroups, member_agreement
 from tui.status.state.assessment import Assessment, Side
 from tui.status.state.system import engine_info
@@ -158,14 +158,17 @@ def split_service_findings(assessment: Assessment) -> Iterator[Finding]:
         text = f"Requests fail on every side: {assessment.masters[0]} cannot reach all workers"
         short = "Requests fail on every side"
         yield info_finding(
-            "split-service", text, short, subcode="workers-unreachable", nodes=accepting
+            "split-service", text, short, subcode="workers-unreachable", nodes=accepting + rejecting
         )
         return
+    without_master: list[Side] = []
     for side in assessment.sides:
         if side.service == "writes" and side.master is not None:
             yield _side_master_finding(assessment, side, side.master)
         else:
-            yield _rejecting_side_finding(assessment, side)
+            without_master.append(side)
+    if without_master:
+        yield _rejecting_sides_finding(assessment, without_master)
 
 
 def _can_writes_time_out(assessment: Assessment) -> bool:
@@ -234,25 +237,27 @@ def _side_master_finding(assessment: Assessment, side: Side, master: NodeId) -> 
     )
 
 
-def _rejecting_side_finding(assessment: Assessment, side: Side) -> Finding:
-    subject = joined(side.nodes, 8)
-    has = singular_or_plural(side.nodes, "has", "have")
-    rejects = singular_or_plural(side.nodes, "rejects", "reject")
+def _rejecting_sides_finding(assessment: Assessment, sides: list[Side]) -> Finding:
+    """Describe all sides that reject requests in one finding, because the verdict shows one effect."""
+    nodes = sorted_nodes(name for side in sides for name in side.nodes)
+    subject = joined(nodes, 8)
+    has = singular_or_plural(nodes, "has", "have")
+    rejects = singular_or_plural(nodes, "rejects", "reject")
     if assessment.has_fixed_master:
         subcode = "master-unreachable"
         text = f"{subject} cannot reach {assessment.masters[0]} and {rejects} all requests"
-    elif side.service == "no-quorum":
+    elif all(side.service == "no-quorum" for side in sides):
         subcode, text = "no-majority", f"{subject} {has} no quorum and {rejects} requests"
     else:
         subcode, text = "no-master", f"{subject} {has} no master yet"
-    short = f"{joined(side.nodes, SHORT_NAMES_MAX)} {rejects} all requests"
-    others = [other for other in assessment.sides if other is not side]
+    short = f"{joined(nodes, SHORT_NAMES_MAX)} {rejects} all requests"
+    others = [other for other in assessment.sides if other not in sides]
     if all(other.writable and not other.is_impaired for other in others):
-        short = f"Only {joined(side.nodes, SHORT_NAMES_MAX)} {rejects} requests"
+        short = f"Only {joined(nodes, SHORT_NAMES_MAX)} {rejects} requests"
         serving = [name for other in others for name in other.nodes]
-        if len(side.nodes) > SHORT_NAMES_MAX and len(serving) == 1:
+        if len(nodes) > SHORT_NAMES_MAX and len(serving) == 1:
             short = f"Requests fail, except through {joined(serving)}"
-    return info_finding("split-service", text, short, subcode=subcode, nodes=side.nodes)
+    return info_finding("split-service", text, short, subcode=subcode, nodes=nodes)
 
 
 def check_split_remedies(assessment: Assessment) -> Iterator[Finding]:
