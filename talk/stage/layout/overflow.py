@@ -22,7 +22,7 @@ from talk.stage.layout.scene import SlideScene
 from tui.draw.frame import Frame
 from tui.scene import Scene
 from tui.view.model import ClusterView
-from tui.view.text_width import text_width
+from tui.view.text_width import text_width, to_cells
 
 SIZES: Final = ((80, 24), (120, 36))
 """The terminal sizes, as (columns, rows), that every slide must fit. They are small because a
@@ -127,4 +127,6 @@ def block_texts(block: Block) -> list[str]:
 
 
 def _split_words(texts: Iterable[str]) -> list[str]:
-    return [word.strip(QUOTES) for text in texts for word in text.split()]
+    """Return the words as a frame stores them, without joiners and variation selectors."""
+    drawn = ("".join(to_cells(word)) for text in texts for word in text.split())
+    return [word.strip(QUOTES) for word in drawn if word]
