@@ -460,7 +460,7 @@ async def _present_deck(deck: Deck, args: argparse.Namespace) -> ExitStatus:
         raise CommandError(NO_TERMINAL_MESSAGE, EXIT_USAGE)
     performance = RunningTalk(deck, _stage_backend(deck, args))
     cli_files.attach_fallback_recording(deck, performance)
-    bookmark = Bookmark(deck)
+    bookmark = Bookmark(deck, has_explicit_start=args.slide is not None or args.stage is not None)
     options = StageOptions(
         appearance=appearance_from_args(args),
         start=start,

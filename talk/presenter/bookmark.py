@@ -36,12 +36,18 @@ class _Position(Struct, frozen=True):
     elapsed_s: Annotated[int, Meta(ge=0, le=10**9)]
     pid: Annotated[int, Meta(gt=0, lt=2**31)]
     token: Annotated[str, Meta(pattern=r"^([a-z0-9-]{14})?$")]
+    has_quit: bool = False
+    """Whether the speaker ended the talk, as opposed to a crash."""
 
 
 class Bookmark:
-    """The saved position in one deck."""
+    """The saved position in one deck.
 
-    def __init__(self, deck: Deck) -> None:
+    `has_explicit_start` says that the speaker has chosen the first slide. In that case, only a talk
+    that has crashed can be resumed.
+    """
+
+    def __init__(self, deck: Deck, *, has_explicit_start: bool = False) -> None:
         self.resume_point: ResumePoint | None = None
         """The point at which the previous talk was interrupted, if it was."""
         self.token = ""
@@ -53,6 +59,8 @@ class Bookmark:
         with suppress(OSError, RuntimeError, ValueError, *UNDECODABLE):
             self._path = user_state_path("masterless") / "talks" / f"{name}.json"
             position = msgspec.json.decode(read_file(self._path, _BYTES_MAX), type=_Position)
+            if position.has_quit and has_explicit_start:
+                return
             age_s = clock.now() / 1e6 - self._path.stat().st_mtime
             names, slide_index = slide_names(deck.slides), position.slide_index
             if position.slide_name in names:
@@ -69,7 +77,7 @@ class Bookmark:
             return
         self._saved = (place, elapsed_s)
         name = slide_names(app.performance.deck.slides)[place]
-        position = _Position(name, place, elapsed_s, os.getpid(), self.token)
+        position = _Position(name, place, elapsed_s, os.getpid(), self.token, app.has_quit)
         with suppress(OSError):
             self._path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
             self._path.touch(mode=0o600)

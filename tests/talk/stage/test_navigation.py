@@ -219,6 +219,27 @@ async def test_talk_offers_to_resume_after_a_crash(speaker: Speaker, keys: str) 
     await second.talk.stop()
 
 
+async def test_notice_disappears_but_the_talk_can_still_be_resumed(speaker: Speaker) -> None:
+    await speaker.press("space space space")
+    second = Speaker()
+    for seconds, has_notice in ((0, True), (29, True), (1, False), (600, False)):
+        second.now_s += seconds
+        await second.press("close")
+        assert bool(second.app.slide_scene().notice) == has_notice
+    assert await second.press("resume") == 3
+    await second.talk.stop()
+
+
+async def test_explicit_start_gets_an_offer_only_after_a_crash(speaker: Speaker) -> None:
+    deck = speaker.talk.deck
+    await speaker.press("space")
+    assert Bookmark(deck, has_explicit_start=True).resume_point == ResumePoint(1, 0)
+    speaker.app.has_quit = True
+    speaker.bookmark.on_quit(speaker.app)
+    assert Bookmark(deck, has_explicit_start=True).resume_point is None
+    assert Bookmark(deck).resume_point == ResumePoint(1, 0)
+
+
 async def test_quitting_keeps_the_position_until_the_last_slide(speaker: Speaker) -> None:
     speaker.bookmark.token = "a" * 14
     await speaker.press("space")
