@@ -2,6 +2,7 @@
 # application logs them. Each record is `MICROSECONDS KIND TEXT`, followed by a zero byte.
 #
 #   error, error:CALLER                    a logged error, with a hash of the function that logged it
+#   stop                                   a deliberate `{:stop, reason}` from `init/1`, which is no error
 #   level, filter, otp-reports, overflow   a reason why the file lacks errors
 #
 # Some crashes, such as those in `init/1`, appear only as SASL reports. Logger's primary filter drops
@@ -14,6 +15,8 @@ defmodule Masterless.Errors do
   @bytes_max 16 * 1024 * 1024
   # Another process logs the crashes of these modules' processes.
   @reported_by_parent [:application_master, :cowboy_stream_h]
+  @init_result_handlers [{:gen_server, :init_it, 6}, {:gen_statem, :init_result, 8}]
+  @bad_return_tags [:bad_return_value, :bad_return_from_init]
 
   # Mix can remove Logger from the code path, so its translator is loaded first.
   def start(file) do
@@ -53,17 +56,40 @@ defmodule Masterless.Errors do
 
   defp add_handler, do: :logger.add_handler(:masterless, __MODULE__, %{level: :notice})
 
-  def log(%{meta: meta} = event, _config), do: if(not sasl_report?(meta), do: copy(event))
+  def log(%{meta: meta} = event, _config),
+    do: if(not sasl_report?(meta) and not from_other_node?(meta), do: copy(event))
 
   def copy_sasl_report(%{meta: meta} = event, _config) do
-    if sasl_report?(meta) and new_information?(event.msg), do: copy(event)
+    if sasl_report?(meta) and new_information?(event.msg) and not from_other_node?(meta) do
+      if stop = describe_init_stop(event.msg), do: append("stop", stop), else: copy(event)
+    end
+
     :ignore
   end
 
+  # If `init/1` returns `{:stop, reason}`, the behaviour itself exits. A raise or an exit inside
+  # `init/1` has another innermost frame.
+  defp describe_init_stop({:report, %{label: {:proc_lib, :crash}, report: [process | _]}}) do
+    with {_, {module, :init, _arguments}} <- List.keyfind(process, :initial_call, 0),
+         {_, {:exit, reason, [{behaviour, function, arity, _} | _]}} <- List.keyfind(process, :error_info, 0),
+         true <- {behaviour, function, arity} in @init_result_handlers,
+         false <- match?({tag, _} when tag in @bad_return_tags, reason) do
+      "#{inspect(module)}.init/1 returned {:stop, #{outline(reason)}}"
+    else
+      _ -> nil
+    end
+  end
+
+  defp describe_init_stop(_message), do: nil
+
+  # Only a tag is kept, because the rest of a reason can contain the application's values.
+  defp outline(tag) when is_atom(tag), do: inspect(tag)
+  defp outline(reason) when is_atom(elem(reason, 0)), do: "{#{inspect(elem(reason, 0))}, ...}"
+  defp outline(_reason), do: "..."
+
   # Runs in the process that logs, so a record is written even if the node is killed afterwards.
   defp copy(%{level: level, meta: meta} = event) do
-    with false <- from_other_node?(meta),
-         text when is_binary(text) <- format_safely(event),
+    with text when is_binary(text) <- format_safely(event),
          true <- :logger.compare_levels(level, :error) != :lt or reports_crash?(text) do
       if reports_crash?(text), do: Process.put(__MODULE__, :has_logged_crash)
       append(error_kind(meta), shorten("[#{level}] #{text}"))

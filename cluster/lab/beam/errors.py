@@ -39,6 +39,14 @@ class LoggedError(NamedTuple):
     """Identifies the function that logged the error in every version, if that is known."""
 
 
+class InitStop(NamedTuple):
+    """A `{:stop, reason}` that `init/1` returned. OTP reports it as a crash, but it is deliberate."""
+
+    at: TimeUs
+    text: str
+    """The module and the tag of the reason, without the application's values."""
+
+
 class ErrorLog:
     def __init__(self) -> None:
         self.failed_starts: list[LoggedError] = []
@@ -46,6 +54,7 @@ class ErrorLog:
         self._files: dict[NodeId, Path] = {}
         self._offsets: dict[NodeId, int] = {}
         self._errors: list[LoggedError] = []
+        self._stops: list[InitStop] = []
         self._gaps: set[str] = set()
 
     def follow(self, node: NodeId, file: Path) -> None:
@@ -71,6 +80,10 @@ class ErrorLog:
                     self._add(node, record)
         return self._errors
 
+    def init_stops(self) -> Sequence[InitStop]:
+        self.read()
+        return self._stops
+
     def gaps(self) -> list[str]:
         """Return the reasons why errors might be missing."""
         self.read()
@@ -81,7 +94,9 @@ class ErrorLog:
         kind, _, message = rest.partition(b" ")
         kind, _, caller = kind.partition(b":")
         text = "\n".join(plain_lines(message))
-        if kind != b"error":
+        if kind == b"stop" and at.isdigit():
+            self._stops.append(InitStop(int(at), text))
+        elif kind != b"error":
             self._gaps.add(kind.decode(errors="replace"))
         elif at.isdigit() and not _MISSED_TICKS.search(text):
             self._errors.append(LoggedError(int(at), node, text, caller.decode(errors="replace")))

@@ -113,6 +113,15 @@ def test_data_that_the_old_version_cannot_use_only_ends_the_rollback(
 
 
 @pytest.mark.sweep
+def test_deliberate_stop_in_init_is_reported_but_passes_a_strict_check(deploy: Deploy) -> None:
+    result = deploy("init_stop")
+    assert (result["passed"], result["rollback"]["outcome"]) == (True, "passed")
+    (stop,) = result["unverified"]
+    assert "Desk.Server.init/1 returned {:stop, :full}" in stop
+    assert stop in result["summary"]
+
+
+@pytest.mark.sweep
 def test_broken_discovery_fails_after_the_last_upgrade(deploy: Deploy) -> None:
     result = deploy("misspelt_variable", "--strict --timeout 12")
     assert failures(result) == {("upgrade", "not-connected")}

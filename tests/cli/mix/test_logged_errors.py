@@ -78,6 +78,32 @@ receive do: ({:DOWN, ^monitor, _, _, _} -> :ok)
 
 spawn(fn -> raise "last" end)
 """
+INIT_RESULTS = """
+defmodule Cart do
+  def init({parent, result}) do
+    send(parent, {:cart, self()})
+    result.()
+  end
+
+  def callback_mode, do: :handle_event_function
+end
+
+for behaviour <- [:gen_server, :gen_statem],
+    result <- [
+      fn -> {:stop, :not_found} end,
+      fn -> {:stop, {:closed, "secret"}} end,
+      fn -> {:stop, "secret"} end,
+      fn -> exit(:not_found) end,
+      fn -> raise KeyError end,
+      fn -> :forgot_the_tuple end
+    ] do
+  {:error, _} = behaviour.start(Cart, {self(), result}, [])
+  monitor = receive do: ({:cart, cart} -> Process.monitor(cart))
+  receive do: ({:DOWN, ^monitor, _, _, _} -> :ok)
+end
+
+spawn(fn -> raise "last" end)
+"""
 SHOP = """defmodule Shop do
   def put(options), do: {:ok, Keyword.fetch!(options, :id)}
   def crash(state), do: {:ok, state.id}
@@ -164,6 +190,18 @@ async def test_crashes_that_logger_hides_are_collected_once(tmp_path: Path, show
     assert list(map(exception_name, texts)) == ["ArgumentError", "ArithmeticError", "KeyError", ""]
     assert "reached_max_restart_intensity" in texts[-1]
     assert ("(ArgumentError)" in console) == shows_sasl
+
+
+async def test_deliberate_stop_in_init_is_not_an_error(tmp_path: Path) -> None:
+    lab = lab_for(tmp_path, INIT_RESULTS, "import Config")
+    texts, _ = await errors_and_console(lab)
+    expected = ["not_found", "KeyError", "forgot_the_tuple"] * 2
+    assert all(word in text for word, text in zip(expected, texts, strict=True))
+    assert all(logged_symptom(text).is_crash for text in texts)
+    assert [stop.text for stop in lab.errors.init_stops()] == 2 * [
+        f"Tiny.Cart.init/1 returned {{:stop, {reason}}}"
+        for reason in (":not_found", "{:closed, ...}", "...")
+    ]
 
 
 async def test_long_message_keeps_its_stack_trace(tmp_path: Path) -> None:

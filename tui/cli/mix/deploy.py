@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from bisect import bisect_right
+from collections import Counter
 from collections.abc import Sequence
 from functools import partial
 from typing import Final
@@ -27,7 +28,12 @@ from tui.cli.mix.deploy_comparison import (
     find_vanished,
     write_symptom,
 )
-from tui.cli.mix.deploy_report import deploy_failures, describe_error_gap, describe_vanished_error
+from tui.cli.mix.deploy_report import (
+    deploy_failures,
+    describe_error_gap,
+    describe_init_stop,
+    describe_vanished_error,
+)
 from tui.cli.mix.failures import Failure
 from tui.cli.mix.plan import FaultStep
 from tui.cli.mix.result import CheckResult, with_failures
@@ -96,9 +102,20 @@ class Deploy:
         assert result.deploy is not None
         return replace(
             result,
-            unverified=[*result.unverified, *map(describe_error_gap, gaps)],
+            unverified=[
+                *result.unverified,
+                *self._describe_new_stops(),
+                *map(describe_error_gap, gaps),
+            ],
             deploy=replace(result.deploy, saw_all_errors=not gaps),
         )
+
+    def _describe_new_stops(self) -> list[str]:
+        """Describe the deliberate stops in `init/1` that the control didn't have."""
+        stops = self._lab.errors.init_stops()
+        usual = {stop.text for stop in stops if self._period_at(stop.at).phase == "control"}
+        counts = Counter(stop.text for stop in stops if stop.text not in usual)
+        return [describe_init_stop(text, count) for text, count in counts.most_common()]
 
     def _steps(self, phase: Phase, names: Sequence[NodeId]) -> list[FaultStep]:
         """Return a rolling restart. The cluster must settle after each node, so the writes are also

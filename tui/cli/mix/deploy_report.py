@@ -95,6 +95,13 @@ def describe_vanished_error(problem: DeployProblem) -> str:
     )
 
 
+def describe_init_stop(text: str, count: int) -> str:
+    return (
+        f"{text} {counted(count, 'time')}, but never in the control. Logger hides such a stop by "
+        "default, and it doesn't fail the check."
+    )
+
+
 def describe_error_gap(reason: str) -> str:
     return f"Some logged errors might have been missed, because {reason}."
 

@@ -27,6 +27,7 @@ defmodule Desk do
 
   def book(id) do
     if rem(id, 3) == 0 and not made?(:migration), do: check_old_column()
+    if made?(:init_stop), do: {:error, :full} = GenServer.start(Desk.Server, :full)
     GenServer.abcast(Desk.Server, {if(made?(:notification), do: :stored, else: :saved), id})
     GenServer.call(coordinator(), {if(made?(:sends_call), do: :reserve, else: :book), id})
   end
@@ -73,6 +74,7 @@ defmodule Desk.Server do
   import Desk.Change
 
   def start_link(_), do: GenServer.start_link(__MODULE__, nil, name: __MODULE__)
+  def init(:full), do: {:stop, :full}
   def init(state), do: {:ok, state}
 
   def handle_call({:booked?, id}, _from, state) do
