@@ -36,7 +36,7 @@ for name <- Map.keys(n) do
   on(n, name, Quiz.Viewers, :start, [100])
 end
 
-until(fn -> length(on(n, :n1, :pg, :get_members, [Quiz, "room-7"])) == 300 end)
+until(fn -> length(on(n, :n1, :pg, :get_members, [Quiz.Groups, "room-7"])) == 300 end)
 seen = fn -> Enum.sum(for name <- Map.keys(n), do: on(n, name, Quiz.Viewers, :seen, [])) end
 
 for size <- [100, 10_000], way <- [:send_to_each, :broadcast], run <- 1..3 do

@@ -204,7 +204,7 @@ defmodule FaultSeriesTest do
     viewers =
       for name <- Map.keys(side) do
         viewer = on(side, name, :erlang, :spawn, [:timer, :sleep, [60_000]])
-        :ok = on(side, name, :pg, :join, [Quiz, room, viewer])
+        :ok = on(side, name, :pg, :join, [Quiz.Groups, room, viewer])
         {name, viewer}
       end
 

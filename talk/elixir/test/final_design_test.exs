@@ -65,6 +65,13 @@ defmodule FinalDesignTest do
     end
   end
 
+  test "a stray message to the application's name empties no replica", %{n: n} do
+    replica = on(n, :n1, Process, :whereis, [Replica])
+    on(n, :n1, :erlang, :send, [{Quiz, node_of(n, :n1)}, :stray])
+    assert answer(n, :n1, {MergingRoom, "a new room"}, 1) == 1
+    assert on(n, :n1, Process, :whereis, [Replica]) == replica
+  end
+
   defp release_settings do
     for [_line, key, value] <-
           Regex.scan(~r/^-kernel (\w+) (\w+)$/m, File.read!("rel/vm.args.eex")),

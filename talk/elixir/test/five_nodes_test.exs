@@ -654,11 +654,14 @@ defmodule FiveNodesTest do
     viewers =
       Map.new(@names, fn name ->
         pids = for _ <- 1..per_node, do: on(n, name, :erlang, :spawn, [:timer, :sleep, [60_000]])
-        :ok = on(n, name, :pg, :join, [Quiz, room, pids])
+        :ok = on(n, name, :pg, :join, [Quiz.Groups, room, pids])
         {name, pids}
       end)
 
-    eventually(fn -> length(on(n, :n1, :pg, :get_members, [Quiz, room])) == 5 * per_node end)
+    eventually(fn ->
+      length(on(n, :n1, :pg, :get_members, [Quiz.Groups, room])) == 5 * per_node
+    end)
+
     viewers
   end
 

@@ -3,10 +3,10 @@ clear(n)
 
 for name <- Map.keys(n), _ <- 1..100 do
   viewer = on(n, name, :erlang, :spawn, [:timer, :sleep, [:infinity]])
-  on(n, name, :pg, :join, [Quiz, "room-7", viewer])
+  on(n, name, :pg, :join, [Quiz.Groups, "room-7", viewer])
 end
 
-until(fn -> length(on(n, :n1, :pg, :get_members, [Quiz, "room-7"])) == 300 end)
+until(fn -> length(on(n, :n1, :pg, :get_members, [Quiz.Groups, "room-7"])) == 300 end)
 
 for way <- [:send_to_each, :broadcast] do
   {before, _} = sent(n, :n1)

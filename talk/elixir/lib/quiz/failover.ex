@@ -13,7 +13,7 @@ defmodule Quiz.Failover do
   sends one request per room, so use a longer period for many rooms.
   """
   use GenServer
-  alias Quiz.{Placement, Replica, Rooms, Stray}
+  alias Quiz.{Groups, Placement, Replica, Rooms, Stray}
 
   @period_ms 1_000
   @hand_off_ms 15_000
@@ -32,7 +32,7 @@ defmodule Quiz.Failover do
 
   @impl true
   def init(nil) do
-    :pg.monitor(Quiz, Replica)
+    :pg.monitor(Groups, Replica)
     Process.send_after(self(), :check, @period_ms)
     {:ok, nil}
   end

@@ -24,7 +24,7 @@ defmodule Quiz.MergingRoom do
   default, so this design needs a `net_ticktime` of a few seconds.
   """
   use GenServer
-  alias Quiz.{Placement, Replica, Rooms, Stray}
+  alias Quiz.{Groups, Placement, Replica, Rooms, Stray}
 
   @anti_entropy_ms 5_000
 
@@ -65,7 +65,7 @@ defmodule Quiz.MergingRoom do
 
   @impl true
   def init(room) do
-    :pg.monitor(Quiz, Replica)
+    :pg.monitor(Groups, Replica)
     Process.send_after(self(), :anti_entropy, @anti_entropy_ms)
     {:ok, {room, MapSet.new()}, {:continue, :repair}}
   end

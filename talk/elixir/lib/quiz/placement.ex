@@ -12,15 +12,15 @@ defmodule Quiz.Placement do
   this one. `Node.list/0` also has nodes that are booting or draining.
   """
   def reachable do
-    replicas = :pg.get_members(Quiz, Quiz.Replica)
+    replicas = :pg.get_members(Quiz.Groups, Quiz.Replica)
     running = Enum.map(replicas, &node/1)
     Enum.filter([node() | Node.list()], &(&1 in running))
   end
 
   @doc "Removes this node from every node's `reachable/0`."
   def leave do
-    replicas = :pg.get_local_members(Quiz, Quiz.Replica)
-    :pg.leave(Quiz, Quiz.Replica, replicas)
+    replicas = :pg.get_local_members(Quiz.Groups, Quiz.Replica)
+    :pg.leave(Quiz.Groups, Quiz.Replica, replicas)
   end
 
   @doc "Returns the three of `nodes` that store a room's replicas."

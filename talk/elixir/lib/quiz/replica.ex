@@ -11,7 +11,7 @@ defmodule Quiz.Replica do
   because its exit would then crash `:pg` on OTP 25 (OTP issue 7625).
   """
   use GenServer
-  alias Quiz.{Quorum, Stray}
+  alias Quiz.{Groups, Quorum, Stray}
 
   @timeout 1_000
 
@@ -53,7 +53,7 @@ defmodule Quiz.Replica do
 
   @impl true
   def init(nil) do
-    :ok = :pg.join(Quiz, __MODULE__, self())
+    :ok = :pg.join(Groups, __MODULE__, self())
     {:ok, %{sets: %{}, closed?: false}}
   end
 
