@@ -206,7 +206,7 @@ def _step_to_repair_disks(faults: Mapping[Shard, ReplicaStates]) -> RepairStep |
         database = quote(min(faults).database, safe="")
         text += f"; if there is space again, run POST /{database}/_compact"
     short = f"check the disk of {joined(nodes, 1)}"
-    return RepairStep(text, short, ("write-failed", "copy-unreadable"), short)
+    return RepairStep(text, short, ("no-writable-copy", "write-failed", "copy-unreadable"), short)
 
 
 def _step_to_prevent_join(state: ClusterState) -> RepairStep | None:

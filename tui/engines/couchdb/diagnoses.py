@@ -13,6 +13,12 @@ _COUCHDB: Final = Section(
             "queries-refused", ("no-live-copy",), "affected", "Some shards have no available copy."
         ),
         Diagnosis(
+            "writes-refused",
+            ("no-writable-copy",),
+            "affected",
+            "Every available copy of a shard has failed a write or can't be read.",
+        ),
+        Diagnosis(
             "too-few-owners",
             ("below-quorum",),
             "at-risk",

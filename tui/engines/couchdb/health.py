@@ -20,6 +20,7 @@ from tui.engines.couchdb.copies import ReplicaStates, Shard
 from tui.engines.couchdb.phrases import describe_databases, first_few_databases
 from tui.engines.couchdb.recovery import CatchUpProgress
 from tui.engines.couchdb.replies import OUT_OF_SERVICE
+from tui.engines.couchdb.shard_maps import subranges_by_range
 from tui.engines.findings import CandidateFinding, connected_components
 from tui.engines.grouping import sort_nodes
 from tui.engines.moved import describe_moves
@@ -56,6 +57,7 @@ def check_cluster(
     yield from by_subcode.get("no-live-copy", ())
     yield from _check_map_conflicts(state)
     yield from _check_databases_created_twice(state)
+    yield from _check_unwritable_shards(state, faults)
     yield from by_subcode.get("below-quorum", ())
     yield from _check_invalid_maps(state)
     yield from _check_connections(state)
@@ -210,6 +212,41 @@ def _check_incomplete_setup(state: ClusterState) -> Iterator[CandidateFinding]:
 
 
 # --- copies ----------------------------------------------------------------------------------------
+
+
+def _check_unwritable_shards(
+    state: ClusterState, faults: Mapping[Shard, ReplicaStates]
+) -> Iterator[CandidateFinding]:
+    """Report the shards whose available copies all have a fault. One stored copy would be enough for
+    a write to return 202.
+    """
+    absent = {*state.down, *state.in_maintenance, *state.removed_owners}
+    unwritable: list[Shard] = []
+    writable_databases: set[str] = set()
+    for database in {shard.database for shard in faults} & state.maps.by_database.keys():
+        shard_map = state.maps.by_database[database]
+        for name, owners in subranges_by_range(shard_map.placement).items():
+            shard = Shard(database, shard_map.suffix, name)
+            if shard in faults and absent.union(faults[shard]).issuperset(owners):
+                unwritable.append(shard)
+            else:
+                writable_databases.add(database)
+    if not unwritable:
+        return
+    databases = {shard.database for shard in unwritable}
+    impact = f"Some writes to {describe_databases(databases)} fail"
+    if whole := databases - writable_databases:
+        impact = f"All writes to {describe_databases(whole)} fail"
+    finding = Finding(
+        "writes-refused",
+        impact,
+        "every available copy has failed a write or can't be read",
+        sort_nodes(node for shard in unwritable for node in faults[shard]),
+        short_cause="no copy stores them",
+        subcode="no-writable-copy",
+        rings=first_few_databases(databases),
+    )
+    yield CandidateFinding(finding, SYNC_US)
 
 
 def _check_shard_files(faults: Mapping[Shard, ReplicaStates]) -> Iterator[CandidateFinding]:

@@ -64,6 +64,7 @@ class FakeNode:
     its dictionary key.
     """
     logins_hang: bool = False
+    is_disk_full: bool = False
     packets: int = 0
     """Number of packets that this node has sent to each peer, excluding those that polling causes.
     """
@@ -206,7 +207,8 @@ class FakeCluster:
             return 200, {"rows": [{"doc": {"history": history}} for history in histories]}
         # `update_seq` also counts changes to `_security`, so it can be higher than the sequence
         # number of the last document change.
-        return 200, RECORDED["copy"] | {"uuid": node.name, "doc_count": documents, "update_seq": 8}
+        info = RECORDED["copy"] | {"uuid": node.name, "doc_count": documents, "update_seq": 8}
+        return 200, info | ({"sizes": {"file": 40_960}} if node.is_disk_full else {})
 
 
 @asynccontextmanager

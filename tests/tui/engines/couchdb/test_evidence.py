@@ -14,6 +14,7 @@ from tests.tui.engines.scenario import Observation
 from tui.cli.text.status_report import predict_outage
 from tui.engines.couchdb.recovery import CATCH_UP
 from tui.engines.couchdb.shard_maps import Placement, subranges_by_range
+from tui.status.health.findings import assess_health
 
 pytestmark = pytest.mark.slow
 
@@ -123,11 +124,38 @@ async def test_full_disk_is_found_without_another_copy(
     # This override also applies to the request for the shard's changes, which therefore fails. The
     # adapter must still report the write failure.
     cluster.nodes[C2].responses["shards%2F"] = 200, RECORDED["copy"] | {"sizes": {"file": 40_960}}
-    seen = await inspector.finds("write-failed", "idle-member")
-    seen.expect("space-short/write-failed", C2, "quiz", "disk space")
+    seen = await inspector.finds("no-writable-copy", "write-failed", "idle-member")
+    seen.expect("writes-refused/no-writable-copy", C2, "quiz", "disk space")
+    assert "space-short/write-failed" in seen.diagnoses
     assert C2 not in requirements(seen, "data")[0].nodes
     cluster.nodes[C2].responses.clear()
     await inspector.finds("idle-member")
+
+
+@pytest.mark.wording
+async def test_failing_writes_come_before_the_faults_of_single_copies(
+    cluster: FakeCluster, inspector: Inspector
+) -> None:
+    cluster.put(shard_map("quiz", {LOW: [C1, C2, C3], HIGH: [C2, C3, C4]}))
+    cluster.nodes[C1].is_disk_full = True
+    cluster.nodes[C2].responses["shards%2F"] = 500, {"error": "noproc", "reason": "no process"}
+    seen = await inspector.until(
+        lambda seen: not seen.poll.unsettled and "space-short/write-failed" in seen.diagnoses
+    )
+    assert "writes-refused/no-writable-copy" not in seen.diagnoses
+    for node, extent in ((C3, "Some"), (C4, "All")):
+        cluster.nodes[node].is_disk_full = True
+        seen = await inspector.until(
+            lambda seen, node=node: any(
+                finding.subcode == "no-writable-copy" and node in finding.nodes
+                for finding in seen.poll.findings
+            )
+        )
+        report = assess_health(seen.view, seen.poll.at)
+        first = report.entries[0].finding
+        assert (report.state, first.subcode) == ("UNAVAILABLE", "no-writable-copy")
+        assert first.impact == f"{extent} writes to database quiz fail"
+        assert first.next_step
 
 
 async def test_copies_that_were_split_on_one_node_are_counted_but_never_confirmed(
