@@ -21,7 +21,7 @@ _ETCD: Final = Section(
             "queries-refused",
             ("majority-hung",),
             "affected",
-            "So many members are paused or hung that the remaining members have no quorum.",
+            "So many members are unresponsive that the remaining members have no quorum.",
         ),
         Diagnosis(
             "queries-refused",
@@ -77,7 +77,7 @@ _ETCD: Final = Section(
             "no-spare",
             ("member-hung",),
             "at-risk",
-            "A member is paused or hung, and one more failure would stop all writes.",
+            "A member is unresponsive, and one more failure would stop all writes.",
         ),
         Diagnosis(
             "no-spare",

@@ -81,10 +81,10 @@ async def test_hung_leader_blocks_all_clients_until_it_is_replaced() -> None:
     _, hung, replaced, two_hung = await scenarios.leader_hangs.run()
     hung.expect("queries-refused/leader-hung", "n2")
     assert (hung.poll.unsettled, hung.poll.failures) == (True, {N2: "timeout"})
-    replaced.expect("member-away/member-hung", "n2", "n1", "n3", "kill -CONT")
+    replaced.expect("member-away/member-hung", "n2", "n1", "n3", "kill -CONT", "log of n2")
     assert "kill -CONT" in "".join(line for line in replaced.home(80) if "Action needed" in line)
     assert "leader-changed/new-leader" in replaced.diagnoses
-    two_hung.expect("queries-refused/majority-hung", "n1 n2", "kill -CONT")
+    two_hung.expect("queries-refused/majority-hung", "n1 n2", "kill -CONT", "log of n1 and n2")
 
 
 async def test_only_listed_member_that_hangs_is_a_timeout() -> None:

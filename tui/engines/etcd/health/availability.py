@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
 from msgspec.structs import replace
@@ -14,7 +14,7 @@ from cluster.values.members import NodeId
 from tui.engines.checks import SETTLE_US, lost_quorum_finding
 from tui.engines.errors import UNRESPONSIVE
 from tui.engines.etcd.client import SLOW_S
-from tui.engines.etcd.health.poll_result import ELECTION_US, PollResult, join_with_or
+from tui.engines.etcd.health.poll_result import ELECTION_US, PollResult, hang_causes, join_with_or
 from tui.engines.etcd.replies import MemberId
 from tui.engines.findings import CandidateFinding
 from tui.view.format import duration, joined, singular_or_plural, with_verb
@@ -48,6 +48,9 @@ def check_quorum(poll: PollResult) -> Iterator[CandidateFinding]:
         if any(not poll.listed[id_].name for id_ in poll.down.intersection(poll.voters)):
             note = "a member that has never started needs --initial-cluster-state existing"
             finding = replace(finding, next_step=f"{step}; {note}", first_step=step)
+        if hung := poll.names_of(poll.down.intersection(poll.voters, poll.hung)):
+            note = f"if resuming doesn't help, check the log of {joined(hung)}"
+            finding = replace(finding, next_step=f"{finding.next_step}; {note}", first_step=step)
         yield CandidateFinding(_with_unidentified_servers(finding, poll))
     elif not poll.leader:
         short = poll.outage_text or "all members are up"
@@ -108,6 +111,11 @@ def check_peer_links(poll: PollResult) -> Iterator[CandidateFinding]:
                 yield CandidateFinding(finding, SETTLE_US)
 
 
+def _advice_for_hung(names: Sequence[NodeId]) -> str:
+    them = singular_or_plural(names, "it", "them")
+    return f"check the log of {joined(names)}, and resume {them} if paused (kill -CONT)"
+
+
 def check_hung_members(poll: PollResult) -> Iterator[CandidateFinding]:
     """Report hung members. All requests hang if the leader or too many members are affected."""
     if not poll.hung:
@@ -116,15 +124,16 @@ def check_hung_members(poll: PollResult) -> Iterator[CandidateFinding]:
     left = set(poll.voters) - poll.down - poll.hung
     one = len(names) == 1
     cause = with_verb(names, UNRESPONSIVE, "accept connections but do not respond")
-    step = resume = f"resume {joined(names)} if paused (kill -CONT)"
+    step = resume = _advice_for_hung(names)
+    short_step = f"check the log of {joined(names, 1)}, or kill -CONT"
     if len(left) >= poll.quorum_size and poll.leader not in poll.hung:
         rest = poll.names_of(poll.answers)
         impact = f"Requests to {joined(names)} hang"
-        short = f"{'it is' if one else 'they are'} {silence_causes()}"
+        short = f"{'it' if one else 'they'} might be {hang_causes()}"
         # A member that has started serves no client until it has reached its peers.
         if poll.hung & poll.down:
-            causes = silence_causes("paused, hung or unable to join")
-            short = f"{'it is' if one else 'they are'} {causes}"
+            causes = silence_causes("paused, out of resources or unable to join")
+            short = f"{'it' if one else 'they'} might be {causes}"
             step = f"{step}; otherwise, {CHECK_PEER_URLS}"
         cause = f"{short}; {with_verb(rest, 'still responds', 'still respond')}"
         due = f"If paused, {joined(names)} will respond again once resumed (kill -CONT)"
@@ -137,7 +146,7 @@ def check_hung_members(poll: PollResult) -> Iterator[CandidateFinding]:
             next_step=step,
             short_cause=short,
             first_step=resume,
-            short_step=resume,
+            short_step=short_step,
             subcode="member-hung",
         )
         if poll.hung.isdisjoint(poll.voters):
@@ -148,23 +157,24 @@ def check_hung_members(poll: PollResult) -> Iterator[CandidateFinding]:
     # Otherwise, `check_quorum` reports the outage.
     elif len(set(poll.voters) - poll.down) >= poll.quorum_size:
         impact = "All writes and linearizable reads hang"
-        step = "if paused, run kill -CONT"
         finding = Finding(
             "queries-refused",
             impact,
             cause,
             tuple(names),
             next_step=step,
+            short_step=short_step,
             subcode="majority-hung",
         )
         if len(left) >= poll.quorum_size:
-            short = f"the leader {joined(names)} is {silence_causes()}"
+            short = f"the leader {joined(names)} does not respond"
             finding = replace(
                 finding,
                 cause=f"{short}; the other members are electing a new leader",
                 short_cause=short,
                 outlook="The other members will elect a new leader within seconds",
                 next_step="",
+                short_step="",
                 subcode="leader-hung",
             )
         yield CandidateFinding(finding, ELECTION_US, report_at_once=True)

@@ -184,7 +184,7 @@ class PollResult(NamedTuple):
             f"{with_verb(self.names_of(ids), 'is', 'are')} {state}"
             for ids, state in (
                 (old, "down"),
-                (self.hung - self.waiting, silence_causes()),
+                (self.hung - self.waiting, "unresponsive"),
                 (self.partitioned, "cut off"),
                 (self.replaced, "in another cluster"),
                 (new, "added but not started"),
@@ -243,6 +243,13 @@ class PollResult(NamedTuple):
             count = "one" if shortfall == 1 else shortfall
             advice = f"{' or '.join(steps)} {count} of {joined([*hung, *starts])}"
         return advice, names
+
+
+def hang_causes() -> str:
+    """Return the possible states of a member that doesn't respond. The kernel also completes a
+    connection for a process that can't accept it, for example for lack of file descriptors.
+    """
+    return silence_causes("paused, hung or out of resources")
 
 
 def join_with_or(names: Sequence[NodeId]) -> str:
