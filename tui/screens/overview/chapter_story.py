@@ -1,31 +1,56 @@
-"""Combines the pictures of a chapter's stages into the rows and the caption of one picture."""
+"""Combines one example of each of a chapter's stages into the rows and the caption of one picture.
+
+Each stage has its own rows, which stay blank until its turn. The caption is that of the latest stage.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
-from cluster.analysis.incidents.model import Incident, IncidentStage
+from cluster.analysis.incidents.model import Incident, IncidentStage, StageName
+from cluster.config import MS
 from tui.scene import Scene
 from tui.screens.overview.chapters import CHAPTER_STAGES, Chapter, ChapterKind
+from tui.screens.overview.columns import ColumnLayout
+from tui.screens.overview.step_labels import labels_of, margin_label
+from tui.screens.overview.step_rows import BLANK, fitted, spread
 from tui.screens.panels.followed import highlighted_key
 from tui.screens.panels.stages import stage_titles
 from tui.status.details.caption.moment import Caption
 from tui.status.details.incident_stages import incident_stages
 from tui.status.details.pictures import join_or_drain_picture, stage_picture
 from tui.status.details.pictures.model import StagePicture
-from tui.status.details.write_steps import Step, condense
+from tui.status.details.write_steps import Step
+from tui.status.state.masters import architecture_of
 from tui.view.format import duration
 from tui.view.memo import IdentityCache
 
-_IMPORTANCE: Final = (
-    "returned", "rebuilt", "promoted", "hints", "dead", "suspected", "silent", "back",
-    "trees clean", "one view",
-)  # fmt: skip
-"""The order in which stages get rows, and in which they provide a chapter's caption."""
-_DETAIL_LEVELS: Final = 5
-_COMPLETE_LEVEL: Final = 3
-"""The first level of detail that leaves nothing out."""
+
+class Slot(NamedTuple):
+    """The place of a stage in its chapter."""
+
+    rows_min: int
+    rows_max: int
+    turn_us: int
+    """Time from the stage's appearance to that of the next stage."""
+
+
+_SLOTS: Final[dict[StageName, Slot]] = {
+    "returned": Slot(3, 4, 2_500 * MS),
+    "rebuilt": Slot(4, 5, 2_500 * MS),
+    "dead": Slot(2, 2, 0),
+    "silent": Slot(2, 3, 1_100 * MS),
+    "suspected": Slot(1, 2, 1_100 * MS),
+    "back": Slot(1, 1, 1_000 * MS),
+    "trees clean": Slot(1, 2, 1_200 * MS),
+    "one view": Slot(1, 1, 0),
+}
+"""The stages that share a chapter, in the order in which they get rows and columns."""
+_WHOLE: Final = Slot(5, 12, 0)
+"""The place of a chapter's only stage."""
+_REPAIR_BY_MASTER: Final = Slot(4, 6, 0)
+_GAP_MAX: Final = 3
 _TITLES: Final[dict[ChapterKind, tuple[str, str]]] = {
     "detection": ("how the others found out about {node}", "how the nodes found out"),
     "failover": ("the failover from {node}", "the failover"),
@@ -39,12 +64,15 @@ _TITLES: Final[dict[ChapterKind, tuple[str, str]]] = {
 
 
 class Section(NamedTuple):
-    """The rows of one stage, with their times in the margin."""
+    """The example of one stage."""
 
-    steps: tuple[Step, ...]
-    brief_steps: tuple[Step, ...]
-    rank: int
+    slot: Slot
+    rank: int = 0
     """The most important section has the lowest rank."""
+    steps: tuple[Step, ...] = ()
+    """Empty until the stage's turn."""
+    title: str = ""
+    time: str = ""
 
 
 class ChapterStory(NamedTuple):
@@ -53,29 +81,48 @@ class ChapterStory(NamedTuple):
     titles: tuple[str, ...]
 
 
-_STORIES: Final = IdentityCache[ChapterStory](4)
-_FITTED: Final = IdentityCache[tuple[Step, ...]](8)
+_STORIES: Final = IdentityCache[ChapterStory](16)
 
 
 def chapter_story(scene: Scene, chapter: Chapter) -> ChapterStory | None:
     """Return the story of a chapter, or None if none of its stages was observed."""
-    source, key = chapter.source, highlighted_key(scene)
+    source = chapter.source
     if not isinstance(source, Incident):
-        picture = join_or_drain_picture(scene.view, source, key)
-        section = section_of(picture, source.began, "", 0)
+        picture = join_or_drain_picture(scene.view, source, highlighted_key(scene))
+        section = Section(_WHOLE, steps=picture.brief_steps)
         return ChapterStory((section,), picture.caption, _titles(chapter, source.subject))
-    stages = [
-        each
-        for each in incident_stages(scene.view, scene.now, source)
-        if _is_part_of(chapter, source, each)
-    ]
-    pictures = [stage_picture(scene.view, source, stage, key) for stage in stages]
-    if not any(picture.is_observed for picture in pictures):
+    names = CHAPTER_STAGES[chapter.kind]
+    stages = [s for s in incident_stages(scene.view, scene.now, source) if s.name in names]
+    pictures = _pictures_so_far(scene, chapter, source, stages)
+    if not pictures:
         return None
-    identity = chapter.kind, source.began, tuple((each.name, bool(each.ended)) for each in stages)
     return _STORIES.get_for_all(
-        pictures, identity, lambda: _combine(scene, chapter, source, stages, pictures)
+        list(pictures.values()),
+        (chapter.kind, source.began, tuple(pictures)),
+        lambda: _combine(scene, chapter, source, stages, pictures),
     )
+
+
+def _pictures_so_far(
+    scene: Scene, chapter: Chapter, incident: Incident, stages: list[IncidentStage]
+) -> dict[StageName, StagePicture]:
+    """Return the pictures of the stages whose turn has come. The turns pass in real time."""
+    speed = scene.simulated.speed if scene.simulated is not None else 1.0
+    is_after_return = bool(incident.stage("back").began)
+    pictures: dict[StageName, StagePicture] = {}
+    turn = chapter.shown_at
+    for stage in stages:
+        if turn > scene.now:
+            break
+        if stage.skipped or (stage.name == "one view" and is_after_return != (chapter.kind == "return")):  # fmt: skip
+            continue
+        if stage.began:
+            picture = stage_picture(scene.view, incident, stage, highlighted_key(scene))
+            if not picture.is_observed:
+                continue
+            pictures[stage.name] = picture
+        turn += int(_SLOTS.get(stage.name, _WHOLE).turn_us * speed) if pictures else 0
+    return pictures
 
 
 def _combine(
@@ -83,30 +130,28 @@ def _combine(
     chapter: Chapter,
     source: Incident,
     stages: list[IncidentStage],
-    pictures: list[StagePicture],
+    pictures: dict[StageName, StagePicture],
 ) -> ChapterStory:
     sections: list[Section] = []
-    for stage, title, picture in zip(stages, stage_titles(scene, stages), pictures, strict=True):
-        sections.append(section_of(picture, source.began, title, _rank(stage, picture)))
-    leading = min(range(len(sections)), key=lambda index: sections[index].rank)
+    for stage, title in zip(stages, stage_titles(scene, stages), strict=True):
+        slot = _SLOTS.get(stage.name, _WHOLE)
+        if stage.name == "one view" and architecture_of(scene.view) != "masterless":
+            slot = _REPAIR_BY_MASTER
+        section = Section(slot, [*_SLOTS, stage.name].index(stage.name))
+        if steps := pictures[stage.name].brief_steps if stage.name in pictures else ():
+            time = offset_text((steps[0].at or stage.began) - source.began, is_short=True)
+            section = section._replace(steps=steps, title=title, time=time)
+        sections.append(section)
+    # A stage that has nothing to show yet leaves the previous caption for longer.
+    latest = max(reversed(pictures.values()), key=_has_work)
     subject = "" if source.sides else source.subject
-    return ChapterStory(tuple(sections), pictures[leading].caption, _titles(chapter, subject))
+    return ChapterStory(tuple(sections), latest.caption, _titles(chapter, subject))
 
 
-def _is_part_of(chapter: Chapter, incident: Incident, stage: IncidentStage) -> bool:
-    if stage.name not in CHAPTER_STAGES[chapter.kind] or not stage.began or stage.skipped:
-        return False
-    is_after_return = bool(incident.stage("back").began)
-    return stage.name != "one view" or is_after_return == (chapter.kind == "return")
-
-
-def _rank(stage: IncidentStage, picture: StagePicture) -> int:
-    """Rank a stage. What happened to the user's data comes first, and a stage without work last."""
-    rank = _IMPORTANCE.index(stage.name)
-    if picture.shows_key or (stage.name == "one view" and picture.caption.tone != "good" and stage.ended):  # fmt: skip
-        return rank - len(_IMPORTANCE)
-    has_work = any(step.links or step.marks for step in picture.steps) or stage.name == "rebuilt"
-    return rank if has_work else rank + len(_IMPORTANCE)
+def _has_work(picture: StagePicture) -> bool:
+    return any(
+        step.meaning is None or step.meaning.kind != "no report" for step in picture.brief_steps
+    )
 
 
 def _titles(chapter: Chapter, subject: str) -> tuple[str, ...]:
@@ -116,72 +161,59 @@ def _titles(chapter: Chapter, subject: str) -> tuple[str, ...]:
     return f"{title}, slowed down", title, short
 
 
-def section_of(picture: StagePicture, began: int, title: str, rank: int) -> Section:
-    """Return a picture's rows with their times since `began`. The first row also has the title."""
-    steps = _with_margins(picture.steps, began, title)
-    return Section(steps, _with_margins(picture.brief_steps, began, title), rank)
-
-
-def _with_margins(steps: Sequence[Step], began: int, title: str) -> tuple[Step, ...]:
-    rows: list[Step] = []
-    latest_at, latest = 0, ""
-    for step in steps:
-        # The followed key's rows come first, so a later row can be about an earlier time.
-        offset = offset_text(step.at - began) if step.at > latest_at else ""
-        margin = (offset,) if offset and offset != latest else ()
-        if title and not rows:
-            margin = f"{offset} {title}".lstrip(), title, *margin
-        rows.append(step._replace(margin=margin))
-        latest_at, latest = max(latest_at, step.at), offset or latest
-    return tuple(rows)
-
-
-def offset_text(span_us: int) -> str:
+def offset_text(span_us: int, *, is_short: bool = False) -> str:
+    """Return "+0.55 s". The short form has one decimal from one second on."""
     seconds = max(0, span_us) / 1_000_000
-    return f"+{seconds:.2f} s" if seconds < 100 else f"+{duration(span_us)}"
+    decimals = 1 if is_short and seconds >= 1 else 2
+    return f"+{seconds:.{decimals}f} s" if seconds < 100 else f"+{duration(span_us)}"
 
 
-def fit_sections(sections: Sequence[Section], rows: int) -> tuple[Step, ...]:
-    """Return at most `rows` rows. Every stage gets one row before any stage gets all of its rows."""
-    return _FITTED.get(sections, rows, lambda: _fit_sections(sections, rows))
+def section_rows(layout: ColumnLayout, sections: Sequence[Section], rows: int) -> tuple[Step, ...]:
+    """Return at most `rows` rows. The place of a stage depends only on their number."""
+    if len(sections) == 1:
+        drawn = list(spread(fitted(layout, sections[0].steps, rows), rows))
+        _add_margin(layout, drawn, drawn[:1].count(BLANK), sections[0])
+        return tuple(drawn)
+    top, heights = _divide_rows(sections, rows)
+    drawn = [BLANK] * top
+    for section, height in zip(sections, heights, strict=True):
+        start = len(drawn)
+        drawn += fitted(layout, section.steps, min(height, section.slot.rows_max))
+        _add_margin(layout, drawn, start, section)
+        drawn += [BLANK] * (start + height - len(drawn))
+    return tuple(drawn)
 
 
-def _fit_sections(sections: Sequence[Section], rows: int) -> tuple[Step, ...]:
-    forms = [_forms(section) for section in sections]
-    chosen: dict[int, tuple[Step, ...]] = {}
+def _divide_rows(sections: Sequence[Section], rows: int) -> tuple[int, list[int]]:
+    """Return the number of blank rows at the top, and the rows of each section with its gap."""
     by_rank = sorted(range(len(sections)), key=lambda index: sections[index].rank)
-    for level in range(_DETAIL_LEVELS):
+    last, heights = len(sections) - 1, [0] * len(sections)
+    slots = [section.slot for section in sections]
+
+    def grow(targets: list[int]) -> None:
         for index in by_rank:
-            free = rows - sum(len(steps) for other, steps in chosen.items() if other != index)
-            steps = forms[index][level]
-            if level > 1 and any(step.is_reply for step in steps):
-                steps = condense(steps, free)  # Only a write's rows can be merged without a count.
-            is_more = len(steps) > len(chosen.get(index, ())) or level >= _COMPLETE_LEVEL
-            if is_more and len(steps) <= free:
-                chosen[index] = steps
-    return tuple(step for index in sorted(chosen) for step in chosen[index])
+            heights[index] += max(0, min(targets[index] - heights[index], rows - sum(heights)))
+
+    grow([1] * len(sections))
+    grow([slot.rows_min for slot in slots])
+    top = int(rows - sum(heights) >= len(sections))
+    rows -= top
+    grow([slot.rows_min + (index < last) for index, slot in enumerate(slots)])
+    for gap in range(1, _GAP_MAX + 1):
+        grow([slot.rows_max + gap * (index < last) for index, slot in enumerate(slots)])
+    return top, heights
 
 
-def _forms(section: Section) -> tuple[tuple[Step, ...], ...]:
-    """Return a section's rows at each level of detail, the shortest first."""
-    steps = section.steps
-    without_notes = (*steps[:1], *(step for step in steps[1:] if not step.note))
-    return (
-        section.brief_steps[:1],
-        section.brief_steps,
-        without_notes,
-        steps,
-        _one_arrow_per_row(steps),
-    )
-
-
-def _one_arrow_per_row(steps: tuple[Step, ...]) -> tuple[Step, ...]:
-    """Give each of a node's messages its own row. In one row, they can be misread as a relay."""
-    rows: list[Step] = []
-    for step in steps:
-        if not step.at or len({link.source for link in step.links}) != 1:
-            rows.append(step)
-            continue
-        rows.append(step._replace(links=step.links[:1]))
-        rows += [step._replace(links=(link,), margin=()) for link in step.links[1:]]
-    return tuple(rows)
+def _add_margin(layout: ColumnLayout, rows: list[Step], start: int, section: Section) -> None:
+    """Name a stage in its first row. If the time doesn't fit beside the name, it is a row higher or lower."""
+    if start >= len(rows) or not section.title:
+        return
+    both = f"{section.time} {section.title}"
+    rows[start] = first = rows[start]._replace(margin=(both, section.title))
+    label = margin_label(layout, first, labels_of(layout, first))
+    if label is not None and label.text == both:
+        return
+    if start and rows[start - 1] is BLANK:
+        rows[start - 1] = Step(margin=(section.time,))
+    elif start + 1 < len(rows):
+        rows[start + 1] = rows[start + 1]._replace(margin=(section.time,))

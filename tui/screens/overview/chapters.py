@@ -20,6 +20,8 @@ from tui.status.state.masters import architecture_of
 from tui.view.episodes.model import EpisodeId
 
 HOLD_US: Final = 4 * SECOND
+_RETURN_HOLD_US: Final = 6_200_000
+"""The same time for a return, whose four stages appear in turn."""
 _RESULT_US: Final = 1_500_000
 """Time for which a chapter stays after its last stage has ended."""
 _RUNNING_US: Final = 15 * SECOND
@@ -58,37 +60,47 @@ def current_chapter(scene: Scene, operation_at: int) -> Chapter | None:
     """Return the latest chapter that has had its turn, or None if something has replaced it.
     `operation_at` is the start of the user's latest operation, or 0.
     """
-    chapters = sorted(_chapters(scene), key=lambda chapter: chapter.due)
-    if not chapters:
-        return None
+    chapters = list(_chapters(scene))
     interrupted_at = max(operation_at, _latest_other_fault(scene, chapters))
-    due = [each for each in chapters if interrupted_at < each.due <= scene.now]
-    faults = [index for index, each in enumerate(due) if each.starts_with_fault]
-    current: Chapter | None = None
-    for chapter in due[max(faults, default=0) :]:
+    shown = _in_turn(scene, [each for each in chapters if each.due > interrupted_at], operation_at)
+    return shown[-1] if shown else None
+
+
+def shown_chapters(scene: Scene, since: int) -> list[Chapter]:
+    """Return the chapters that have had their turn from a time on, oldest first."""
+    return _in_turn(scene, [each for each in _chapters(scene) if each.due >= since], 0)
+
+
+def _in_turn(scene: Scene, chapters: list[Chapter], operation_at: int) -> list[Chapter]:
+    shown: list[Chapter] = []
+    for chapter in sorted(chapters, key=lambda chapter: chapter.due):
         shown_at = chapter.due
-        if current is not None:
-            shown_at = max(shown_at, current.shown_at + _hold_us(scene))
-        elif operation_at and not chapter.starts_with_fault and chapter.kind != "return":
-            shown_at = max(shown_at, operation_at + _hold_us(scene))
         if shown_at > scene.now:
             break
-        current = chapter._replace(shown_at=shown_at)
-    return current
+        if chapter.starts_with_fault:
+            shown = [each for each in shown if each.shown_at <= shown_at]
+        elif shown:
+            shown_at = max(shown_at, shown[-1].shown_at + _hold_us(scene))
+        elif operation_at and chapter.kind != "return":
+            shown_at = max(shown_at, operation_at + _hold_us(scene))
+        shown.append(chapter._replace(shown_at=shown_at))
+    return [each for each in shown if each.shown_at <= scene.now]
 
 
-def is_held(scene: Scene, chapter: Chapter) -> bool:
-    """Return whether a chapter must stay, even if there is a newer write to show."""
-    if scene.now < chapter.shown_at + _hold_us(scene):
-        return True
-    if chapter.ended:
-        return scene.now < chapter.ended + _RESULT_US
-    return chapter.kind == "hints" or scene.now < chapter.due + _RUNNING_US
+def held_until(scene: Scene, chapter: Chapter) -> int:
+    """Return the time until which a chapter must stay, even if there is a newer write to show. Once
+    that time has passed, the end of a stage doesn't extend it.
+    """
+    hold_us = _hold_us(scene, _RETURN_HOLD_US if chapter.kind == "return" else HOLD_US)
+    ended = chapter.ended or scene.now
+    if chapter.kind != "hints":
+        ended = min(ended, chapter.due + _RUNNING_US)
+    return max(chapter.shown_at + hold_us, ended + _RESULT_US)
 
 
-def _hold_us(scene: Scene) -> int:
+def _hold_us(scene: Scene, span_us: int = HOLD_US) -> int:
     speed = scene.simulated.speed if scene.simulated is not None else 1.0
-    return int(HOLD_US * max(1.0, speed))
+    return int(span_us * max(1.0, speed))
 
 
 def _latest_other_fault(scene: Scene, chapters: list[Chapter]) -> int:

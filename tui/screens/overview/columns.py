@@ -17,14 +17,15 @@ PITCH_MIN: Final = 8
 _PITCH_ROOMY: Final = 11
 _PITCH_MAX: Final = 26
 _OTHERS_PITCH: Final = 5
+_LANE_MIN: Final = 3
 _LANE_MAX: Final = 7
-"""Cells after a wall for the client of that side, if the columns can spare them."""
+"""Cells after a wall for the client of that side. The lane is narrower if then all nodes fit."""
 _GUTTER_MIN: Final = 9
 _GUTTER_ROOMY: Final = 15
 _GUTTER_MAX: Final = 24
 _NEW_NODE_US: Final = 10_000_000
-_FAILED_FIRST: Final = 2
-"""Number of failed nodes that take precedence over the nodes of the pictured write."""
+_ARROW_COLUMNS: Final = 2
+"""Number of columns that the affected nodes leave for the two ends of a picture's arrow."""
 
 
 class Column(NamedTuple):
@@ -55,6 +56,9 @@ class ColumnLayout(NamedTuple):
     def pictured_nodes(self, scene: Scene) -> PicturedNodes:
         return self.nodes or present_nodes(scene)
 
+    def lifeline_of(self, node: NodeId) -> int | None:
+        return next((column.centre for column in self.columns if node in column.nodes), None)
+
 
 def width_for_all_nodes(scene: Scene) -> int:
     """Return the smallest width in which every node has a column."""
@@ -67,13 +71,17 @@ def lay_out_columns(
     involved: Sequence[NodeId],
     nodes: PicturedNodes | None = None,
     *,
+    affected: Sequence[NodeId] = (),
     has_clients: bool = False,
 ) -> ColumnLayout:
-    """Divide the width of `box`. `involved` are the nodes that matter most for the picture.
-    `has_clients` leaves room for a client on each side of a split.
+    """Divide the width of `box`. The `affected` nodes and those that are down get columns first, and
+    then the nodes that are `involved` in the picture, in that order. `has_clients` leaves room for a
+    client on each side of a split.
     """
     pictured = nodes or present_nodes(scene)
-    shown, sides = _choose_nodes_and_sides(scene, pictured, box.width - _GUTTER_MIN, involved)
+    room = box.width - _GUTTER_MIN
+    ranked = _rank_nodes(scene, pictured, affected, involved, room // PITCH_MIN)
+    shown, sides = _choose_nodes_and_sides(pictured, ranked, room, _LANE_MIN * has_clients)
     counters = _count_sides_with_others(sides, shown)
     spare = box.width - _GUTTER_MIN - PITCH_MIN * len(shown) - _OTHERS_PITCH * counters
     lanes = len(sides) - 1 if has_clients else 0
@@ -120,35 +128,44 @@ def _count_sides_with_others(sides: list[list[NodeId]], shown: set[NodeId]) -> i
 
 
 def _choose_nodes_and_sides(
-    scene: Scene, nodes: PicturedNodes, width: int, involved: Sequence[NodeId]
+    nodes: PicturedNodes, ranked: list[NodeId], width: int, lane: int
 ) -> tuple[set[NodeId], list[list[NodeId]]]:
     """Return the nodes that get a column, and the groups between the walls. Each side counts its
     own remaining nodes. If the sides don't fit, all nodes form one group without a wall.
     """
-    ranked, everyone = _rank_nodes(scene, nodes, involved), [list(nodes.states)]
+    everyone = [list(nodes.states)]
     for sides in (nodes.sides or everyone, everyone):
         for count in range(min(len(ranked), width // PITCH_MIN), 0, -1):
             shown = set(ranked[:count])
-            if count * PITCH_MIN + _OTHERS_PITCH * _count_sides_with_others(sides, shown) <= width:
+            counters = _count_sides_with_others(sides, shown)
+            lanes = lane * (len(sides) - 1) if counters else 0
+            if count * PITCH_MIN + _OTHERS_PITCH * counters + lanes <= width:
                 return shown, sides
     return set(ranked[:1]), everyone
 
 
-def _rank_nodes(scene: Scene, nodes: PicturedNodes, involved: Sequence[NodeId]) -> list[NodeId]:
-    """Return the nodes that match the filter, the most important first."""
+def _rank_nodes(
+    scene: Scene,
+    nodes: PicturedNodes,
+    affected: Sequence[NodeId],
+    involved: Sequence[NodeId],
+    count: int,
+) -> list[NodeId]:
+    """Return the nodes that match the filter, the most important first. About `count` of them fit."""
     names = list(nodes.states)
     if scene.filter:
         names = [node.name for node in filtered_nodes(scene) if node.name in nodes.states]
     failed = [name for name in names if not nodes.states[name].healthy]
-    failed.sort(key=lambda name: nodes.states[name].condition != "down")
+    down = [name for name in failed if nodes.states[name].condition == "down"]
+    first = [name for name in dict.fromkeys((*affected, *down)) if name in nodes.states]
     changing = [name for name in names if _is_joining_or_draining(scene, name)]
-    reporting = ring_state(
-        scene
-    ).membership.observers  # A large simulation reports only for a sample.
+    # A large simulation reports only for a sample.
+    reporting = ring_state(scene).membership.observers
     ranked = [
         scene.selected,
-        *failed[:_FAILED_FIRST],
+        *first[: max(1, count - _ARROW_COLUMNS)],
         *involved,
+        *first,
         *failed,
         *changing,
         *reporting,

@@ -23,12 +23,18 @@ from tui.scene import Scene
 from tui.screens.messages.sequence_panel import message_rate_labels
 from tui.screens.overview.caption import CAPTION_ROWS, caption_lines, paint_caption
 from tui.screens.overview.cards import card_labels, paint_cards
-from tui.screens.overview.columns import ColumnLayout, lay_out_columns
+from tui.screens.overview.columns import ColumnLayout, lay_out_columns, width_for_all_nodes
 from tui.screens.overview.diagnosis_panel import needs_operator
 from tui.screens.overview.figures import figure_rows, paint_figures
 from tui.screens.overview.lifelines import highlight_step, paint_lifelines, paint_steps
 from tui.screens.overview.membership_panel import membership_status
-from tui.screens.overview.pictured_story import PicturedStory, highlighted_step, pictured_story
+from tui.screens.overview.pictured_story import (
+    ROWS_MIN,
+    PicturedStory,
+    earlier_nodes,
+    highlighted_step,
+    pictured_story,
+)
 from tui.screens.panels.followed import followed_copies
 from tui.screens.panels.ring_state import ring_state
 from tui.status.details.caption import explain_moment
@@ -36,11 +42,9 @@ from tui.status.details.key_copies import KeyCopies
 from tui.view.memo import IdentityCache
 
 _WIDTH_MIN: Final = 20
-_STEP_ROWS: Final = 5
-"""Rows that the steps of a usual write need when they are condensed."""
 _MESSAGES_FRAME_ROWS: Final = 2
 """The rows of the divider and of the lifelines' names."""
-_STORY_ROWS: Final = _MESSAGES_FRAME_ROWS + _STEP_ROWS + CAPTION_ROWS
+_STORY_ROWS: Final = _MESSAGES_FRAME_ROWS + ROWS_MIN + CAPTION_ROWS
 _RATES_FROM: Final = 20
 _LARGE_CARDS_FROM: Final = 32
 """Heights from which the panel shows the message rates, and larger cards."""
@@ -68,7 +72,7 @@ def _paint_columns(frame: Frame, scene: Scene, box: Box) -> None:
     if inner.width < _WIDTH_MIN or inner.height < 1 or not scene.view.nodes:
         return
     story = pictured_story(scene, copies)
-    layout = lay_out_columns(scene, inner, involved_nodes(copies, story), has_clients=True)
+    layout = _lay_out(scene, inner, copies, story)
     has_room = inner.height >= len(card_labels(scene, copies, 0)) + _STORY_ROWS
     caption = story.caption if has_room else None
     caption = caption or explain_moment(scene.view, scene.now, copies, story.stale_read)
@@ -79,7 +83,9 @@ def _paint_columns(frame: Frame, scene: Scene, box: Box) -> None:
     card_rows = len(card_labels(scene, copies, layout.gutter.width))
     if card_rows > inner.height:
         copies, card_rows = KeyCopies(), len(card_labels(scene, KeyCopies(), 0))
-    heights = _divide_height(inner.height, card_rows, len(figures), len(lines), story)
+    heights = _divide_height(
+        inner.height, card_rows, len(figures), len(lines), story.rows_needed(layout)
+    )
     cards, rest = inner.split_top(heights.cards)
     if cards.height >= card_rows:
         paint_cards(frame, scene, layout, copies, cards)
@@ -108,15 +114,27 @@ def _paint_border(frame: Frame, scene: Scene, copies: KeyCopies, box: Box) -> No
     )
 
 
+def _lay_out(scene: Scene, box: Box, copies: KeyCopies, story: PicturedStory) -> ColumnLayout:
+    """Lay out the columns. If some nodes must be hidden, those that have a column keep it."""
+    if box.width >= width_for_all_nodes(scene):
+        return lay_out_columns(scene, box, (), has_clients=True)
+    incidents = [each for each in scene.view.incidents if each.confirmed]
+    overlapping = [each for each in incidents if not 0 < each.ended < incidents[-1].began]
+    affected = [each.subject for each in reversed(overlapping) if not each.sides]
+    earlier = earlier_nodes(scene, overlapping[0].began if overlapping else 0)
+    involved = [*story.nodes, *earlier, *involved_nodes(copies, story)]
+    return lay_out_columns(scene, box, involved, affected=affected, has_clients=True)
+
+
 def involved_nodes(copies: KeyCopies, story: PicturedStory) -> list[NodeId]:
     """Return the nodes that need a column to explain the followed key, the most important first."""
     stored = [copy for copy in copies.nodes.values() if copy.values or copy.is_replica]
-    stored.sort(key=lambda copy: not (copy.is_newest and copy.saved))
-    return [*story.nodes[:1], *(copy.node for copy in stored[:3]), *story.nodes, *(copy.node for copy in stored)]  # fmt: skip
+    stored.sort(key=lambda copy: not copy.is_replica)
+    return [*story.nodes, *(copy.node for copy in stored)]
 
 
 def _divide_height(
-    height: int, card_rows: int, figure_count: int, caption_rows: int, story: PicturedStory
+    height: int, card_rows: int, figure_count: int, caption_rows: int, needed: int
 ) -> _Heights:
     """Give rows to the cards, the caption and the write, and the remaining ones to the figures."""
     cards = card_rows + 2 * (height >= _LARGE_CARDS_FROM and card_rows > 2)
@@ -125,10 +143,9 @@ def _divide_height(
     if height < cards + _STORY_ROWS:
         caption = caption_rows if height - cards > caption_rows + 1 else 0
         return _Heights(cards, max(0, min(figure_count, height - cards - caption)), 0, caption)
-    needed = max(_STEP_ROWS, len(story.steps_for(_STEP_ROWS)))
     figures = min(figure_count, max(1, free - needed))
-    spare = free - figures - needed
-    caption += spare > _STEP_ROWS - 1 and caption == CAPTION_ROWS
+    spare = free - figures - ROWS_MIN
+    caption += spare > ROWS_MIN - 1 and caption == CAPTION_ROWS
     return _Heights(cards, figures, height - cards - figures - caption - _MESSAGES_FRAME_ROWS, caption)  # fmt: skip
 
 
@@ -142,7 +159,7 @@ def _messages_frame(
     scene: Scene, layout: ColumnLayout, story: PicturedStory, width: int, height: int
 ) -> Frame:
     """Return the rows from the divider to the last step. They change far less often than the rest."""
-    steps = story.steps_for(height - _MESSAGES_FRAME_ROWS)
+    steps = story.steps_for(layout, height - _MESSAGES_FRAME_ROWS)
     conditions = tuple(ring_state(scene).conditions[column.nodes[0]] for column in layout.columns)
     appearance = scene.selected, scene.glyphs, scene.colour, width, height
     body = Box(1, 1, width - 2, height - 1)
@@ -159,5 +176,5 @@ def _messages_frame(
     frame = _MESSAGES.get(None, (layout, steps, story.titles, conditions, appearance), paint)
     if (highlighted := highlighted_step(scene, story)) is not None:
         frame = frame.copy()
-        highlight_step(frame, scene, layout, rows, steps, highlighted)
+        highlight_step(frame, scene, rows, steps, highlighted)
     return frame

@@ -102,7 +102,7 @@ def _view_cell(scene: Scene, column: Column) -> StyledVariants:
     if not suspects:
         return dead_texts, "dead"
     both = [f"{dead_texts[0]}, {suspect_texts[0]}", f"{dead_texts[-1]}, {suspect_texts[-1]}"]
-    return [*both, *(f"{text}…" for text in dead_texts)], "dead"
+    return [*both, *dead_texts], "dead"
 
 
 def _version_cell(scene: Scene, column: Column) -> StyledVariants:

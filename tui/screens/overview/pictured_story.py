@@ -6,8 +6,10 @@ from typing import Final, NamedTuple
 
 from cluster.values.members import NodeId
 from tui.scene import Scene
-from tui.screens.overview.chapter_story import Section, chapter_story, fit_sections
-from tui.screens.overview.chapters import Chapter, current_chapter, is_held
+from tui.screens.overview.chapter_story import Section, chapter_story, section_rows
+from tui.screens.overview.chapters import Chapter, current_chapter, held_until, shown_chapters
+from tui.screens.overview.columns import ColumnLayout
+from tui.screens.overview.step_rows import condensed, fitted, spread
 from tui.screens.panels.followed import (
     diagram_with_values,
     find_stale_read,
@@ -16,18 +18,22 @@ from tui.screens.panels.followed import (
 )
 from tui.status.details.caption.moment import Caption
 from tui.status.details.key_copies import KeyCopies
-from tui.status.details.write_steps import Step, condense, steps_of
+from tui.status.details.write_steps import Step, has_client, most_important, steps_of
 from tui.status.stories.sequence import CLIENT
 from tui.status.stories.story import CausalTrace, operation_kind, operation_result
 from tui.status.stories.story_playback import PLAY_US, ROW_US, precedes_fault_or_repair
 from tui.status.stories.story_text import trace_title
+from tui.view.followed_key import TracedWrite
 from tui.view.format import latency
 from tui.view.key_operation import KeyOperation
 from tui.view.memo import IdentityCache
 
 _CHAPTER_US: Final = 20_000_000
 """Time after its end for which a chapter is shown if no operation follows it."""
+ROWS_MIN: Final = 5
+"""Rows that the steps of a usual write need when they are condensed."""
 _STEPS: Final = IdentityCache[tuple[Step, ...]](8)
+_ROWS: Final = IdentityCache[tuple[Step, ...]](8)
 
 
 class PicturedStory(NamedTuple):
@@ -44,25 +50,66 @@ class PicturedStory(NamedTuple):
 
     @property
     def nodes(self) -> list[NodeId]:
-        """The nodes that take part, the most important first. An arrow between two nodes needs both
-        of their columns, whereas the column of the remaining nodes can stand in for other ends.
+        """The nodes that need a column, the most important first. The column of the remaining nodes
+        can stand in for the several ends of one arrow, for the marks of several nodes, and for the
+        ends of a stage's further arrows.
         """
-        steps = self.steps
-        if self.sections:
-            ranked = sorted(self.sections, key=lambda section: section.rank)
-            steps = sorted(
-                (s for each in ranked for s in each.steps), key=lambda s: len(s.links) > 2
-            )
-        linked = [name for step in steps for link in step.links for name in link[:2] if name]
-        return [*linked, *(mark.node for step in steps for mark in step.marks)]
+        steps = [] if self.sections else list(self.steps)
+        for section in sorted(self.sections, key=lambda section: section.rank):
+            steps += most_important(section.steps, 1)
+            steps += (step for step in section.steps if step.marks)
+        return [name for step in steps for name in _needed_nodes(step) if name != CLIENT]
 
     @property
     def has_client(self) -> bool:
-        return any(CLIENT in link[:2] for step in self.steps for link in step.links)
+        return has_client(self.steps)
 
-    def steps_for(self, rows: int) -> tuple[Step, ...]:
-        """Return the most detailed form of the story for a number of rows."""
-        return fit_sections(self.sections, rows) if self.sections else condense(self.steps, rows)
+    def rows_needed(self, layout: ColumnLayout) -> int:
+        """Return the number of rows in which the story loses nothing essential."""
+        if self.sections:
+            return max(ROWS_MIN, sum(section.slot.rows_min for section in self.sections))
+        shortest = _ROWS.get(
+            self.steps, layout[:3], lambda: condensed(layout, self.steps, ROWS_MIN)
+        )
+        return max(ROWS_MIN, len(shortest))
+
+    def steps_for(self, layout: ColumnLayout, rows: int) -> tuple[Step, ...]:
+        """Return the most detailed form of the story for a number of rows, with its blank rows."""
+
+        def arrange() -> tuple[Step, ...]:
+            if self.sections:
+                return section_rows(layout, self.sections, rows)
+            return spread(fitted(layout, self.steps, rows), rows)
+
+        return _ROWS.get(self.sections or self.steps, (layout[:3], rows), arrange)
+
+
+def _needed_nodes(step: Step) -> list[NodeId]:
+    if step.marks:
+        changed = [m.node for m in step.marks if m.meaning and m.meaning.kind == "value changed"]
+        return [step.marks[0].node] if len(step.marks) == 1 else changed
+    ends = [name for link in step.links for name in link[:2]]
+    return [name for name in ends if all(name in link[:2] for link in step.links)]
+
+
+def earlier_nodes(scene: Scene, since: int) -> list[NodeId]:
+    """Return the nodes that the pictures from a time on have needed, the latest picture's first.
+    In that order, a node loses its column only if a picture needs a hidden node.
+    """
+    pictures: list[tuple[int, Chapter | TracedWrite]] = []
+    pictures += ((chapter.shown_at, chapter) for chapter in shown_chapters(scene, since))
+    pictures += ((write.began, write) for write in scene.view.followed.writes)
+    pictures.sort(key=lambda each: each[0])
+    ends = [*(at for at, _ in pictures[1:]), scene.now]
+    names: list[NodeId] = []
+    hidden_until = 0
+    for (_, picture), end in zip(pictures, ends, strict=False):
+        if isinstance(picture, Chapter):
+            hidden_until = held_until(scene, picture)
+            names[:0] = (_chapter_story(scene, picture) or PicturedStory()).nodes
+        elif end > hidden_until:
+            names[:0] = picture.node, *(picture.result.replicas if picture.result else ())
+    return names
 
 
 def pictured_story(scene: Scene, copies: KeyCopies) -> PicturedStory:
@@ -77,7 +124,7 @@ def pictured_story(scene: Scene, copies: KeyCopies) -> PicturedStory:
     current = [each for each in candidates if not precedes_fault_or_repair(each[0], scene.view, scene.now)]  # fmt: skip
     trace, since = current[0] if current else (None, 0)
     chapter = current_chapter(scene, own[-1].began if own else 0)
-    if chapter is not None and not _replaces(scene, trace, chapter):
+    if chapter is not None and not _is_replaced(scene, chapter, [each for each, _ in candidates]):
         return _chapter_story(scene, chapter) or _trace_story(scene, trace, since, copies)
     if trace is None and candidates:
         return PicturedStory(titles=("waiting for the next request", "waiting"))
@@ -97,11 +144,13 @@ def _chapter_story(scene: Scene, chapter: Chapter) -> PicturedStory | None:
     )
 
 
-def _replaces(scene: Scene, trace: CausalTrace | None, chapter: Chapter) -> bool:
-    """Return whether a chapter has had its time, and there is something newer to show."""
-    if is_held(scene, chapter):
+def _is_replaced(scene: Scene, chapter: Chapter, traces: list[CausalTrace]) -> bool:
+    """Return whether a chapter has had its time, and an operation has followed it. The chapter stays
+    replaced when a repair outdates that operation.
+    """
+    if scene.now < held_until(scene, chapter):
         return False
-    if trace is not None and trace.subject == "operation" and trace.began > chapter.due:
+    if any(trace.subject == "operation" and trace.began > chapter.due for trace in traces):
         return True
     has_writer = bool(scene.view.followed.writes)
     return not has_writer and 0 < chapter.ended < scene.now - _CHAPTER_US
@@ -141,9 +190,11 @@ def _titles(scene: Scene, trace: CausalTrace, *, is_followed: bool) -> tuple[str
 
 
 def highlighted_step(scene: Scene, story: PicturedStory) -> int | None:
-    """Return the index that the moving highlight has reached. It passes the last step, and pauses."""
+    """Return the index that the moving highlight has reached. It passes the last step, and pauses.
+    A chapter has no highlight, because its stages appear in turn.
+    """
     simulated = scene.simulated
-    if not scene.motion or (simulated is not None and simulated.paused):
+    if story.sections or not scene.motion or (simulated is not None and simulated.paused):
         return None
     elapsed_us = (scene.now - story.played_since) / (
         simulated.speed if simulated is not None else 1.0

@@ -11,8 +11,8 @@ from tui.draw.panel import Box, first_fitting
 from tui.scene import Scene
 from tui.screens.overview.caption import caption_lines, paint_caption
 from tui.screens.overview.cards import card_labels, paint_cards
-from tui.screens.overview.chapter_story import fit_sections, offset_text, section_of
-from tui.screens.overview.columns import lay_out_columns
+from tui.screens.overview.chapter_story import offset_text
+from tui.screens.overview.columns import ColumnLayout, lay_out_columns
 from tui.screens.overview.columns_panel import involved_nodes, paint_walls
 from tui.screens.overview.figures import paint_changes
 from tui.screens.overview.lifelines import paint_lifelines, paint_steps
@@ -23,6 +23,7 @@ from tui.screens.overview.pictured_nodes import (
     unobserved_nodes,
 )
 from tui.screens.overview.pictured_story import PicturedStory
+from tui.screens.overview.step_rows import fitted, spread, with_own_rows
 from tui.screens.panels.followed import followed_copies, highlighted_key
 from tui.status.details.incident_stages import incident_stages
 from tui.status.details.key_copies import NO_COPIES, KeyCopies, snapshot_copies
@@ -69,8 +70,10 @@ def paint_stage_picture(
     box, text = box.split_bottom(len(lines))
     paint_caption(frame, picture.caption, lines, text.inset(1, 0))
     story = PicturedStory(picture.steps)
-    involved = [*incident.subjects[:1], *involved_nodes(copies, story)]
-    layout = lay_out_columns(scene, box, involved, nodes, has_clients=story.has_client)
+    involved, affected = involved_nodes(copies, story), incident.subjects[:1]
+    layout = lay_out_columns(
+        scene, box, involved, nodes, affected=affected, has_clients=story.has_client
+    )
     card_rows = len(card_labels(scene, copies, layout.gutter.width))
     if for_slide:
         card_rows += max(0, box.height - card_rows - _SLIDE_STEP_ROWS) // 2 * 2
@@ -81,9 +84,14 @@ def paint_stage_picture(
     if not nodes.is_known or box.height < head_rows + _STEP_ROWS_MIN:
         card_rows, head_rows, figure = 0, 1, None
     rows = box.split_top(head_rows)[1]
-    steps = fit_sections([section_of(picture, incident.began, "", 0)], rows.height)
+    if figure is not None and story.has_client:  # The figure leaves no room for the client's name.
+        if rows.height > story.rows_needed(layout):
+            rows = rows.split_top(1)[1]
+        else:
+            rows, figure = box.split_top(card_rows)[1], None
     # The cards name the columns, so the row of names stays visible only in the gutter and the lanes.
     names_y = rows.y - 1
+    steps = _rows_of(layout, picture, incident.began, rows.height)
     paint_lifelines(frame, scene, layout, box.split_top(names_y - box.y)[1], steps, names=not card_rows)  # fmt: skip
     if card_rows:
         paint_cards(frame, scene, layout, copies, box._replace(height=card_rows))
@@ -95,6 +103,40 @@ def paint_stage_picture(
         paint_changes(frame, layout, figure, box.y + card_rows)
     paint_walls(frame, scene, layout, box.y, box.height)
     paint_steps(frame, scene, layout, rows, steps, None)
+
+
+def _rows_of(
+    layout: ColumnLayout, picture: StagePicture, began: int, rows: int
+) -> tuple[Step, ...]:
+    """Return all details of a picture if they fit, and else its example."""
+    for steps in (_one_arrow_per_row(picture.steps), picture.steps):
+        drawn = with_own_rows(layout, _with_times(steps, began))
+        if len(drawn) <= rows:
+            return spread(drawn, rows)
+    return spread(fitted(layout, _with_times(picture.brief_steps, began), rows), rows)
+
+
+def _one_arrow_per_row(steps: tuple[Step, ...]) -> tuple[Step, ...]:
+    """Give each of a node's messages its own row. In one row, they can be misread as a relay."""
+    rows: list[Step] = []
+    for step in steps:
+        if len({link.source for link in step.links}) == 1 < len(step.links):
+            rows += [step._replace(links=(link,)) for link in step.links]
+        else:
+            rows.append(step)
+    return tuple(rows)
+
+
+def _with_times(steps: Sequence[Step], began: int) -> tuple[Step, ...]:
+    """Return the rows with their times since `began`, wherever the time has advanced."""
+    rows: list[Step] = []
+    latest_at, latest = 0, ""
+    for step in steps:
+        # The followed key's rows come first, so a later row can be about an earlier time.
+        offset = offset_text(step.at - began) if step.at > latest_at else ""
+        rows.append(step._replace(margin=(offset,) if offset and offset != latest else ()))
+        latest_at, latest = max(latest_at, step.at), offset or latest
+    return tuple(rows)
 
 
 def _participants(nodes: PicturedNodes, steps: Sequence[Step]) -> PicturedNodes:

@@ -1,12 +1,13 @@
 """Condenses a sequence diagram to the steps that the Overview shows.
 
 A step is one row: an arrow, with a remark beside it. The labels are those of the diagram. If there
-are too few rows, equal arrows share a row before anything is left out.
+are too few rows, equal arrows share a row before anything is left out. Every form of a write has all
+copies that its quorum counted.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator, Sequence
 from typing import Final, Literal, NamedTuple
 
 from cluster.facts import (
@@ -19,6 +20,7 @@ from cluster.facts import (
 )
 from cluster.values.members import NodeId
 from tui.status.details.meaning import MarkKind, Meaning
+from tui.status.stories.message_wording import ordinal
 from tui.status.stories.sequence import CLIENT, SequenceDiagram
 from tui.status.stories.sequence_row import SequenceRow
 from tui.status.stories.story import CausalTrace, operation_kind, operation_result
@@ -87,11 +89,12 @@ def steps_of(
 
 def _arrow_step(row: SequenceRow, diagram: SequenceDiagram) -> Step:
     ending = "lost" if row.lost else "in flight" if row.in_flight else "arrived"
-    # The Overview puts a label beside an arrow that is too short, so it never drops the value.
     named = tuple(label for label in row.labels if label.endswith(f" {diagram.written}"))
+    # A short arrow names only the value, or else only the operation.
+    labels = (*named, diagram.written, row.labels[-1]) if named else _labels_of(row)
     step = Step(
         (Link(row.source, row.target, ending),),
-        named or row.labels,
+        labels,
         row.role,
         is_reply=row.shape == "reply",
         meaning=_meaning_of(row, (diagram.written,) if named else ()),
@@ -104,10 +107,17 @@ def _arrow_step(row: SequenceRow, diagram: SequenceDiagram) -> Step:
     ):
         # The remark names the absent replica, in place of the longest label.
         absent = diagram.hints[row.target]
-        labels = f"instead of {absent}", f"for {absent}"
-        remark = Remark(row.target, labels, step.role, meaning=Meaning("fallback", about=absent))
-        return step._replace(labels=named or row.labels[1:], remark=remark)
+        texts = f"instead of {absent}", f"for {absent}"
+        remark = Remark(row.target, texts, step.role, meaning=Meaning("fallback", about=absent))
+        return step._replace(labels=row.labels[1:], remark=remark)
     return step
+
+
+def _labels_of(row: SequenceRow) -> tuple[str, ...]:
+    """Return a row's labels. Each label of a counted copy has the copy's number."""
+    if not row.copy_number:
+        return row.labels
+    return tuple(label for label in row.labels if label.startswith(ordinal(row.copy_number)))
 
 
 def _meaning_of(row: SequenceRow, values: tuple[str, ...] = ()) -> Meaning:
@@ -143,8 +153,9 @@ def _add_remark(steps: list[Step], row: SequenceRow) -> None:
     """Append a remark. A note shares the row of the request that reached its node, unless a reply
     has followed that request.
     """
-    labels = row.labels[:-1] if row.copy_number else row.labels  # The last is only a number.
-    remark = Remark(row.source, labels, row.role, row.shape == "decision", _meaning_of(row))
+    remark = Remark(
+        row.source, _labels_of(row), row.role, row.shape == "decision", _meaning_of(row)
+    )
     for index in () if remark.is_decision else reversed(range(len(steps))):
         step = steps[index]
         if step.is_reply:
@@ -155,41 +166,16 @@ def _add_remark(steps: list[Step], row: SequenceRow) -> None:
     steps.append(Step(remark=remark))
 
 
-def condense(steps: tuple[Step, ...], rows: int) -> tuple[Step, ...]:
-    """Return the most detailed form of the steps that has at most `rows` rows, or else the shortest."""
-    for shorten in _SHORTENINGS:
-        if len(steps) <= rows:
-            break
+def has_client(steps: Sequence[Step]) -> bool:
+    return any(CLIENT in link[:2] for step in steps for link in step.links)
+
+
+def shorter_forms(steps: tuple[Step, ...]) -> Iterator[tuple[Step, ...]]:
+    """Yield the steps, and then ever shorter forms of an operation or an exchange."""
+    yield steps
+    for shorten in (_drop_uncounted_replies, _merge_requests, _drop_comments, _merge_copies, _merge_requests):  # fmt: skip
         steps = tuple(shorten(steps))
-    return steps
-
-
-def _merge(steps: tuple[Step, ...], combine: Callable[[Step, Step], Step | None]) -> Iterator[Step]:
-    merged = list(steps[:1])
-    for step in steps[1:]:
-        if step.links and merged[-1].links and (both := combine(merged[-1], step)):
-            merged[-1] = both._replace(links=merged[-1].links + step.links)
-        else:
-            merged.append(step)
-    return iter(merged)
-
-
-def _merge_requests(steps: tuple[Step, ...]) -> Iterator[Step]:
-    def combine(first: Step, second: Step) -> Step | None:
-        is_alike = (first.links[0].source, first.labels) == (second.links[0].source, second.labels)
-        return first._replace(remark=None) if is_alike and not first.is_reply else None
-
-    return _merge(steps, combine)
-
-
-def _merge_replies(steps: tuple[Step, ...]) -> Iterator[Step]:
-    def combine(first: Step, second: Step) -> Step | None:
-        is_alike = (first.links[0].target, first.role) == (second.links[0].target, second.role)
-        if not (is_alike and first.is_reply and second.is_reply) or first.remark or second.remark:
-            return None
-        return first._replace(labels=(f"{len(first.links) + 1} replies",))
-
-    return _merge(steps, combine)
+        yield steps
 
 
 def _drop_uncounted_replies(steps: tuple[Step, ...]) -> Iterator[Step]:
@@ -198,15 +184,84 @@ def _drop_uncounted_replies(steps: tuple[Step, ...]) -> Iterator[Step]:
             yield step
 
 
-def _drop_notes(steps: tuple[Step, ...]) -> Iterator[Step]:
-    return (step for step in steps if step.links or (step.remark and step.remark.is_decision))
+def _merge_requests(steps: tuple[Step, ...]) -> Iterator[Step]:
+    merged: list[Step] = []
+    for step in steps:
+        if merged and _is_same_request(merged[-1], step):
+            merged[-1] = merged[-1]._replace(links=merged[-1].links + step.links, remark=None)
+        else:
+            merged.append(step)
+    return iter(merged)
 
 
-_SHORTENINGS: Final = (
-    _merge_requests,
-    _merge_replies,
-    _drop_uncounted_replies,
-    _drop_notes,
-    _merge_requests,
-    _merge_replies,
-)
+def _is_same_request(first: Step, second: Step) -> bool:
+    if not first.links or not second.links or first.is_reply:
+        return False
+    if _is_counted_copy(first.remark) or _is_counted_copy(second.remark):
+        return False
+    return (first.links[0].source, first.labels) == (second.links[0].source, second.labels)
+
+
+def _drop_comments(steps: tuple[Step, ...]) -> Iterator[Step]:
+    for step in steps:
+        remark = step.remark
+        if step.links or remark is None or remark.is_decision or _is_counted_copy(remark):
+            yield step
+
+
+def _is_counted_copy(mark: Step | Remark | None) -> bool:
+    meaning = mark.meaning if mark is not None else None
+    return meaning is not None and meaning.kind in ("copy", "message") and meaning.count > 0
+
+
+def _merge_copies(steps: tuple[Step, ...]) -> Iterator[Step]:
+    """Replace the copies that a quorum counted by one row, with a mark on each of their nodes."""
+    rows: list[Step] = []
+    uncounted: list[Step] = []  # The rows since the last decision, without their copies.
+    start, noun = 0, "copy"
+    for step in steps:
+        if step.meaning is not None and step.meaning.kind == "request":
+            noun = "reply" if step.meaning.code == "get" else "copy"
+        decision = step.remark.meaning if step.remark is not None else None
+        if decision is not None and decision.kind in _DECISIONS.values():
+            if uncounted != rows[start:]:
+                rows[start:] = [*uncounted, _copies_row(decision.nodes, noun)]
+            start, uncounted = len(rows) + 1, []
+        elif not _is_counted_copy(step.remark):
+            uncounted += [] if _is_counted_copy(step) else [step]
+        elif step.links and not _is_counted_copy(step):
+            uncounted.append(step._replace(remark=None))
+        rows.append(step)
+    return iter(rows)
+
+
+def _copies_row(nodes: Sequence[NodeId], noun: str) -> Step:
+    marks = (
+        Remark(node, (f"{ordinal(n)} {noun}", ordinal(n)), "good", meaning=Meaning("copy", count=n))
+        for n, node in enumerate(nodes, 1)
+    )
+    return Step(marks=tuple(marks))
+
+
+def most_important(steps: tuple[Step, ...], rows: int) -> tuple[Step, ...]:
+    """Return at most `rows` steps. Among equally important steps, the first ones remain."""
+    if len(steps) <= rows:
+        return steps
+    first_arrow = next((step for step in steps if step.links), None)
+
+    def importance(step: Step) -> tuple[bool, ...]:
+        remarks = (*step.marks, *filter(None, [step.remark]))
+        is_result = has_client([step]) or any(map(_is_counted_copy, (step, *remarks)))
+        is_decision = any(remark.is_decision for remark in remarks)
+        is_hint = bool(step.links) and step.role == "warn"
+        return (
+            is_result,
+            step is first_arrow,
+            is_decision,
+            bool(step.note),
+            is_hint,
+            not step.is_reply,
+        )
+
+    ranked = sorted(range(len(steps)), key=lambda index: importance(steps[index]), reverse=True)
+    return tuple(steps[index] for index in sorted(ranked[: max(0, rows)]))

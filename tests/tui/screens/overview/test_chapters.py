@@ -110,9 +110,9 @@ def test_picture_has_only_counts_without_a_followed_key() -> None:
     shown = watch(cluster, "kill n4", 7, "start n4", 4)
     assert "hints" in dict(shown)
     story = story_of(cluster.scene)
-    labels = [step.labels[0] for step in story.steps if step.labels and "hint" in step.labels[0]]
-    assert labels
-    assert all(label.split()[0].isdigit() and "with" not in label for label in labels)
+    meanings = [step.meaning for step in story.steps if step.meaning is not None]
+    assert any(meaning.kind == "hints delivered" and meaning.count for meaning in meanings)
+    assert not any(meaning.values for meaning in meanings)
 
 
 def test_values_of_an_earlier_key_are_not_drawn_after_the_user_follows_another() -> None:

@@ -129,7 +129,7 @@ def test_each_card_names_the_role_under_an_architecture_with_a_master(architectu
 @pytest.mark.parametrize("size", SIZES)
 def test_arrows_name_the_operation_the_value_and_the_result(size) -> None:
     shown = messages(paint(after("kill n4", 4), *size))
-    for label in ("put (cart = )?tea", "write tea", "hint tea", "2nd", "saved", "quorum"):
+    for label in ("put (cart = )?tea", "write tea", "hint( tea)?[ ─]*▶", "2nd", "saved", "quorum"):
         assert re.search(label, shown), label
 
 
@@ -222,7 +222,7 @@ def test_rooms_and_audits_of_the_quiz_are_omitted_until_the_user_selects_a_room(
 
 
 def test_concurrent_versions_of_a_set_are_not_called_siblings() -> None:
-    scene = after("split n4,n5", 7, "heal", 4)
+    scene = after("split n4,n5", 7, "heal", 2)
     assert cards(paint(scene, 200, 55))["n1"][2] == "siblings"
 
     def as_set(copy: ObservedCopy) -> ObservedCopy:

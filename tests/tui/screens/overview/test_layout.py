@@ -1,0 +1,100 @@
+"""Tests that no position in a picture misleads, over random schedules of overlapping faults."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from functools import partial
+
+import pytest
+
+from cluster.config import SECOND
+from tests.tui.screens.overview.layout_checks import Drawing, misplaced_labels, uncounted_copies
+from tests.tui.screens.overview.simulated import card_regions
+from tests.tui.truth.scenarios import Scenario
+from tests.tui.truth.schedules import LONG_PREFIX, Schedule, ScheduleRun, draw_schedule
+from tui.draw.frame import Frame
+from tui.draw.panel import Box
+from tui.scene import Scene
+from tui.screens.chrome.layout import body_box
+from tui.screens.overview.columns_panel import paint_columns_panel
+from tui.screens.overview.pictured_story import pictured_story
+from tui.screens.overview.screen import arrange_panels
+from tui.screens.overview.stage_panel import paint_stage_picture
+from tui.screens.panels.followed import followed_copies, highlighted_key
+from tui.status.details.incident_stages import incident_stages
+from tui.status.details.pictures import stage_picture
+
+pytestmark = pytest.mark.slow
+
+SIZES = [(80, 24), (120, 36)]
+RECOVERY_BOXES = [Box(2, 1, 76, 14), Box(2, 1, 78, 12)]
+"""The room for a stage's picture on the Recovery tab, at those sizes."""
+FIXED = {
+    "kill and restart": Schedule(Scenario(("kill n4", 8, "start n4", 7), partitions=8)),
+    "split of nine": Schedule(Scenario(("split n1,n2,n3,n4", 11, "heal", 7), 9, partitions=8)),
+    "long siblings": Schedule(Scenario(("split n1,n2", 10, "heal", 7), 7), "hello", LONG_PREFIX),
+    "large majority": Schedule(Scenario(("kill n1", 9), 9, architecture="majority")),
+}
+
+
+def overview_faults(scene: Scene, width: int, height: int) -> Iterator[str]:
+    frame = Frame(width, height)
+    box = dict(arrange_panels(scene, body_box(width, height)))[paint_columns_panel]
+    drawing = Drawing(partial(paint_columns_panel, frame, scene, box))
+    yield from drawing.covered
+    yield from misplaced_labels(drawing)
+    yield from uncounted_copies(drawing, pictured_story(scene, followed_copies(scene)).steps)
+    yield from equal_looking_values(scene, frame)
+    for x in drawing.layout.walls if drawing.layout else ():
+        for name, card in card_regions(frame).items():
+            if card.x <= box.x + x < card.x + card.width:
+                yield f"the card of {name} covers the wall"
+    if {row[box.right - 1] for row in frame.chars[box.y : box.bottom]} - set("│┤╮╯"):
+        yield "the border is covered"
+
+
+def equal_looking_values(scene: Scene, frame: Frame) -> Iterator[str]:
+    copies = followed_copies(scene).nodes
+    values_by_text: dict[str, tuple[str, ...]] = {}
+    for name, card in card_regions(frame).items():
+        if name not in copies or len(copies[name].values) != 1:
+            continue
+        values = copies[name].values
+        text = "".join(frame.chars[card.y + card.height - 2][card.x : card.x + card.width])
+        if values_by_text.setdefault(text.strip(" ✓?"), values) != values:
+            yield f"{text!r} stands for two values"
+
+
+def recovery_faults(scene: Scene, box: Box) -> Iterator[str]:
+    for incident in scene.view.incidents[-2:]:
+        for stage in incident_stages(scene.view, scene.now, incident):
+            if not stage.began or stage.skipped:
+                continue
+            frame = Frame(box.right + 2, box.bottom + 1)
+            drawing = Drawing(partial(paint_stage_picture, frame, scene, box, incident, stage.name))
+            picture = stage_picture(scene.view, incident, stage, highlighted_key(scene))
+            yield from drawing.covered
+            yield from misplaced_labels(drawing)
+            yield from uncounted_copies(drawing, picture.steps)
+
+
+def layout_faults(schedule: Schedule) -> list[str]:
+    faults: list[str] = []
+    for second, scene in enumerate(ScheduleRun(schedule).scenes(SECOND)):
+        for size, box in zip(SIZES, RECOVERY_BOXES, strict=True):
+            found = list(overview_faults(scene, *size))
+            if second % 3 == 0:
+                found += recovery_faults(scene, box)
+            faults += [f"{second} s, {size}: {each}" for each in found]
+    return faults
+
+
+@pytest.mark.parametrize("name", FIXED)
+def test_labels_stand_where_they_belong(name: str) -> None:
+    assert layout_faults(FIXED[name]) == []
+
+
+@pytest.mark.parametrize("seed", range(60))
+def test_labels_stand_where_they_belong_under_overlapping_faults(seed: int) -> None:
+    schedule = draw_schedule(seed)
+    assert layout_faults(schedule) == [], schedule.title

@@ -1,0 +1,82 @@
+"""Gives the steps of a picture their rows. An empty `Step` is a blank row."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from tui.screens.overview.columns import ColumnLayout
+from tui.screens.overview.step_labels import remark_label, spans_of
+from tui.status.details.write_steps import Remark, Step, most_important, shorter_forms
+
+BLANK: Final = Step()
+_TALL_FROM: Final = 18
+"""Rows from which the steps are three rows apart, instead of at most two."""
+
+
+def condensed(layout: ColumnLayout, steps: tuple[Step, ...], rows: int) -> tuple[Step, ...]:
+    """Return the most detailed form of the steps that has at most `rows` rows, or else the shortest."""
+    drawn: tuple[Step, ...] = ()
+    for form in shorter_forms(steps):
+        drawn = with_own_rows(layout, form)
+        if len(drawn) <= rows:
+            break
+    return drawn
+
+
+def fitted(layout: ColumnLayout, steps: tuple[Step, ...], rows: int) -> tuple[Step, ...]:
+    """Return at most `rows` rows, without blank ones."""
+    return most_important(condensed(layout, steps, rows), rows)
+
+
+def spread(steps: Sequence[Step], rows: int) -> tuple[Step, ...]:
+    """Put blank rows above and between the steps, if there is room for them."""
+    if not steps:
+        return ()
+    spacing = max(1, min(2 + (rows >= _TALL_FROM), (rows + 1) // len(steps)))
+    spaced = [row for step in steps for row in (*[BLANK] * (spacing - 1), step)][spacing - 1 :]
+    return (BLANK, *spaced) if len(spaced) < rows else tuple(spaced)
+
+
+def with_own_rows(layout: ColumnLayout, steps: Sequence[Step]) -> tuple[Step, ...]:
+    """Return the rows that the columns can show. The values that arrows changed become one row of
+    badges below those arrows.
+    """
+    rows: list[Step] = []
+    changes: dict[str, Remark] = {}
+    for step in steps:
+        change = step.remark if step.remark is not None and _is_change(step.remark) else None
+        if changes and change is None and not _carries_value(step):
+            if step.marks and all(map(_is_change, step.marks)):
+                step = step._replace(marks=(*changes.values(), *step.marks))
+            else:
+                rows.append(Step(marks=tuple(changes.values())))
+            changes = {}
+        if change is not None:
+            changes[change.node] = change._replace(is_decision=True)
+            step = step._replace(remark=None)
+        rows += _rows_of(layout, step)
+    return (*rows, Step(marks=tuple(changes.values()))) if changes else tuple(rows)
+
+
+def _is_change(remark: Remark) -> bool:
+    return remark.meaning is not None and remark.meaning.kind == "value changed"
+
+
+def _carries_value(step: Step) -> bool:
+    return bool(step.links) and step.meaning is not None and bool(step.meaning.values)
+
+
+def _rows_of(layout: ColumnLayout, step: Step) -> Iterator[Step]:
+    """Yield a step's row, and a further row for a remark that has no place beside the arrow."""
+    if step.remark is None or remark_label(layout, step) is not None:
+        if step.marks or step.note or spans_of(layout, step):
+            yield step
+        return
+    mark = Step(marks=(step.remark,))
+    if not spans_of(layout, step):
+        yield mark._replace(margin=step.margin)
+    elif step.remark.is_decision and step.is_reply:  # The reply reports the decision.
+        yield from (mark, step._replace(remark=None))
+    else:
+        yield from (step._replace(remark=None), mark)
