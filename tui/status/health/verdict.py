@@ -21,7 +21,6 @@ from tui.status.health.absences import absences_text
 from tui.status.health.findings import Entry, HealthReport, assess_health, entry_of
 from tui.status.health.rule import ClusterState
 from tui.status.health.statements import (
-    SHORT_NAMES_MAX,
     info_finding,
     long_text,
     short_text,
@@ -269,14 +268,12 @@ class _Layout(NamedTuple):
         headlines = self.report.headlines[:1]
         effect = next((entry for entry in headlines if entry in effects), effects[0])
         details = [e for e in entries if e.rule.part != "cause" and e.rule.shown != "as-effect"]
-        endings = [self._unnamed_rejections(effect), []]
-        for shown_causes, ending in product(self._selections_of_causes(causes), endings):
+        for shown_causes in self._selections_of_causes(causes):
             required = [*shown_causes, effect]
-            required += [entry for entry in (*headlines, *ending) if entry not in required]
-            for sentences in self._ever_shorter(required):
-                # All effects share their shortest wording.
-                is_repetitive = len({each.text for each in sentences}) < len(sentences)
-                if self._fits(sentences) and not is_repetitive:
+            required += [entry for entry in headlines if entry not in required]
+            lines = list(self._ever_shorter(required))
+            for sentences in (*self._with_rejecting_nodes(lines, effect), *lines):
+                if self._fits(sentences):
                     return self.with_details(sentences, details)
         return []
 
@@ -306,18 +303,24 @@ class _Layout(NamedTuple):
         sentences = [_Sentence(entry, short_text(entry.finding)) for entry in causes]
         return [sentence.entry for sentence in self.reminder_of_failed_nodes(sentences)]
 
-    def _unnamed_rejections(self, shown: Entry) -> list[Entry]:
-        """Return a finding about the nodes through which every request fails, unless the shown effect
-        is about them. An alarm, such as two masters, is about something else.
+    def _with_rejecting_nodes(
+        self, lines: Sequence[list[_Sentence]], shown: Entry
+    ) -> Iterator[list[_Sentence]]:
+        """Add the nodes through which every request fails to each line, unless the shown effect is
+        about those nodes. An alarm, such as two masters, is about something else.
         """
         effect = self.report.effect
-        if not effect.nodes:
-            return []
-        if not shown.finding.alarm and set(effect.nodes) <= set(shown.finding.nodes):
-            return []
-        text = f"Requests through {joined(effect.nodes, SHORT_NAMES_MAX)} fail"
-        finding = info_finding("client-effect", text, subcode=effect.kind, nodes=effect.nodes)
-        return [entry_of(finding)]
+        is_named = not shown.finding.alarm and set(effect.nodes) <= set(shown.finding.nodes)
+        if not effect.nodes or is_named:
+            return
+        finding = info_finding(
+            "client-effect", effect.where, subcode=effect.kind, nodes=effect.nodes
+        )
+        ending = self.sentence(entry_of(finding))
+        for sentences in lines:
+            if any(sentence.text == ending.text for sentence in sentences):
+                return  # The further lines have shortened the shown effect to this sentence.
+            yield [*sentences, ending]
 
     # --- A line that starts with the worst finding ------------------------------------------------
 
@@ -411,7 +414,7 @@ class _Layout(NamedTuple):
         if rule.part != "cause":
             texts.append(min(finding.short or finding.impact, finding.impact, key=len))
         if rule.part == "effect":
-            texts.append(self.report.effect.shortest)
+            texts += [self.report.effect.where, self.report.effect.shortest]
         texts.append(_SHORTEST.get(rule.state, rule.shortest))
         wordings = [_Sentence(entry, f"{text}.") for text in texts if text]
         if entry.is_reported:

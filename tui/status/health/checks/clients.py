@@ -40,6 +40,11 @@ class ClientEffect(NamedTuple):
     """The fewest words that still say what fails, for a verdict that lacks room."""
 
     @property
+    def where(self) -> str:
+        """The fewest words that name or count `nodes`, or an empty string if there are none."""
+        return f"Requests fail on {joined(self.nodes, 1)}" if self.nodes else ""
+
+    @property
     def is_impaired(self) -> bool:
         """Whether requests fail, or can fail. No total has a green mark then."""
         return self.kind not in ("unknown", "served")
@@ -106,8 +111,7 @@ def _effect_of_failing_nodes(
     if any(side.is_impaired and side.writable for side in assessment.sides):
         text = f"Requests fail through {names}, and can time out elsewhere"
         short = f"Requests fail through {names}"
-    shortest = f"Requests fail on {joined(failing, 1)}"
-    return ClientEffect("some-nodes-fail", text, short, failing, shortest)
+    return ClientEffect("some-nodes-fail", text, short, failing, shortest=_SOME_WRITES_FAIL)
 
 
 def _effect_of_serving_nodes(assessment: Assessment) -> ClientEffect:
