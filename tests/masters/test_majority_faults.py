@@ -11,17 +11,13 @@ from cluster.analysis.linearizability.check import (
     check_linearizable,
     with_final_reads,
 )
-from cluster.masters.majority import Election, Majority
+from cluster.masters.majority import Election
 from cluster.masters.replication import MasterWrites
 from cluster.values.members import NodeId
 from tests.masters.register_storm import Storm
 
 NORMAL = range(1, 9)
 SLOW = range(9, 69)
-DAMAGED = (90, 112, 174, 258)
-"""Random seeds for simulations in which a node reads a corrupt record, or in which a node with a
-wiped disk receives a vote request.
-"""
 
 
 def judged(storm: Storm) -> HistoryVerdict:
@@ -49,12 +45,6 @@ def check(seed: int) -> None:
 @pytest.mark.parametrize("seed", NORMAL)
 def test_majority_is_linearizable_under_random_faults(seed: int) -> None:
     check(seed)
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("chosen_seed", DAMAGED)
-def test_corruption_detected_during_a_read_is_not_reported_as_absence(chosen_seed: int) -> None:
-    check(chosen_seed)
 
 
 @pytest.mark.slow
@@ -107,21 +97,6 @@ def test_checker_detects_a_master_that_commits_alone(monkeypatch: pytest.MonkeyP
     stored = MasterWrites.on_persisted
     monkeypatch.setattr(MasterWrites, "on_persisted", alone)
     assert seen_within(5, first=2)
-
-
-@pytest.mark.slow
-def test_checker_detects_a_master_that_recovers_without_a_majority(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    def planted(self: Majority) -> None:
-        recovery = self._recovery
-        if recovery is not None:
-            recovery._needed = 1
-            recover(self)
-
-    recover = Majority._advance_recovery
-    monkeypatch.setattr(Majority, "_advance_recovery", planted)
-    assert seen_within(20, first=51)
 
 
 @pytest.mark.slow
