@@ -112,6 +112,10 @@ class SecretFile:
         self._stamp = self._read_mtime_size_inode()
 
     def lines(self) -> list[bytes]:
+        return [line for _, line in self.numbered_lines()]
+
+    def numbered_lines(self) -> list[tuple[int, bytes]]:
+        """Return each line that has a secret, with its line number."""
         try:
             data = read_file(self.path, SECRET_FILE_BYTES_MAX)
             # In a file without a byte order mark, a secret may contain arbitrary bytes.
@@ -126,7 +130,8 @@ class SecretFile:
                 f"{self.path} is not a valid text file. Save it as UTF-8.", kind="file-not-text"
             ) from None
         stripped = (line.strip() for line in data.splitlines())
-        return [line for line in stripped if line and not line.startswith(b"#")]
+        numbered = enumerate(stripped, start=1)
+        return [(number, line) for number, line in numbered if line and not line.startswith(b"#")]
 
     def poll_for_change(self) -> bool:
         """Return whether the file was modified or replaced since the previous call."""

@@ -15,18 +15,20 @@ import asyncio
 import logging
 from hmac import compare_digest
 from pathlib import Path
-from typing import Final, Literal, get_args
+from typing import Final
 
 from cluster.api.http import HttpError, HttpRequest, SendMessage, StreamProducer
+from cluster.api.token_file import (
+    RIGHTS,
+    SCOPE_NAMES,
+    ScopeIndex,
+    TokenScope,
+    format_space_warning,
+    read_token_lines,
+)
 from cluster.text_files import SecretError, SecretFile
 
 LOG: Final = logging.getLogger("masterless.http")
-TokenScope = Literal["read", "write", "hurt"]
-RIGHTS: Final[tuple[TokenScope, ...]] = get_args(TokenScope)
-"""The scopes in ascending order. Each scope includes the preceding ones."""
-SCOPE_NAMES: Final = ("read", "write", "admin")
-"""The standard name of each scope in `RIGHTS`."""
-ScopeIndex = int
 TOKEN_CHARACTERS_MIN: Final = 16
 RECHECK_S: Final = 0.5
 """Seconds between two checks of the token file while a feed is open."""
@@ -49,17 +51,14 @@ class AccessTokens:
     def _read_token_file(self) -> list[tuple[bytes, ScopeIndex]]:
         """Return each token with the index of its scope in `RIGHTS`."""
         tokens: list[tuple[bytes, int]] = []
-        for line in self._file.lines():
-            right, _, token = line.partition(b" ")
-            name = right.decode("ascii", "replace")
-            names = SCOPE_NAMES if name in SCOPE_NAMES else RIGHTS
-            if name not in names or not token.strip():
+        for line in read_token_lines(self._file):
+            if line.scope is None:
                 raise SecretError(
                     f"{self._file.path} is not a valid token file. Write each line as SCOPE TOKEN, "
                     "where SCOPE is read, write or admin.",
                     kind="bad-token-list",
                 )
-            if len(token.strip()) < TOKEN_CHARACTERS_MIN:
+            if len(line.token) < TOKEN_CHARACTERS_MIN:
                 advice = (
                     f"use at least {TOKEN_CHARACTERS_MIN} characters, so that it can't be guessed"
                 )
@@ -67,7 +66,9 @@ class AccessTokens:
                     f"{self._file.path} contains a token that is too short: {advice}.",
                     kind="token-too-short",
                 )
-            tokens.append((token.strip(), names.index(name)))
+            if line.has_space:
+                LOG.warning("%s", format_space_warning(self._file.path, line.number))
+            tokens.append((line.token, line.scope))
         if not tokens:
             raise SecretError(
                 f"{self._file.path} contains no tokens. Add a line such as: read TOKEN",

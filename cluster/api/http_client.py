@@ -13,8 +13,11 @@ read command-line arguments. The clients of the public API don't read the enviro
 from __future__ import annotations
 
 import os
+import sys
+from functools import cache
 from typing import TYPE_CHECKING, Final
 
+from cluster.api.token_file import format_space_warning, read_token_lines
 from cluster.client.protocol import HttpReply, Request, TransportError
 from cluster.text_files import SecretError, SecretFile
 
@@ -47,10 +50,12 @@ def read_env_token() -> str:
     if not token and path:
         from pathlib import Path
 
-        lines = SecretFile(Path(path)).lines()
+        lines = read_token_lines(SecretFile(Path(path)))
         if not lines:
             raise SecretError(f"{path} contains no tokens.", kind="no-token")
-        token, source = lines[-1].split()[-1].decode("utf-8", "replace"), path
+        if lines[-1].has_space:
+            _warn_once(format_space_warning(Path(path), lines[-1].number))
+        token, source = lines[-1].token.decode("utf-8", "replace"), path
     if not (token.isascii() and token.isprintable()):
         raise SecretError(
             f"{source} contains an invalid token. A token is one line of printable ASCII "
@@ -58,6 +63,12 @@ def read_env_token() -> str:
             kind="bad-token",
         )
     return token
+
+
+@cache
+def _warn_once(message: str) -> None:
+    """Print a warning on standard error, unless this process has already printed it."""
+    sys.stderr.write(f"masterless: warning: {message}\n")
 
 
 def token_header() -> dict[str, str]:

@@ -24,7 +24,7 @@ from aiohttp import HttpVersion10, HttpVersion11, WSCloseCode, web
 from aiohttp.http_exceptions import LineTooLong
 
 from cluster.api import routes_admin, routes_kv, routes_monitoring, routes_rooms, routes_streams
-from cluster.api.access import AccessTokens, TokenScope
+from cluster.api.access import AccessTokens
 from cluster.api.http import (
     JSON_LINES,
     NO_SNIFF_HEADERS,
@@ -37,6 +37,7 @@ from cluster.api.http import (
     StreamProducer,
     UpgradeToStream,
 )
+from cluster.api.token_file import TokenScope
 from cluster.client.heartbeat import HEARTBEAT_HEADER, HEARTBEAT_S
 
 HEAD_BYTES_MAX: Final = 32_768

@@ -22,6 +22,7 @@ CHANGED: Final = Refusal(
     "changed",
     "not written: the key has changed since you read it; read the key again and retry",
 )
+EXISTS: Final = Refusal(CHANGED.status, CHANGED.error, "not written: the key already exists")
 UNSUPPORTED: Final = Refusal(
     501,
     "no conditions",
@@ -54,9 +55,13 @@ def check_precondition(
 ) -> Refusal | None:
     """Return the refusal for a write whose precondition is false, or None if it may proceed."""
     if request.condition is not None and not is_satisfied(request.condition, versions):
-        return CHANGED
+        return _refusal_for(request.condition, versions)
     if isinstance(request, UpdateRequest) or not request.unchanged:
         return None
     context = request.context
     condition = Precondition(one_of=(context,)) if context else Precondition(absent=True)
-    return None if is_satisfied(condition, versions) else CHANGED
+    return None if is_satisfied(condition, versions) else _refusal_for(condition, versions)
+
+
+def _refusal_for(condition: Precondition, versions: Versions) -> Refusal:
+    return EXISTS if condition.absent and has_value(versions) else CHANGED

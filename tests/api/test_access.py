@@ -14,6 +14,7 @@ from cryptography import x509
 from cluster.api import http_client
 from cluster.api.access import AccessTokens
 from cluster.api.certificate import FAILURES_BEFORE_WARNING, Certificate
+from cluster.api.http import HttpRequest
 from cluster.messages import ReadResponse, WriteResponse
 from cluster.text_files import SecretError
 from cluster.values.versions import EMPTY
@@ -104,6 +105,28 @@ def test_commands_read_the_token_from_the_environment_or_a_file(
     # A token file that a container platform mounts can end in a newline.
     monkeypatch.setenv("MASTERLESS_TOKEN", f"{WRITE}\r\n")
     assert http_client.read_env_token() == WRITE
+
+
+@pytest.mark.parametrize("scope", ["admin ", "read\t", ""])
+def test_node_and_commands_take_the_rest_of_the_line_and_warn_about_a_space(
+    scope: str,
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    caplog: pytest.LogCaptureFixture,
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    token = "fedcba9876543210fedc  # laptop"
+    node = tokens(tmp_path / "node", f"{LIST}{scope or 'read '}{token}\n")
+    (tmp_path / "command").write_text(f"{LIST}\n{scope}{token}\n")
+    monkeypatch.setenv("MASTERLESS_TOKEN_FILE", str(tmp_path / "command"))
+    for _ in range(2):
+        headers = {"authorization": http_client.token_header()["Authorization"]}
+        node.require_scope(HttpRequest("GET", "/", "", headers), "read")
+    assert http_client.read_env_token() == token
+    (logged,), (printed,) = caplog.messages, capsys.readouterr().err.splitlines()
+    assert f"{tmp_path / 'node'}, line 6" in logged
+    assert f"{tmp_path / 'command'}, line 7" in printed
+    assert not [word for word in ("fedc", "laptop") if word in logged + printed]
 
 
 @pytest.mark.parametrize("typed", ["“a-token”", "a token\nX-Header: of ours"])

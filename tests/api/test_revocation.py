@@ -81,13 +81,13 @@ async def test_reducing_a_scope_ends_a_feed_that_needs_it(token_file: Path) -> N
 def test_revocation_survives_a_failed_read_of_the_file(
     token_file: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    def unreadable(_file: SecretFile) -> list[bytes]:
+    def unreadable(_file: SecretFile) -> list[tuple[int, bytes]]:
         raise SecretError(errno.errorcode[errno.EMFILE], kind="file-unreadable")
 
     tokens, request = AccessTokens(token_file), HttpRequest("GET", "/", "", bearer(REVOKED))
     rewrite(token_file, f"read {KEPT}\n")
     with monkeypatch.context() as patch:
-        patch.setattr(SecretFile, "lines", unreadable)
+        patch.setattr(SecretFile, "numbered_lines", unreadable)
         tokens.require_scope(request, "read")
     with pytest.raises(HttpError) as rejected:
         tokens.require_scope(request, "read")

@@ -245,6 +245,23 @@ def test_rejected_write_is_not_replicated(rejected, error):
     assert (node.reply().error, node.recipients(Accept)) == (error, [])
 
 
+@pytest.mark.wording
+@pytest.mark.parametrize(
+    ("fields", "cause"),
+    [
+        ({"unchanged": True}, "already exists"),
+        ({"condition": Precondition(absent=True), "pw": CONDITION_GUARD}, "already exists"),
+        ({"unchanged": True, "context": {"another": 1}}, "has changed"),
+    ],
+)
+def test_failed_condition_names_its_cause(fields, cause):
+    node = master({KEY: FIRST})
+    node.ask(replace(PUT, **fields))
+    tick(node)
+    acknowledge(node)
+    assert f"the key {cause}" in node.reply().detail
+
+
 def test_repeated_write_keeps_its_version_and_does_not_undo_a_later_write():
     node, write_id = master(), derive_write_id(1)
     first = write(node, replace(PUT, write_id=write_id))

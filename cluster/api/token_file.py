@@ -1,0 +1,54 @@
+"""The lines of a token file, which nodes and commands read in the same way.
+
+A line has a scope and a token. The token is everything after the scope, so a line can't end with a
+comment. A file that only commands read may omit the scope.
+"""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Final, Literal, NamedTuple, get_args
+
+from cluster.text_files import SecretFile
+
+TokenScope = Literal["read", "write", "hurt"]
+RIGHTS: Final[tuple[TokenScope, ...]] = get_args(TokenScope)
+"""The scopes in ascending order. Each scope includes the preceding ones."""
+SCOPE_NAMES: Final = ("read", "write", "admin")
+"""The standard name of each scope in `RIGHTS`."""
+ScopeIndex = int
+
+
+class TokenLine(NamedTuple):
+    """One token of a file."""
+
+    number: int
+    scope: ScopeIndex | None
+    """The index in `RIGHTS`, or None if the line has only a token."""
+    token: bytes
+
+    @property
+    def has_space(self) -> bool:
+        return len(self.token.split()) > 1
+
+
+def read_token_lines(file: SecretFile) -> list[TokenLine]:
+    """Return the tokens of a file. Raise SecretError if the file can't be read."""
+    return [_parse_line(number, line) for number, line in file.numbered_lines()]
+
+
+def _parse_line(number: int, line: bytes) -> TokenLine:
+    first_word, *rest = line.split(maxsplit=1)
+    name = first_word.decode("ascii", "replace")
+    for names in (SCOPE_NAMES, RIGHTS):
+        if rest and name in names:
+            return TokenLine(number, names.index(name), rest[0])
+    return TokenLine(number, None, line)
+
+
+def format_space_warning(path: Path, line_number: int) -> str:
+    """Return the warning about a token that contains a space. It never includes the token."""
+    return (
+        f"{path}, line {line_number}: the token contains a space, and extends to the end of the "
+        "line. If the line ends with a comment, move the comment to its own line."
+    )
