@@ -68,7 +68,7 @@ def read_env_token() -> str:
 @cache
 def _warn_once(message: str) -> None:
     """Print a warning on standard error, unless this process has already printed it."""
-    sys.stderr.write(f"masterless: warning: {message}\n")
+    sys.stderr.write(f"warning: {message}\n")
 
 
 def token_header() -> dict[str, str]:
