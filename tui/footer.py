@@ -116,7 +116,8 @@ def _step_mode_actions(offers: Sequence[Offer]) -> list[FooterAction]:
 def _arrow_key_actions(scene: Scene, screen: ScreenName) -> list[FooterAction]:
     if not scene.view.nodes and screen != "compare":
         return []
-    rank = 3 if scene.selected and screen not in _VERTICAL else 1
+    is_first_screen = screen == "home" and scene.can_inject_faults and not scene.view.incidents
+    rank = 3 if is_first_screen or (scene.selected and screen not in _VERTICAL) else 1
     label = _VERTICAL.get(screen, "node")
     observed = scene.view.observed
     shows_nodes = screen == "rooms" and not reports_metric(scene.view, "rooms")

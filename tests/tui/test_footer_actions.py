@@ -22,6 +22,7 @@ from tui.recording.live_buffer import LiveBuffer
 from tui.recording.playback import PlaybackController
 from tui.scene import Scene
 from tui.screens.chrome.footer import paint_footer
+from tui.screens.overview.screen import paint as paint_home
 from tui.view.model import ClusterView
 
 
@@ -37,7 +38,8 @@ def footer(scene: Scene, width: int, screen: ScreenName = "home") -> list[str]:
 @pytest.mark.wording
 def test_footer_names_the_next_useful_action() -> None:
     assert footer(demo(QUIET), 118)[:4] == ["↑↓ node", "k kill", "w write a key", "o actions"]
-    assert "o actions" in footer(demo(QUIET), 78)
+    first_screen = paint_home(replace(demo(QUIET), tutorial=True, offers_talk=True), 80, 24)
+    assert "o actions" in first_screen.lines()[-1]
     assert footer(demo(DEAD), 118)[:4] == [
         "↑↓ node",
         "s start n4",

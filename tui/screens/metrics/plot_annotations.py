@@ -90,16 +90,15 @@ def _place_label(
     start, end = _x(axis, marks[0].at), _x(axis, marks[-1].at) + 1
     if start < free.start or end > free.stop:
         return None
+    glyphs = SETS[scene.glyphs]
     for names in _label_variants(marks):
-        styled = [
-            (*event_symbol_and_colour(SETS[scene.glyphs], kind), text) for kind, text in names
-        ]
-        after = [(f"{symbol} {text} ", role) for symbol, role, text in styled]
-        if start + _width(after) <= free.stop:
-            return start, after
-        before = [(f" {text} {symbol}", role) for symbol, role, text in styled]
-        if end - _width(before) >= free.start:
-            return end - _width(before), before
+        label = [(f" {text},", event_symbol_and_colour(glyphs, kind)[1]) for kind, text in names]
+        label[-1] = f"{label[-1][0].removesuffix(',')} ", label[-1][1]
+        width = 1 + _width(label)
+        if start + width <= free.stop:
+            return start, [event_symbol_and_colour(glyphs, marks[0].kind), *label]
+        if end - width >= free.start:
+            return end - width, [*label, event_symbol_and_colour(glyphs, marks[-1].kind)]
     return None
 
 

@@ -118,6 +118,8 @@ def _requests_chart(scene: Scene, window: _TimeRange) -> PlotPane:
     chart = _linear_chart("Requests", subtitle, curves, _format_rate, window)
     return replace(
         chart,
+        # An external system reports how many requests it handled, but not how many failed.
+        lines=chart.lines if engine_info(view) is None else chart.lines[:1],
         kind="area",
         empty=unavailable_reason(view, "operations") or NO_REQUESTS,
         empty_periods=tuple(_periods_without_success(scene, chart.lines, window)) if curves else (),

@@ -312,7 +312,8 @@ def _fitted_axis(pane: PlotPane, rows: int) -> ValueAxis:
 
 def paint_pane(frame: Frame, scene: Scene, pane: PlotPane, box: Box) -> None:
     """Draw a chart. A box that is too small for the curves shows only the panel."""
-    inner = paint_panel(frame, box, pane.title, subtitle=pane.subtitle, status=(pane.brief,))
+    subtitle = pane.subtitle if pane.has_values else ""
+    inner = paint_panel(frame, box, pane.title, subtitle=subtitle, status=(pane.brief,))
     if inner.width < LEAST[0]:
         return
     if not pane.has_values:

@@ -9,6 +9,8 @@ from cluster.values.members import MemberState, NodeId
 from cluster.values.snapshot import EngineInfo
 from tui.engines.poll import Poll, PolledNode, PolledState
 from tui.fold.fold import fold
+from tui.scene import Scene
+from tui.screens.metrics.plot_contents import build_charts
 from tui.sources.poll_facts import PollDiffer
 from tui.status.details.metrics import throughput_curves
 from tui.status.health.findings import health_findings
@@ -40,6 +42,13 @@ def test_charts_have_no_gaps_between_turns(columns: int) -> None:
     assert set(throughput_curves(view, view.at, columns)[0].values[start:]) == {60.0}
     for node in view.nodes.values():
         assert set(node_series(node, view.at, columns, operations_per_second)[start:]) == {20.0}
+
+
+def test_an_external_system_has_charts_only_of_what_it_reports() -> None:
+    view = poll_in_turns(30)
+    requests, substitute, _ = build_charts(Scene(view, view.at)).values()
+    assert [line.role for line in requests.lines] == ["good"]
+    assert {line.values[-1] for line in substitute.lines} == {len(NAMES), 0}
 
 
 def test_last_sample_is_recent_until_the_next_one_is_overdue() -> None:
