@@ -279,7 +279,7 @@ def add_talk_command(commands: Commands) -> None:
         action="store_true",
         help="List all keywords of the deck format and exit",
     )
-    add("--stage", type=int, metavar="N", help="Start at section N of the talk")
+    add("--stage", type=int, metavar="N", help="Start at part N of the talk")
     add(
         "--slide",
         type=int,
@@ -412,7 +412,7 @@ def _first_slide_index(deck: Deck, args: argparse.Namespace) -> int:
         if args.stage not in stages:
             known = ", ".join(map(str, sorted(stages))) or "none"
             raise OptionError(
-                f"the deck has no section {args.stage}. Valid values for --stage: {known}"
+                f"the deck has no part {args.stage}. Valid values for --stage: {known}"
             )
         return stages[args.stage]
     return 0
