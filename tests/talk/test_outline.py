@@ -61,6 +61,15 @@ async def test_a_browser_viewer_cannot_open_the_outline() -> None:
         assert not app.switching
 
 
+@pytest.mark.slow
+@pytest.mark.wording
+async def test_a_dashboard_without_the_outline_names_the_talk_command() -> None:
+    async with dashboard().run_test(size=(120, 36)) as pilot:
+        await see_cluster(pilot)
+        await pilot.press("T")
+        await see_text(pilot, "To present the talk, run")
+
+
 def is_running(pid: int) -> bool:
     try:
         os.kill(pid, 0)

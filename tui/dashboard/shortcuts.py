@@ -24,7 +24,14 @@ from tui.dashboard.saving import CaptureSaver
 from tui.dashboard.selection import apply_shortcut, clipboard_text
 from tui.dashboard.slow_replay import SlowMotionReplay
 from tui.dashboard.state import DashboardState
-from tui.keys import BY_ACTION, DashboardHost, is_available, node_to_restart, undo_fault_command
+from tui.keys import (
+    BY_ACTION,
+    PROGRAM,
+    DashboardHost,
+    is_available,
+    node_to_restart,
+    undo_fault_command,
+)
 from tui.names import SCREEN_TITLES, Action
 from tui.recording.playback import PlaybackCommand
 from tui.status.state.system import engine_info
@@ -143,7 +150,7 @@ class Shortcuts:
             self.state.show_notice(
                 "The list of applications is available only for Erlang nodes."
                 if engine_info(self.feed.view)
-                else "To open the tutorial, run the demo or the learn command."
+                else f"To present the talk, run {PROGRAM} talk"
             )
 
     def control_playback(self, action: Action) -> None:
