@@ -5,6 +5,7 @@ node name, and learns the cluster's state only from facts. Each action returns a
 status line or raises `LabError`. All methods must be called on the same event loop.
 
 `UpCommand` implements `masterless up`. It prints each node's addresses, and after that only errors.
+On a terminal, it also says how to stop the nodes.
 SIGINT, SIGTERM and SIGHUP stop all nodes, as does the end of standard input with --exit-on-eof.
 With --data, the data directories are kept, and the same command restarts the same nodes.
 """
@@ -347,6 +348,8 @@ class UpCommand:
                     await self._wait_until_serving(stopped)
                     for ready in () if stopping.is_set() else nodes:
                         self._print(_format_ready_line(ready, json=self._options.json))
+                    if sys.stderr.isatty() and not (stopping.is_set() or self._options.json):
+                        self._warn("press Ctrl-C to stop the nodes")
                     await stopped
             finally:
                 stopping.set()

@@ -14,6 +14,8 @@ from typing import Any
 
 import pytest
 
+from tests.tui.fullscreen.support import open_terminal
+
 pytestmark = [pytest.mark.real]
 
 COMMAND = [sys.executable, str(Path(__file__).parents[2] / "masterless.py")]
@@ -208,3 +210,12 @@ def test_room_is_reachable_from_any_node_and_listed_on_its_host(
     assert run("room", at, "friday", "call", '{"dance": {}}').returncode == 2
     assert run("room", at, "friday", "close").returncode == 0
     assert run("room", other, "friday").returncode == 1
+
+
+@pytest.mark.slow
+@pytest.mark.wording
+def test_up_says_how_to_stop_it() -> None:
+    with open_terminal(*COMMAND, "up", "1", job_control=True) as terminal:
+        assert "n1" in terminal.see("Ctrl-C")
+        terminal.type(b"\x03")
+        assert terminal.exit_status() == 130
