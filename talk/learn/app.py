@@ -56,6 +56,7 @@ from tui.scene import Scene
 from tui.screens.chrome.prompt import paint_prompt_overlay
 from tui.screens.overview import screen as home
 from tui.screens.sheets.start import paint_startup_screen
+from tui.view.key_operation import KeyOperation
 from tui.view.model import ClusterView
 
 IDLE_S: Final = 0.05
@@ -438,8 +439,8 @@ class TutorialApp(MasterlessApp):
         scene = replace(
             scene, simulated_nodes=bool(self.session and self.session.backend.simulated)
         )
-        if self.session is not None and scene.stepping is not None:
-            scene = replace(scene, finished_operations=tuple(self.session.backend.operations))
+        if self.session is not None:
+            scene = _with_lesson_operations(scene, self.session.backend.operations)
         if self.in_menu:
             return self._menu_frame(scene, width, height)
         if self.session is None or self._is_starting():
@@ -492,3 +493,11 @@ class TutorialApp(MasterlessApp):
         frame = dim_frame(home.paint(scene, width, height)) if has_cluster else Frame(width, height)
         prompt = f"{'Continue' if self._can_resume_lesson() else 'Start'} {self.menu.lesson.label.lower()}"
         return self.menu.paint(frame, scene, prompt, "explore on your own")
+
+
+def _with_lesson_operations(scene: Scene, sent: Sequence[KeyOperation]) -> Scene:
+    """Add the requests that cues have sent to those of the reader, so that arrows name their values."""
+    # In step mode, an undone step also undoes a result, which only the lesson's list reflects.
+    own = scene.finished_operations if scene.stepping is None else ()
+    requests = {(each.kind, each.key, each.node, each.at): each for each in (*sent, *own)}
+    return replace(scene, finished_operations=tuple(requests.values()))
