@@ -7,7 +7,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from tui.draw.frame import Frame
-from tui.draw.panel import Box, dim_legend_entries, first_fitting, paint_panel
+from tui.draw.panel import Box, dim_legend_entries, first_fitting, fit, paint_panel
 from tui.scene import Scene, format_clock
 from tui.screens.messages.sequence_diagram import (
     TIME_COLUMNS,
@@ -112,8 +112,7 @@ def _paint_trace_list(
     first = max(0, min(selected - rows // 2, len(lines) - rows))
     for line in lines[first : first + rows]:
         if isinstance(line, str):
-            heading = first_fitting((line, line.partition(" ")[0].rstrip(":")), content.width)
-            frame.text(content.x, y, heading, "muted")
+            frame.text(content.x, y, fit(line, content.width), "muted")
         else:
             _paint_trace_list_entry(
                 frame, content._replace(y=y, height=1), line, line.id == selected_id
@@ -164,7 +163,7 @@ def _paint_sequence(
         notes.append(f"{counted(idle, 'other node')} took no part")
     legend = dim_legend_entries(*notes)
     statuses = [f"{position_label}, {status}", status] if position_label else [status]
-    is_split = is_caused_by_netsplit(trace, scene.story_selection.kept)
+    is_split = is_caused_by_netsplit(trace, scene.view)
     name = f"{trace.about} across the split" if is_split else trace_title(trace)
     subtitle = first_fitting((f"{name}, time runs down", name, "time runs down"), box.width - len(statuses[0]) - 18)  # fmt: skip
     paint_panel(frame, box, "Sequence", subtitle=subtitle, status=statuses, legend=legend)

@@ -1,4 +1,4 @@
-"""The pictures of the latest incident, as entries of the story list."""
+"""The pictures of the leading incident, as entries of the story list."""
 
 from __future__ import annotations
 
@@ -7,22 +7,23 @@ from typing import Final
 from tui.scene import Scene, has_stage_pictures
 from tui.screens.panels.stages import fault_label, stage_state, stage_titles
 from tui.status.details.incident_stages import incident_stages
+from tui.status.stories.last_failure import leading_incident
 from tui.status.stories.story_list import TraceListEntry
 
 _ROLES: Final = {"finished": "good", "failed": "bad", "running": "warn"}
 
 
 def picture_entries(scene: Scene) -> list[TraceListEntry]:
-    """Return an entry for each stage of the latest incident that has begun."""
-    if not scene.view.incidents or not has_stage_pictures(scene.view):
+    """Return an entry for each stage of the leading incident that has begun."""
+    incident = leading_incident(scene.view)
+    if incident is None or not has_stage_pictures(scene.view):
         return []
-    incident = max(scene.view.incidents, key=lambda each: each.began)
     stages = [
         each
         for each in incident_stages(scene.view, scene.now, incident)
         if each.began and not each.skipped
     ]
-    group = f"STAGES: {fault_label(scene, incident)}"
+    group = fault_label(scene, incident)
     return [
         TraceListEntry(
             id=f"{incident.began} {stage.name}",

@@ -30,6 +30,7 @@ from tui.status.health.statements import SHORT_NAMES_MAX, sorted_nodes
 from tui.status.state.agreement import member_agreement
 from tui.status.state.client_writes import read_back_result
 from tui.status.state.system import engine_info, has_suspect_state, poll_interval_us, traits_of
+from tui.status.stories.last_failure import leading_incident
 from tui.status.text import incident_summary
 from tui.status.text.stage_text import TERMS, StageTexts, stage_title
 from tui.view.format import duration, joined
@@ -78,20 +79,11 @@ _NETWORK_EXPLANATIONS: Final[dict[StageName, str]] = {
 
 
 def displayed_incident(scene: Scene) -> Incident | None:
-    """Return the incident to display.
-
-    The first choice is the selected node's ongoing incident. The second is the latest ongoing
-    incident, preferably one about nodes, and the third is the latest finished one.
-    """
-    ongoing = [each for each in scene.view.incidents if not each.ended]
-    selected = [each for each in ongoing if scene.selected in each.subjects]
-    candidates = (
-        selected or [each for each in ongoing if each.subjects] or ongoing or scene.view.incidents
-    )
-    if not candidates:
+    """Return the incident to display, which depends on the selected node."""
+    latest = leading_incident(scene.view, scene.selected)
+    if latest is None:
         return None
-    latest = candidates[-1]
-    if not ongoing and any(each.began > latest.ended for each in scene.view.observed.recoveries):
+    if latest.ended and any(each.began > latest.ended for each in scene.view.observed.recoveries):
         return None  # A later recovery is shown, whose node was never marked as dead.
     return reopen_if_diverged(scene.view, latest)
 

@@ -21,7 +21,7 @@ _STORIES: Final[dict[StageName, str]] = {
     "silent": "detection",
     "suspected": "detection",
     "dead": "detection",
-    "hints": "hint",
+    "hints": "write",
     "rebuilt": "fetch",
     "trees clean": "treeroots",
 }

@@ -57,10 +57,10 @@ _TERMS: Final[dict[str, MessageLabels]] = {
         "{source} probes {target} to check that it is alive.", "Every node probes the other members in turn."),
     "ack": _reply_labels("ack", "Probe", "{source} responds to the probe from {target}."),
     "pingreq": _request_labels(
-        "ping-req|req", "Indirect probe",
+        "ping for me|try", "Indirect probe",
         "{source} asks {target} to probe the silent node, because only one link might be broken.",
         "One response clears the node.", "This is how SWIM reduces false alarms."),
-    "nack": _reply_labels("nack", "Indirect probe", "{source} reports to {target} that its probe also got no response."),
+    "nack": _reply_labels("no reply either|nack", "Indirect probe", "{source} reports to {target} that its probe also got no response."),
     "gossip": _request_labels(
         "gossip|news", "Gossip",
         "{source} sends recent membership changes to {target}.", "Each node passes them on to a few random peers."),

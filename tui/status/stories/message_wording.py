@@ -1,4 +1,4 @@
-"""The words on the arrows of a read or a write. Every diagram of an operation takes them from here."""
+"""The words on the arrows of a read, a write or a probe. Every diagram takes them from here."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from typing import Final, Literal, NamedTuple
 
 from cluster.facts import OperationFinished, Outcome
+from cluster.values.members import NodeId
 from tui.view.key_operation import KeyOperation, truncate_label
 
 WriteOutcome = Literal["saved", "refused", "unknown", "pending"]
@@ -65,6 +66,15 @@ def result_role(result: OperationFinished) -> str:
     if result.kind != "get":
         return _WRITE_ROLES[WRITE_OUTCOMES[result.outcome]]
     return "good" if result.outcome in ("ok", "absent") else "bad"
+
+
+def unanswered_ping_labels(target: NodeId) -> tuple[str, ...]:
+    return f"ping {target}, no reply", f"ping {target}", "ping"
+
+
+def indirect_probe_labels(target: NodeId) -> tuple[str, ...]:
+    """Return the labels of a request that another node ping `target`."""
+    return f"ping {target} for me", f"try {target}"
 
 
 def ordinal(number: int) -> str:

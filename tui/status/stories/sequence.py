@@ -37,8 +37,10 @@ from tui.status.stories.message_terms import labels_for_message_kind
 from tui.status.stories.message_wording import (
     NO_VALUES,
     KnownValues,
+    indirect_probe_labels,
     result_labels,
     result_role,
+    unanswered_ping_labels,
     with_value,
 )
 from tui.status.stories.quorum_count import (
@@ -168,7 +170,9 @@ def _message_row(fact: Fact, arrow: MessageArrow) -> SequenceRow:
     shape = "reply" if terms.reply else "request"
     labels = terms.labels
     if isinstance(sent := fact.payload, MessageSent) and sent.kind == "pingreq" and sent.about:
-        labels = (f"ping-req: probe {sent.about} for me", *labels)
+        labels = indirect_probe_labels(sent.about)
+    elif arrow.kind == "ping" and arrow.lost:
+        labels = unanswered_ping_labels(arrow.to)
     return SequenceRow(
         fact, shape, source, arrow.to, labels, role, terms.topic, explanation, arrow.lost
     )
@@ -454,22 +458,29 @@ def _failure_detection_rows(trace: CausalTrace, is_external: bool) -> Iterator[S
     """
     arrows = {arrow.sent: arrow for arrow in trace.arrows}
     changes: dict[MemberState, list[Fact]] = {}
+    news: dict[FactId | None, Claim] = {}  # By the arrival of the message that carried the gossip.
     missed = [step for step in trace.steps if isinstance(step.fact.payload, ProbeMissed)]
     repeated: set[FactId] = {cause for step in missed[1:] for cause in step.causes}
     for step in trace.steps:
         if isinstance(step.fact.payload, MemberChanged):
             changes.setdefault(step.fact.payload.claim.state, []).append(step.fact)
+            news |= dict.fromkeys(step.causes, step.fact.payload.claim)
     for step in trace.steps:
         fact = step.fact
         match fact.payload:
             case MessageSent() if fact.id not in repeated:
-                yield _message_row(fact, arrows[fact.id])
+                row = _message_row(fact, arrows[fact.id])
+                if claim := news.get(arrows[fact.id].received):
+                    row = replace(
+                        row, labels=(f"gossip: {claim.name} is {claim.state.label}", "gossip")
+                    )
+                yield row
             case ProbeMissed(target=target, waited_us=waited) if step is missed[0]:
                 text = (
                     f"{fact.node} got no response from {target} within {latency(waited)}.",
                     "One missed probe proves nothing, because a packet can be lost or late.",
                 )
-                labels = (f"no ack in {latency(waited)}", "no ack")
+                labels = (f"no reply in {latency(waited)}", "no reply")
                 yield annotation_row(fact, "note", labels, "muted", "Missed probe", *text)
             case MemberChanged(claim=claim) if fact is changes[claim.state][0]:
                 row = _first_state_change_row(fact, claim.name, claim.state)

@@ -1,5 +1,5 @@
-"""Builds the story list of the Messages tab: the user's operations, the latest failure with the
-pictures of its stages, and background traffic.
+"""Builds the story list of the Messages tab: the user's operations, the leading incident, and
+background traffic.
 """
 
 from __future__ import annotations
@@ -9,21 +9,20 @@ from typing import Final, NamedTuple
 
 from cluster.analysis.incidents.model import Incident, StageName
 from cluster.facts import Fact, MessageSent, OperationStarted
-from cluster.values.members import MemberState
 from tui.status.stories.sequence import operation_label_variants
 from tui.status.stories.story import (
     SETTLED_US,
     CausalTrace,
     build_trace,
     operation_kind,
-    reported_member_states,
 )
-from tui.status.stories.story_playback import SavedTraces, best_example_trace, is_caused_by_netsplit
+from tui.status.stories.story_playback import SavedTraces, best_example_trace
+from tui.status.stories.story_text import trace_title
 from tui.status.stories.trace_index import TraceIndex
 
 YOURS: Final = "YOURS"
-SPLIT: Final = "THE SPLIT"
 BACKGROUND: Final = "BACKGROUND"
+_DETECTION_STAGES: Final[tuple[StageName, ...]] = ("silent", "suspected", "dead")
 
 _EXCHANGES: Final = {
     "ping": ("a probe", "gossip"),
@@ -65,38 +64,39 @@ def trace_list_entries(
         for story in saved.user_operations
         if story.began <= now
     ]  # fmt: skip
-    accused = current is not None and current.subject == "accusation"
-    detection = current if accused else saved.detection
+    detection = saved.detection
     if detection is not None and detection.began <= now:
-        group = (
-            SPLIT if is_caused_by_netsplit(detection, saved) else _failure_trace_heading(detection)
-        )
-        entries.append(TraceListEntry("detection", group, ("detection",), "gossip", detection))
-        same_node = saved.detection is not None and saved.detection.about == detection.about
-        if same_node and saved.first_hint is not None and saved.first_hint.began <= now:
-            entries.append(TraceListEntry("hint", group, ("first hint",), "warn", saved.first_hint))
-    entries += pictures
+        group = pictures[0].group if pictures else trace_title(detection)
+        entries.append(TraceListEntry("detection", group, ("Detection",), "gossip", detection))
+    entries += listed_pictures(pictures, saved)
     current_id = list_entry_id(current, saved) if current is not None else ""
     background = {"write": ("a write", "accent"), "read": ("a read", "accent"), **_EXCHANGES}
     for name, (label, role) in background.items():
         if name == current_id or any(_background_trace_roots(index, saved, name, now)):
             entries.append(TraceListEntry(name, BACKGROUND, (label,), role))
+    if current_id == "accusation":
+        entries.append(TraceListEntry(current_id, BACKGROUND, ("a suspicion",), "gossip", current))
     return entries
+
+
+def listed_pictures(pictures: Sequence[TraceListEntry], saved: SavedTraces) -> list[TraceListEntry]:
+    """Omit the pictures of the stages that the traced detection shows."""
+    traced = _DETECTION_STAGES if saved.detection is not None else ()
+    return [entry for entry in pictures if entry.picture and entry.picture[1] not in traced]
 
 
 def list_entry_id(trace: CausalTrace, saved: SavedTraces) -> str:
     """Return the ID of the list entry under which a trace appears."""
     match trace.subject:
         case "accusation":
-            return "detection"
+            is_saved = saved.detection is not None and saved.detection.began == trace.began
+            return "detection" if is_saved else "accusation"
         case "exchange":
             first = trace.steps[0].fact.payload
             return first.kind if isinstance(first, MessageSent) else ""
         case "operation":
             if any(_trace_id(own) == _trace_id(trace) for own in saved.user_operations):
                 return _trace_id(trace)
-            if saved.first_hint is not None and saved.first_hint.root == trace.root:
-                return "hint"
             return "read" if operation_kind(trace) == "get" else "write"
 
 
@@ -115,11 +115,6 @@ def trace_for_entry(
     return build_trace(index, root, now) if root is not None else None
 
 
-def _failure_trace_heading(trace: CausalTrace) -> str:
-    is_dead = MemberState.DEAD in reported_member_states(trace)
-    return f"{'FAILURE' if is_dead else 'SUSPICION'} OF {trace.about}"
-
-
 def _trace_id(trace: CausalTrace) -> str:
     return f"{operation_kind(trace)} {trace.key}"
 
@@ -134,13 +129,11 @@ def _background_trace_roots(
         facts = index.exchange_starting_messages(kind)
     else:
         own = {(operation_kind(story), story.key) for story in saved.user_operations}
-        first_hint = saved.first_hint.root if saved.first_hint is not None else None
         facts = (
             fact
             for fact in index.operation_starts()
             if isinstance(request := fact.payload, OperationStarted)
             and (request.kind == "get") == (kind == "read")
             and (request.kind, request.key) not in own
-            and fact.id != first_hint
         )
     return (fact for fact in facts if fact.at <= now - SETTLED_US and not fact.causes)

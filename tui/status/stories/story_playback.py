@@ -15,14 +15,16 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
+from cluster.analysis.incidents.model import Incident
 from cluster.facts import Fact, HintStored, OperationFinished, OperationStarted
 from cluster.outbox import format_key
 from cluster.values.members import MemberState
 from tui.status.state.agreement import is_live
+from tui.status.stories.last_failure import leading_incident
 from tui.status.stories.sequence import has_client_request, sequence_diagram_of
 from tui.status.stories.story import (
-    EPISODE_US,
     FRESH_US,
+    LULL_US,
     SETTLED_US,
     CausalTrace,
     TraceFilter,
@@ -33,6 +35,7 @@ from tui.status.stories.story import (
     trace_roots,
 )
 from tui.status.stories.trace_index import TraceIndex, suspected_member
+from tui.view.episodes.model import EpisodeId, episode_id_of
 from tui.view.memo import IdentityCache
 from tui.view.model import ClusterView
 
@@ -72,17 +75,15 @@ class SavedTraces(Struct, frozen=True):
     user_operations: tuple[CausalTrace, ...] = ()
     """The latest operation of each kind on the keys that the user has followed, oldest first."""
     detection: CausalTrace | None = None
-    """The detection of the latest failure."""
-    first_hint: CausalTrace | None = None
-    """The first traced write that left a hint for the node of `detection`."""
+    """The detection of the leading incident."""
     playing: CausalTrace | None = None
     playing_since: int = 0
     speed: float = 1.0
     """Cluster seconds per real second. A fast simulation plays its stories no faster than a real cluster."""
     facts: int = 0
     """The number of facts in the view that was last searched."""
-    split_at: int = 0
-    """The start of the network split that caused `detection`. Zero if it had another cause."""
+    incident: EpisodeId | None = None
+    """The leading incident at that time."""
 
 
 NO_STORIES: Final = SavedTraces()
@@ -193,9 +194,12 @@ def is_suspicion_refuted(trace: CausalTrace, view: ClusterView, now: int) -> boo
     return states == {MemberState.ALIVE}
 
 
-def is_caused_by_netsplit(trace: CausalTrace, saved: SavedTraces) -> bool:
-    """Return whether a trace shows a failure detection that the latest network split caused."""
-    return trace.subject == "accusation" and 0 < saved.split_at <= trace.began
+def is_caused_by_netsplit(trace: CausalTrace, view: ClusterView) -> bool:
+    """Return whether a trace shows a failure detection during the incident of a network split."""
+    splits = (each for each in view.incidents if each.sides)
+    return trace.subject == "accusation" and any(
+        each.began <= trace.began <= (each.ended or trace.began) for each in splits
+    )
 
 
 def _find_traces_to_save(saved: SavedTraces, view: ClusterView, now: int, key: str) -> SavedTraces:
@@ -203,24 +207,15 @@ def _find_traces_to_save(saved: SavedTraces, view: ClusterView, now: int, key: s
     if key:
         searched = min(saved.at, now) - RECENT_US if key == saved.key else 0
         yours = _user_operation_traces(yours, TraceIndex(view.trace, searched), now, key)
-    detection, first_hint = _failure_and_first_hint_traces(saved, view, now)
-    playing, since = _next_trace_and_start_us(saved, yours, view, now, key)
-    split_at = _split_start_us(view, detection, now) if detection is not None else 0
-    return SavedTraces(
-        now, key, yours, detection, first_hint, playing, since, saved.speed, view.facts, split_at
+    incident = leading_incident(view)
+    incident_id = episode_id_of(incident) if incident is not None else None
+    detection = _detection_trace(saved, incident, view, now) if incident is not None else None
+    playing, since = _next_trace_and_start_us(
+        replace(saved, detection=detection), yours, view, now, key
     )
-
-
-def _split_start_us(view: ClusterView, detection: CausalTrace, now: int) -> int:
-    """Return the start time of the network split that was in effect when a failure detection began.
-    Return 0 if the network was not split then.
-    """
-    for incident in reversed(view.incidents):
-        if incident.fault == "partition":
-            end = incident.stage("back").began or incident.ended or now
-            if incident.began <= detection.began <= end:
-                return incident.began
-    return 0
+    return SavedTraces(
+        now, key, yours, detection, playing, since, saved.speed, view.facts, incident_id
+    )
 
 
 def _more_complete_trace(old: CausalTrace | None, new: CausalTrace) -> CausalTrace:
@@ -248,59 +243,35 @@ def _user_operation_traces(
     return tuple(sorted(latest.values(), key=lambda story: story.began)[-USER_STORIES_MAX:])
 
 
-def _failure_and_first_hint_traces(
-    saved: SavedTraces, view: ClusterView, now: int
-) -> tuple[CausalTrace | None, CausalTrace | None]:
-    detection, first_hint = saved.detection, saved.first_hint
-    accused_at = next(
-        (mark.at for mark in reversed(view.marks) if mark.kind in ("suspect", "dead")), None
-    )
-    # Only a sample of the writes is traced, so the first hint can appear seconds after the failure.
-    search_us = FRESH_US if first_hint is None else RECENT_US
-    if accused_at is None or (saved.at and saved.at - accused_at > search_us and now >= saved.at):
-        return detection, first_hint
-    # Indexing the chunks from before the failure would delay the frame that shows it.
-    starts = [each.began for each in view.incidents if not 0 < each.ended < accused_at - EPISODE_US]
-    index = TraceIndex(view.trace, min(starts, default=0))
-    roots = trace_roots(index, now, 0)
-    if (
-        detection is not None
-        and _split_start_us(view, detection, now)
-        and not any(detection.began < m.at and m.kind in ("fault", "heal") for m in view.marks)
-    ):
-        # Every node is accused in a split. The first story stays, so that it can be read.
-        roots = [root for root in roots if suspected_member(root.payload) == detection.about]
-    for root in roots[:1]:
-        story = build_trace(index, root, now)
-        if (
-            detection is not None
-            and story.about == detection.about
-            and 0 < story.began - detection.began < EPISODE_US
-            and not any(m.kind == "fault" and detection.began < m.at <= root.at for m in view.marks)
-        ):
-            break  # The trace has dropped the start of the same failure.
-        if detection is None or story.root != detection.root:
-            first_hint = None
-        detection = _more_complete_trace(detection, story)
-    if detection is not None and first_hint is None:
-        first_hint = _first_hinted_write_trace(index, detection, now)
-    return detection, first_hint
-
-
-def _first_hinted_write_trace(
-    index: TraceIndex, detection: CausalTrace, now: int
+def _detection_trace(
+    saved: SavedTraces, incident: Incident, view: ClusterView, now: int
 ) -> CausalTrace | None:
-    hints = (
+    """Return the trace that starts with the first report against a subject of the incident, or None
+    if that report wasn't traced.
+    """
+    known = None
+    if saved.incident == episode_id_of(incident) and saved.at <= now:
+        known = saved.detection
+        accusations = (mark.at for mark in view.marks if mark.kind in ("suspect", "dead"))
+        if saved.at - max(accusations, default=0) > RECENT_US:
+            return known
+    if not incident.stage("suspected").began:
+        return None
+    index = TraceIndex(view.trace, incident.began)
+    latest_start = min(now, incident.stage("suspected").began + LULL_US)
+    reports = [
         fact
-        for fact in index.facts_between(detection.began, now - SETTLED_US)
-        if isinstance(fact.payload, HintStored) and fact.payload.target == detection.about
-    )
-    for fact in hints:
-        while causes := index.causes(fact):
-            fact = causes[0]
-        if isinstance(fact.payload, OperationStarted):
-            return build_trace(index, fact, now)
-    return None
+        for fact in index.suspicion_facts()
+        if incident.began <= fact.at <= latest_start
+        and (accused := suspected_member(fact.payload)) in incident.subjects
+        and incident.separates(fact.node, accused)
+    ]
+    if not reports:
+        return known
+    story = build_trace(index, min(reports, key=lambda fact: fact.at), now)
+    if known is not None and story.began > known.began:
+        return known  # The trace has dropped the start of the detection.
+    return _more_complete_trace(known, story)
 
 
 def _next_trace_and_start_us(
@@ -345,7 +316,9 @@ def _next_trace_and_start_us(
     index = TraceIndex(view.trace, earliest)
     recent = (fact for fact in index.operation_starts() if earliest <= fact.at <= latest)
     story = best_example_trace(index, recent, now)
-    return story or _fallback_trace(TraceIndex(view.trace), since, changed_at, now), since
+    return story or _fallback_trace(
+        TraceIndex(view.trace), saved.detection, since, changed_at, now
+    ), since
 
 
 def _demo_write_trace(saved: SavedTraces, view: ClusterView, now: int) -> CausalTrace | None:
@@ -374,7 +347,11 @@ def _playback_duration_us(trace: CausalTrace, view: ClusterView) -> int:
 
 
 def _fallback_trace(
-    index: TraceIndex, playback_us: int, last_change_us: int, now: int
+    index: TraceIndex,
+    detection: CausalTrace | None,
+    playback_us: int,
+    last_change_us: int,
+    now: int,
 ) -> CausalTrace | None:
     """Return a fallback trace to replay: an older operation, a failure detection or a probe, in
     that order of preference.
@@ -384,9 +361,8 @@ def _fallback_trace(
     operations = (fact for fact in index.operation_starts() if since <= fact.at <= until)
     if (story := best_example_trace(index, operations, now)) is not None:
         return story
-    for root in trace_roots(index, now - SETTLED_US, 0)[:1]:
-        if now - root.at < FRESH_US:
-            return build_trace(index, root, now)
+    if detection is not None and SETTLED_US <= now - detection.began < FRESH_US:
+        return detection
     probes = (
         f
         for kind in ("ping", "herald")
@@ -396,7 +372,7 @@ def _fallback_trace(
     stories = (build_trace(index, root, now) for root in islice(probes, CANDIDATES_MAX))
     story = max(stories, key=lambda story: len(story.arrows), default=None)
     if story is None and playback_us < now:  # Nothing had been traced when this period began.
-        return _fallback_trace(index, now, last_change_us, now)
+        return _fallback_trace(index, detection, now, last_change_us, now)
     return story
 
 

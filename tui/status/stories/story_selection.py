@@ -29,6 +29,7 @@ from tui.status.stories.story import (
 from tui.status.stories.story_list import (
     TraceListEntry,
     list_entry_id,
+    listed_pictures,
     trace_for_entry,
     trace_list_entries,
 )
@@ -109,13 +110,14 @@ def apply_trace_shortcut(
     """Apply a keyboard shortcut to the Messages tab, and return the new selection. Return None if
     the tab doesn't handle the shortcut. `pictures` are the list's entries for the latest incident.
     """
-    is_pictured = any(entry.id == selection.picture for entry in pictures)
+    listed = listed_pictures(pictures, selection.kept)
+    is_pictured = any(entry.id == selection.picture for entry in listed)
     if action in ("right", "left") and not selection.true_scale:
         return _select_adjacent_entry(
             view, now, selection, pictures, 1 if action == "right" else -1
         )
     if is_pictured and action in ("next_node", "previous_node"):
-        return _select_adjacent_picture(selection, pictures, 1 if action == "next_node" else -1)
+        return _select_adjacent_picture(selection, listed, 1 if action == "next_node" else -1)
     if is_pictured and action == "back":
         return replace(selection, picture="")
     return _apply_story_shortcut(replace(selection, picture=""), action, view, now)

@@ -134,7 +134,7 @@ def describe_step(step: TraceStep, story: CausalTrace) -> str:
             return f"{fact.node} returns “{result_labels(result)[0]}” {after_latency(took)}{confirmation}"
         case ProbeMissed(target=target, waited_us=waited, asked=asked):
             others = f" and asks {joined(asked)} to probe it" if asked else ""
-            return f"{fact.node} gets no ack from {target} in {latency(waited)}{others}"
+            return f"{fact.node} gets no reply from {target} in {latency(waited)}{others}"
         case MemberChanged(claim=claim, reporter=reporter):
             source = f", as reported by {reporter}" if reporter not in (fact.node, "") else ""
             return f"{fact.node} marks {claim.name} as {claim.state.label}{source}"
@@ -245,7 +245,7 @@ def _summarize_failure_detection(trace: CausalTrace) -> tuple[Tone, list[str]]:
         if isinstance(payload, MemberChanged) and payload.claim.name == about:
             observers.setdefault(payload.claim.state, {}).setdefault(step.fact.node, step.fact.at)
     missed = next((s.fact for s in trace.steps if isinstance(s.fact.payload, ProbeMissed)), None)
-    parts = [f"{about} missed a probe from {missed.node}."] if missed is not None else []
+    parts = [f"{missed.node} sent {about} a ping, and got no reply."] if missed is not None else []
     tone: Tone = "bad" if MemberState.DEAD in observers else "warn"
     state = MemberState.DEAD if MemberState.DEAD in observers else MemberState.SUSPECT
     if times := observers.get(state):

@@ -77,6 +77,8 @@ def after_a_kill() -> Scene:
     cluster = Cluster()
     cluster.simulation.apply_action(parse_fault("kill n4"))
     cluster.run(2 * SECOND)
+    cluster.simulation.apply_action(parse_fault("start n4"))
+    cluster.run(3 * SECOND)
     return cluster.scene()
 
 
@@ -114,13 +116,13 @@ def test_arrow_keys_reach_the_pictures_of_the_latest_incident(width: int, height
         selection = apply_shortcut(selection, "right", scene.view, scene.now)
         text = text_of("flow", replace(scene, story_selection=selection.look), width, height)
         titles.update(re.findall(r"╭ (\w+) n4 killed", text))
-    assert titles >= {"Silent", "Suspect", "Dead"}
+    assert titles >= {"Rejoin", "Converged"}
 
 
 def test_click_opens_a_picture_and_escape_closes_it() -> None:
     scene = after_a_kill()
-    target = f"{STORY_TARGET}{scene.view.incidents[0].began} dead"
+    target = f"{STORY_TARGET}{scene.view.incidents[0].began} back"
     selection = apply_click(Selection(screen="flow"), target, scene.view)
-    assert "n4 is dead" in text_of("flow", replace(scene, story_selection=selection.look))
+    assert "╭ Rejoin" in text_of("flow", replace(scene, story_selection=selection.look))
     selection = apply_shortcut(selection, "back", scene.view, scene.now)
     assert (selection.screen, selection.look.picture) == ("flow", "")

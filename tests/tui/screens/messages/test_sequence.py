@@ -355,7 +355,7 @@ def test_a_refuted_suspicion_is_neither_a_failure_nor_the_default_story() -> Non
     kept = refresh_saved_traces(NO_STORIES, refuted.view, refuted.now, "")
     kept = replace(kept, playing=put(0).story_selection.story)
     frame = text(paint(replace(refuted, story_selection=TraceSelection(kept=kept)), 120, 36))
-    assert "SUSPICION OF n4" in frame
+    assert "Detection" in frame
     assert f"Sequence put {KEY.decode()}" in frame
 
 

@@ -6,18 +6,18 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.config import SECOND
-from cluster.facts import HintStored
 from tests.tui.story import KILLED, split_story, view_at
 from tests.tui.traced import KEY, death, put, told, view
 from tui.fold.fold import fold
 from tui.names import Action
 from tui.status.stories.sequence import sequence_diagram_of
 from tui.status.stories.story import operation_kind
-from tui.status.stories.story_list import SPLIT, list_entry_id, trace_list_entries
+from tui.status.stories.story_list import list_entry_id, trace_list_entries
 from tui.status.stories.story_playback import (
     NO_STORIES,
     PLAY_US,
     count_played_rows,
+    is_caused_by_netsplit,
     refresh_saved_traces,
 )
 from tui.status.stories.story_selection import (
@@ -59,11 +59,6 @@ def test_own_operations_and_the_failure_outlive_the_trace() -> None:
     )
     assert [operation_kind(story) for story in later.user_operations] == ["get", "put"]
     assert later.detection is not None
-    assert later.first_hint is not None
-    hints = [
-        s.fact.payload for s in later.first_hint.steps if isinstance(s.fact.payload, HintStored)
-    ]
-    assert [hint.target for hint in hints] == [later.detection.about]
 
 
 def test_story_plays_to_its_end_after_the_trace_has_dropped_it() -> None:
@@ -139,7 +134,7 @@ def test_right_visits_each_group_of_the_list_and_returns() -> None:
         assert selection.story is not None
         visited.append(list_entry_id(selection.story, selection.kept))
         assert len(visited) == len(set(visited))
-    assert {"hint", "write", "read", "ping"} <= set(visited)
+    assert {"write", "read", "ping"} <= set(visited)
 
 
 def test_z_cycles_through_the_true_scale_and_escape_leaves_it() -> None:
@@ -166,17 +161,13 @@ def test_clicks_select_a_story_and_a_step() -> None:
 
 
 @pytest.mark.slow
-def test_detection_in_a_split_replaces_an_earlier_failure_and_is_listed_as_the_split() -> None:
-    now = split_story()[-1].at
-    earlier = refresh_saved_traces(NO_STORIES, *view(), "")
-    assert earlier.detection is not None
-    assert not earlier.split_at
-    kept = replace(earlier, at=KILLED)
+def test_detection_in_a_split_replaces_an_earlier_failure_and_keeps_its_subject() -> None:
+    kept = replace(refresh_saved_traces(NO_STORIES, *view(), ""), at=KILLED)
     subjects: set[str] = set()
-    for at in range(KILLED + 2 * SECOND, now, SECOND):
-        kept = refresh_saved_traces(kept, view_at(at, split_story), at, "")
-        if kept.split_at and kept.detection is not None:
-            subjects.add(kept.detection.about)
+    for at in range(KILLED + 2 * SECOND, split_story()[-1].at, SECOND):
+        seen = view_at(at, split_story)
+        kept = refresh_saved_traces(kept, seen, at, "")
+        assert kept.detection is not None
+        assert is_caused_by_netsplit(kept.detection, seen)
+        subjects.add(kept.detection.about)
     assert len(subjects) == 1
-    entries = trace_list_entries(TraceIndex(Trace()), kept, now, None)
-    assert [entry.group for entry in entries if entry.id == "detection"] == [SPLIT]

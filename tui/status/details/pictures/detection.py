@@ -23,6 +23,7 @@ from tui.status.details.pictures.parts import (
 )
 from tui.status.details.write_steps import Link, Step
 from tui.status.health.statements import sorted_nodes
+from tui.status.stories.message_wording import indirect_probe_labels, unanswered_ping_labels
 from tui.view.episodes.model import Report
 from tui.view.format import counted, singular_or_plural
 
@@ -74,14 +75,14 @@ def _indirect_probe_rows(requests: Sequence[Report], relayed: Sequence[Report]) 
     if not followed:
         return []
     request = followed[0]
-    labels = f"ping {request.about} for me", f"try {request.about}"
+    labels = indirect_probe_labels(request.about)
     meaning = Meaning("probe request", about=request.about)
     rows = [arrows(meaning, [(request.node, request.peer)], labels, GOSSIP, request.at)]
     return rows + [_unanswered_ping(each) for each in relayed[:1]]
 
 
 def _unanswered_ping(report: Report) -> Step:
-    labels = f"ping {report.peer}, no reply", f"ping {report.peer}", "ping"
+    labels = unanswered_ping_labels(report.peer)
     link, meaning = (
         Link(report.node, report.peer, "lost"),
         Meaning("unanswered ping", about=report.peer),
