@@ -75,7 +75,9 @@ def _paint_columns(frame: Frame, scene: Scene, box: Box) -> None:
     layout = _lay_out(scene, inner, copies, story)
     has_room = inner.height >= len(card_labels(scene, copies, 0)) + _STORY_ROWS
     caption = story.caption if has_room else None
-    caption = caption or explain_moment(scene.view, scene.now, copies, story.stale_read)
+    caption = caption or explain_moment(
+        scene.view, scene.now, copies, story.stale_read, story.drawn
+    )
     lines = caption_lines(caption, inner.width - 2)
     if not has_room and needs_operator(scene):
         lines = ()  # The Diagnosis panel describes the moment instead.

@@ -16,6 +16,7 @@ from tui.screens.panels.followed import (
     is_trace_of_key,
     retained_traces,
 )
+from tui.status.details.caption.drawn import DrawnOperation, drawn_operation
 from tui.status.details.caption.moment import Caption
 from tui.status.details.key_copies import KeyCopies
 from tui.status.details.write_steps import Step, has_client, most_important, steps_of
@@ -47,6 +48,7 @@ class PicturedStory(NamedTuple):
     """The stages of a chapter. Empty for an operation or an exchange."""
     caption: Caption | None = None
     """The caption of a chapter."""
+    drawn: DrawnOperation | None = None
 
     @property
     def nodes(self) -> list[NodeId]:
@@ -172,7 +174,7 @@ def _trace_story(
         lambda: steps_of(trace, diagram, can_respond=can_respond),
     )
     titles = _titles(scene, trace, is_followed=is_trace_of_key(trace, copies.key))
-    return PicturedStory(steps, titles, since, stale_read)
+    return PicturedStory(steps, titles, since, stale_read, drawn=drawn_operation(trace, steps))
 
 
 def _titles(scene: Scene, trace: CausalTrace, *, is_followed: bool) -> tuple[str, ...]:

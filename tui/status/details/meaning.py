@@ -15,8 +15,10 @@ MarkKind = Literal[
     "fallback",  # The node keeps the write as a hint for `about`.
     "quorum",  # The operation succeeded with the `count` copies on `nodes`.
     "sloppy quorum",  # Likewise, but one of those nodes isn't a replica.
+    "siblings",  # The node keeps `count` concurrent versions.
     "no quorum",  # The operation failed.
-    "comment",  # Any other remark of a sequence diagram.
+    "read repair",  # The node sent the newest version to `targets`.
+    "untraced",  # `targets` confirmed the operation, but the trace lacks some of their messages.
     # Membership.
     "unanswered ping",  # A ping to `about` got no reply.
     "probe request",  # The source asked the target to ping `about`.
@@ -30,6 +32,9 @@ MarkKind = Literal[
     "hints kept",  # The node held `count` hints.
     "hints delivered",  # The nodes delivered `count` hints.
     "followed hint",  # One hint. It has `values` if it carried the followed key.
+    "replicas",  # The ring assigns the key `code` to the nodes, and a write needs `count` of them.
+    "stores",  # The node's copy of the followed key has `values`.
+    "lacks",  # The node's copy of the followed key doesn't have `values`.
     "value changed",  # The node's copy of the followed key changed from `before` to `values`.
     "replicas copied",  # The nodes received `count` partition replicas.
     "replicas started",  # The nodes began to serve `count` replicas without any transfer.

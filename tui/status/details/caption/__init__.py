@@ -1,8 +1,8 @@
 """The caption of the Overview, which explains the moment in two sentences and introduces one term.
 
-A rule looks at the `Moment`, which holds the same copies and node states as the picture, and returns
-a caption or None. `_RULES` lists the rules by urgency, and the first caption is shown. The picture of
-a recovery stage has its own caption (`tui.status.details.pictures`).
+A rule looks at the `Moment`, which holds the same copies, node states and operation as the picture,
+and returns a caption or None. `_RULES` lists the rules by urgency, and the first caption is shown.
+The picture of a recovery stage has its own caption (`tui.status.details.pictures`).
 """
 
 from __future__ import annotations
@@ -11,6 +11,7 @@ from collections.abc import Callable
 from typing import Final
 
 from tui.status.details.caption import faults, masters, values
+from tui.status.details.caption.drawn import DrawnOperation
 from tui.status.details.caption.moment import Caption, Moment, observe_moment
 from tui.status.details.key_copies import KeyCopies
 from tui.view.key_operation import KeyOperation
@@ -52,10 +53,14 @@ _RULES: Final[tuple[Callable[[Moment], Caption | None], ...]] = (
 
 
 def explain_moment(
-    view: ClusterView, now: int, copies: KeyCopies, stale_read: KeyOperation | None = None
+    view: ClusterView,
+    now: int,
+    copies: KeyCopies,
+    stale_read: KeyOperation | None = None,
+    drawn: DrawnOperation | None = None,
 ) -> Caption:
     """Return the caption for the most notable thing about a cluster and its followed key."""
-    moment = observe_moment(view, now, copies, stale_read)
+    moment = observe_moment(view, now, copies, stale_read, drawn)
     for rule in _RULES:
         if (caption := rule(moment)) is not None:
             return caption

@@ -2,7 +2,17 @@
 
 from __future__ import annotations
 
-from tui.status.details.caption.moment import Caption, Moment, caption, holders, names, subject
+from tui.status.details.caption.moment import (
+    Caption,
+    Moment,
+    caption,
+    holders,
+    names,
+    stored_on,
+    subject,
+    with_same_values,
+)
+from tui.status.details.caption.values import sloppy_quorum
 from tui.status.details.key_copies import value_phrase
 from tui.status.health.cluster_state import cluster_state
 from tui.status.state.sides import blocked_links
@@ -29,18 +39,12 @@ def forming(moment: Moment) -> Caption | None:
 
 
 def split(moment: Moment) -> Caption | None:
-    assessment = moment.assessment
-    if not assessment.is_split:
+    if not moment.assessment.is_split:
         return None
-    if not any(side.has_fallback and side.writable for side in assessment.sides):
-        first = "The sides can't reach each other, and each runs alone."
-        return caption("network split", "warn", (first, "That is called a network split."))
-    return caption(
-        "sloppy quorum",
-        "warn",
-        ("A side can save a write on other nodes than the key's replicas.", "Counting such fallback nodes is called a sloppy quorum."),
-        ("Other nodes can stand in for unreachable replicas.", "Counting them is called a sloppy quorum."),
-    )  # fmt: skip
+    if moment.drawn is not None and moment.drawn.is_sloppy:
+        return sloppy_quorum(moment.drawn)
+    first = "The sides can't reach each other, and each runs alone."
+    return caption("network split", "warn", (first, "That is called a network split."))
 
 
 def packet_loss(moment: Moment) -> Caption | None:
@@ -112,12 +116,13 @@ def failed_node(moment: Moment) -> Caption | None:
     if not absent:
         return None
     away = moment.absence_of(absent)
-    running = [copy for copy in moment.newest if not copy.last_known and copy.is_replica]
+    running = with_same_values([c for c in moment.newest if not c.last_known and c.is_replica])
     if not running:
         first = f"{away}, and the other nodes keep running."
         return caption("replicas", "warn", (first, "Each key has copies on several nodes, its replicas."))  # fmt: skip
     first = f"{away}, but {value_phrase(running[0])} is on {names(holders(running))}."
-    return caption("replica", "warn", (first, "Each node that stores a key is called its replica."))
+    second = "Each node that stores a key is called its replica."
+    return caption("replica", "warn", (first, second)).stating(stored_on(running))
 
 
 def cut_link(moment: Moment) -> Caption | None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from tui.status.details.caption.moment import Caption, Moment, caption, holders, names
+from tui.status.details.caption.moment import Caption, Moment, caption, names, stored_on
 from tui.status.details.key_copies import value_phrase
 
 
@@ -68,16 +68,21 @@ def healthy(moment: Moment) -> Caption | None:
     if moment.is_masterless:
         return None
     master = moment.assessment.masters[0]
+    if moment.drawn is not None and moment.drawn.is_read:
+        first = f"{master} is the master, so it handles this read."
+        return caption("master", "plain", (first, "Every request goes through the master."))
     match moment.assessment.architecture:
         case "single":
             first = f"{master} stores all data, and the others pass requests to it."
             return caption("master", "plain", (first, "Such a node is called the master."))
         case "primary":
             first = f"{master} passes each request to the one worker with the key."
-            if moment.newest:
-                value, workers = value_phrase(moment.newest[0]), names(holders(moment.newest))
-                first = f"{master} passed {value} to the key's only worker, {workers}."
-            return caption("master", "plain", (first, "Every request goes through this master."))
+            second = "Every request goes through this master."
+            if len(moment.newest) != 1 or moment.draws_other_key:
+                return caption("master", "plain", (first, second))
+            (copy,) = moment.newest
+            first = f"{master} passed {value_phrase(copy)} to the key's only worker, {copy.node}."
+            return caption("master", "plain", (first, second)).stating(stored_on([copy]))
         case "failover":
             first = f"{master} reports a write as saved before others have it."
             return caption("master", "plain", (first, "It is the master, and the others copy its data."))  # fmt: skip

@@ -5,11 +5,14 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
+from cluster.outbox import format_key
 from cluster.values.faults import FaultKind
 from cluster.values.members import NodeId
-from tui.status.details.key_copies import KeyCopies, NodeCopy, shortened
+from tui.status.details.caption.drawn import DrawnOperation
+from tui.status.details.key_copies import KeyCopies, NodeCopy
 from tui.status.details.key_writes import KeyWrite
 from tui.status.details.meaning import Meaning
+from tui.status.details.short_values import shortened
 from tui.status.state.assessment import Assessment, assess
 from tui.status.state.node_states import NodeState, node_states, state_predicate
 from tui.view.format import Tone, joined, singular_or_plural
@@ -44,6 +47,7 @@ class Moment(NamedTuple):
     newest: list[NodeCopy]
     """The copies that no confirmed write has replaced."""
     stale_read: KeyOperation | None
+    drawn: DrawnOperation | None
 
     @property
     def view(self) -> ClusterView:
@@ -56,6 +60,14 @@ class Moment(NamedTuple):
     @property
     def key(self) -> str:
         return shortened(self.copies.key)
+
+    @property
+    def draws_other_key(self) -> bool:
+        followed = format_key(self.copies.key.encode(errors="replace"))
+        return self.drawn is not None and self.drawn.key != followed
+
+    def name_of(self, value: str) -> str:
+        return shortened(value, self.copies.values)
 
     @property
     def latest_write(self) -> KeyWrite | None:
@@ -79,10 +91,14 @@ class Moment(NamedTuple):
 
 
 def observe_moment(
-    view: ClusterView, now: int, copies: KeyCopies, stale_read: KeyOperation | None
+    view: ClusterView,
+    now: int,
+    copies: KeyCopies,
+    stale_read: KeyOperation | None,
+    drawn: DrawnOperation | None,
 ) -> Moment:
     newest = [copy for copy in copies.nodes.values() if copy.is_newest]
-    return Moment(assess(view, now), node_states(view, now), copies, newest, stale_read)
+    return Moment(assess(view, now), node_states(view, now), copies, newest, stale_read, drawn)
 
 
 def names(nodes: Sequence[NodeId]) -> str:
@@ -92,6 +108,17 @@ def names(nodes: Sequence[NodeId]) -> str:
 
 def holders(copies: Sequence[NodeCopy]) -> list[NodeId]:
     return [copy.node for copy in copies]
+
+
+def stored_on(copies: Sequence[NodeCopy]) -> Meaning:
+    """Return the meaning of the statement that some nodes have the values of the first copy."""
+    values = tuple(shortened(value, copies[0].known_values) for value in copies[0].values)
+    return Meaning("stores", tuple(holders(copies)), values=values)
+
+
+def with_same_values(copies: Sequence[NodeCopy]) -> list[NodeCopy]:
+    """Return the copies that have the values of the first one. Concurrent copies have others."""
+    return [copy for copy in copies if set(copy.values) >= set(copies[0].values)]
 
 
 def subject(nodes: Sequence[NodeId], singular: str, plural: str) -> str:

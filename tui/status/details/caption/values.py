@@ -4,8 +4,21 @@ from __future__ import annotations
 
 from typing import Final
 
-from tui.status.details.caption.moment import Caption, Moment, caption, holders, names, subject
-from tui.status.details.key_copies import lagging_copies, shortened, value_phrase
+from tui.status.details.caption.drawn import DrawnOperation
+from tui.status.details.caption.moment import (
+    Caption,
+    Moment,
+    caption,
+    holders,
+    names,
+    stored_on,
+    subject,
+    with_same_values,
+)
+from tui.status.details.key_copies import NodeCopy, lagging_copies, value_phrase
+from tui.status.details.key_detail import key_hash_partition_and_owners
+from tui.status.details.meaning import Meaning
+from tui.status.details.short_values import shortened
 from tui.view.format import counted, singular_or_plural
 from tui.view.key_operation import STALE_CAUSES
 
@@ -29,7 +42,7 @@ def stale_read(moment: Moment) -> Caption | None:
     read = moment.stale_read
     if read is None or read.missed is None:
         return None
-    cause, value = STALE_CAUSES[read.missed.cause][0], shortened(read.missed.value)
+    cause, value = STALE_CAUSES[read.missed.cause][0], moment.name_of(read.missed.value)
     first = f"The read missed {value}, which makes it a stale read."
     return caption("stale read", "bad", (first, f"The cause: {cause}."))
 
@@ -51,14 +64,17 @@ def _loss(moment: Moment, first: str, without_replicas: str) -> Caption:
 
 
 def discarded_write(moment: Moment) -> Caption | None:
-    overwritten = [copy for copy in moment.newest if copy.dropped]
+    overwritten = with_same_values([copy for copy in moment.newest if copy.dropped])
     if not overwritten:
         return None
-    lost, kept = shortened(overwritten[0].dropped[0]), value_phrase(overwritten[0])
-    first = f"{names(holders(overwritten))} discarded {lost} and took {kept}."
+    lost, kept = moment.name_of(overwritten[0].dropped[0]), stored_on(overwritten)
+    first = f"{names(kept.nodes)} discarded {lost} and took {value_phrase(overwritten[0])}."
+    text = caption(
+        "split brain", "bad", (first, "After a split brain, one master's writes are lost.")
+    )
     if moment.assessment.architecture == "majority":
-        return caption("majority", "warn", (first, f"No majority had stored {lost}."))
-    return caption("split brain", "bad", (first, "After a split brain, one master's writes are lost."))  # fmt: skip
+        text = caption("majority", "warn", (first, f"No majority had stored {lost}."))
+    return text.stating(kept, Meaning("lacks", kept.nodes, values=(lost,)))
 
 
 def lost_write(moment: Moment) -> Caption | None:
@@ -68,8 +84,10 @@ def lost_write(moment: Moment) -> Caption | None:
         return None
     if not all(copy.is_saved and saved[-1] not in copy.values for copy in moment.newest):
         return None
-    first = f"{shortened(saved[-1])} was saved, but no node has it any more."
-    return _loss(moment, first, "A write survives only while one replica has it.")
+    value = moment.name_of(saved[-1])
+    first = f"{value} was saved, but no node has it any more."
+    lacking = Meaning("lacks", tuple(moment.copies.nodes), values=(value,))
+    return _loss(moment, first, "A write survives only while one replica has it.").stating(lacking)
 
 
 def unconfirmed_write(moment: Moment) -> Caption | None:
@@ -79,24 +97,32 @@ def unconfirmed_write(moment: Moment) -> Caption | None:
     order = {write.value: index for index, write in enumerate(moment.copies.writes)}
     value = max((v for copy in doubtful for v in copy.unconfirmed), key=lambda v: order.get(v, -1))
     reached = holders([copy for copy in doubtful if value in copy.unconfirmed])
-    value = shortened(value)
+    value = moment.name_of(value)
+    meanings = [Meaning("stores", tuple(reached), values=(value,))]
     saved = [write.value for write in moment.copies.writes if write.outcome == "saved"]
     second = "The write might still take effect."
     if saved and saved[-1]:
         keepers = holders([copy for copy in moment.newest if saved[-1] in copy.saved])
         place = f"on {names(keepers)}" if keepers else "now overwritten"
-        second = f"The last saved value is {shortened(saved[-1])}, {place}."
+        last = moment.name_of(saved[-1])
+        second = f"The last saved value is {last}, {place}."
+        meanings.append(Meaning("stores", tuple(keepers), values=(last,)))
     return caption(
         "unconfirmed",
         "warn",
         (f"{value} is unconfirmed: it reached {names(reached)}, but no client was told that it is saved.", second),
         (f"{value} is unconfirmed: no client was told “saved”.", second),
-    )  # fmt: skip
+    ).stating(*meanings)  # fmt: skip
 
 
 def refused_write(moment: Moment) -> Caption | None:
     write, assessment = moment.latest_write, moment.assessment
-    if write is None or write.result is None or write.outcome != "refused":
+    if (
+        write is None
+        or write.result is None
+        or write.outcome != "refused"
+        or moment.draws_other_key
+    ):
         return None
     if assessment.accepts_every_write and write.result.error in ("no master", "no quorum"):  # fmt: skip
         return None  # The cause of the refusal is over.
@@ -116,7 +142,7 @@ def refused_write(moment: Moment) -> Caption | None:
 def waiting_write(moment: Moment) -> Caption | None:
     """Explain a write that has reached no disk, so that the cards have the previous value."""
     write = moment.latest_write
-    if write is None or write.outcome != "pending" or write.value:
+    if write is None or write.outcome != "pending" or write.value or moment.draws_other_key:
         return None
     if not _NOTICEABLE_US < moment.assessment.now - write.began < _ABANDONED_US:
         return None
@@ -137,6 +163,10 @@ def conflict(moment: Moment) -> Caption | None:
         return None
     order = {write.value: index for index, write in enumerate(moment.copies.writes)}
     left, right = sorted(branches.values(), key=lambda copy: order.get(value_phrase(copy), -1))[-2:]
+    return _conflict_caption(moment, left, right).stating(stored_on([left]), stored_on([right]))
+
+
+def _conflict_caption(moment: Moment, left: NodeCopy, right: NodeCopy) -> Caption:
     then = " then" if left.is_saved and right.is_saved else ""
     if moment.assessment.architecture in ("failover", "majority"):
         first = f"{left.node} has {value_phrase(left)}, but {right.node} has {value_phrase(right)}."
@@ -145,23 +175,22 @@ def conflict(moment: Moment) -> Caption | None:
         first = f"{left.node} has {value_phrase(left)}, and {right.node} has {value_phrase(right)}."
         return caption("siblings", "warn", (first, "Neither is newer, so both will be kept as siblings."))  # fmt: skip
     first = f"{left.node}'s side saved {value_phrase(left)}, and{then} {right.node}'s side saved {value_phrase(right)}."
-    return caption(
-        "siblings",
-        "warn",
-        (first, "After the split heals, the cluster keeps both values as siblings."),
-        (first, "After the split, both are kept as siblings."),
-    )  # fmt: skip
+    second = "After the split heals, the cluster keeps both values as siblings."
+    drawn = moment.drawn
+    if drawn is not None and drawn.is_sloppy and not drawn.is_read and not moment.draws_other_key:
+        second = "This write used a sloppy quorum. After the split, both values become siblings."
+    return caption("siblings", "warn", (first, second), (first, "After the split, both are kept as siblings."))  # fmt: skip
 
 
 def unreachable_value(moment: Moment) -> Caption | None:
     if not moment.newest or not all(copy.last_known for copy in moment.newest):
         return None
-    nodes = holders(moment.newest)
-    are = singular_or_plural(nodes, "it isn't", "they aren't")
-    first = (
-        f"Only {subject(nodes, 'has', 'have')} {value_phrase(moment.newest[0])}, and {are} running."
-    )
-    return caption("durable", "bad", (first, "The value is durable: it waits on disk."))
+    stored = stored_on(with_same_values(moment.newest))
+    are = singular_or_plural(stored.nodes, "it isn't", "they aren't")
+    value = value_phrase(moment.newest[0])
+    first = f"Only {subject(stored.nodes, 'has', 'have')} {value}, and {are} running."
+    second = "The value is durable: it waits on disk."
+    return caption("durable", "bad", (first, second)).stating(stored)
 
 
 def siblings(moment: Moment) -> Caption | None:
@@ -174,7 +203,7 @@ def siblings(moment: Moment) -> Caption | None:
         "warn",
         (f"Neither write knew of the other, so {moment.key} has {values}.", "They are called siblings, and the next write can replace them."),
         (f"Concurrent writes left {values}.", "Such values are called siblings."),
-    )  # fmt: skip
+    ).stating(stored_on([copy]))  # fmt: skip
 
 
 def hint(moment: Moment) -> Caption | None:
@@ -182,7 +211,7 @@ def hint(moment: Moment) -> Caption | None:
     keepers = [c for c in moment.newest if not c.last_known and set(c.hints_for) & set(lagging)]
     if not keepers:
         return None
-    keepers = [copy for copy in keepers if not copy.is_replica] or keepers
+    keepers = with_same_values([copy for copy in keepers if not copy.is_replica] or keepers)
     targets = [name for name in lagging if any(name in copy.hints_for for copy in keepers)]
     missed = f"{names(targets)} missed {value_phrase(keepers[0])}"
     keeps = subject(holders(keepers), "keeps", "keep")
@@ -190,22 +219,28 @@ def hint(moment: Moment) -> Caption | None:
     if not any(moment.copies.nodes[name].last_known for name in targets):
         until = "it is delivered"
     second = "Such a copy is called a hint."
-    return caption("hint", "warn", (f"{missed}, so {keeps} it until {until}.", second))
+    text = caption("hint", "warn", (f"{missed}, so {keeps} it until {until}.", second))
+    stored = stored_on(keepers)
+    return text.stating(stored, Meaning("lacks", tuple(targets), values=stored.values))
 
 
 def missing_copy(moment: Moment) -> Caption | None:
     lagging = lagging_copies(list(moment.copies.nodes.values()))
-    running = [copy for copy in moment.newest if not copy.last_known]
+    running = with_same_values([copy for copy in moment.newest if not copy.last_known])
     lagging = [copy for copy in lagging if copy.state == "wiped" or not copy.last_known]
     if not lagging or not running:
         return None
     value, nodes = value_phrase(running[0]), holders(lagging)
+    stored = stored_on(running)
+    meanings = stored, Meaning("lacks", tuple(nodes), values=stored.values)
     if all(copy.state == "wiped" for copy in lagging):
         first = f"{subject(nodes, 'was', 'were')} wiped, but {value} is still on {names(holders(running))}."
-        return caption("replica", "warn", (first, "Each such copy is a replica, and one is enough."))  # fmt: skip
+        second = "Each such copy is a replica, and one is enough."
+        return caption("replica", "warn", (first, second)).stating(*meanings)
     first = f"{subject(nodes, 'lacks', 'lack')} {value}, which is on {names(holders(running))}."
     if not moment.is_masterless:
-        return caption("replica", "warn", (first, "The master sends each replica what it has missed."))  # fmt: skip
+        second = "The master sends each replica what it has missed."
+        return caption("replica", "warn", (first, second)).stating(*meanings)
     if any(moment.view.nodes[name].filling for name in nodes):
         return None
     return caption(
@@ -213,23 +248,43 @@ def missing_copy(moment: Moment) -> Caption | None:
         "warn",
         (first, "Replicas compare their data and copy what differs, which is anti-entropy."),
         (first, "Replicas repair each other by anti-entropy."),
-    )
+    ).stating(*meanings)
+
+
+def sloppy_quorum(drawn: DrawnOperation) -> Caption:
+    first = "This write was saved, although it reached too few of the key's replicas."
+    if drawn.is_read:
+        first = "This read was answered, although it reached too few of the key's replicas."
+    return caption(
+        "sloppy quorum",
+        "warn",
+        (first, "Counting fallback nodes in their place is called a sloppy quorum."),
+        ("Other nodes can stand in for unreachable replicas.", "Counting them is called a sloppy quorum."),
+    )  # fmt: skip
 
 
 def quorum(moment: Moment) -> Caption:
-    """Explain how a healthy masterless cluster saves a write."""
-    assessment = moment.assessment
-    replicas = holders([copy for copy in moment.copies.nodes.values() if copy.is_replica])
+    """Explain how a healthy masterless cluster handles the drawn operation, or else a write."""
+    assessment, drawn = moment.assessment, moment.drawn
+    if drawn is not None and drawn.is_sloppy:
+        return sloppy_quorum(drawn)
+    key = drawn.key if drawn is not None else moment.copies.key
+    replicas = drawn.replicas if drawn is not None else ()
+    if key and not replicas:
+        _, _, replicas = key_hash_partition_and_owners(key, assessment.ring)
     count = len(replicas) or (assessment.ring.replicas if assessment.ring is not None else 1)
+    needed = min(count, drawn.quorum.count if drawn and drawn.quorum else assessment.write_quorum)
+    first = f"The ring assigns each key to {count} of the nodes."
     if replicas:
-        first = f"The ring assigns {moment.key} to {names(replicas)}."
-    else:
-        first = f"The ring assigns each key to {count} of the nodes."
-    needed = min(count, assessment.write_quorum)
+        first = f"The ring assigns {shortened(key)} to {names(replicas)}."
     have = "has" if needed == 1 else "have"
-    return caption(
-        "quorum",
-        "plain",
-        (first, f"A write is saved as soon as {needed} of the {count} {have} it, which is called a quorum."),
-        (first, f"A write is saved once {needed} of {count}, a quorum, {have} it."),
-    )  # fmt: skip
+    long = (
+        f"A write is saved as soon as {needed} of the {count} {have} it, which is called a quorum."
+    )
+    short = f"A write is saved once {needed} of {count}, a quorum, {have} it."
+    if drawn is not None and drawn.is_read:
+        long = short = "A read waits for enough of them to reply, a quorum."
+        if drawn.quorum is not None:
+            long = f"This read waited until {needed} of the {count} had replied, which is called a quorum."
+    text = caption("quorum", "plain", (first, long), (first, short))
+    return text.stating(Meaning("replicas", tuple(replicas), count=needed, part=count, code=key))
