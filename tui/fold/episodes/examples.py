@@ -13,8 +13,9 @@ from cluster.outbox import format_key
 from cluster.values.members import NodeId
 from tui.fold.episodes.reports import with_reports
 from tui.fold.episodes.scope import Scope
-from tui.status.details.key_copies import shortened
+from tui.status.details.key_copies import known_values
 from tui.status.details.key_writes import key_writes
+from tui.status.details.short_values import shortened
 from tui.status.stories.story import LATE_US, TraceFilter, build_trace, trace_roots
 from tui.status.stories.trace_index import TraceIndex
 from tui.view.episodes.model import Episode, Report, WriteExample
@@ -91,7 +92,7 @@ def with_latest_write(
     )
     if not facts or not (has_hint or scope.id.kind == "split"):
         return episode
-    value = shortened(key_writes(followed)[-1].value)
+    value = shortened(key_writes(followed)[-1].value, known_values(followed))
     blob = pack_facts(facts, [0] * len(facts))
     example = WriteExample(followed.key, write.node, write.began, value, blob)
     others = [each for each in episode.writes if _is_other_side(scope, each, example)]

@@ -18,13 +18,14 @@ from cluster.values.snapshot import RingTable
 from cluster.values.versions import ReplicaJson
 from tui.fold.episodes.reports import receives_partitions
 from tui.fold.episodes.scope import Scope
-from tui.status.details.key_copies import shortened
+from tui.status.details.key_copies import known_values
 from tui.status.details.key_detail import key_hash_partition_and_owners
 from tui.status.details.key_writes import unquoted_text, version_id_of
-from tui.view.episodes.model import Episode, KeyArrival, KeyDelivery
+from tui.status.details.short_values import shortened
+from tui.view.episodes.model import OBSERVATION_US, Episode, KeyArrival, KeyDelivery
 from tui.view.followed_key import FollowedKey, ObservedCopy, includes
 
-ENTRIES_MAX: Final = 16
+ENTRIES_MAX: Final = 24
 """Maximum number of deliveries, and of arrivals, in one episode. The latest ones are kept."""
 
 
@@ -48,10 +49,10 @@ def with_transfer(
         source=transfer.source,
         target=fact.node,
         is_after_return=scope.is_after_return(fact.at),
-        values=_values_of(source.held),
+        values=_values_of(source.held, known_values(followed)),
         context=source.held.context,
     )
-    return _with_deliveries(episode, [*episode.deliveries, delivery], followed)
+    return _with_deliveries(episode, scope, [*episode.deliveries, delivery], followed)
 
 
 def with_observed_copy(
@@ -63,8 +64,10 @@ def with_observed_copy(
     if observed.held is None or observed.key != after.key:
         return episode
     old = before.copies.get(observed.subject, ObservedCopy()).held
-    deliveries = _track_hints(episode.deliveries, scope, observed.key, old, observed.held)
-    episode = _with_deliveries(episode, deliveries, after)
+    known = (*known_values(before), *known_values(after))
+    if scope.moves_data(fact.at - OBSERVATION_US):
+        deliveries = _track_hints(episode.deliveries, scope, before, observed.held)
+        episode = _with_deliveries(episode, scope, deliveries, after)
     if old is None and scope.id[:2] != ("join", observed.subject):
         return episode  # The node might have had these versions all along.
     if not _has_received_earlier_write(old, observed.held, scope.repair_began):
@@ -74,29 +77,30 @@ def with_observed_copy(
         node=observed.subject,
         at=fact.at,
         is_after_return=scope.is_after_return(fact.at),
-        before=_values_of(old),
-        after=_values_of(observed.held),
+        before=_values_of(old, known),
+        after=_values_of(observed.held, known),
     )
-    return _with_arrival(episode, arrival)
+    return replace(episode, arrivals=(*episode.arrivals, arrival)[-ENTRIES_MAX:])
 
 
 def _track_hints(
-    known: Sequence[KeyDelivery], scope: Scope, key: str, old: ReplicaJson | None, new: ReplicaJson
+    known: Sequence[KeyDelivery], scope: Scope, before: FollowedKey, new: ReplicaJson
 ) -> list[KeyDelivery]:
     """Return the deliveries after the copy of a node that holds hints has changed.
 
     A hint sends whatever its holder stores at that moment. It has therefore carried the values that
     the holder had from the return until the hint was gone, but maybe not those that arrived meanwhile.
     """
-    deliveries = list(known)
+    deliveries, key, holder = list(known), before.key, NodeId(new.node)
+    old = before.copies.get(holder, ObservedCopy()).held
     if old is None or not old.siblings or not scope.returned_at:
         return deliveries
-    holder = NodeId(new.node)
+    values = _values_of(old, known_values(before))
     has_kept_values = not new.siblings or all(each in new.siblings for each in old.siblings)
     for target in map(NodeId, old.hints_for):
         if not scope.concerns(holder, target):
             continue
-        hint = KeyDelivery(key, "hint", holder, target, True, _values_of(old), old.context)
+        hint = KeyDelivery(key, "hint", holder, target, True, values, old.context)
         for each in known:
             if (each.key, each.source, each.target, each.is_sent) == (key, holder, target, False):
                 hint = each
@@ -106,15 +110,16 @@ def _track_hints(
     return deliveries
 
 
-def _with_deliveries(episode: Episode, new: list[KeyDelivery], followed: FollowedKey) -> Episode:
+def _with_deliveries(
+    episode: Episode, scope: Scope, new: list[KeyDelivery], followed: FollowedKey
+) -> Episode:
     """Replace the deliveries, and confirm those whose target is now known to have the versions."""
     deliveries: list[KeyDelivery] = []
     for each in new[-ENTRIES_MAX:]:
         target = followed.copies.get(each.target, ObservedCopy())
         has_arrived = each.key == followed.key and includes(target.history, each.context)
-        deliveries.append(
-            replace(each, is_confirmed=True) if has_arrived and each.is_sent else each
-        )
+        is_current = each.is_sent and each.is_after_return == bool(scope.returned_at)
+        deliveries.append(replace(each, is_confirmed=True) if has_arrived and is_current else each)
     if tuple(deliveries) == episode.deliveries:
         return episode
     return replace(episode, deliveries=tuple(deliveries))
@@ -127,18 +132,6 @@ def _has_received_earlier_write(old: ReplicaJson | None, new: ReplicaJson, began
     return bool(gained) and all(each.written_at < began for each in gained)
 
 
-def _with_arrival(episode: Episode, new: KeyArrival) -> Episode:
-    """Add an arrival. A node's consecutive arrivals become one, as when it receives two siblings."""
-    kept: list[KeyArrival] = []
-    for old in episode.arrivals:
-        is_similar = (old.key, old.node, old.is_after_return) == (new.key, new.node, new.is_after_return)  # fmt: skip
-        if is_similar and old.after == new.before:
-            new = replace(new, before=old.before)
-        else:
-            kept.append(old)
-    return replace(episode, arrivals=(*kept, new)[-ENTRIES_MAX:])
-
-
-def _values_of(held: ReplicaJson | None) -> tuple[str, ...]:
+def _values_of(held: ReplicaJson | None, known: tuple[str, ...]) -> tuple[str, ...]:
     siblings = held.siblings if held is not None else ()
-    return tuple(shortened(unquoted_text(each)) for each in siblings)
+    return tuple(shortened(unquoted_text(each), known) for each in siblings)

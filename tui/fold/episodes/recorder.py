@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from cluster.analysis.incidents.log import IncidentLog
 from cluster.analysis.incidents.model import Incident
-from cluster.config import MS, SECOND
+from cluster.config import SECOND
 from cluster.facts import (
     DrainEnded,
     DrainProgressed,
@@ -31,7 +31,15 @@ from tui.fold.episodes.snapshots import are_states_known, latest_writes_only, ta
 from tui.status.state.system import external_system_info_of
 from tui.status.stories.trace_index import TraceIndex
 from tui.view.episodes.log import EpisodeLog, pack_episode, unpack_episode
-from tui.view.episodes.model import END, START, Episode, EpisodeId, Report, episode_id_of
+from tui.view.episodes.model import (
+    END,
+    OBSERVATION_US,
+    START,
+    Episode,
+    EpisodeId,
+    Report,
+    episode_id_of,
+)
 from tui.view.followed_key import FollowedKey
 from tui.view.model import ClusterView, NodeView
 from tui.view.rooms import NodeKey
@@ -40,8 +48,6 @@ EPISODE_KINDS: Final = REPORTED_KINDS | {DrainProgressed}
 """The payload types that `EpisodeRecorder.add_fact` needs."""
 _LINGER_US: Final = 5 * SECOND
 """Time after its end during which an episode accepts facts, such as a slow node's discarded writes."""
-_OBSERVATION_US: Final = 1_250 * MS
-"""Longest delay between a change of the followed key and its observation."""
 _FORMATION_US: Final = 3 * SECOND
 """Time after its start during which a node's new peers are forming the cluster, and not joining it."""
 _JOIN_QUIET_US: Final = SECOND
@@ -127,7 +133,7 @@ class EpisodeRecorder:
                 episode = with_transfer(episode, scope, fact, state.followed, node.ring)
             elif isinstance(payload, TermBegan) and "promoted" not in episode.snapshots:
                 episode = _with_snapshots(episode, state, scope, ["promoted"])
-            elif isinstance(payload, WritesDiscarded) and episode.ended:
+            elif isinstance(payload, WritesDiscarded) and _ran_at_end(episode, fact.node):
                 episode = _with_snapshots(episode, state, scope, ["one view"])
             elif isinstance(payload, DrainEnded) and scope.id[:2] == ("drain", fact.node):
                 episode = replace(episode, ended=fact.at)
@@ -176,6 +182,11 @@ def _is_superseded(episode: Episode, state: DraftState) -> bool:
     """Return whether an episode has ended and an incident has begun since, which explains new facts."""
     incidents = state.incident_log.incidents
     return bool(episode.ended and incidents and incidents[-1].began >= episode.ended)
+
+
+def _ran_at_end(episode: Episode, name: NodeId) -> bool:
+    snapshot = episode.snapshots.get("one view")
+    return bool(episode.ended) and snapshot is not None and snapshot.was_running(name)
 
 
 def _start_episode(state: DraftState, scope: Scope, opening_fact: Fact) -> Episode:
@@ -234,7 +245,7 @@ def _with_late_observation(episode: Episode, state: DraftState) -> Episode:
         old = snapshots.get(name)
         if old is None or old.followed.key != state.followed.key or repaired_at > old.at:
             continue
-        if state.at - old.at <= _OBSERVATION_US and state.followed.written_at <= old.at:
+        if state.at - old.at <= OBSERVATION_US and state.followed.written_at <= old.at:
             snapshots[name] = replace(old, followed=latest_writes_only(state.followed))
     return replace(episode, snapshots=snapshots)
 

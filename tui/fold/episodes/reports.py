@@ -74,7 +74,7 @@ def _membership_reports(fact: Fact, payload: _MembershipPayload, scope: Scope) -
     match payload:
         case ProbeMissed(target=target):
             if scope.concerns(node, target):
-                yield Report("missed probe", node, at, target)
+                yield Report("missed probe", node, at, target, helpers=payload.asked)
         case MemberChanged(claim=claim):
             if payload.via != "boot" and scope.concerns(node, claim.name):
                 was_told = payload.via in ("gossip", "pushpull") and payload.reporter != node
@@ -94,7 +94,7 @@ def _data_reports(fact: Fact, payload: _DataPayload, scope: Scope) -> Iterator[R
         case PulseReported():
             yield from _comparisons(fact, payload, scope)
         case HintsDelivered(target=target, delivered=count):
-            if count and scope.concerns(node, target):
+            if count and scope.concerns(node, target) and not scope.has_ended("returned", at):
                 yield Report("hints delivered", node, at, target, count=count)
         case TransferFinished():
             if receives_partitions(scope, fact):
@@ -102,19 +102,18 @@ def _data_reports(fact: Fact, payload: _DataPayload, scope: Scope) -> Iterator[R
         case PartitionFilled():
             if receives_partitions(scope, fact):
                 yield Report("filled", node, at, count=1)
-        case TreeCompared(peer=peer):
-            if scope.is_after_return(at) and scope.connects(node, peer) and payload.keys_repaired:
-                yield Report("repaired", *_pair(node, peer, at), count=payload.keys_repaired)
+        case TreeCompared(peer=peer, keys_repaired=count):
+            is_in_time = scope.is_after_return(at) and not scope.has_ended("trees clean", at)
+            if count and is_in_time and scope.connects(node, peer):
+                yield Report("repaired", *_pair(node, peer, at), count=count)
 
 
 def receives_partitions(scope: Scope, fact: Fact) -> bool:
     """Return whether a fact about a partition that its node received belongs to an episode."""
     if scope.incident is None:
         return (fact.node == scope.id.subject) == (scope.id.kind == "join")
-    if scope.returned_at:
-        return scope.id.subject in (fact.node, NOBODY)
-    rebuild = scope.incident.stage("rebuilt")
-    return bool(rebuild.began) and (not rebuild.ended or fact.at <= rebuild.ended)
+    is_receiver = not scope.returned_at or scope.id.subject in (fact.node, NOBODY)
+    return is_receiver and scope.moves_data(fact.at)
 
 
 def _comparisons(fact: Fact, pulse: PulseReported, scope: Scope) -> Iterator[Report]:
@@ -138,7 +137,7 @@ def _master_reports(fact: Fact, payload: _MasterPayload) -> Iterator[Report]:
     node, at = fact.node, fact.at
     match payload:
         case MasterChosen(master=master, term=term) if master == node:
-            yield Report("chosen", node, at, count=term, reason=payload.why)
+            yield Report("chosen", node, at, count=term)
             for voter in payload.voters:
                 if voter != node:
                     yield Report("vote", node, at, voter, count=term)
@@ -147,7 +146,7 @@ def _master_reports(fact: Fact, payload: _MasterPayload) -> Iterator[Report]:
         case TermBegan():
             yield Report("term began", node, at, count=payload.term)
         case TermEnded():
-            yield Report("term ended", node, at, count=payload.term, reason=payload.why)
+            yield Report("term ended", node, at, count=payload.term)
         case WritesDiscarded():
             yield Report("discarded", node, at, payload.master, count=payload.count)
 

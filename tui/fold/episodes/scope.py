@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from cluster.analysis.incidents.model import Incident
+from cluster.analysis.incidents.model import Incident, StageName
 from cluster.values.members import NodeId
 from tui.view.episodes.model import EpisodeId
 
@@ -35,6 +35,18 @@ class Scope(NamedTuple):
 
     def is_after_return(self, at: int) -> bool:
         return 0 < self.returned_at <= at
+
+    def has_ended(self, name: StageName, at: int) -> bool:
+        """Return whether a stage was over at a time. Later work has another cause."""
+        return self.incident is not None and 0 < self.incident.stage(name).ended < at
+
+    def moves_data(self, at: int) -> bool:
+        """Return whether the hints and the partitions that arrive at a time belong to the episode."""
+        if self.incident is None:
+            return True
+        if self.returned_at:
+            return not self.has_ended("returned", at)
+        return bool(self.repair_began) and not self.has_ended("rebuilt", at)
 
     @property
     def repair_began(self) -> int:

@@ -9,11 +9,13 @@ from msgspec.structs import replace
 from cluster.values.members import MemberState, NodeId, natural_sort_key
 from tui.fold.episodes.scope import Scope
 from tui.status.details.key_detail import key_hash_partition_and_owners
+from tui.status.health.statements import sorted_nodes
 from tui.status.state.agreement import is_live
 from tui.status.state.coverage import most_common_ring
 from tui.status.state.masters import master_role
 from tui.status.state.node_states import node_states
 from tui.status.state.placement import partitions_by_node
+from tui.status.text.sees import NAMED_MAX
 from tui.view.episodes.model import ClusterSnapshot, NodeSnapshot
 from tui.view.followed_key import FollowedKey
 from tui.view.model import ClusterView, NodeView
@@ -53,7 +55,7 @@ def take_snapshot(view: ClusterView, scope: Scope) -> ClusterSnapshot:
             is_replica=name in owners,
             sees=_count_opinions(node, scope) if is_reporting else (),
         )
-        nodes.append(snapshot)
+        nodes.append(_with_accused(snapshot, node, scope))
     nodes.sort(key=lambda node: natural_sort_key(node.name))  # A view is unsorted during a fold.
     return ClusterSnapshot(view.at, tuple(nodes), _open_sides(view), latest_writes_only(view.followed))  # fmt: skip
 
@@ -69,6 +71,15 @@ def _count_opinions(node: NodeView, scope: Scope) -> tuple[int, ...]:
         if scope.concerns(node.name, NodeId(name)):
             counts[belief.state] += 1
     return tuple(counts)
+
+
+def _with_accused(snapshot: NodeSnapshot, node: NodeView, scope: Scope) -> NodeSnapshot:
+    worst = snapshot.worst_state
+    if worst is None or worst is MemberState.ALIVE or snapshot.count_seen_as(worst) > NAMED_MAX:
+        return snapshot
+    peers = (NodeId(name) for name, belief in node.beliefs.items() if belief.state is worst)
+    accused = sorted_nodes(name for name in peers if scope.concerns(node.name, name))
+    return replace(snapshot, accused=accused)
 
 
 def _open_sides(view: ClusterView) -> tuple[tuple[NodeId, ...], ...]:

@@ -138,9 +138,9 @@ def _finished_stage_texts(
 
 
 def _skipped_stage_texts(scene: Scene, incident: Incident, stage: IncidentStage) -> list[str]:
-    """Say why a stage didn't happen. A failed node either returns or is replaced."""
+    """Say why a stage didn't happen. A failed node either returns or is removed from the ring."""
     if stage.waiting_on == REPLACED:
-        return [f"skipped: {incident.subject} was replaced instead", "skipped: it was replaced"]
+        return [f"skipped: {incident.subject} was removed from the ring", "skipped: it was removed"]
     if stage.name == "rebuilt" and incident.returned and not stage.waiting_on:
         if incident.sides:
             return ["not needed: the split healed first", "not needed"]

@@ -17,6 +17,8 @@ from cluster.facts import (
     MessageSent,
     OperationFinished,
     OperationStarted,
+    ReadRepaired,
+    SiblingsKept,
 )
 from cluster.values.members import NodeId
 from tui.status.details.meaning import MarkKind, Meaning
@@ -120,7 +122,7 @@ def _labels_of(row: SequenceRow) -> tuple[str, ...]:
     return tuple(label for label in row.labels if label.startswith(ordinal(row.copy_number)))
 
 
-def _meaning_of(row: SequenceRow, values: tuple[str, ...] = ()) -> Meaning:
+def _meaning_of(row: SequenceRow, values: tuple[str, ...] = ()) -> Meaning | None:
     payload = row.fact.payload
     if not row.is_arrow and (row.copy_number or isinstance(payload, CopyStored)):
         return Meaning("copy", count=row.copy_number)
@@ -135,8 +137,14 @@ def _meaning_of(row: SequenceRow, values: tuple[str, ...] = ()) -> Meaning:
             return Meaning(_DECISIONS.get(row.role, "no quorum"), replicas, count=len(replicas))
         case HintStored(target=target):
             return Meaning("fallback", about=target)
+        case SiblingsKept(count=count):
+            return Meaning("siblings", count=count)
+        case ReadRepaired(replicas=replicas):
+            return Meaning("read repair", targets=replicas)
+        case OperationFinished(replicas=replicas):
+            return Meaning("untraced", targets=replicas)
         case _:
-            return Meaning("comment")
+            return None
 
 
 def _add_arrow(steps: list[Step], step: Step) -> None:

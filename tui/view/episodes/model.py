@@ -15,6 +15,8 @@ REPORTS_PER_KIND_MAX: Final = 64
 """Maximum number of reports of one kind before the return, and again after it. Further facts are
 added up in a report without a node.
 """
+OBSERVATION_US: Final = 1_250_000
+"""Longest delay between a change of the followed key and its observation."""
 
 EpisodeKind = Literal["failure", "split", "network", "join", "drain"]
 ReportKind = Literal[
@@ -78,7 +80,9 @@ class Report(Struct, frozen=True, array_like=True, gc=False):
     last_at: int = 0
     """The time of the latest fact that added to `count`."""
     reason: str = ""
-    """The node's own explanation, for display."""
+    """Set only by earlier releases."""
+    helpers: tuple[NodeId, ...] = ()
+    """The nodes to which a missed probe's node sent a request for an indirect probe."""
 
 
 class KeyDelivery(Struct, frozen=True, array_like=True, gc=False):
@@ -137,6 +141,14 @@ class NodeSnapshot(Struct, frozen=True, array_like=True, gc=False):
     """Number of the episode's nodes that this node had in each `MemberState`, by the state's value.
     Empty if the node wasn't reporting.
     """
+    accused: tuple[NodeId, ...] = ()
+    """The peers that this node had in `worst_state`, unless they are alive or too many to name."""
+
+    @property
+    def worst_state(self) -> MemberState | None:
+        """The worst state that the node gave to a peer. A departure counts only without any other."""
+        states = [state for state in MemberState if self.count_seen_as(state)]
+        return max(states, key=lambda state: (state is not MemberState.LEFT, state), default=None)
 
     def count_seen_as(self, state: MemberState) -> int:
         return self.sees[state] if self.sees else 0
@@ -149,6 +161,9 @@ class ClusterSnapshot(Struct, frozen=True, array_like=True, gc=False):
     nodes: tuple[NodeSnapshot, ...]
     sides: tuple[tuple[NodeId, ...], ...]
     followed: FollowedKey
+
+    def was_running(self, name: NodeId) -> bool:
+        return any(node.name == name and node.sees for node in self.nodes)
 
 
 class Episode(Struct, frozen=True, gc=False):

@@ -21,7 +21,7 @@ from tui.status.details.pictures.parts import (
     unobserved,
     who,
 )
-from tui.status.details.write_steps import Link, Step
+from tui.status.details.write_steps import Link, Remark, Step
 from tui.status.health.statements import sorted_nodes
 from tui.status.stories.message_wording import indirect_probe_labels, unanswered_ping_labels
 from tui.view.episodes.model import Report
@@ -37,13 +37,13 @@ def silent(stage: Stage) -> StagePicture:
     prober, target = miss.node, miss.peer
     ping = _unanswered_ping(miss)
     requests = [each for each in stage.reports("asked") if each.node == prober]
-    helpers = sorted_nodes(each.peer for each in requests)
+    helpers = sorted_nodes(miss.helpers or [each.peer for each in requests])
     relayed = [each for each in stage.reports("relayed probe") if each.node in helpers]
-    steps = [ping, *_indirect_probe_rows(requests, relayed)]
+    asked = Meaning("probe request", (prober,), helpers, target)
+    steps = [ping, *(_indirect_probe_rows(requests, relayed) or _request_rows(asked, miss.at))]
     brief = steps[:2]
-    in_time = stage.reports_until_end("missed probe")
     unanswered = [
-        each for each in (*relayed[1:], *in_time) if each.node != prober and each.peer == target
+        each for each in (*relayed[1:], *misses) if each.node != prober and each.peer == target
     ]
     if others := nodes_of(each for each in unanswered if each.node not in nodes_of(relayed[:1])):
         gets = singular_or_plural(others, "gets", "get")
@@ -65,7 +65,7 @@ def silent(stage: Stage) -> StagePicture:
             "warn",
             (first, f"It asked {who(helpers)} to try too, which is called an indirect probe."),
             (first, "It asked others to try, with an indirect probe."),
-        ).stating(missed, Meaning("probe request", (prober,), helpers, target))
+        ).stating(missed, asked)
     return picture(steps, brief, text, opinions_figure(stage))
 
 
@@ -79,6 +79,15 @@ def _indirect_probe_rows(requests: Sequence[Report], relayed: Sequence[Report]) 
     meaning = Meaning("probe request", about=request.about)
     rows = [arrows(meaning, [(request.node, request.peer)], labels, GOSSIP, request.at)]
     return rows + [_unanswered_ping(each) for each in relayed[:1]]
+
+
+def _request_rows(asked: Meaning, at: int) -> list[Step]:
+    """Return a mark for requests of which none is known to have arrived, or no row if none was sent."""
+    if not asked.targets:
+        return []
+    helpers = who(asked.targets)
+    labels = f"asks {helpers} to ping {asked.about}", f"asks {helpers}", "asks others", "asks"
+    return [Step(role=GOSSIP, marks=(Remark(asked.nodes[0], labels, GOSSIP, True, asked),), at=at)]
 
 
 def _unanswered_ping(report: Report) -> Step:
@@ -102,7 +111,7 @@ def _silent_without_probe(stage: Stage) -> StagePicture:
 
 
 def suspect(stage: Stage) -> StagePicture:
-    suspicions = stage.reports_until_end("suspect")
+    suspicions = stage.reports("suspect")
     if not suspicions:
         return unobserved("opinion", "a suspicion")
     own = [each for each in suspicions if not each.peer]
@@ -119,11 +128,11 @@ def suspect(stage: Stage) -> StagePicture:
     text = _suspicion_caption(stage, accused).stating(accused)
     incident = stage.incident
     if incident is not None and (incident.false_alarm or incident.is_network_wide):
-        denials = stage.episode.reports_of("refuted")
+        denials = stage.reports("refuted", across_return=True)
         steps += marks("denial", denials, lambda _: ("denies it", "denies"), "good")
         brief = [*brief, *steps[-1:]] if denials else brief
         if not incident.is_network_wide:
-            steps += alive_rows(stage.episode.reports_of("alive"))
+            steps += alive_rows(stage.reports("alive", across_return=True))
         if denials:
             denied = Meaning("denial", nodes_of(denials))
             text = _false_alarm_caption(stage, accused, denied).stating(accused, denied)
@@ -182,7 +191,7 @@ def _gossip_labels(report: Report) -> tuple[str, ...]:
 
 
 def dead(stage: Stage) -> StagePicture:
-    verdicts = stage.reports_until_end("dead")
+    verdicts = stage.reports("dead")
     if not verdicts:
         return unobserved("opinion", "a dead node")
     own = [each for each in verdicts if not each.peer]

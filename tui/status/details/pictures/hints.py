@@ -6,9 +6,8 @@ from collections.abc import Sequence
 from typing import Final
 
 from cluster.facts import HintStored
-from cluster.values.members import NodeId
+from cluster.values.members import NOBODY, NodeId
 from tui.status.details.caption.moment import Caption, caption
-from tui.status.details.key_copies import shortened
 from tui.status.details.key_detail import is_mergeable
 from tui.status.details.meaning import Meaning
 from tui.status.details.pictures.model import Cell, Figure, Stage, StagePicture
@@ -39,6 +38,7 @@ from tui.status.details.pictures.parts import (
     values_text,
     who,
 )
+from tui.status.details.short_values import shortened
 from tui.status.details.write_steps import Step, steps_of
 from tui.status.health.statements import sorted_nodes
 from tui.status.stories.message_wording import KnownValues
@@ -158,7 +158,7 @@ def _hint_counts(stage: Stage, held: dict[NodeId, int], figure: Figure) -> Stage
 
 def catch_up(stage: Stage) -> StagePicture:
     """Draw the delivery of the hints, and the replicas that a removed node copies back."""
-    delivered = stage.episode.reports_of("hints delivered")
+    delivered = stage.reports("hints delivered", across_return=True)
     pairs = {(each.node, each.peer): each for each in delivered if each.node}
     carried = [e for e in stage.deliveries if e.kind == "hint" and (e.source, e.target) in pairs]
     arrivals = catch_up_arrivals(stage)
@@ -217,9 +217,10 @@ def _delivered_meaning(delivered: Sequence[Report]) -> Meaning:
 def catch_up_arrivals(stage: Stage) -> list[KeyArrival]:
     """Return the changes of the followed key that don't belong to anti-entropy."""
     targets = {each.target for each in stage.deliveries}
-    repairs = stage.episode.reports_of("repaired")
+    repairs = stage.reports("repaired")
     repaired = {name for each in repairs for name in (each.node, each.peer)}
-    return [each for each in stage.arrivals if each.node in targets or each.node not in repaired]
+    own = [each for each in stage.arrivals if stage.subject in (each.node, NOBODY)]
+    return [each for each in own if each.node in targets or each.node not in repaired]
 
 
 def _nothing_delivered(stage: Stage, arrivals: Sequence[KeyArrival]) -> StagePicture:
@@ -290,7 +291,7 @@ def _siblings_caption(stage: Stage, siblings: Sequence[KeyArrival]) -> Caption:
         first = f"The sides exchanged their updates of {shortened(stage.key)}."
         return caption("CRDT", "good", (first, "A value that merges itself is called a CRDT."))
     after = siblings[-1].after
-    holders = sorted_nodes(each.node for each in siblings)
+    holders = sorted_nodes(each.node for each in siblings if set(each.after) == set(after))
     values, has = values_text(after), singular_or_plural(holders, "has", "have")
     return caption(
         "siblings",

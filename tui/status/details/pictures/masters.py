@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import partial
 
 from cluster.values.members import NodeId
 from tui.status.details.caption.moment import Caption, caption
@@ -32,19 +33,19 @@ from tui.view.format import counted, singular_or_plural
 
 def failover(stage: Stage) -> StagePicture:
     """Draw the timer or the votes that made the next master."""
-    episode = stage.episode
-    terms = [each for each in episode.reports_of("term began") if each.at >= stage.record.began]
-    winners = [e for e in episode.reports_of("chosen") if not terms or e.at <= terms[0].at]
+    reports = partial(stage.reports, across_return=True)
+    terms = [each for each in reports("term began") if each.at >= stage.record.began]
+    winners = [each for each in reports("chosen") if not terms or each.at <= terms[0].at]
     if terms:
         winners = [each for each in winners if each.node == terms[0].node]
     until = winners[-1].at if winners else stage.record.ended
-    waiting = [e for e in episode.reports_of("lost master") if e.at <= (until or e.at)]
+    waiting = [e for e in reports("lost master") if e.at <= (until or e.at)]
     steps = marks("no master", waiting, lambda _: ("no master", "none"), "warn")
     if not winners:
         return _without_new_master(stage, steps)
     chosen = winners[-1]
     master, term = chosen.node, chosen.count
-    votes = [each for each in episode.reports_of("vote") if (each.node, each.count) == (master, term)]  # fmt: skip
+    votes = [each for each in reports("vote") if (each.node, each.count) == (master, term)]  # fmt: skip
     voters = sorted_nodes(each.peer for each in votes)
     took_over = Meaning("takeover", (master,), count=term)
     voted = Meaning("vote", voters, (master,), count=term)
@@ -54,10 +55,10 @@ def failover(stage: Stage) -> StagePicture:
     elif stage.architecture == "majority":
         cause = note(took_over, f"{master} is elected, but its votes weren't reported", f"{master} is elected", at=chosen.at)  # fmt: skip
     else:
-        timer = f"takes over: {chosen.reason}", "its timer expires", "timeout"
+        timer = "takes over after a timeout", "takes over", "timeout"
         (cause,) = marks("takeover", [chosen], lambda _: timer, "warn")
     crowned = marks("serves", terms[:1], _master_labels, "good")
-    followers = [e for e in episode.reports_of("follows") if (e.peer, e.count) == (master, term)]
+    followers = [e for e in reports("follows") if (e.peer, e.count) == (master, term)]
     followers = [e for e in followers if e.is_after_return == chosen.is_after_return]
     following = marks("follows", followers, lambda _: (f"follows {master}", "follows"), "accent")
     steps += [cause, *sorted(crowned + following, key=lambda row: row.at)]
@@ -124,7 +125,13 @@ def master_copy_rows(copies: Sequence[Report]) -> list[Step]:
 def repair_by_master(stage: Stage) -> StagePicture | None:
     """Draw how the returning nodes took the master's data, or return None if none did."""
     discards, copies = stage.reports("discarded"), stage.reports("copied master")
-    resigned = stage.reports("term ended")
+    terms = stage.reports("term began")
+    # A master that meets another one can end its term only to begin a higher one.
+    resigned = [
+        ended
+        for ended in stage.reports("term ended")
+        if not any(each.node == ended.node and each.at >= ended.at for each in terms)
+    ]
     if not (discards or copies or resigned or stage.arrivals):
         return None
     lost_role = "bad" if stage.architecture == "failover" else "warn"
@@ -139,7 +146,7 @@ def repair_by_master(stage: Stage) -> StagePicture | None:
     )
     lost = marks("discarded", discards, discard_labels, lost_role)
     stepped_down = marks("steps down", resigned, lambda _: ("steps down", "resigns"), "warn")
-    crowned = marks("serves", stage.reports("term began"), _master_labels, "good")
+    crowned = marks("serves", terms, _master_labels, "good")
     steps = [*stepped_down, *crowned, *copy_rows, *changes, *lost]
     brief = [*copy_rows[:1], *(lost or changes)] or steps
     text = _repair_caption(stage, discards, copies or resigned)
@@ -152,7 +159,7 @@ def _repair_caption(stage: Stage, discards: Sequence[Report], others: Sequence[R
         return _discard_caption(stage, discarded).stating(discarded)
     if stage.arrivals:
         values = stage.arrivals[-1].after
-        changed = sorted_nodes(each.node for each in stage.arrivals)
+        changed = sorted_nodes(each.node for each in stage.arrivals if each.after == values)
         meaning = Meaning("value changed", changed, values=values)
         stores = singular_or_plural(changed, "stores", "store")
         first = f"{who(changed)} caught up, and now {stores} {values_text(values)}."

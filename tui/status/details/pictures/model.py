@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
-from typing import NamedTuple
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
 
 from cluster.analysis.incidents.model import Incident, IncidentStage
-from cluster.config import ArchitectureName
+from cluster.config import SECOND, ArchitectureName
 from cluster.values.members import NodeId
 from tui.status.details.caption.moment import Caption
 from tui.status.details.meaning import Meaning
 from tui.status.details.write_steps import Step
 from tui.view.episodes.model import (
+    OBSERVATION_US,
     ClusterSnapshot,
     Episode,
     KeyArrival,
@@ -19,6 +22,13 @@ from tui.view.episodes.model import (
     ReportKind,
 )
 from tui.view.model import ClusterView
+
+_LATE_US: Final[dict[ReportKind, int]] = {
+    "follows": SECOND,
+    "copied master": SECOND,
+    "discarded": 5 * SECOND,
+}
+"""The effects that can follow the end of their stage, with their longest delay."""
 
 
 class Cell(NamedTuple):
@@ -80,13 +90,27 @@ class Stage(NamedTuple):
     def is_after_return(self) -> bool:
         return self.record.name in ("back", "returned", "trees clean", "one view")
 
-    def reports(self, kind: ReportKind) -> list[Report]:
-        """Return the reports from the same side of the return as the stage, oldest first."""
-        return self.episode.reports_of(kind, after_return=self.is_after_return)
+    def reports(self, kind: ReportKind, *, across_return: bool = False) -> list[Report]:
+        """Return the reports until the stage's end, oldest first. By default, they are from the same
+        side of the return as the stage.
+        """
+        found = self.episode.reports_of(
+            kind, after_return=None if across_return else self.is_after_return
+        )
+        return [each for each in found if self._includes(each.node, each.at, _LATE_US.get(kind, 0))]
 
-    def reports_until_end(self, kind: ReportKind) -> list[Report]:
-        """Return the reports without those of the nodes that started or returned after the stage."""
-        return [e for e in self.reports(kind) if self.is_running or e.at <= self.record.ended]
+    def _includes(self, node: NodeId, at: int, late_us: int) -> bool:
+        """Return whether a node's work belongs to the stage. It can follow the end by `late_us`, unless
+        the node wasn't running then. A join or a drain ends with its last report.
+        """
+        if self.is_running or self.incident is None or at <= self.record.ended:
+            return True
+        snapshot = self.episode.snapshots.get(self.record.name)
+        return (
+            at <= self.record.ended + late_us
+            and snapshot is not None
+            and snapshot.was_running(node)
+        )
 
     @property
     def deliveries(self) -> list[KeyDelivery]:
@@ -100,9 +124,16 @@ class Stage(NamedTuple):
 
     @property
     def arrivals(self) -> list[KeyArrival]:
-        """The changes of the followed key's copies that a repair made."""
-        return [
-            each
-            for each in self.episode.arrivals
-            if (each.key, each.is_after_return) == (self.key, self.is_after_return)
-        ]
+        """Each node's latest change of the followed key that a repair made. Consecutive changes are
+        one, as when a node receives two siblings.
+        """
+        latest: dict[NodeId, KeyArrival] = {}
+        for each in self.episode.arrivals:
+            is_own = (each.key, each.is_after_return) == (self.key, self.is_after_return)
+            if is_own and self._includes(each.node, each.at, OBSERVATION_US):
+                earlier = latest.pop(each.node, None)
+                is_continued = earlier is not None and earlier.after == each.before
+                latest[each.node] = (
+                    replace(each, before=earlier.before) if earlier and is_continued else each
+                )
+        return list(latest.values())

@@ -11,6 +11,7 @@ from tui.status.details.meaning import MarkKind, Meaning
 from tui.status.details.pictures.model import Cell, Figure, Stage, StagePicture
 from tui.status.details.write_steps import Link, Remark, Step
 from tui.status.health.statements import sorted_nodes
+from tui.status.text.sees import ALL_ALIVE, sees_texts
 from tui.view.episodes.model import ClusterSnapshot, KeyArrival, Report
 from tui.view.format import counted
 
@@ -28,7 +29,6 @@ _STATE_ROLES: Final = {
     MemberState.REMOVED: "dead",
     MemberState.LEFT: "muted",
 }
-_STATE_SYMBOLS: Final = dict(zip(MemberState, "●◐✕✕○", strict=True))
 
 
 def nodes_of(reports: Iterable[Report]) -> tuple[NodeId, ...]:
@@ -136,26 +136,20 @@ def opinions_figure(stage: Stage) -> Figure | None:
     if snapshot is None:
         return None
     cells: dict[NodeId, Cell] = {}
+    is_suspicion = stage.record.name == "suspected" and stage.subject
+    suspecting = nodes_of(stage.reports("suspect")) if is_suspicion else ()
     for node in snapshot.nodes:
-        states = [state for state in MemberState if node.count_seen_as(state)]
-        if not states:
+        if (worst := node.worst_state) is None:
             continue
-        worst = states[-1]
-        count = node.count_seen_as(worst)
-        if stage.record.name == "suspected" and node.name in nodes_of(
-            stage.reports_until_end("suspect")
-        ):
+        count, peers = (
+            node.count_seen_as(worst),
+            (stage.subject,) if stage.subject else node.accused,
+        )
+        if node.name in suspecting:
             worst = min(worst, MemberState.SUSPECT)  # The first verdict belongs to the next stage.
-        texts = f"{stage.subject} {worst.label}", f"{_STATE_SYMBOLS[worst]} {stage.subject}"
-        if not stage.subject and worst is MemberState.ALIVE:
-            texts = "all alive", "alive"
-        elif not stage.subject:
-            texts = (
-                f"{counted(count, 'node')} {worst.label}",
-                f"{count} {worst.label}",
-                worst.label,
-            )
-        meaning = Meaning("opinion", about=stage.subject, count=count, code=worst.label)
+        is_content = worst is MemberState.ALIVE and not stage.subject
+        texts = ALL_ALIVE if is_content else sees_texts(worst, count, peers)
+        meaning = Meaning("opinion", targets=peers, count=count, code=worst.label)
         cells[node.name] = Cell(texts, _STATE_ROLES[worst], meaning)
     return Figure("sees", cells)
 

@@ -73,6 +73,9 @@ def anti_entropy(stage: Stage) -> StagePicture:
     repairs = stage.reports("repaired")
     pairs = {(each.node, each.peer): each for each in (*repairs, *stage.reports("compared"))}
     comparisons = [each for each in pairs.values() if each.node]
+    if stage.record.wait_code == "tree-comparison":  # The stage needs the reports of both nodes.
+        awaited = set(stage.record.wait_nodes)
+        comparisons = [each for each in comparisons if awaited.isdisjoint((each.node, each.peer))]
     if not comparisons:
         if not stage.is_running:
             return unobserved("comparison", "a comparison")
@@ -82,9 +85,10 @@ def anti_entropy(stage: Stage) -> StagePicture:
     steps = [_comparison_row(each, repairs) for each in comparisons[:ROWS_MAX]]
     steps.sort(key=lambda row: row.at)
     elsewhere = catch_up_arrivals(stage)
-    arrivals = [each for each in stage.arrivals if each not in elsewhere]
+    partners = {name for each in repairs for name in (each.node, each.peer)}
+    arrivals = [each for each in stage.arrivals if each.node in partners and each not in elsewhere]
     changes = arrival_rows(arrivals)
-    nodes = sorted_nodes(name for each in comparisons for name in (each.node, each.peer))
+    nodes = sorted_nodes(name for each in pairs.values() for name in (each.node, each.peer) if name)
     repaired = Meaning("keys repaired", nodes, count=total(repairs))
     result = _anti_entropy_result(stage, repaired)
     text = _anti_entropy_caption(stage, repaired.count, arrivals)
@@ -145,7 +149,7 @@ def converged(stage: Stage) -> StagePicture:
         steps = [no_report("agreement", "the nodes don't all agree yet", "no agreement yet")]
         first = f"The nodes don't all agree on the members and {topic} yet."
         text = caption("gossip", "plain", (first, "They exchange their views by gossip."))
-    elif not agreeing:
+    elif not agreeing or not stage.is_complete:
         return unobserved("agreement", "its view at that time")
     else:
         agreed = Meaning("agreement", tuple(agreeing))
