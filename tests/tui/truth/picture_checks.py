@@ -1,291 +1,295 @@
 """Compares the pictures of the recovery stages with the simulator's network and disks.
 
-The checks read a picture as a user does, from its arrows and their labels. The judge never reads a
-fact: it has every packet that the simulator sent or delivered, and the state of the disks.
+Each mark, figure and caption has a meaning, which `picture_judge` must find true within the period
+of the picture's stage. Its text may name only the nodes, numbers and values of that meaning. A mark
+without a meaning, or with a kind that has no rule, is a fault.
 """
 
 from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Iterator
-from typing import NamedTuple
+from collections.abc import Iterator, Sequence
+from typing import Final, NamedTuple
 
-from cluster.config import SECOND
-from cluster.messages import (
-    KINDS,
-    Ack,
-    Compound,
-    FetchPage,
-    Ping,
-    PingReq,
-    ReplicaWrite,
-    ReplicaWritten,
-    TreeRoots,
-    Vote,
-)
-from cluster.store.ring import partition_of
+from cluster.analysis.incidents.model import Incident, IncidentStage
+from cluster.config import MS, SECOND
+from cluster.messages import PingReq
 from cluster.values.members import NodeId
-from tests.tui.truth.run import REPORT_US, Truth
-from tests.tui.truth.scenario_run import ScenarioRun
-from tests.tui.truth.scenarios import Scenario
+from tests.tui.truth.picture_judge import RULES, Judge, are_names_of
+from tests.tui.truth.run import REPORT_US
+from tests.tui.truth.schedules import Schedule
+from tests.tui.truth.wiretap import WiretappedRun
 from tui.scene import Scene
+from tui.screens.overview.pictured_story import pictured_story
+from tui.screens.panels.followed import followed_copies
+from tui.status.details.caption import explain_moment
+from tui.status.details.caption.moment import Caption
 from tui.status.details.incident_stages import incident_stages
 from tui.status.details.key_copies import snapshot_copies
+from tui.status.details.meaning import Meaning
 from tui.status.details.pictures import join_or_drain_picture, stage_picture
 from tui.status.details.pictures.model import StagePicture
-from tui.status.details.write_steps import Link, Remark, Step
+from tui.status.details.short_values import shortened
+from tui.status.details.write_steps import Link, Step
+from tui.status.state.assessment import assess
+from tui.status.state.node_states import node_states
 from tui.status.stories.sequence import CLIENT
+from tui.view.episodes.model import episode_id_of
+
+_SLACK_US: Final = 100 * MS
+"""Time by which a packet can precede a stage, or follow it."""
+_SETTLED_US: Final = 2 * SECOND
+"""Time after its end from which the picture of a stage must not change."""
+_DRAWN_US: Final = 30 * SECOND
+"""Longest time for which the Overview draws one operation."""
+_AFTER_RETURN: Final = ("back", "returned", "trees clean", "one view")
+_LATE_KINDS: Final = ("follows", "discarded", "value changed", "master data")
+"""The kinds of work that can follow their stage's end, on a node that was running at that end."""
+_NODE: Final = re.compile(r"\bn\d+\b")
+_NUMBER: Final = re.compile(r"(?<![\w,])\d+(?:,\d{3})*")
 
 
-class Traffic(NamedTuple):
-    at: int
-    source: NodeId
-    target: NodeId
-    body: object
-    claims: tuple
+class Mark(NamedTuple):
+    """One thing that a picture states."""
+
+    meaning: Meaning | None
+    texts: tuple[str, ...]
+    links: tuple[Link, ...] = ()
+    node: NodeId | None = None
+    """The node on whose lifeline or in whose column the mark is."""
 
 
-class WiretappedRun(ScenarioRun):
-    """A run that also records every message."""
-
-    def __init__(self, scenario: Scenario) -> None:
-        super().__init__(scenario)
-        self.sent: dict[tuple[NodeId, NodeId], list[Traffic]] = {}
-        self.delivered: dict[tuple[NodeId, NodeId], list[Traffic]] = {}
-        self.opinions: set[tuple[NodeId, NodeId, str]] = set()
-        self.stored: dict[NodeId, list[tuple[int, list[str]]]] = {}
-        """Each change of the followed key on each disk, with its time."""
-        self.checked: Counter[str] = Counter()
-        """Number of comparisons of each kind."""
-        send = self.world._send
-
-        def record_and_send(host, effect) -> None:
-            self._record(self.sent, effect.to, effect.packet)
-            self._record_state(host)
-            send(host, effect)
-
-        self.world._send = record_and_send
-        self.world.packet_watchers.append(
-            lambda host, packet: self._record(self.delivered, host.name, packet)
-        )
-
-    def _record(self, table, target: NodeId, packet) -> None:
-        bodies = packet.body.messages if isinstance(packet.body, Compound) else (packet.body,)
-        for body in bodies:
-            claims = (*packet.claims, *getattr(body, "claims", ()))
-            entry = Traffic(self.world.now, packet.sender, target, body, claims)
-            table.setdefault((packet.sender, target), []).append(entry)
-
-    def _record_state(self, host) -> None:
-        if host.node is not None:
-            for claim in host.node.members.claims.values():
-                self.opinions.add((host.name, claim.name, claim.state.label))
-        key = self.simulation.copies.key.encode()
-        record = host.disk.record(partition_of(key, self.scenario.partitions), key)
-        values = _values(record.versions if record else None)
-        history = self.stored.setdefault(host.name, [])
-        if not history or history[-1][1] != values:
-            history.append((self.world.now, values))
-
-    def truth(self) -> Truth:
-        for host in self.world.hosts.values():
-            self._record_state(host)
-        return super().truth()
-
-    def is_observed(self, fact) -> bool:
-        return True
+def marks_of(steps: Sequence[Step]) -> Iterator[Mark]:
+    for step in steps:
+        if step.links or step.note:
+            yield Mark(step.meaning, step.labels or step.note, step.links)
+        for remark in (*step.marks, *filter(None, [step.remark])):
+            yield Mark(remark.meaning, remark.labels, node=remark.node)
 
 
-def _values(versions) -> list[str]:
-    siblings = versions.siblings if versions else ()
-    return sorted(each.value.decode() for each in siblings if each.value is not None)
+class PictureCheck:
+    """Plays a schedule, and collects what is false in its pictures."""
 
+    def __init__(self, schedule: Schedule) -> None:
+        self.run = WiretappedRun(schedule)
+        self.wiretap = self.run.wiretap
+        self.judged: Counter[str] = Counter()
+        """Number of comparisons of each kind of mark."""
+        self._finished: dict[tuple, StagePicture] = {}
+        self._drawn: list[Mark] = []
+        self._latest: dict[tuple, StagePicture] = {}
 
-def _parse_values(text: str) -> list[str]:
-    return [] if text == "nothing" else sorted(text.split(" / "))
+    def faults(self, step_us: int = 500 * MS) -> list[str]:
+        found: dict[str, None] = {}
+        for scene in self.run.scenes(step_us):
+            found |= dict.fromkeys(self._scene_faults(scene))
+        return list(found)
 
+    def _scene_faults(self, scene: Scene) -> Iterator[str]:
+        view, key = scene.view, scene.view.followed.key
+        for incident in view.incidents:
+            for stage in incident_stages(view, scene.now, incident):
+                if stage.began:
+                    for fault in self._stage_faults(scene, incident, stage):
+                        yield f"{stage.name} of {incident.subjects}: {fault}"
+        for episode_id in view.episodes.ids:
+            if episode_id.kind in ("join", "drain"):
+                judge = Judge(self.wiretap, episode_id.began - SECOND, scene.now)
+                picture = join_or_drain_picture(view, episode_id, key)
+                for fault in self._picture_faults(picture, judge, (episode_id.subject,)):
+                    yield f"{episode_id.kind}: {fault}"
+        yield from (f"Overview: {fault}" for fault in self._overview_faults(scene))
 
-class Judge:
-    """Checks one picture against the period from `since` until now."""
+    def _overview_faults(self, scene: Scene) -> Iterator[str]:
+        """Judge the latest operation, and the caption that explains it together with the cards."""
+        copies = followed_copies(scene)
+        story = pictured_story(scene, copies)
+        if story.caption is not None:
+            return  # This is the picture of a stage.
+        marks = list(marks_of(story.steps))
+        since = scene.now - _DRAWN_US
+        if marks != self._drawn:
+            self._drawn = marks
+            yield from self.mark_faults(marks, Judge(self.wiretap, since, scene.now))
+        caption = explain_moment(scene.view, scene.now, copies, story.stale_read, story.drawn)
+        yield from self._operation_faults(caption, marks, Judge(self.wiretap, since, scene.now))
+        has_replicas = any(each.kind == "replicas" for each in caption.meanings)
+        judge = Judge(self.wiretap, since if has_replicas else scene.now - REPORT_US, scene.now)
+        # The states of nodes and masters are judged by the tests of the screens.
+        states = node_states(scene.view, scene.now)
+        others = [name for name, state in states.items() if not state.healthy]
+        others += assess(scene.view, scene.now).masters
+        if caption.meanings:
+            yield from self.caption_faults(caption, judge, others)
+        elif self._unstated_values(" ".join(caption.wordings[0])):
+            yield f"the caption {caption.wordings[0]} has a value, but no meaning"
 
-    def __init__(self, run: WiretappedRun, since: int, settled_at: int) -> None:
-        self.run, self.since, self.settled_at = run, since, settled_at
-        self.key = run.view.followed.key.encode()
+    def _operation_faults(
+        self, caption: Caption, marks: Sequence[Mark], judge: Judge
+    ) -> Iterator[str]:
+        """Yield a fault if a caption explains another key or kind of quorum than the drawn one."""
+        meanings = {mark.meaning.kind: mark.meaning for mark in marks if mark.meaning}
+        other = {"quorum": "sloppy quorum", "sloppy quorum": "quorum"}.get(caption.term)
+        if (
+            other in meanings and caption.tone != "bad"
+        ):  # A refusal names the quorum that it lacked.
+            yield f"the caption {caption.wordings[0]} is below a {other}"
+        if "request" not in meanings:
+            return
+        self.judged["drawn operation"] += 1
+        self._is_true(marks[0], judge)
+        keys = {call.request.key.decode() for call in judge.drawn_calls}
+        for each in caption.meanings:
+            if each.kind != "replicas":
+                continue
+            quorum = meanings.get("quorum", each)
+            if each.code not in keys or each.count != min(quorum.count, each.part):
+                yield f"the caption {caption.wordings[0]} is below another operation"
 
-    def delivered(self, source: NodeId, target: NodeId, kind: type = object) -> list[Traffic]:
-        entries = self.run.delivered.get((source, target), ())
-        return [each for each in entries if each.at >= self.since and isinstance(each.body, kind)]
+    def _stage_faults(
+        self, scene: Scene, incident: Incident, stage: IncidentStage
+    ) -> Iterator[str]:
+        picture = stage_picture(scene.view, incident, stage, scene.view.followed.key)
+        # The number of hints that a node kept is final only when it has delivered them.
+        ended = incident.stage("returned").ended if stage.name == "hints" else stage.ended
+        identity = self.wiretap.key, episode_id_of(incident), stage.name, stage.began, ended
+        if ended and scene.now > ended + _SETTLED_US:
+            earlier = self._finished.setdefault(identity, picture)
+            changes = set(marks_of(picture.steps)) ^ set(marks_of(earlier.steps))
+            if changes and not any(each.meaning.kind == "discarded" for each in changes):
+                yield f"the finished picture has changed: {sorted(each.texts[0] for each in changes)}"
+        if self._latest.get(identity) == picture:
+            return
+        self._latest[identity] = picture
+        since = incident.began - SECOND
+        if stage.name in _AFTER_RETURN and not incident.false_alarm:
+            since = max(since, incident.stage("back").began - _SLACK_US)
+        judge = Judge(self.wiretap, since, ended + _SLACK_US if ended else scene.now)
+        yield from self._picture_faults(picture, judge, incident.subjects)
+        if stage.name == "silent":
+            yield from self._omitted_probes(picture, judge)
 
-    def faults(self, picture: StagePicture) -> Iterator[str]:
-        for step in dict.fromkeys((*picture.steps, *picture.brief_steps)):
-            if step.links and not self.is_true_arrow(step):
-                yield f"false arrow: {step.labels[0]} {step.links}"
-            for mark in (*step.marks, *filter(None, [step.remark])):
-                if not self.is_true_mark(mark):
-                    yield f"false mark on {mark.node}: {mark.labels[0]}"
-        yield from self.card_faults(picture)
+    def _picture_faults(
+        self, picture: StagePicture, judge: Judge, subjects: Sequence[NodeId]
+    ) -> Iterator[str]:
+        marks = list(marks_of(picture.steps))
+        marks += [each for each in marks_of(picture.brief_steps) if each not in marks]
+        yield from self.mark_faults(marks, judge, subjects)
+        if picture.figure is not None:
+            # A figure belongs to the cards, which state their own time.
+            until = max(judge.until, picture.snapshot.at) if picture.snapshot else judge.until
+            cells = [Mark(c.meaning, c.texts, node=n) for n, c in picture.figure.cells.items()]
+            yield from self.mark_faults(cells, Judge(self.wiretap, judge.since, until), subjects)
+        yield from self.caption_faults(picture.caption, judge, subjects)
+        yield from self._card_faults(picture)
 
-    def is_true_arrow(self, step: Step) -> bool:
-        label = step.labels[0]
-        links = [link for link in step.links if CLIENT not in link[:2]]
-        for pattern, check in _ARROWS:
-            if match := re.fullmatch(pattern, label):
-                self.run.checked[check.__name__] += 1
-                return check(self, step, links, *match.groups())
-        # The remaining arrows belong to a traced write.
-        return all(self.delivered(*link[:2]) for link in links if link.ending == "arrived")
+    def mark_faults(
+        self, marks: Sequence[Mark], judge: Judge, subjects: Sequence[NodeId] = ()
+    ) -> Iterator[str]:
+        for mark in marks:
+            if mark.meaning is None or mark.meaning.kind not in RULES:
+                yield f"no rule can judge {mark.texts[0]!r}: {mark.meaning}"
+                continue
+            if not self._is_true(mark, judge):
+                place = mark.node or [link[:2] for link in mark.links]
+                yield f"false mark {mark.texts[0]!r} at {place}: {mark.meaning}"
+            nodes = [*subjects, mark.node, *(name for link in mark.links for name in link[:2])]
+            # These labels quote the client's key, or the node's error message.
+            for text in mark.texts if mark.meaning.kind not in ("request", "no quorum") else ():
+                if words := self._unstated_words(text, [mark.meaning], nodes):
+                    yield f"the label {text!r} has {words}, but means {mark.meaning}"
 
-    def unanswered_ping(self, step: Step, links: list[Link], target: str) -> bool:
-        ((source, receiver, ending),) = links
-        acks = self.delivered(receiver, source, Ack)
-        answered = {each.body.number for each in acks if each.at <= step.at}
-        pings = [
-            each
-            for each in self.run.sent.get((source, receiver), ())
-            if isinstance(each.body, Ping) and 0 <= step.at - each.at < 5 * SECOND
-        ]
-        is_unanswered = any(each.body.number not in answered for each in pings)
-        return (receiver, ending) == (target, "lost") and is_unanswered
+    def caption_faults(
+        self, caption: Caption, judge: Judge, subjects: Sequence[NodeId]
+    ) -> Iterator[str]:
+        for meaning in caption.meanings:
+            if meaning.kind not in RULES or not self._is_true(Mark(meaning, ()), judge):
+                yield f"false caption {caption.wordings[0]}: {meaning}"
+        for sentences in caption.wordings:
+            if words := self._unstated_words(" ".join(sentences), caption.meanings, subjects):
+                yield f"the caption {sentences} has {words}, but means {caption.meanings}"
 
-    def probe_request(self, step: Step, links: list[Link], target: str) -> bool:
-        requests = self.delivered(*links[0][:2], PingReq)
-        return any(each.body.target == target and each.at >= step.at for each in requests)
-
-    def gossip(self, step: Step, links: list[Link], name: str, state: str) -> bool:
-        def has_arrived(link: Link) -> bool:
-            entries = [each for each in self.delivered(*link[:2]) if each.at >= step.at]
-            claims = (claim for each in entries for claim in each.claims)
-            return any((claim.name, claim.state.label) == (name, state) for claim in claims)
-
-        return all(map(has_arrived, links))
-
-    def own_news(self, step: Step, links: list[Link], word: str) -> bool:
-        return self.gossip(step, links, links[0].source, "left" if word == "leaving" else word)
-
-    def hints(self, step: Step, links: list[Link], count: str, value: str | None = None) -> bool:
-        """Hints have negative numbers. A key that is written again during its delivery is sent twice."""
-        acknowledged, early_keys, values = 0, 0, []
-        for source, target, _ in links:
-            writes = {e.body.number: e.body for e in self.delivered(source, target, ReplicaWrite)}
-            acks = self.delivered(target, source, ReplicaWritten)
-            acks = [e for e in acks if e.body.number < 0 and e.body.number in writes]
-            acknowledged += len(acks)
-            early = (e for e in acks if step.at <= e.at < self.settled_at and not e.body.refused)
-            early_keys += len({writes[each.body.number].key for each in early})
-            hinted = (writes[each.body.number] for each in acks)
-            values += [_values(each.versions) for each in hinted if each.key == self.key]
-        if value is not None:
-            self.run.checked["hinted_value"] += 1
-            if not any(set(_parse_values(value)) <= set(each) for each in values):
+    def _is_true(self, mark: Mark, judge: Judge) -> bool:
+        meaning = mark.meaning
+        assert meaning is not None
+        self.judged[meaning.kind] += 1
+        rule = RULES[meaning.kind]
+        if mark.node is not None and not meaning.nodes:
+            meaning = meaning._replace(nodes=(mark.node,))
+        is_placed = mark.node in (None, *meaning.nodes, *meaning.targets)
+        if not is_placed and "quorum" not in meaning.kind:  # A decision is on the coordinator.
+            return False
+        if meaning.kind in _LATE_KINDS and self._were_running(meaning, mark, judge.until):
+            judge = Judge(self.wiretap, judge.since, self.run.now)
+        if not mark.links:
+            judge.ending = "sent"
+            return rule(judge, meaning)
+        for source, target, judge.ending in mark.links:
+            ends = [(name,) if name != CLIENT else () for name in (source, target)]
+            if not rule(judge, meaning._replace(nodes=ends[0], targets=ends[1])):
                 return False
-        return early_keys <= int(count.replace(",", "")) <= acknowledged
-
-    def hinted_write(self, step: Step, links: list[Link], value: str) -> bool:
-        """This is a delivered hint, or a write that leaves a hint."""
-        return all(
-            any(
-                each.body.key == self.key and set(_parse_values(value)) <= set(_values(each.body.versions))
-                for each in self.delivered(*link[:2], ReplicaWrite)
-            )
-            for link in links
-            if link.ending == "arrived"
-        )  # fmt: skip
-
-    def partitions(self, step: Step, links: list[Link], count: str) -> bool:
-        pages = [each for link in links for each in self.delivered(*link[:2], FetchPage)]
-        has_all_links = all(self.delivered(*link[:2], FetchPage) for link in links)
-        return has_all_links and int(count) <= sum(each.body.last for each in pages)
-
-    def copied_value(self, step: Step, links: list[Link], value: str) -> bool:
-        pages = self.delivered(*links[0][:2], FetchPage)
-        records = [record for each in pages for record in each.body.records]
-        return any(key == self.key and _values(v) == _parse_values(value) for key, v in records)
-
-    def comparison(self, step: Step, links: list[Link]) -> bool:
-        return any(self.delivered(*link[:2], TreeRoots) for link in links)
-
-    def votes(self, step: Step, links: list[Link], candidate: str) -> bool:
-        return all(
-            link.target == candidate
-            and any(e.body.granted and not e.body.pre_vote for e in self.delivered(*link[:2], Vote))
-            for link in links
-        )
-
-    def master_data(self, step: Step, links: list[Link]) -> bool:
-        kinds = ({KINDS[type(each.body)] for each in self.delivered(*link[:2])} for link in links)
-        return all("surveypage" in each for each in kinds)
-
-    def is_true_mark(self, mark: Remark) -> bool:
-        label = mark.labels[0]
-        if match := re.fullmatch(r"(.+) → (.+)", label):
-            self.run.checked["changed_value"] += 1
-            stored = [[], *(values for _, values in self.run.stored[mark.node])]
-            before, after = map(_parse_values, match.groups())
-            return before in stored and after in stored[stored.index(before) :]
-        if match := re.fullmatch(r"suspects (\w+)", label):
-            self.run.checked["opinion"] += 1
-            return (mark.node, match[1], "suspect") in self.run.opinions
-        if match := re.fullmatch(r"(\w+) is dead", label):
-            self.run.checked["opinion"] += 1
-            return (mark.node, match[1], "dead") in self.run.opinions
-        if match := re.fullmatch(r"copies (\d+) partitions?", label):
-            self.run.checked["partitions"] += 1
-            pages = [e for name in self.run.world.hosts for e in self.delivered(name, mark.node, FetchPage)]  # fmt: skip
-            return int(match[1]) <= sum(each.body.last for each in pages)
         return True
 
-    def card_faults(self, picture: StagePicture) -> Iterator[str]:
+    def _were_running(self, meaning: Meaning, mark: Mark, at: int) -> bool:
+        nodes = (*meaning.nodes, *meaning.targets, *(link.target for link in mark.links))
+        return all(self.wiretap.states(name, "running", at, at)[-1:] == [True] for name in nodes)
+
+    def _unstated_words(
+        self, text: str, meanings: Sequence[Meaning], nodes: Sequence[NodeId | None]
+    ) -> list[str]:
+        """Return the nodes, numbers and values in a text that its meanings don't have."""
+        named, numbers = set(nodes), set[int]()
+        names = [name for each in meanings for name in (*each.values, *each.before)]
+        keys = [self.wiretap.key.decode(), *(e.code for e in meanings if e.kind == "replicas")]
+        keys = [shortened(key) for key in keys if key]
+        for name in sorted((*names, *keys), key=len, reverse=True):
+            text = re.sub(rf"(?<!\w){re.escape(name)}(?!\w)", "", text)
+        for each in meanings:
+            named.update(each.nodes, each.targets, [each.about])
+            numbers.update(
+                (each.count, each.part), map(len, (each.nodes, each.targets, each.values))
+            )
+            if each.kind == "quorum":
+                numbers.update(range(each.count, self.run.schedule.scenario.replicas + 1))
+        words = [name for name in _NODE.findall(text) if name not in named]
+        words += [n for n in _NUMBER.findall(text) if int(n.replace(",", "")) not in numbers]
+        return words + self._unstated_values(text)
+
+    def _unstated_values(self, text: str) -> list[str]:
+        """Return the values in a text. A long value is recognized by its last word."""
+        endings = {value.split()[-1] for value in self.wiretap.values}
+        return [word for word in re.findall(r"\w+", text) if word in endings]
+
+    def _omitted_probes(self, picture: StagePicture, judge: Judge) -> Iterator[str]:
+        """Yield a fault if the drawn ping was followed by requests that the picture leaves out."""
+        ping = picture.steps[0]
+        if ping.meaning.kind != "unanswered ping":
+            return
+        prober, target, _ = ping.links[0]
+        asked = {
+            name
+            for name in judge.hosts
+            for each in self.wiretap.sent[prober, name]
+            if isinstance(each.body, PingReq) and (each.at, each.body.target) == (ping.at, target)
+        }
+        named = {
+            n for m in picture.caption.meanings if m.kind == "probe request" for n in m.targets
+        }
+        is_drawn = any(
+            each.meaning.kind == "probe request" for each in marks_of(picture.brief_steps)
+        )
+        if asked != named or bool(asked) != is_drawn:
+            yield f"{prober} asked {sorted(asked)} to ping {target}, but the picture has {sorted(named)}"
+
+    def _card_faults(self, picture: StagePicture) -> Iterator[str]:
         snapshot = picture.snapshot
         if snapshot is None:
             return
-        for name, copy in snapshot_copies(snapshot, self.key.decode()).nodes.items():
+        period = snapshot.at - REPORT_US, snapshot.at + 2 * REPORT_US
+        for name, copy in snapshot_copies(snapshot, self.wiretap.key.decode()).nodes.items():
             if copy.values and not copy.last_known:
-                self.run.checked["card"] += 1
-                history = self.run.stored[name]
-                earlier = [values for at, values in history if at < snapshot.at - REPORT_US]
-                near = [v for at, v in history if -REPORT_US <= at - snapshot.at <= 2 * REPORT_US]
-                if sorted(copy.values) not in (*earlier[-1:], *near):
+                self.judged["card"] += 1
+                stored = self.wiretap.states(name, "values", *period)
+                if not any(are_names_of(copy.values, values) for values in stored):
                     yield f"false card of {name}: {copy.values}"
-
-
-_ARROWS = (
-    (r"ping (\w+), no reply", Judge.unanswered_ping),
-    (r"ping (\w+) for me", Judge.probe_request),
-    (r"gossip: (\w+) (?:is|has) (\w+)", Judge.gossip),
-    (r"I am (alive|leaving)", Judge.own_news),
-    (r"([\d,]+) hints, with (.+)", Judge.hints),
-    (r"([\d,]+) (?:more )?hints?(?: from \d+ nodes)?", Judge.hints),
-    (r"hint (.+)", Judge.hinted_write),
-    (r"(?:\w+ copies|copy) (\d+) partitions?", Judge.partitions),
-    (r"copy of .*", Judge.master_data),
-    (r"copy (.+)", Judge.copied_value),
-    (r"compare.*", Judge.comparison),
-    (r"vote for (\w+)", Judge.votes),
-)
-
-
-def picture_faults(run: WiretappedRun, scene: Scene) -> Iterator[str]:
-    """Yield what is false in the pictures of all incidents, and of the latest join or drain."""
-    view, key = scene.view, scene.view.followed.key
-    for incident in view.incidents:
-        for stage in incident_stages(scene.view, scene.now, incident):
-            if stage.began:
-                judge = Judge(run, incident.began - SECOND, (stage.ended or scene.now) - REPORT_US)
-                for fault in judge.faults(stage_picture(view, incident, stage, key)):
-                    yield f"{incident.subjects}, {stage.name}: {fault}"
-    for episode_id in view.episodes.ids:
-        if episode_id.kind in ("join", "drain"):
-            judge = Judge(run, episode_id.began - SECOND, scene.now - REPORT_US)
-            for fault in judge.faults(join_or_drain_picture(view, episode_id, key)):
-                yield f"{episode_id.kind}: {fault}"
-
-
-def check_pictures(scenario: Scenario) -> tuple[list[str], Counter[str]]:
-    """Run a scenario and end its faults. Return the false statements, and what was compared."""
-    run = WiretappedRun(scenario)
-    faults = dict.fromkeys(fault for scene in run.scenes() for fault in picture_faults(run, scene))
-    run.end_all_faults()
-    run._advance(2 * SECOND)
-    faults |= dict.fromkeys(picture_faults(run, Scene(run.view, run.world.now)))
-    return list(faults), run.checked

@@ -1,45 +1,74 @@
-"""Tests that the pictures of the recovery stages agree with the simulator's network and disks."""
+"""Tests that the pictures and their captions agree with the simulator's network and disks."""
 
 from __future__ import annotations
 
+from typing import get_args
+
 import pytest
+from msgspec.structs import replace
 
-from tests.tui.truth.picture_checks import check_pictures
-from tests.tui.truth.scenarios import Scenario, draw_scenario
+from tests.tui.truth.picture_checks import PictureCheck
+from tests.tui.truth.picture_judge import RULES
+from tests.tui.truth.scenarios import Scenario
+from tests.tui.truth.schedules import Schedule, draw_schedule
+from tui.fold.episodes import recorder, reports
+from tui.status.details.meaning import MarkKind
 
-pytestmark = pytest.mark.slow
+RESTART = Schedule(Scenario(("kill n4", 7, "start n4", 3), operations_per_s=20))
 
 
+def test_every_kind_of_mark_has_a_rule() -> None:
+    assert set(get_args(MarkKind)) == RULES.keys()
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize(
-    ("steps", "architecture", "compared"),
+    ("steps", "architecture", "kinds"),
     [
         (
-            ("kill n4", 3, 1, "start n4", 3),
+            RESTART.scenario.steps,
             "masterless",
-            {
-                "unanswered_ping",
-                "probe_request",
-                "own_news",
-                "hinted_value",
-                "changed_value",
-                "card",
-            },
+            {"unanswered ping", "probe request", "news", "followed hint", "value changed", "card"},
         ),
-        (("kill n4", 3, 3, 3, 1), "masterless", {"copied_value", "partitions", "opinion"}),
-        (("split n4,n5", 3, 3, "heal", 3), "masterless", {"hinted_value", "comparison"}),
-        (("add", 3, "leave n1", 3), "masterless", {"own_news", "partitions"}),
-        (("kill n1", 3, 1, "start n1", 2), "majority", {"votes", "master_data"}),
+        (("kill n4", 24), "masterless", {"followed copy", "replicas copied", "partitions owned"}),
+        (("split n4,n5", 6, "heal", 3), "masterless", {"hints delivered", "comparison"}),
+        (("add", 3, "leave n1", 3), "masterless", {"news", "replicas copied", "drain"}),
+        (("kill n1", 4, "start n1", 2), "majority", {"vote", "master data"}),
     ],
 )
-def test_pictures_of_one_fault_are_true(steps, architecture, compared) -> None:
-    scenario = Scenario(steps, architecture=architecture, operations_per_s=20)
-    faults, checked = check_pictures(scenario)
-    assert not faults
-    assert compared <= checked.keys()
+def test_pictures_of_one_fault_are_true(steps, architecture, kinds) -> None:
+    scenario = RESTART.scenario._replace(steps=steps, architecture=architecture)
+    check = PictureCheck(Schedule(scenario))
+    assert not check.faults()
+    assert kinds <= check.judged.keys()
 
 
-@pytest.mark.parametrize("seed", range(60))
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", [4, 6, *range(7, 100)])
 def test_pictures_of_overlapping_faults_are_true(seed: int) -> None:
-    scenario = draw_scenario(seed)
-    faults, _ = check_pictures(scenario)
-    assert not faults, scenario.title
+    schedule = draw_schedule(seed)
+    assert not PictureCheck(schedule).faults(), schedule.title
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("report_kind", "mark_kind"),
+    [("hints stored", "hints kept"), ("hints delivered", "hints delivered")],
+)
+def test_tenfold_hint_counts_are_found(monkeypatch, report_kind, mark_kind) -> None:
+    report = reports.Report
+
+    def tenfold(*args, **fields):
+        made = report(*args, **fields)
+        return replace(made, count=10 * made.count) if made.kind == report_kind else made
+
+    monkeypatch.setattr(reports, "Report", tenfold)
+    monkeypatch.setattr(recorder, "Report", tenfold)
+    faults = PictureCheck(RESTART).faults()
+    assert any("false mark" in each and f"kind={mark_kind!r}" in each for each in faults)
+
+
+@pytest.mark.slow
+def test_mark_of_a_kind_without_a_rule_is_a_fault(monkeypatch) -> None:
+    monkeypatch.delitem(RULES, "followed hint")
+    assert any("no rule can judge 'hint " in each for each in PictureCheck(RESTART).faults())

@@ -1,0 +1,476 @@
+"""Decides whether the meaning of a mark is true, from the simulator's packets, disks and nodes.
+
+`RULES` has one rule for each kind of mark. A rule receives a meaning in which `nodes` and `targets`
+include the ends of the mark's arrows, and it looks only at the period of the mark's picture.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterable, Sequence
+from itertools import pairwise, permutations, product
+from typing import Any, Final
+
+from cluster.config import SECOND
+from cluster.messages import (
+    KINDS,
+    REPAIR_NUMBERS,
+    Ack,
+    CopyPage,
+    FetchPage,
+    Forwarded,
+    GetRequest,
+    LeafPush,
+    LeafRecords,
+    Ping,
+    PingReq,
+    Relayed,
+    ReplicaWrite,
+    ReplicaWritten,
+    TreeRoots,
+    Vote,
+)
+from cluster.store.ring import partition_of
+from cluster.values.members import NodeId
+from tests.tui.truth.run import REPORT_US
+from tests.tui.truth.wiretap import Call, Message, Wiretap, values_of
+from tui.status.details.meaning import Meaning
+
+_PROBE_US: Final = 5 * SECOND
+
+
+def is_name_of(name: str, value: str) -> bool:
+    """Return whether a drawn name, in which an ellipsis can stand for any text, fits a value."""
+    if "…" not in name:
+        return name == value
+    start, *middle, end = re.sub(r"#\d+$", "", name).split("…")
+    return value.startswith(start) and value.endswith(end) and all(m in value for m in middle)
+
+
+def are_among(names: Sequence[str], values: Sequence[str]) -> bool:
+    return any(all(map(is_name_of, names, each)) for each in permutations(values, len(names)))
+
+
+def are_names_of(names: Sequence[str], values: Sequence[str]) -> bool:
+    return len(names) == len(values) and are_among(names, values)
+
+
+class Judge:
+    """Judges the marks of one picture, whose work must have happened from `since` to `until`."""
+
+    def __init__(self, wiretap: Wiretap, since: int, until: int) -> None:
+        self.wiretap, self.since, self.until = wiretap, since, until
+        self.hosts = list(wiretap.world.hosts)
+        self.ending = "arrived"
+        """How the arrow that is being judged ends."""
+        self._calls = [each for each in wiretap.calls if since <= each.at <= until]
+        self.drawn_calls = self._calls
+        """The calls that fit the picture's latest request."""
+
+    def delivered(self, source: NodeId, target: NodeId, kind: Any = object) -> list[Message]:
+        return self._within(self.wiretap.delivered[source, target], kind)
+
+    def sent(self, source: NodeId, target: NodeId, kind: Any = object) -> list[Message]:
+        return self._within(self.wiretap.sent[source, target], kind)
+
+    def _within(self, messages: list[Message], kind: Any) -> list[Message]:
+        return [
+            m for m in messages if self.since <= m.at <= self.until and isinstance(m.body, kind)
+        ]
+
+    def states(self, node: NodeId, topic: str) -> list[Any]:
+        return self.wiretap.states(node, topic, self.since, self.until)
+
+    def every_pair(self, meaning: Meaning, holds: Callable[[NodeId, NodeId], object]) -> bool:
+        pairs = list(product(meaning.nodes, meaning.targets))
+        return bool(pairs) and all(holds(*pair) for pair in pairs)
+
+    def every_node(self, meaning: Meaning, topic: str, holds: Callable[[Any], object]) -> bool:
+        nodes = meaning.nodes
+        return bool(nodes) and all(any(map(holds, self.states(name, topic))) for name in nodes)
+
+    def carries(self, meaning: Meaning, key: bytes, versions: Any) -> bool:
+        """Return whether a record is the followed key's, if the meaning names values."""
+        if not meaning.values:
+            return True
+        return key == self.wiretap.key and are_among(meaning.values, values_of(versions))
+
+    # --- Operations ------------------------------------------------------------------------------
+
+    def request(self, meaning: Meaning) -> bool:
+        def fits(call: Call) -> bool:
+            if isinstance(call.request, GetRequest) != (meaning.code == "get"):
+                return False
+            return call.node in meaning.targets and are_among(
+                meaning.values, [_value_of(call.request)]
+            )
+
+        self.drawn_calls = list(filter(fits, self._calls))
+        return bool(self.drawn_calls)
+
+    def response(self, meaning: Meaning) -> bool:
+        responses = [each.response for each in self.drawn_calls if each.node in meaning.nodes]
+        if not meaning.code:
+            return bool(responses)
+        is_success = meaning.code in ("ok", "absent")
+        return any(_is_success(each) == is_success for each in responses)
+
+    def message(self, meaning: Meaning) -> bool:
+        find = self.delivered if self.ending == "arrived" else self.sent
+
+        def fits(body: Any) -> bool:
+            if KINDS[type(body)] != meaning.code or not meaning.values:
+                return KINDS[type(body)] == meaning.code
+            if hasattr(body, "request"):
+                return are_among(meaning.values, [_value_of(body.request)])
+            return are_among(meaning.values, values_of(body.versions))
+
+        return self.every_pair(meaning, lambda *pair: any(fits(m.body) for m in find(*pair)))
+
+    def copy(self, meaning: Meaning) -> bool:
+        if meaning.count and not any(
+            len(each.replicas) >= meaning.count for each in self._results()
+        ):
+            return False
+        return self.every_node(meaning, "values", lambda held: are_among(meaning.values, held))
+
+    def fallback(self, meaning: Meaning) -> bool:
+        has_hint = self.every_node(meaning, "hints", lambda hints: meaning.about in hints)
+        return has_hint and self.copy(meaning)
+
+    def quorum(self, meaning: Meaning) -> bool:
+        return any(not _is_sloppy(each) for each in self._successes(meaning))
+
+    def sloppy_quorum(self, meaning: Meaning) -> bool:
+        return any(map(_is_sloppy, self._successes(meaning)))
+
+    def no_quorum(self, meaning: Meaning) -> bool:
+        return not all(map(_is_success, self._responses()))
+
+    def _responses(self) -> list[Any]:
+        """Return the drawn calls' responses, and the results of coordinators, which can get lost."""
+        pairs = product(self.hosts, {each.node for each in self.drawn_calls})
+        results = (each for pair in pairs for each in self.sent(*pair, Forwarded | Relayed))
+        return [*(each.response for each in self.drawn_calls), *(m.body.response for m in results)]
+
+    def _results(self) -> list[Any]:
+        return [each for each in self._responses() if hasattr(each, "replicas")]
+
+    def _successes(self, meaning: Meaning) -> list[Any]:
+        if meaning.count != len(meaning.nodes):
+            return []
+        results = filter(_is_success, self._results())
+        return [each for each in results if set(each.replicas) == set(meaning.nodes)]
+
+    def read_repair(self, meaning: Meaning) -> bool:
+        def holds(source: NodeId, target: NodeId) -> bool:
+            numbers = (each.body.number for each in self.sent(source, target, ReplicaWrite))
+            return source == target or 0 in numbers  # No response is expected.
+
+        return self.every_pair(meaning, holds)
+
+    def untraced(self, meaning: Meaning) -> bool:
+        return any(set(each.replicas) == set(meaning.targets) for each in self._results())
+
+    # --- Membership ------------------------------------------------------------------------------
+
+    def unanswered_ping(self, meaning: Meaning) -> bool:
+        def holds(source: NodeId, target: NodeId) -> bool:
+            acks = {m.body.number: m.at for m in self.wiretap.delivered[target, source] if isinstance(m.body, Ack)}  # fmt: skip
+            timeout_us = self.wiretap.world.config.membership.probe_timeout_us
+            pings = [
+                each
+                for each in self.wiretap.sent[source, target]
+                if isinstance(each.body, Ping) and self.since - _PROBE_US <= each.at <= self.until
+            ]
+            return any(
+                acks.get(m.body.number, m.at + timeout_us) >= m.at + timeout_us for m in pings
+            )
+
+        return meaning.targets == (meaning.about,) and self.every_pair(meaning, holds)
+
+    def probe_request(self, meaning: Meaning) -> bool:
+        find = self.delivered if self.ending == "arrived" else self.sent
+        return self.every_pair(
+            meaning, lambda *pair: any(m.body.target == meaning.about for m in find(*pair, PingReq))
+        )
+
+    def opinion(self, meaning: Meaning) -> bool:
+        def holds(node: NodeId) -> bool:
+            opinions = (pair for each in self.states(node, "opinions") for pair in each.items())
+            peers = {name for name, state in opinions if state == meaning.code}
+            named = {meaning.about, *meaning.targets} - {""}
+            return named <= peers and len(peers) >= max(1, meaning.count)
+
+        return bool(meaning.nodes) and all(map(holds, meaning.nodes))
+
+    def news(self, meaning: Meaning) -> bool:
+        def holds(source: NodeId, target: NodeId) -> bool:
+            claims = (claim for each in self.delivered(source, target) for claim in each.claims)
+            return any((c.name, c.state.label) == (meaning.about, meaning.code) for c in claims)
+
+        learners = meaning._replace(nodes=meaning.targets, targets=())
+        return self.every_pair(meaning, holds) and self.opinion(learners)
+
+    def denial(self, meaning: Meaning) -> bool:
+        return all(len(self.states(name, "incarnation")) > 1 for name in meaning.nodes)
+
+    def agreement(self, meaning: Meaning) -> bool:
+        recent = (self.until - 2 * REPORT_US, self.until)
+        views = [set(self.wiretap.states(name, "view", *recent)) for name in meaning.nodes]
+        return bool(set.intersection(*views))
+
+    def drain(self, meaning: Meaning) -> bool:
+        (name,) = meaning.nodes
+        return any(self.states(name, "running")) and bool(self.wiretap.changes(name, "ring"))
+
+    def drained(self, meaning: Meaning) -> bool:
+        (name,) = meaning.nodes
+        return self.every_node(meaning, "ring", lambda ring: not ring.replica_counts().get(name))
+
+    # --- Data ------------------------------------------------------------------------------------
+
+    def _acknowledged_hints(self, source: NodeId, target: NodeId) -> list[tuple[int, ReplicaWrite]]:
+        writes = {
+            each.body.number: each.body for each in self.delivered(source, target, ReplicaWrite)
+        }
+        return [
+            (ack.at, writes[ack.body.number])
+            for ack in self.delivered(target, source, ReplicaWritten)
+            if REPAIR_NUMBERS < ack.body.number < 0
+            and ack.body.number in writes
+            and not ack.body.refused
+        ]
+
+    def hints_kept(self, meaning: Meaning) -> bool:
+        """A node's count can include the hints that it stored while it was delivering others."""
+
+        def most(name: NodeId) -> int:
+            held = max((sum(each.values()) for each in self.states(name, "hints")), default=0)
+            return max(held, sum(len(self._acknowledged_hints(name, to)) for to in self.hosts))
+
+        return all(max(1, meaning.count) <= most(name) for name in meaning.nodes)
+
+    def hints_delivered(self, meaning: Meaning) -> bool:
+        """A key that is written again during its delivery is sent twice, and a report can lag."""
+        pairs = [pair for pair in product(meaning.nodes, meaning.targets) if self._acknowledged_hints(*pair)]  # fmt: skip
+        if {name for pair in pairs for name in pair} != {*meaning.nodes, *meaning.targets}:
+            return False
+        acks = [(pair, *each) for pair in pairs for each in self._acknowledged_hints(*pair)]
+        reported = {
+            (pair, write.key) for pair, at, write in acks if at < self.until - 2 * REPORT_US
+        }
+        is_one_receiver = len(meaning.targets) == 1  # Otherwise, hints within a side are included.
+        return len(reported) * is_one_receiver <= meaning.count <= len(acks)
+
+    def followed_hint(self, meaning: Meaning) -> bool:
+        def holds(source: NodeId, target: NodeId) -> bool:
+            writes = (write for _, write in self._acknowledged_hints(source, target))
+            return any(self.carries(meaning, each.key, each.versions) for each in writes)
+
+        return self.every_pair(meaning, holds)
+
+    def value_changed(self, meaning: Meaning) -> bool:
+        def holds(states: list[tuple[str, ...]]) -> bool:
+            for index, state in enumerate(states[1:], 1):
+                had = not meaning.before or any(
+                    are_names_of(meaning.before, s) for s in states[:index]
+                )
+                if had and are_names_of(meaning.values, state):
+                    return True
+            return False
+
+        return all(holds(self.states(name, "values")) for name in meaning.nodes)
+
+    def stores(self, meaning: Meaning) -> bool:
+        """Without nodes, the values have been overwritten."""
+        if not meaning.nodes:
+            return are_among(meaning.values, sorted(self.wiretap.values))
+        return self.every_node(meaning, "values", lambda held: are_among(meaning.values, held))
+
+    def lacks(self, meaning: Meaning) -> bool:
+        return self.every_node(meaning, "values", lambda held: not are_among(meaning.values, held))
+
+    def siblings(self, meaning: Meaning) -> bool:
+        """The disks are recorded only for the followed key. For another key, a result must agree."""
+        is_other_key = any(call.request.key != self.wiretap.key for call in self.drawn_calls)
+        if is_other_key and any(each.siblings == meaning.count > 1 for each in self._results()):
+            return True
+        return self.every_node(meaning, "values", lambda held: len(held) == meaning.count > 1)
+
+    def _finished_receiving(self, name: NodeId) -> int:
+        return sum(len(old - new) for old, new in pairwise(self.states(name, "receiving")))
+
+    def replicas_started(self, meaning: Meaning) -> bool:
+        finished = [self._finished_receiving(name) for name in meaning.nodes]
+        return all(finished) and 0 < meaning.count <= sum(finished)
+
+    def replicas_copied(self, meaning: Meaning) -> bool:
+        pages = (m for pair in product(self.hosts, meaning.nodes) for m in self.delivered(*pair, FetchPage))  # fmt: skip
+        rings = (ring for name in meaning.nodes for _, ring in self.wiretap.changes(name, "ring"))
+        had = max((ring.replica_counts().get(meaning.about, 0) for ring in rings), default=0)
+        return (
+            any(each.body.last for each in pages)
+            and meaning.part <= had
+            and self.replicas_started(meaning)
+        )
+
+    def replicas_missing(self, meaning: Meaning) -> bool:
+        """A partition can lack data only if all of its owners in some ring have been out of reach."""
+        changes = self.wiretap.changes
+        absent = {
+            name for name in self.hosts if not all(up for _, up in changes(name, "running")[1:])
+        }
+        for name in self.hosts:
+            for _, opinions in changes(name, "opinions"):
+                absent.update(
+                    peer for peer, state in opinions.items() if state in ("dead", "removed")
+                )
+        rings = {ring.digest: ring for name in self.hosts for _, ring in changes(name, "ring")}
+        lost = {p for ring in rings.values() for p, owners in enumerate(ring.owners) if absent.issuperset(owners)}  # fmt: skip
+        return 0 < meaning.count <= len(lost)
+
+    def followed_copy(self, meaning: Meaning) -> bool:
+        def holds(source: NodeId, target: NodeId) -> bool:
+            pages = [each.body for each in self.delivered(source, target, FetchPage)]
+            if not meaning.values:
+                return any(page.last for page in pages)
+            return any(self.carries(meaning, *record) for page in pages for record in page.records)
+
+        return self.every_pair(meaning, holds)
+
+    def partitions_owned(self, meaning: Meaning) -> bool:
+        """A node that isn't running is drawn with its share of the other nodes' ring."""
+        (name,) = meaning.nodes
+
+        def shares(since: int, until: int) -> set[int]:
+            rings = (
+                r for each in self.hosts for r in self.wiretap.states(each, "ring", since, until)
+            )
+            return {ring.replica_counts().get(name, 0) for ring in rings}
+
+        return meaning.count in shares(self.since, self.until) and meaning.part in shares(
+            0, self.until
+        )
+
+    def comparison(self, meaning: Meaning) -> bool:
+        def holds(one: NodeId, other: NodeId) -> bool:
+            roots = [*self.delivered(one, other, TreeRoots), *self.delivered(other, one, TreeRoots)]
+            rings = (*self.states(one, "ring"), *self.states(other, "ring"))
+            shared = {sum(one in o and other in o for o in ring.owners) for ring in rings}
+            return bool(roots) and meaning.count in (0, *shared)
+
+        return self.every_pair(meaning, holds)
+
+    def keys_repaired(self, meaning: Meaning) -> bool:
+        pairs = list(permutations(meaning.nodes, 2))
+        compared = {name for pair in pairs if self.delivered(*pair, TreeRoots) for name in pair}
+        pages = (m.body for pair in pairs for m in self.delivered(*pair, LeafRecords | LeafPush))
+        return compared == set(meaning.nodes) and meaning.count <= sum(
+            len(p.records) for p in pages
+        )
+
+    def replicas(self, meaning: Meaning) -> bool:
+        partition = partition_of(meaning.code.encode(), self.wiretap.world.config.ring.partitions)
+        rings = (ring for name in self.hosts for ring in self.states(name, "ring"))
+        owners = [set(ring.owners[partition]) for ring in rings]
+        is_placed = set(meaning.nodes) in owners or not meaning.code
+        is_quorum = meaning.count > 0 and meaning.part in map(len, owners)
+        return is_placed and is_quorum
+
+    # --- Masters ---------------------------------------------------------------------------------
+
+    def no_master(self, meaning: Meaning) -> bool:
+        return self.every_node(meaning, "rule", lambda rule: not rule.master)
+
+    def vote(self, meaning: Meaning) -> bool:
+        def holds(voter: NodeId, candidate: NodeId) -> bool:
+            votes = (each.body for each in self.delivered(voter, candidate, Vote))
+            return any(v.granted and not v.pre_vote and v.term == meaning.count for v in votes)
+
+        return self.every_pair(meaning, holds)
+
+    def takeover(self, meaning: Meaning) -> bool:
+        return self.follows(meaning._replace(about=meaning.nodes[0]))
+
+    def serves(self, meaning: Meaning) -> bool:
+        return self.every_node(meaning, "rule", lambda r: r.leads and r.term == meaning.count)
+
+    def follows(self, meaning: Meaning) -> bool:
+        chosen = meaning.about, meaning.count
+        return self.every_node(meaning, "rule", lambda rule: (rule.master, rule.term) == chosen)
+
+    def steps_down(self, meaning: Meaning) -> bool:
+        def holds(rules: Iterable[Any]) -> bool:
+            return any(old.leads and not new.leads for old, new in pairwise(rules))
+
+        return all(holds(self.states(name, "rule")) for name in meaning.nodes)
+
+    def master_data(self, meaning: Meaning) -> bool:
+        return self.every_pair(meaning, lambda *pair: self.delivered(*pair, CopyPage))
+
+    def discarded(self, meaning: Meaning) -> bool:
+        counts = [self.states(name, "discarded") for name in meaning.nodes]
+        return all(c[-1] > c[0] for c in counts) and meaning.count <= sum(c[-1] for c in counts)
+
+    def no_report(self, meaning: Meaning) -> bool:
+        """Such a note states no work, so it may not name a node, a count or a value."""
+        return meaning.code in RULES and meaning == Meaning("no report", code=meaning.code)
+
+
+def _value_of(request: Any) -> str:
+    return getattr(request, "value", b"").decode(errors="replace")
+
+
+def _is_success(response: Any) -> bool:
+    return hasattr(response, "replicas") and getattr(response, "outcome", "ok") == "ok"
+
+
+def _is_sloppy(response: Any) -> bool:
+    return response.primaries < len(response.replicas)
+
+
+RULES: Final[dict[str, Callable[[Judge, Meaning], bool]]] = {
+    "request": Judge.request,
+    "response": Judge.response,
+    "message": Judge.message,
+    "copy": Judge.copy,
+    "fallback": Judge.fallback,
+    "quorum": Judge.quorum,
+    "sloppy quorum": Judge.sloppy_quorum,
+    "no quorum": Judge.no_quorum,
+    "read repair": Judge.read_repair,
+    "untraced": Judge.untraced,
+    "unanswered ping": Judge.unanswered_ping,
+    "probe request": Judge.probe_request,
+    "opinion": Judge.opinion,
+    "news": Judge.news,
+    "denial": Judge.denial,
+    "agreement": Judge.agreement,
+    "drain": Judge.drain,
+    "drained": Judge.drained,
+    "hints kept": Judge.hints_kept,
+    "hints delivered": Judge.hints_delivered,
+    "followed hint": Judge.followed_hint,
+    "value changed": Judge.value_changed,
+    "stores": Judge.stores,
+    "lacks": Judge.lacks,
+    "siblings": Judge.siblings,
+    "replicas": Judge.replicas,
+    "replicas copied": Judge.replicas_copied,
+    "replicas started": Judge.replicas_started,
+    "replicas missing": Judge.replicas_missing,
+    "followed copy": Judge.followed_copy,
+    "partitions owned": Judge.partitions_owned,
+    "comparison": Judge.comparison,
+    "keys repaired": Judge.keys_repaired,
+    "no master": Judge.no_master,
+    "vote": Judge.vote,
+    "takeover": Judge.takeover,
+    "serves": Judge.serves,
+    "follows": Judge.follows,
+    "steps down": Judge.steps_down,
+    "master data": Judge.master_data,
+    "discarded": Judge.discarded,
+    "no report": Judge.no_report,
+}

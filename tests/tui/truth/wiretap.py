@@ -1,0 +1,147 @@
+"""Records what really happens in a simulation: its packets, its clients' calls and its nodes' states.
+
+The record never reads a fact, so it can judge what the dashboard derives from the facts.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator
+from dataclasses import dataclass
+from functools import cached_property
+from typing import Any, NamedTuple
+
+from cluster.facts import MessageReceived, MessageSent
+from cluster.messages import Compound
+from cluster.sim.interactive.commands import SimCommand
+from cluster.sim.interactive.session import InteractiveSim
+from cluster.sim.simulator import Host
+from cluster.store.ring import partition_of
+from cluster.values.members import NodeId
+from cluster.values.versions import Versions
+from tests.tui.truth.schedules import ScheduleRun
+
+
+class Message(NamedTuple):
+    at: int
+    body: Any
+    claims: tuple
+
+
+@dataclass
+class Call:
+    """A client's request to one node."""
+
+    at: int
+    node: NodeId
+    request: Any
+    response: Any = None
+
+
+def values_of(versions: Versions | None) -> tuple[str, ...]:
+    siblings = versions.siblings if versions else ()
+    return tuple(sorted(each.value.decode() for each in siblings if each.value is not None))
+
+
+class Wiretap:
+    def __init__(self, simulation: InteractiveSim) -> None:
+        self._simulation = simulation
+        world = self.world = simulation.world
+        self.sent: dict[tuple[NodeId, NodeId], list[Message]] = defaultdict(list)
+        self.delivered: dict[tuple[NodeId, NodeId], list[Message]] = defaultdict(list)
+        self.calls: list[Call] = []
+        self.values: set[str] = set()
+        """Every value that the followed key has had on any disk."""
+        self._changes: dict[tuple[NodeId, str], list[tuple[int, Any]]] = defaultdict(list)
+        self._send, self._ask = world._send, world.ask
+        world._send, world.ask = self._on_send, self._on_ask
+        world.packet_watchers.append(self._on_packet)
+        world.watchers.append(self._on_fact)
+
+    @property
+    def key(self) -> bytes:
+        """The followed key. The demo can choose another one when a fault begins."""
+        return self._simulation.copies.key.encode()
+
+    def changes(self, node: NodeId, topic: str) -> list[tuple[int, Any]]:
+        return self._changes[node, topic]
+
+    def states(self, node: NodeId, topic: str, since: int, until: int) -> list[Any]:
+        """Return the states that a node had in a period, starting with the one at its beginning."""
+        changes = self.changes(node, topic)
+        earlier = [state for at, state in changes if at < since]
+        return [*earlier[-1:], *(state for at, state in changes if since <= at <= until)]
+
+    def look_at_hosts(self) -> None:
+        for host in self.world.hosts.values():
+            self._look_at(host)
+
+    def _on_send(self, host: Host, effect) -> None:
+        self._record(self.sent, effect.to, effect.packet)
+        self._send(host, effect)
+
+    def _on_packet(self, host: Host, packet) -> None:
+        self._record(self.delivered, host.name, packet)
+
+    def _record(self, table, target: NodeId, packet) -> None:
+        bodies = packet.body.messages if isinstance(packet.body, Compound) else (packet.body,)
+        for body in bodies:
+            claims = (*packet.claims, *getattr(body, "claims", ()))
+            table[packet.sender, target].append(Message(self.world.now, body, claims))
+
+    def _on_ask(self, name: NodeId, request, then) -> None:
+        call = Call(self.world.now, name, request)
+        if hasattr(request, "key"):
+            self.calls.append(call)
+
+        def on_response(response) -> None:
+            call.response = response
+            then(response)
+
+        self._ask(name, request, on_response)
+
+    def _on_fact(self, fact) -> None:
+        """Look at a node whenever it has something to report, without reading that report."""
+        if isinstance(fact.payload, MessageSent | MessageReceived):
+            return
+        if fact.node in self.world.hosts:
+            self._look_at(self.world.hosts[fact.node])
+        else:
+            self.look_at_hosts()
+
+    def _look_at(self, host: Host) -> None:
+        for topic, state in self._state_of(host):
+            changes = self._changes[host.name, topic]
+            if not changes or changes[-1][1] != state:
+                changes.append((self.world.now, state))
+
+    def _state_of(self, host: Host) -> Iterator[tuple[str, Any]]:
+        partition = partition_of(self.key, self.world.config.ring.partitions)
+        record = host.disk.record(partition, self.key)
+        values = values_of(record.versions if record else None)
+        self.values.update(values)
+        yield "values", values
+        yield "running", host.node is not None and not host.paused
+        if (node := host.node) is None:
+            return
+        yield "opinions", {name: claim.state.label for name, claim in node.members.claims.items()}
+        yield "incarnation", node.members.own_claim.incarnation
+        yield "view", node.members.digest()
+        yield "ring", node.placement.ring
+        yield "hints", {each.target: each.count for each in node.hints.counts_by_target()}
+        yield "receiving", frozenset(node.transfers.receiving)
+        if node.policy is not None:
+            yield "rule", node.policy.rule()
+            yield "discarded", node.policy.discarded_writes()
+
+
+class WiretappedRun(ScheduleRun):
+    @cached_property
+    def wiretap(self) -> Wiretap:
+        return Wiretap(self.session.simulation)
+
+    def send(self, command: SimCommand) -> bool:
+        wiretap = self.wiretap  # It must be in place before the first packet.
+        is_done = super().send(command)
+        wiretap.look_at_hosts()
+        return is_done
