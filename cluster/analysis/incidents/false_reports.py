@@ -14,6 +14,7 @@ from cluster.analysis.incidents.member_views import (
 )
 from cluster.analysis.incidents.model import (
     Incident,
+    latest_split_incident,
 )
 from cluster.analysis.incidents.update import UNNOTICED_US
 from cluster.config import TimeUs
@@ -65,14 +66,33 @@ def _is_false_positive(
 ) -> bool:
     """Return whether an incident should be discarded because the member didn't really fail.
 
-    That is the case if the member left gracefully, or if only nodes that have failed themselves
-    report it as down.
+    That is the case if the member left gracefully, if a split explains the accusations, or if only
+    nodes that have failed themselves report it as down.
     """
     if incident.fault in INJECTED or incident.sides or incident.is_network_wide:
         return False
     views = cluster.status_by_observer(incident.subject)
     has_left = MemberState.LEFT in [opinion.state for opinion in views.values()]
-    return has_left or is_suspected_only_by_failed_nodes(incident, incidents, failing, cluster)
+    if has_left or _is_refuted_in_split(incident, incidents, cluster):
+        return True
+    return is_suspected_only_by_failed_nodes(incident, incidents, failing, cluster)
+
+
+def _is_refuted_in_split(
+    incident: Incident, incidents: tuple[Incident, ...], cluster: ObservedCluster
+) -> bool:
+    """Return whether a member that has never reported has refuted its accusation while a split is
+    open. After a heal, the other side's old accusations can briefly convince every node.
+    """
+    split = latest_split_incident(incidents)
+    if split is None or split.ended or cluster.node(incident.subject).epoch:
+        return False
+    return any(
+        opinion.state is MemberState.ALIVE
+        and opinion.epoch == incident.epoch
+        and cluster.has_run_since(name, incident.began)
+        for name, opinion in cluster.status_by_observer(incident.subject).items()
+    )
 
 
 def is_suspected_only_by_failed_nodes(
