@@ -39,6 +39,12 @@ class Schedule(NamedTuple):
     seed: int = 1
 
 
+class SplitSide(NamedTuple):
+    began: int
+    ended: int
+    nodes: set[str]
+
+
 def draw_schedule(seed: int) -> Schedule:
     """Return three to six faults and repairs. At least two nodes keep running."""
     rng = Random(seed)
@@ -82,8 +88,8 @@ class LateObserver:
         self.world = self.simulation._world
         self.stopped_at: dict[NodeId, int] = {}
         """The time at which each node that isn't running was killed or paused."""
-        self.disturbed: set[str] = set()
-        """The nodes that have ever been stopped, or been on any side of a split."""
+        self._first_stopped_at: dict[str, int] = {}
+        self.split_sides: list[SplitSide] = []
         self.simulation.run(3)
         self.play(schedule.steps)
 
@@ -98,8 +104,13 @@ class LateObserver:
                 continue
             method, *names = step
             getattr(self.simulation, method)(*names)
-            self.disturbed.update(self.simulation.nodes if method == "split" else names)
-            if method in _REPAIRS:
+            if method == "split":
+                sides = set(names), set(self.simulation.nodes).difference(names)
+                self.split_sides += [SplitSide(self.now, 0, side) for side in sides]
+            elif method == "heal":
+                self.split_sides = [s._replace(ended=s.ended or self.now) for s in self.split_sides]
+            elif method in _REPAIRS:
+                self._first_stopped_at.setdefault(names[0], self.now)
                 self.stopped_at[NodeId(names[0])] = self.now
             elif method in _REPAIRS.values():
                 del self.stopped_at[NodeId(names[0])]
@@ -121,6 +132,17 @@ class LateObserver:
     def declared_dead(self) -> set[NodeId]:
         """Return the stopped nodes that every running node considers dead or removed."""
         return {n for n in self.stopped_at if min(self.states_of(n)) >= MemberState.DEAD}
+
+    def had_stopped(self, name: NodeId, until: int) -> bool:
+        return self._first_stopped_at.get(name, until) < until
+
+    def silent_since(self, name: NodeId) -> int:
+        """Return the time since which no running node has had contact with a stopped node."""
+        for began, ended, side in self.split_sides:
+            is_unobserved = name in side and side <= self.stopped_at.keys()
+            if is_unobserved and began <= self.stopped_at[name] <= (ended or self.now):
+                return began
+        return self.stopped_at[name]
 
     def dashboard(self, watched_s: float = 0) -> ClusterView:
         """Open `inspect`, and return its view after it has watched for some seconds."""

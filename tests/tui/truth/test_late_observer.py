@@ -23,6 +23,7 @@ EXAMPLES = {
     "kill-after-split": Schedule(
         [("kill", "n3"), 3, ("start", "n3"), 4, ("split", "n4"), 4, ("heal",), ("kill", "n3"), 4]
     ),
+    "kill-long-after-split": Schedule([("split", "n4"), 4, ("heal",), 4, ("kill", "n3"), 3]),
     "kill-in-split": Schedule([("split", "n4", "n5"), 4, ("kill", "n3"), 4]),
     "pause-in-split": Schedule([("split", "n4", "n5"), 4, ("pause", "n5"), 4, ("heal",), 3]),
 }
@@ -33,13 +34,19 @@ def incident_errors(
 ) -> Iterator[str]:
     for name in observer.declared_dead():
         own = [incident for incident in incidents if incident.is_failure_of(name)]
-        if not own and observer.stopped_at[name] > history_begins_at:
+        if not own and observer.silent_since(name) > history_begins_at:
             yield f"{name} is down, but has no incident"
         if own and own[-1].stage("back").began:
             yield f"{name} is down, but has returned according to its incident"
+    splits = [incident for incident in incidents if incident.sides]
     for incident in incidents:
-        if not observer.disturbed.issuperset(incident.subjects):
-            yield f"{incident.subjects} never failed"
+        name, ended = incident.subject, incident.ended or observer.now
+        if not incident.is_failure_of(name) or not name or observer.had_stopped(name, ended):
+            continue
+        # A split that ends before the sides have declared each other dead only shows silent nodes.
+        is_in_split = any(s.began <= incident.began <= (s.ended or observer.now) for s in splits)
+        if is_in_split or not observer.split_sides:
+            yield f"{name} has an incident, but hadn't failed"
 
 
 def verdict_errors(observer: LateObserver, view: ClusterView) -> Iterator[str]:
