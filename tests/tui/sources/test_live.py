@@ -264,7 +264,7 @@ async def test_exit_of_a_hung_node_is_reported_after_it_was_declared_dead(
 ) -> None:
     failures: dict[Address, str] = {}
 
-    async def probe(_: LiveSource, address: Address) -> str:
+    async def probe(_: LiveSource, address: Address, _timeout_s: float) -> str:
         return failures.get(address, "")
 
     monkeypatch.setattr(live, "PROBE_INTERVAL_S", 0.01)
@@ -283,6 +283,34 @@ async def test_exit_of_a_hung_node_is_reported_after_it_was_declared_dead(
             failures[two.address] = REFUSES
             facts = await until(source, from_node(OBSERVER, WindowTried))
             assert WindowTried(N2, REFUSES) in [fact.payload for fact in facts]
+        finally:
+            await source.close()
+
+
+@pytest.mark.parametrize("later", ["", REFUSES])
+async def test_a_node_that_is_dead_before_its_first_probe_is_reported_as_hung(
+    monkeypatch: pytest.MonkeyPatch, later: str
+) -> None:
+    failures: dict[Address, str] = {}
+
+    async def probe(_: LiveSource, address: Address, _timeout_s: float) -> str:
+        return failures.get(address, "")
+
+    monkeypatch.setattr(LiveSource, "_probe_http_failure", probe)
+    async with windows(N1, N2) as (one, two):
+        failures[two.address], two.silent = HANGS, True
+        source = LiveSource([one.address], probe_http=True)
+        source.start()
+        try:
+            await until(source, from_node(N1, SnapshotTaken))
+            dead = msgspec.structs.replace(two.claim(), state=MemberState.DEAD)
+            await one.say(MemberChanged(dead, None, "gossip", N1))
+            facts = await until(source, from_node(OBSERVER, WindowTried))
+            assert WindowTried(N2, HANGS) in [fact.payload for fact in facts]
+            failures[two.address] = later
+            await one.say(MemberChanged(two.claim(), MemberState.DEAD, "gossip", N1))
+            facts = await until(source, from_node(OBSERVER, WindowTried))
+            assert WindowTried(N2, later) in [fact.payload for fact in facts]
         finally:
             await source.close()
 

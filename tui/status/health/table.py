@@ -333,8 +333,8 @@ RULES: Final[tuple[Rule, ...]] = (
     ),
     _path_problem(
         "queries-refused/tcp-blocked",
-        description="Requests fail because TCP connections between nodes fail, although their UDP "
-        "packets arrive.",
+        description="Requests fail because TCP connections between nodes fail, although UDP packets "
+        "from the peers arrive.",
         state="UNAVAILABLE",
     ),
     Rule(
@@ -382,7 +382,7 @@ RULES: Final[tuple[Rule, ...]] = (
     ),
     _path_problem(
         "links-missing/tcp-blocked",
-        description="TCP connections between two nodes fail, although their UDP packets arrive.",
+        description="TCP connections to a peer fail, although UDP packets from that peer arrive.",
     ),
     _path_problem(
         "links-missing/udp-blocked",

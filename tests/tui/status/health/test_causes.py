@@ -24,6 +24,7 @@ from tui.cli.text.status_report import build_status
 from tui.fold.fold import fold
 from tui.status.health.alarms import alarms
 from tui.status.health.cluster_state import cluster_state
+from tui.status.health.findings import assess_health
 from tui.status.health.restarts import reason_to_delay_restart
 from tui.status.health.verdict import SHORT_MAX, TEXT_MAX, verdict
 from tui.view.model import ClusterView
@@ -134,6 +135,16 @@ def test_evidence_raises_an_alarm_that_leads_the_verdict(
 )
 def test_no_false_alarm(changes: Changes) -> None:
     assert reasons(five_nodes(changes), QUIET) == []
+
+
+@pytest.mark.wording
+def test_udp_passes_only_in_a_direction_in_which_a_node_has_received_it() -> None:
+    one_way = {"n1": problems("tcp-blocked", "n2")}
+    (alarm,) = assess_health(five_nodes(one_way), QUIET).alarms
+    assert ("UDP" in alarm.cause, "UDP" in alarm.next_step) == (False, True)
+    both_ways = one_way | {"n2": problems("tcp-blocked", "n1")}
+    (alarm,) = assess_health(five_nodes(both_ways), QUIET).alarms
+    assert ("UDP" in alarm.cause, "UDP" in alarm.next_step) == (True, False)
 
 
 def test_wait_continues_a_rolling_update_unless_rooms_cannot_run() -> None:

@@ -101,15 +101,20 @@ def _tcp_blocked_alarm(view: ClusterView, paths: list[_ReportedPathProblem]) -> 
     reporters = sorted_nodes(path.node for path in paths)
     failing = [name for name in reporters if _lacks_quorum(view.nodes[name], paths)]
     errors = " or ".join(sorted({_TCP_ERRORS.get(path.problem.error, "fail") for path in paths}))
+    # A node observes only the datagrams that it receives, so its own need the peer's report.
+    links = {(path.node, path.problem.peer) for path in paths}
+    evidence, protocols = ", although UDP passes", "TCP"
+    if any((peer, name) not in links for name, peer in links):
+        evidence, protocols = "", "TCP and UDP"
     return build_alarm(
         "queries-refused" if failing else "links-missing",
         "tcp-blocked",
         _affected_nodes(paths),
         impact=f"Requests fail at {joined(failing)}" if failing else "Some requests can fail",
-        cause=f"TCP connections {_describe_paths(paths, 5)} {errors}, although UDP passes",
-        next_step="allow TCP on the gossip port in every firewall between these nodes",
+        cause=f"TCP connections {_describe_paths(paths, 5)} {errors}{evidence}",
+        next_step=f"allow {protocols} on the gossip port in every firewall between these nodes",
         short_text=f"TCP is blocked {_describe_paths(paths, SHORT_NAMES_MAX)}",
-        short_step="open the gossip port for TCP",
+        short_step=f"open the gossip port for {protocols}",
         link_screen="matrix",
     )
 
