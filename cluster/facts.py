@@ -53,6 +53,7 @@ from cluster.values.snapshot import (
     PathProblem,
     ProcessRow,
     RecentOperations,
+    RepeatedRestarts,
     RingTable,
     RoomCode,
     RoomCounts,
@@ -176,6 +177,8 @@ class SnapshotTaken(Struct, frozen=True, array_like=True, tag="snapshot"):
     """
     link_faults: dict[FaultKind, int] = {}
     """Time at which an injected loss or delay began, if it affects the traffic to every peer."""
+    repeated_restarts: tuple[RepeatedRestarts, ...] = ()
+    """The peers that keep restarting (`cluster.membership.restarts`)."""
 
 
 class PulseReported(Struct, frozen=True, array_like=True, gc=False, tag="pulse"):
@@ -261,6 +264,8 @@ class PulseReported(Struct, frozen=True, array_like=True, gc=False, tag="pulse")
     """Number of keys whose writes this `failover` node has discarded since an operator last
     accepted a loss.
     """
+    repeated_restarts: tuple[RepeatedRestarts, ...] = ()
+    """The peers that keep restarting, as in `SnapshotTaken.repeated_restarts`."""
 
 
 class StallNoticed(Struct, frozen=True, array_like=True, tag="node.stall"):

@@ -193,6 +193,7 @@ class NodeStatusReporter(Struct):
             lost_partitions=self._lost_partitions(),
             other_clusters=sources.members.other_clusters.status_rows(),
             discarded_writes=sources.coordinator.policy.discarded_writes(),
+            repeated_restarts=sources.members.restarts.status_rows(self.out.now),
         )
 
     def _recent_operations(self) -> RecentOperations:
@@ -256,6 +257,7 @@ class NodeStatusReporter(Struct):
                 lost_partitions=self._lost_partitions(),
                 other_clusters=sources.members.other_clusters.status_rows(),
                 discarded_writes=sources.coordinator.policy.discarded_writes(),
+                repeated_restarts=sources.members.restarts.status_rows(out.now),
             )
         )
         out.sent, out.received, self.dropped = {}, {}, {}

@@ -30,6 +30,7 @@ from cluster.membership.gossip_queue import GossipQueue
 from cluster.membership.member_table import MemberTable
 from cluster.membership.moves import MovedMembers
 from cluster.membership.other_clusters import OtherClusters
+from cluster.membership.restarts import RestartCounter
 from cluster.membership.suspicion import FlapCounter, LocalHealth, Suspicions
 from cluster.messages import Message
 from cluster.outbox import Outbox
@@ -86,6 +87,7 @@ class Membership:
         self.health = LocalHealth(out, config)
         self.suspicions = Suspicions(out, config, self.roster)
         self._flaps = FlapCounter(out, config)
+        self.restarts = RestartCounter()
         self.replaced = ReplacedDisks()
         self.disks = DiskCommitCounts()
         self.moves = MovedMembers(out, self.claims, self.suspicions)
@@ -441,6 +443,8 @@ class Membership:
         old = self.claims.get(claim.name)
         if old is not None:
             self.replaced.on_member_updated(claim, old)
+            if claim.epoch > old.epoch:
+                self.restarts.record_restart(claim.name, claim.epoch, self._out.now)
         self._store_member_record(claim)
         self._out.emit(MemberChanged(claim, old.state if old else None, via, source))
         self.rumours.add(claim)
@@ -477,6 +481,7 @@ class Membership:
 
     def _remove_member(self, name: NodeId) -> None:
         self.roster.remove_member(name)
+        self.restarts.forget(name)
         for table in (self.since, self.last_heard):
             table.pop(name, None)
 

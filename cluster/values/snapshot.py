@@ -27,6 +27,15 @@ class KnownMember(Struct, frozen=True, array_like=True):
     """Time of the last packet received directly from the member, or 0 if there was none."""
 
 
+class RepeatedRestarts(Struct, frozen=True, array_like=True, gc=False):
+    """A member that keeps restarting, as one of its peers has observed."""
+
+    name: NodeId
+    restarts: int
+    span_us: int
+    """Time from the first of these restarts to the last one."""
+
+
 MOVES_PREFIX: Final = "moves "
 """Starts the stored key of each row in a node's `extras` that describes a data migration."""
 

@@ -103,6 +103,7 @@ def _with_reported_state(
         lost_partitions=report.lost_partitions,
         other_clusters=report.other_clusters,
         discarded_writes=report.discarded_writes,
+        repeated_restarts=report.repeated_restarts,
         recent=report.recent,
         path_problems=report.path_problems,
         room_code=report.room_code,

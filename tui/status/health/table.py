@@ -1227,6 +1227,7 @@ RULES: Final[tuple[Rule, ...]] = (
         tone="warn",
         subcodes={
             "some-fail": "Some requests fail.",
+            "some-failed": "Some requests failed recently, although the nodes can serve them now.",
             "reads-fail": "Some partitions can't be read.",
         },
     ),
@@ -1320,6 +1321,15 @@ RULES: Final[tuple[Rule, ...]] = (
         state="DEGRADED",
         tone="warn",
         shown="always",
+    ),
+    Rule(
+        "unstable/restarts",
+        instability.check_repeated_restarts,
+        "info",
+        "The peers of a masterless node have seen it restart at least three times in five minutes. "
+        "The notice ends five minutes after the last restart.",
+        shown="always",
+        dashboard="news",
     ),
     Rule(
         "node-recovered",

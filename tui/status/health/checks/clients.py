@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from typing import Final, Literal, NamedTuple
 
 from cluster.analysis.percentages import format_percent
+from cluster.config import SECOND
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from tui.status.health.refusals import SPAN_US, measured_failures
@@ -21,7 +22,7 @@ INCOMPLETE_READS: Final = "Writes succeed, but reads can miss data"
 
 EffectKind = Literal[
     "unknown", "served", "can-time-out", "reads-incomplete",
-    "some-fail", "some-nodes-fail", "reads-fail", "writes-fail", "none-served",
+    "some-failed", "some-fail", "some-nodes-fail", "reads-fail", "writes-fail", "none-served",
 ]  # fmt: skip
 """The subcodes of `client-effect`, and "unknown" for a cluster that can't be assessed."""
 
@@ -136,8 +137,19 @@ def _effect_of_serving_nodes(assessment: Assessment) -> ClientEffect:
     if assessment.started_empty:
         return ClientEffect("reads-incomplete", INCOMPLETE_READS, shortest="Reads can miss data")
     if _has_measured_failures(assessment):
-        return _SOME_FAIL
+        return _effect_of_measured_failures(assessment)
     return ClientEffect("served", "Clients can read and write")
+
+
+def _effect_of_measured_failures(assessment: Assessment) -> ClientEffect:
+    """Describe failures that the sides don't explain. Only a workload shows that they continue,
+    because the nodes' own counts cover a longer time.
+    """
+    failures = measured_failures(assessment.view, assessment.now)
+    if failures is None or failures.span_us == SPAN_US:
+        return _SOME_FAIL
+    text = f"Some reads or writes failed in the last {failures.span_us // SECOND} s"
+    return ClientEffect("some-failed", text, "Some requests failed", shortest="Requests failed")
 
 
 def _has_measured_failures(assessment: Assessment) -> bool:

@@ -1,4 +1,4 @@
-"""Checks for failures of an external system that repeat, although each of them ends quickly.
+"""Checks for failures that repeat, although each of them ends quickly.
 
 A single poll between two such failures finds nothing. Only the changes that were observed count,
 because a server's counter doesn't show when it rose.
@@ -11,10 +11,12 @@ from collections.abc import Iterator
 from typing import Final
 
 from cluster.values.findings import Finding
-from tui.status.health.statements import info_finding
+from cluster.values.members import NodeId
+from cluster.values.snapshot import RepeatedRestarts
+from tui.status.health.statements import info_finding, sorted_nodes
 from tui.status.state.assessment import Assessment
 from tui.status.state.system import is_locally_managed
-from tui.view.format import with_verb
+from tui.view.format import duration, with_verb
 from tui.view.leader_history import RECENT_MINUTES, RECENT_US
 
 ELECTIONS_MIN: Final = 4
@@ -51,3 +53,18 @@ def check_repeated_failures(assessment: Assessment) -> Iterator[Finding]:
             times = f"at least {times}"
         text = f"{with_verb(names, 'has', 'have')} failed {times} {_PERIOD}"
         yield info_finding("unstable", text, subcode="failures", nodes=names)
+
+
+def check_repeated_restarts(assessment: Assessment) -> Iterator[Finding]:
+    """Report each masterless node that keeps restarting. The peer that has counted the most restarts
+    decides, because the other peers may have been down or cut off.
+    """
+    longest: dict[NodeId, RepeatedRestarts] = {}
+    for node in assessment.live_nodes:
+        for series in node.repeated_restarts:
+            if series.name not in longest or series.restarts > longest[series.name].restarts:
+                longest[series.name] = series
+    for name in sorted_nodes(longest.keys() & assessment.view.nodes.keys()):
+        series = longest[name]
+        text = f"{name} has restarted {series.restarts:,} times in {duration(series.span_us)}"
+        yield info_finding("unstable", text, subcode="restarts", nodes=[name])

@@ -15,7 +15,7 @@ from cluster.values.members import NodeId
 from tui.status.health.checks.data import COPYING_US, check_availability
 from tui.status.health.checks.members import member_state_text, unhealthy_nodes_by_state
 from tui.status.health.incidents import request_rate_finding
-from tui.status.health.refusals import measured_failures
+from tui.status.health.refusals import SPAN_US, measured_failures
 from tui.status.health.secrets import find_secret_mismatch
 from tui.status.health.statements import drop_none, info_finding
 from tui.status.state.agreement import is_live
@@ -39,9 +39,11 @@ def check_operations(assessment: Assessment) -> Iterator[Finding]:
         return
     if _are_failures_explained(assessment, [assessment.view.nodes[n] for n in failures.nodes]):
         return
-    impact = f"Reads or writes fail at {joined(failures.nodes)}"
+    # The nodes' own counts don't show whether the failures continue.
+    verb = "fail" if failures.span_us == SPAN_US else "failed"
+    impact = f"Reads or writes {verb} at {joined(failures.nodes)}"
     if assessment.view.casebook.network_fault:
-        impact = "Reads or writes fail on an unreliable network"
+        impact = f"Reads or writes {verb} on an unreliable network"
     yield Finding(
         "queries-refused",
         impact,
