@@ -620,7 +620,7 @@ def _bundled_outline() -> TalkOutline:
 
 async def _present_part(outline: TalkOutline, appearance: AppearanceOptions) -> ExitStatus:
     """Present the talk from the highlighted part. Return `_BACK_TO_DEMO` if the user leaves it, and
-    the exit status if a signal or a closed terminal ends it.
+    the exit status if Ctrl-C, a signal or a closed terminal ends it.
     """
     from talk import cli_files
     from talk.stage.app import StageApp, StageOptions
@@ -641,7 +641,7 @@ async def _present_part(outline: TalkOutline, appearance: AppearanceOptions) -> 
     finally:
         await app.films.stop()
         await performance.stop()
-    return _BACK_TO_DEMO if app.has_quit and status == 0 else status
+    return _BACK_TO_DEMO if app.has_quit and not app.is_interrupted and status == 0 else status
 
 
 # --- The overlay command ---------------------------------------------------------------------------

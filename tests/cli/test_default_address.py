@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 import os
 import re
@@ -17,9 +18,12 @@ import pytest
 
 import masterless
 from cluster.facts import Fact, ProcessObserved
+from cluster.runtime.tasks import cancel_and_wait
 from tests.loopback import free_address
 from tests.tui.fullscreen.support import ROOT
-from tui.sources.own_clusters import ClusterListing, OwnNode, running_clusters
+from tui.sources.followed_demo import POLL_S, FollowedDemo
+from tui.sources.own_clusters import ClusterListing, OwnNode, running_clusters, with_launcher
+from tui.view.model import ClusterView, NodeView
 
 READERS = ("inspect", "status", "members", "ring", "incidents")
 
@@ -87,6 +91,68 @@ def test_a_cluster_runs_unlisted_if_the_file_cannot_be_written(listing: ClusterL
     Path(os.environ["XDG_STATE_HOME"]).write_text("not a directory")
     report(listing, "n1", "running", "127.0.0.1:1")
     assert (listing.first_address, running_clusters()) == ("127.0.0.1:1", [])
+
+
+@pytest.mark.wording
+@pytest.mark.usefixtures("no_requests")
+def test_status_says_why_it_has_found_no_cluster(
+    listing: ClusterListing, capsys: pytest.CaptureFixture[str]
+) -> None:
+    def error() -> str:
+        assert masterless.main(["status"]) == 2
+        return " ".join(capsys.readouterr().err.split())
+
+    assert "no running `demo` or `up` was found" in error()
+    listing.show_interlude("talk")
+    assert "is showing the talk" in error()
+    listing.close()
+    list_directory().rmdir()
+    list_directory().touch()
+    assert "can't be read" in error()
+
+
+async def test_a_followed_demo_is_watched_only_at_its_own_current_addresses(
+    listing: ClusterListing,
+) -> None:
+    watched: list[list[str]] = []
+    changes: list[str | None] = []
+
+    async def watch(addresses, _sink) -> None:
+        watched.append(addresses)
+        try:
+            await asyncio.Event().wait()
+        finally:
+            watched.remove(addresses)
+
+    async def settle() -> None:
+        await asyncio.sleep(5 * POLL_S)
+
+    report(listing, "n1", "running", "127.0.0.1:1")
+    (demo,) = running_clusters()
+    source = FollowedDemo(demo, watch, lambda entry: changes.append(entry and entry.showing))
+    following = asyncio.create_task(source.run(print))
+    with closing(ClusterListing("demo")) as other:  # It even has the same process ID.
+        report(other, "n1", "running", "127.0.0.1:9")
+        report(listing, "n2", "running", "127.0.0.1:2")
+        await settle()
+        assert (watched, changes) == ([["127.0.0.1:1"]], [])
+        listing.show_interlude("talk")
+        await settle()
+        assert (watched, changes) == ([], ["talk"])
+        report(listing, "n1", "running", "127.0.0.1:3")
+        await settle()
+        assert (watched, changes) == ([["127.0.0.1:3"]], ["talk", ""])
+        listing.close()
+        await settle()
+        assert (watched, changes) == ([], ["talk", "", None])
+    await cancel_and_wait(following)
+
+
+def test_only_a_listed_process_makes_a_cluster_the_users_own(listing: ClusterListing) -> None:
+    report(listing, "n1", "running", "127.0.0.1:1", pid=7)
+    for pid, launcher in ((7, "plain-demo"), (8, "")):
+        view = ClusterView(nodes={"n1": NodeView("n1", pid=pid, window="127.0.0.1:1")})
+        assert with_launcher(view).launcher == launcher
 
 
 @pytest.mark.usefixtures("no_requests")

@@ -81,17 +81,57 @@ def is_running(pid: int) -> bool:
 @pytest.mark.slow
 @pytest.mark.real
 @pytest.mark.wording
-def test_leaving_the_talk_returns_to_a_demo_and_a_signal_does_not() -> None:
+@pytest.mark.parametrize("ending", ["signal", "ctrl-c", "signal-after-q"])
+def test_leaving_the_talk_returns_to_a_demo_and_a_signal_does_not(ending: str) -> None:
+    def end_program() -> None:
+        terminal.type({"signal": b"", "ctrl-c": b"\x03", "signal-after-q": b"q"}[ending])
+        if ending != "ctrl-c":
+            terminal.process.terminate()
+
     with open_terminal(*DEMO) as terminal:
-        for leave in (lambda: terminal.type(b"q"), terminal.process.terminate):
+        for leave in (lambda: terminal.type(b"q"), end_program):
             terminal.see("HEALTHY")
             (cluster,) = running_clusters()
             terminal.type(b"T")
             terminal.see("Basis of the talk")
             terminal.type(b"\r")
             terminal.see("q returns to the demo")
-            assert running_clusters() == []
+            (entry,) = running_clusters()
+            assert (entry.id, entry.showing, entry.nodes) == (cluster.id, "talk", ())
             assert not any(is_running(node.pid) for node in cluster.nodes)
             leave()
         assert terminal.exit_status() == 0
         assert "HEALTHY" not in terminal.unread
+    assert running_clusters() == []
+
+
+@pytest.mark.slow
+@pytest.mark.real
+@pytest.mark.wording
+def test_quitting_a_demo_as_it_returns_from_the_talk_raises_no_error() -> None:
+    with open_terminal(*DEMO) as terminal:
+        for text, keys in (("HEALTHY", b"T"), ("Basis of the talk", b"\r"), ("q returns", b"q")):
+            terminal.see(text)
+            terminal.type(keys)
+        terminal.see("Starting n1")
+        terminal.type(b"q")
+        assert terminal.exit_status() == 0
+
+
+@pytest.mark.slow
+@pytest.mark.real
+@pytest.mark.wording
+def test_inspect_follows_the_demo_that_returns_from_the_talk() -> None:
+    with open_terminal(*DEMO) as demo:
+        demo.see("HEALTHY")
+        with open_terminal("inspect") as inspector:
+            inspector.see("HEALTHY")
+            demo.type(b"T")
+            demo.see("Basis of the talk")
+            demo.type(b"\r")
+            demo.see("q returns")
+            inspector.see("is showing the talk")
+            demo.type(b"q")
+            demo.see("HEALTHY")
+            inspector.see("new cluster")
+            inspector.see("HEALTHY")

@@ -42,7 +42,7 @@ def default_to_own_cluster(parser: Parser) -> None:
             if getattr(args, attribute, None) not in (None, False):
                 raise OptionError(f"{option} requires an ADDRESS, because {reason}")
         with _without_credentials():
-            args.address = _find_own_cluster(args.prog, args.command_prog)
+            args.own_cluster, args.address = _find_own_cluster(args.prog, args.command_prog)
             return run(args)
 
     parser.set_defaults(run=run_on_own_cluster)
@@ -60,17 +60,31 @@ def _without_credentials() -> Generator[None]:
         os.environ.update(hidden)
 
 
-def _find_own_cluster(prog: str, command: str) -> str:
-    """Return an address of the user's only running cluster, and name it on standard error. Raise
-    `CommandError` if the user has none or several.
+def _find_own_cluster(prog: str, command: str) -> tuple[OwnCluster, str]:
+    """Return the user's only running cluster and one of its addresses, and name it on standard error.
+    Raise `CommandError` if the user has none or several.
     """
-    from tui.sources.own_clusters import running_clusters
+    from tui.sources.own_clusters import read_cluster_list
 
-    clusters = running_clusters()
+    try:
+        listed = read_cluster_list()
+    except (OSError, RuntimeError) as error:
+        raise CommandError(
+            f"no ADDRESS was given, and the list of your running `demo` and `up` commands can't be "
+            f"read ({error}). Run: {command} HOST:PORT",
+            EXIT_USAGE,
+        ) from None
+    clusters = [cluster for cluster in listed if not cluster.showing]
+    if listed and not clusters:
+        raise CommandError(
+            f"no ADDRESS was given, and your demo (process {listed[0].pid}) is showing the "
+            f"{listed[0].showing}. Return to the demo, and try again.",
+            EXIT_USAGE,
+        )
     if not clusters:
         raise CommandError(
-            f"no ADDRESS was given, and you are running no cluster. Start one in another terminal "
-            f"with `{prog} demo` or `{prog} up`, or run: {command} HOST:PORT",
+            f"no ADDRESS was given, and no running `demo` or `up` was found. Start one in another "
+            f"terminal with `{prog} demo` or `{prog} up`, or run: {command} HOST:PORT",
             EXIT_USAGE,
         )
     if len(clusters) > 1:
@@ -86,7 +100,7 @@ def _find_own_cluster(prog: str, command: str) -> str:
             EXIT_USAGE,
         )
     warn(f"Using {_describe(cluster)} at {address}.")
-    return address
+    return cluster, address
 
 
 def _describe(cluster: OwnCluster) -> str:

@@ -274,13 +274,14 @@ def cluster_view(address: str) -> ViewAndTime:
     if "://" in address:
         return query_external_view(address)
     from tui.cli.cluster_queries import fetch_cluster_view
+    from tui.sources.own_clusters import with_launcher
 
     view, now = fetch_cluster_view(
         make_request_sender(address), address, CommandError, retry_request
     )
     if not view.nodes:
         raise NotANodeError(address)
-    return view, now
+    return with_launcher(view), now
 
 
 def query_external_view(address: str, *, wait_if_transient: bool = True) -> ViewAndTime:

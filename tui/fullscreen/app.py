@@ -17,6 +17,8 @@ class FullScreenApp(App[int]):
 
     failure: BaseException | None = None
     """The error that ended the app. `exit_status` raises it after the terminal is restored."""
+    is_interrupted = False
+    """Whether a signal or Ctrl-C has asked the whole program to end, and not only this app."""
 
     def leave(self) -> None:
         """Stop everything that the app has started, and exit."""

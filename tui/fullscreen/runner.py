@@ -92,7 +92,7 @@ class _Supervisor:
         if number == signal.SIGHUP and self._stop_signal is not None:
             return  # One hangup is reported several times, and a second `leave` skips the cleanup.
         self._stop_signal = number
-        self._output.stopping = True
+        self._output.stopping = self._app.is_interrupted = True
         self._loop.call_soon_threadsafe(self._app.leave)
 
     def _watch(self) -> None:

@@ -18,6 +18,7 @@ from cluster.facts import Fact, FactsLost, MasterChosen
 from cluster.values.members import NodeId
 from tui.fold.fold import fold
 from tui.sources.live import FactSink, LiveSource
+from tui.sources.own_clusters import with_launcher
 from tui.view.model import ClusterView
 
 _FACTS_PER_BATCH: Final = 1_000
@@ -36,7 +37,7 @@ class SourceWithHistory:
             # The streams open first, so that no fact falls between the history and the streams.
             live.start()
             history = await live.fetch_history()
-            self._on_first_view(await first_view(history, live.drain()))
+            self._on_first_view(with_launcher(await first_view(history, live.drain())))
             await live.run(sink)
         finally:
             await live.close()

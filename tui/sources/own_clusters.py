@@ -16,13 +16,16 @@ from typing import Annotated, Final, Literal
 
 import msgspec
 from msgspec import Meta, Struct
+from msgspec.structs import replace
 from platformdirs import user_state_path
 
 from cluster.facts import Fact, ProcessObserved
 from cluster.undecodable import UNDECODABLE
 from cluster.values.members import NodeId, natural_sort_key
+from tui.view.model import ClusterView, Launcher
 
 LaunchCommand = Literal["demo", "up"]
+Interlude = Literal["", "talk", "tutorial"]
 _SUFFIX: Final = ".json"
 _BYTES_MAX: Final = 65_536
 
@@ -39,6 +42,17 @@ class OwnCluster(Struct, frozen=True):
     """Process ID of the command."""
     nodes: tuple[OwnNode, ...]
     """The nodes that are running and not paused, in natural order."""
+    id: str = ""
+    """The name of the command's file. Unlike a process ID, it is never reused."""
+    showing: Interlude = ""
+    """What a demo shows while it has no cluster."""
+    phase: int = 0
+    """Number of times that a demo has stopped its cluster or started another one."""
+    has_dashboard: bool = False
+
+    @property
+    def launcher(self) -> Launcher:
+        return "plain-demo" if self.command == "demo" and not self.has_dashboard else self.command
 
 
 class ClusterListing:
@@ -46,8 +60,11 @@ class ClusterListing:
     without being listed.
     """
 
-    def __init__(self, command: LaunchCommand) -> None:
+    def __init__(self, command: LaunchCommand, *, has_dashboard: bool = False) -> None:
         self._command: LaunchCommand = command
+        self._has_dashboard = has_dashboard
+        self._showing: Interlude = ""
+        self._phase = 0
         self._nodes: dict[NodeId, OwnNode] = {}
         self._descriptor: int | None = None
         self._path = ""
@@ -72,6 +89,16 @@ class ClusterListing:
             self._nodes[name] = OwnNode(name, process.http_address, process.pid)
         elif self._nodes.pop(name, None) is None:
             return
+        self._update("")
+
+    def show_interlude(self, interlude: Interlude) -> None:
+        """Keep a demo in the list after it has stopped its cluster to show something else."""
+        self._nodes.clear()
+        self._update(interlude)
+
+    def _update(self, showing: Interlude) -> None:
+        if showing != self._showing:
+            self._showing, self._phase = showing, self._phase + 1
         with suppress(OSError, RuntimeError):  # A user without a home directory causes the latter.
             self._write()
 
@@ -92,16 +119,45 @@ class ClusterListing:
             self._descriptor, self._path = tempfile.mkstemp(_SUFFIX, f"{self._command}-", directory)
             fcntl.flock(self._descriptor, fcntl.LOCK_EX)
         # The file is overwritten in place, because the lock belongs to it and not to its name.
-        line = msgspec.json.encode(OwnCluster(self._command, os.getpid(), self.nodes)) + b"\n"
+        entry = OwnCluster(
+            self._command,
+            os.getpid(),
+            self.nodes,
+            id=os.path.basename(self._path),
+            showing=self._showing,
+            phase=self._phase,
+            has_dashboard=self._has_dashboard,
+        )
+        line = msgspec.json.encode(entry) + b"\n"
         os.pwrite(self._descriptor, line, 0)
         os.ftruncate(self._descriptor, len(line))
 
 
 def running_clusters() -> list[OwnCluster]:
-    """Return the listed clusters whose command is still running, ordered by its process ID."""
+    """Return the result of `read_cluster_list`, or nothing if the list can't be read."""
     try:
-        paths = list(_directory().glob(f"*{_SUFFIX}"))
+        return read_cluster_list()
     except (OSError, RuntimeError):
+        return []
+
+
+def with_launcher(view: ClusterView) -> ClusterView:
+    """Record in a view which of the user's commands runs its nodes, if any does."""
+    processes = {(node.window, node.pid) for node in view.nodes.values()}
+    for cluster in running_clusters():
+        if any((node.http_address, node.pid) in processes for node in cluster.nodes):
+            return replace(view, launcher=cluster.launcher)
+    return view
+
+
+def read_cluster_list() -> list[OwnCluster]:
+    """Return the listed clusters whose command is still running, ordered by its process ID.
+
+    Raise `OSError` if the list can't be read, and `RuntimeError` if the user has no home directory.
+    """
+    try:
+        paths = [path for path in _directory().iterdir() if path.suffix == _SUFFIX]
+    except FileNotFoundError:
         return []
     clusters: list[OwnCluster] = []
     for path in paths:

@@ -193,10 +193,13 @@ def inspect_command(args: argparse.Namespace) -> ExitStatus:
         args.address
     )  # Fail before opening the dashboard.
     log = open_log(args)
+    found = getattr(args, "own_cluster", None)
+    # A demo of an earlier release has no ID.
+    demo = found if found is not None and found.command == "demo" and found.id else None
     if page is None and (args.plain or not is_ansi_terminal()):
         from tui.cli.commands.plain import print_cluster_events
 
-        return run_async(print_cluster_events(args.address, make_line_printer(log)))
+        return run_async(print_cluster_events(args.address, make_line_printer(log), demo))
     appearance = appearance_from_args(args)
     from tui.app import run_inspect as run_dashboard
 
@@ -208,6 +211,7 @@ def inspect_command(args: argparse.Namespace) -> ExitStatus:
             allow_faults=args.faults,
             fallback_addresses=fallback_addresses,
             on_view=log.log_new_events if log else None,
+            demo=demo,
         )
 
 

@@ -16,12 +16,15 @@ from cluster.errors import ExitStatus
 from cluster.facts import Fact
 from cluster.lab.cluster import ONE_COPY, replication_factor_for
 from cluster.lab.demo import Demo, DemoOptions, StopEvent, listen_for_stop_signals
+from cluster.runtime.tasks import cancel_and_wait
+from cluster.values.members import Address
 from tui.cli.plain_log import PERIOD_S, PlainLog
 from tui.cli.text.layout import format_time
 from tui.fold.fold import fold
 from tui.keys import PROGRAM
-from tui.sources.live import LiveSource, now_us
-from tui.sources.own_clusters import ClusterListing
+from tui.sources.followed_demo import FollowedDemo, demo_news
+from tui.sources.live import FactSink, LiveSource, now_us
+from tui.sources.own_clusters import ClusterListing, OwnCluster
 from tui.sources.polled import ExternalClusterSource, open_fact_source
 from tui.status.state.observed import time_to_display
 from tui.view.format import counted
@@ -38,16 +41,41 @@ FAILURE_EXAMPLE: Final = (
 LinePrinter = Callable[[str], None]
 
 
-async def print_cluster_events(address: str, print_line: LinePrinter) -> ExitStatus:
-    """Print a cluster's events until Ctrl-C, for `inspect --plain`."""
-    source = open_fact_source(address)
-    source.start()
-    with listen_for_stop_signals() as stopping:
+async def print_cluster_events(
+    address: str, print_line: LinePrinter, demo: OwnCluster | None = None
+) -> ExitStatus:
+    """Print a cluster's events until Ctrl-C, for `inspect --plain`. If the address is that of a
+    `demo` that the command has found, follow that demo.
+    """
+
+    async def print_events_of(source: LiveSource | ExternalClusterSource) -> None:
+        source.start()
         try:
             await _print_events(source, [], print_line, stopping)
         finally:
             await source.close()
+
+    def print_news(entry: OwnCluster | None) -> None:
+        print_line(f"{format_time(now_us())}  --  {demo_news(entry)}")
+
+    async def watch(addresses: list[Address], _sink: FactSink) -> None:
+        await print_events_of(LiveSource(addresses, probe_http=True))
+
+    with listen_for_stop_signals() as stopping:
+        if demo is None:
+            await print_events_of(open_fact_source(address))
+        else:
+            following = asyncio.create_task(FollowedDemo(demo, watch, print_news).run(_ignore))
+            following.add_done_callback(lambda _: stopping.set())
+            await stopping.wait()
+            if following.done():
+                following.result()  # This raises if the output pipe was closed.
+            await cancel_and_wait(following)
     return INTERRUPTED if stopping.interrupted else 0
+
+
+def _ignore(_fact: Fact) -> None:
+    """Discard a fact, for a source whose facts are read with `drain`."""
 
 
 async def run_text_demo(

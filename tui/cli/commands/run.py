@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import os
+from contextlib import closing
 
 from cluster.errors import ExitStatus
 from tui.cli.argument_types import parse_milliseconds, parse_node_count
@@ -151,7 +152,9 @@ def demo_command(args: argparse.Namespace) -> ExitStatus:
         appearance = appearance_from_args(args)
         from tui.app import run_demo as run_dashboard
         from tui.dashboard.options import ListFactory
+        from tui.sources.own_clusters import ClusterListing
 
+        listing = ClusterListing("demo", has_dashboard=is_ansi_terminal())
         tutorial = getattr(args, "tutorial", None) if page is None and not args.lasting else None
 
         def run_once(
@@ -168,9 +171,11 @@ def demo_command(args: argparse.Namespace) -> ExitStatus:
                     lesson_list=lesson_list,
                     talk_outline=talk_outline,
                     server=server,
+                    listing=listing,
                 )
 
-        return tutorial(appearance, run_once) if tutorial else run_once()
+        with closing(listing):
+            return tutorial(appearance, run_once) if tutorial else run_once()
 
 
 def fresh_seed() -> int:

@@ -21,7 +21,7 @@ from tui.status.state.masters import architecture_of
 from tui.status.state.node_states import node_states
 from tui.status.state.system import engine_info
 from tui.view.format import joined
-from tui.view.model import ClusterView, NodeView
+from tui.view.model import ClusterView, Launcher, NodeView
 
 
 def operator_advice(view: ClusterView, now: int) -> list[str]:
@@ -101,7 +101,7 @@ def _recovery_advice(
         return
     can_restart = not emptied.issuperset(lost)
     if can_restart:
-        yield _restart_advice(lost)
+        yield _restart_advice(lost, view.launcher)
     if not has_master:
         yield from _replacement_advice(lost, can_restart=can_restart)
 
@@ -136,10 +136,20 @@ def _empty_disk_advice(alarms: Sequence[Finding]) -> Iterator[str]:
         yield f"If the old disks are lost, run {ACCEPT_LOSS} to clear this alert."
 
 
-def _restart_advice(lost: Sequence[NodeId]) -> str:
+def _restart_advice(lost: Sequence[NodeId], launcher: Launcher) -> str:
     names, pronoun = joined(lost, len(lost)), "it" if len(lost) == 1 else "them"
-    how = "in the demo, press s; with `up`, this needs --data, because Ctrl-C otherwise deletes all data"
-    return f"To bring {names} back, restart {pronoun} with the same data directory ({how})."
+    match launcher:
+        case "demo":
+            step = "press s in the demo's own terminal"
+        case "plain-demo":
+            step = "restart the demo, which deletes all its data"
+        case "up":
+            step = (
+                "restart `up` with the same --data. Without --data, stopping `up` deletes all data"
+            )
+        case "":
+            step = f"restart {pronoun} with the same data directory"
+    return f"To bring {names} back, {step}."
 
 
 def _replacement_advice(lost: Sequence[NodeId], *, can_restart: bool) -> Iterator[str]:
