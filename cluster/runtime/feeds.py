@@ -16,7 +16,7 @@ import msgspec
 
 from cluster.analysis.incidents.member_views import OBSERVED_KINDS, ElectionPayload
 from cluster.config import SECOND, SpreadConfig
-from cluster.facts import Fact, FactsLost, MasterChosen, decode_fact
+from cluster.facts import Fact, FactsLost, MasterChosen, WritesDiscarded, decode_fact
 from cluster.messages import BroadcastItem
 from cluster.values.members import EpochAndSeq, NodeId
 from cluster.values.snapshot import DroppedMessageCount
@@ -289,12 +289,13 @@ class TopicListeners:
 
 
 _encode = msgspec.msgpack.Encoder().encode
-_RETAINED_KINDS: Final = OBSERVED_KINDS | frozenset(get_args(ElectionPayload))
+_RETAINED_KINDS: Final = OBSERVED_KINDS | {WritesDiscarded, *get_args(ElectionPayload)}
+DISCARDS_MAX: Final = 16
 
 
 class IncidentFacts:
     """A buffer of the latest events that incident analysis needs
-    (`cluster.analysis.incidents.member_views.OBSERVED_KINDS`), and of the elections.
+    (`cluster.analysis.incidents.member_views.OBSERVED_KINDS`), of the elections, and of discarded writes.
 
     The full log of a busy node covers only a minute or two, and extending it to half an hour would
     take tens of megabytes. The events are stored encoded, because small Python objects take ten
@@ -310,12 +311,16 @@ class IncidentFacts:
         """The events in which the node chose its latest two masters. They outlast the buffer,
         because nothing else shows that a node that has failed was the master.
         """
+        self._discards: deque[Fact] = deque(maxlen=DISCARDS_MAX)
+        """The latest events about discarded writes, which outlast the buffer too."""
 
     def append(self, fact: Fact) -> None:
         if type(fact.payload) not in _RETAINED_KINDS:
             return
         if isinstance(fact.payload, MasterChosen) and fact.payload.master:
             self._master_choices.append(fact)
+        elif isinstance(fact.payload, WritesDiscarded):
+            self._discards.append(fact)
         if len(self._encoded_facts) >= self._facts_max:
             self._last_lost = self._encoded_facts.popleft()
             self._lost += 1
@@ -323,13 +328,13 @@ class IncidentFacts:
 
     def read(self) -> list[Fact]:
         """Return the retained events, oldest first. If older events were evicted, the list starts
-        with a `FactsLost` marker, which is followed by the evicted choices of the latest masters.
+        with a `FactsLost` marker, which is followed by the evicted events that outlast the buffer.
         """
         facts = [decode_fact(encoded) for encoded in self._encoded_facts]
         if self._last_lost is not None:
             last = decode_fact(self._last_lost)
             lost = FactsLost(self._lost)
             marker = Fact(last.node, last.epoch, last.seq, last.at, last.hlc, lost)
-            choices = [choice for choice in self._master_choices if choice.seq <= last.seq]
-            return [marker, *choices, *facts]
+            lasting = sorted((*self._master_choices, *self._discards), key=lambda fact: fact.seq)
+            return [marker, *(fact for fact in lasting if fact.seq <= last.seq), *facts]
         return facts

@@ -14,7 +14,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.analysis.masters import MasterSpan
-from cluster.facts import Fact, FactsLost, MasterChosen
+from cluster.facts import Fact, FactsLost, MasterChosen, WritesDiscarded
 from cluster.values.members import NodeId
 from tui.fold.fold import fold
 from tui.sources.live import FactSink, LiveSource
@@ -61,9 +61,10 @@ async def first_view(history: Sequence[Fact], streamed: Sequence[Fact]) -> Clust
 
 def history_start(facts: Iterable[Fact]) -> int:
     """Return the time from which at least one node has retained all its events. A node retains its
-    choices of a master for longer.
+    choices of a master and its discarded writes for longer.
     """
-    return min((fact.at for fact in facts if not isinstance(fact.payload, MasterChosen)), default=0)
+    times = (f.at for f in facts if not isinstance(f.payload, MasterChosen | WritesDiscarded))
+    return min(times, default=0)
 
 
 def with_former_masters(view: ClusterView, facts: Iterable[Fact]) -> ClusterView:

@@ -2,19 +2,26 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Sequence
 
 import pytest
 
 from cluster.analysis.incidents.model import Incident
+from cluster.config import SECOND
 from cluster.values.members import MemberState
 from tests.tui.truth.late_observer import LateObserver, Schedule, draw_schedule
-from tui.cli.text.incidents import history_of_running_nodes
+from tui.cli.text.incidents import (
+    build_incidents_document,
+    history_of_running_nodes,
+    incidents_text,
+)
 from tui.cli.text.status_report import build_status
 from tui.scene import Scene
 from tui.screens.registry import paint_screen
 from tui.sources.history import history_start
 from tui.status.health.findings import assess_health
+from tui.view.format import duration
 from tui.view.model import ClusterView
 
 RETURN_CODES = ("node-returning", "node-back", "node-recovered", "false-alarm")
@@ -63,6 +70,18 @@ def verdict_errors(observer: LateObserver, view: ClusterView) -> Iterator[str]:
                 yield f"{finding.impact}, although {name} is up"
 
 
+def screen_text(view: ClusterView, now: int, screen: str, size=(120, 36)) -> str:
+    return "\n".join(paint_screen(screen, Scene(view, now), *size).lines())
+
+
+def screen_errors(observer: LateObserver, view: ClusterView) -> Iterator[str]:
+    for screen in ("home", "recovery", "events") if observer.declared_dead() else ():
+        text = screen_text(view, observer.now, screen)
+        for claim in ("Nothing has failed", "No events yet", "all up"):
+            if claim in text:
+                yield f"{screen} says {claim!r}, although {observer.declared_dead()} are down"
+
+
 def differences_from_status(observer: LateObserver, view: ClusterView) -> Iterator[str]:
     now = observer.now
     status = observer.status()
@@ -81,10 +100,9 @@ def differences_from_status(observer: LateObserver, view: ClusterView) -> Iterat
 def errors_of(schedule: Schedule) -> list[str]:
     observer = LateObserver(schedule)
     view = observer.dashboard(watched_s=schedule.seed % 2)
-    for screen in ("home", "recovery"):
-        paint_screen(screen, Scene(view, observer.now), 120, 36)
     errors = list(incident_errors(observer, view.incidents, view.history_begins_at))
     errors += verdict_errors(observer, view)
+    errors += screen_errors(observer, view)
     errors += differences_from_status(observer, view)
     history = observer.failure_history()
     listed = history_of_running_nodes(history, observer.now).incidents
@@ -104,3 +122,19 @@ def test_a_failure_during_or_after_a_split_has_its_own_incident(name) -> None:
 def test_a_late_observer_agrees_with_the_simulator_and_with_status(seed) -> None:
     schedule = draw_schedule(seed)
     assert not errors_of(schedule), schedule
+
+
+@pytest.mark.slow
+@pytest.mark.wording
+@pytest.mark.parametrize("size", [(120, 36), (80, 24)])
+def test_a_failure_that_has_left_the_history_is_called_older(size) -> None:
+    observer = LateObserver(Schedule([("kill", "n3"), 20], nodes=4, facts_max=12))
+    view = observer.dashboard()
+    assert not view.incidents
+    assert observer.stopped_at["n3"] < view.history_begins_at < observer.now - SECOND
+    age = duration(observer.now - view.history_begins_at)
+    for screen in ("home", "recovery", "events"):
+        text = screen_text(view, observer.now, screen, size)
+        assert re.search(rf"n3 .*history.*{age} ago", text), text
+    lines = incidents_text(build_incidents_document(observer.failure_history(), observer.now))
+    assert re.search("n3 .*history.* ago", " ".join(lines))

@@ -42,12 +42,14 @@ from tui.recording.history import (
     observed_stages,
     timeline_events,
 )
-from tui.sources.history import with_former_masters
+from tui.sources.history import history_start, with_former_masters
+from tui.status.details.discards import discard_findings
 from tui.status.health.secrets import find_secret_mismatch
 from tui.status.state.agreement import member_agreement
 from tui.status.state.node_states import node_states
 from tui.status.state.system import engine_info
 from tui.status.text.incident_summary import format_stage_item_count, headline
+from tui.status.text.older_failures import absent_without_incident, older_failure_texts
 from tui.status.text.stage_text import DeclaredTitles, describe_stage_blocker, stage_title
 from tui.view.format import counted, duration
 from tui.view.model import ClusterView
@@ -118,6 +120,8 @@ class IncidentDocument(Struct, frozen=True):
     """The sides of a network split, largest first. The split is listed for each node that it cut
     off from the first side.
     """
+    discarded: int = 0
+    """Number of keys whose acknowledged writes former masters discarded because of the incident."""
 
 
 class IncidentsDocument(Struct, frozen=True):
@@ -140,6 +144,12 @@ class IncidentsDocument(Struct, frozen=True):
     """The alarms of a recording, oldest first."""
     damage: str = ""
     """A description of the part of a recording that couldn't be read."""
+    history_begins_at: int = 0
+    """Time of the oldest event that the running nodes retain, or 0 for a recording."""
+    older_failures: list[NodeId] = []
+    """The members that are down, and that failed before `history_begins_at`."""
+    loss: str = ""
+    """A description of the discarded writes that the nodes report until an operator accepts the loss."""
 
 
 def _incidents_of(history: FailureHistory) -> list[Incident]:
@@ -184,10 +194,8 @@ def build_incidents_document(history: FailureHistory, now: int) -> IncidentsDocu
     """Build the document for `incidents --json` from the nodes' event history."""
     view = fold(ClusterView(), [f for f in history.facts if isinstance(f.payload, SnapshotTaken)])
     secret = find_secret_mismatch(view, member_agreement(view, now), now)
-    documents = [
-        _incident_document(incident, view, now)
-        for incident in sorted(one_incident_per_node(_incidents_of(history)), key=lambda i: i.began)
-    ]
+    incidents = sorted(one_incident_per_node(_incidents_of(history)), key=lambda i: i.began)
+    documents = [_incident_document(incident, view, now) for incident in incidents]
     return IncidentsDocument(
         at=now,
         open=sum(1 for incident in documents if incident.open),
@@ -196,6 +204,9 @@ def build_incidents_document(history: FailureHistory, now: int) -> IncidentsDocu
         forgotten=history.forgotten,
         incidents=documents,
         cause=secret.status_line.text if secret is not None else "",
+        history_begins_at=history_start(history.facts),
+        older_failures=absent_without_incident(view, now, incidents),
+        loss=" ".join(f"{finding.impact}." for finding in discard_findings(view, now)),
     )
 
 
@@ -218,6 +229,7 @@ def _incident_document(incident: Incident, view: ClusterView, now: int) -> Incid
             for m in incident.milestones
         ],
         sides=incident.sides,
+        discarded=incident.discarded,
     )
 
 
@@ -306,7 +318,13 @@ def _repeated_failure_lines(incidents: Sequence[IncidentDocument]) -> list[str]:
 
 
 def missing_history_lines(document: IncidentsDocument) -> list[str]:
-    lines = [f"Incidents might be missing, because {document.damage}."] if document.damage else []
+    """Return the sentences about everything that the list of incidents omits."""
+    lines = [document.loss] if document.loss else []
+    if document.older_failures:
+        history_us = document.at - document.history_begins_at
+        lines.append(older_failure_texts(document.older_failures, history_us)[0])
+    if document.damage:
+        lines.append(f"Incidents might be missing, because {document.damage}.")
     lines += [
         f"{name} is not responding, so its event history is not included."
         for name in document.silent

@@ -36,6 +36,7 @@ from tui.screens.panels.stages import (
 from tui.status.details.incident_stages import incident_stages
 from tui.status.health.incidents import detected_before_first_poll
 from tui.status.text.event_rows import EventRow, format_log_line, most_informative_rows
+from tui.status.text.older_failures import missing_history_texts
 from tui.view.format import NAME, counted, duration
 from tui.view.memo import IdentityCache
 from tui.view.model import EVENTS_MAX, EventLine
@@ -80,9 +81,11 @@ def _is_quiz_routine(row: EventRow) -> bool:
 
 
 def _paint_empty_message(frame: Frame, scene: Scene, box: Box) -> None:
-    text = "No event matches the filter." if scene.filter else "No events yet."
+    texts = missing_history_texts(scene.view, scene.now) or ["No events yet."]
+    if scene.filter:
+        texts = ["No event matches the filter."]
     if box.height:
-        frame.text(box.x, box.y, first_fitting([text], box.width), "faint")
+        frame.text(box.x, box.y, first_fitting(texts, box.width), "faint")
 
 
 def paint(scene: Scene, width: int, height: int) -> Frame:

@@ -157,4 +157,5 @@ def _paint_events(frame: Frame, scene: Scene, box: Box, node: NodeView) -> None:
     )
     paint_event_rows(frame, scene, inner, rows[-inner.height :])
     if not rows:
-        frame.text(inner.x, inner.y, fit("No events yet.", inner.width), "faint")
+        text = "No events in the history." if scene.view.history_begins_at else "No events yet."
+        frame.text(inner.x, inner.y, fit(text, inner.width), "faint")

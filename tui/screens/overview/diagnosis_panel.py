@@ -28,6 +28,7 @@ from tui.screens.panels.parts import filtered_nodes
 from tui.screens.panels.ring_state import short_node_labels
 from tui.screens.panels.wrapping import wrap
 from tui.status.details.advice import operator_advice
+from tui.status.details.discards import discard_findings
 from tui.status.health.alarms import is_member_state
 from tui.status.health.cluster_state import cluster_state
 from tui.status.health.findings import assess_health
@@ -39,7 +40,7 @@ from tui.status.state.observed import (
     ring_to_display,
     skipped_text,
 )
-from tui.status.state.system import engine_info, is_locally_managed
+from tui.status.state.system import engine_info, is_inspected, is_locally_managed
 from tui.status.text.external_systems import repair_conditions_and_actions
 from tui.view.format import abbreviate_name, capitalized, counted
 from tui.view.text_width import text_width
@@ -65,14 +66,19 @@ def needs_operator(scene: Scene) -> bool:
 
 
 def _has_inspected_alarm(scene: Scene) -> bool:
-    """Return whether masterless nodes have an alarm, unless they belong to a demo, a simulation or
-    a talk. The launcher of such nodes reports their processes, and no operator restarts them.
-    """
+    """Return whether inspected masterless nodes have an alarm, or have discarded writes."""
     view = scene.view
-    is_launched = any(node.process != "unknown" for node in view.nodes.values())
-    if is_launched or engine_info(view) is not None:
+    if not is_inspected(view):
         return False
-    return bool(assess_health(view, scene.now).alarms)
+    return bool(assess_health(view, scene.now).alarms or discard_findings(view, scene.now))
+
+
+def _problems(scene: Scene) -> list[Finding]:
+    """Return the alarms to list, after any loss of writes, which is only a notice to `status`."""
+    losses = [
+        replace(each, alarm=True, cause="") for each in discard_findings(scene.view, scene.now)
+    ]
+    return [*losses, *assess_health(scene.view, scene.now).problems]
 
 
 def _advice(scene: Scene) -> list[str]:
@@ -90,7 +96,7 @@ def diagnosis_panel_height(scene: Scene, width: int) -> int:
     """
     room = max(10, width - 4)
     rows = [
-        *_problem_rows(scene, list(assess_health(scene.view, scene.now).problems), room),
+        *_problem_rows(scene, _problems(scene), room),
         *_advice_rows(_advice(scene), room),
         *_group_and_ring_rows(scene, room),
     ]
@@ -112,7 +118,7 @@ def _shorten_alarms_to_fit(
 
 
 def paint_diagnosis_panel(frame: Frame, scene: Scene, box: Box) -> None:
-    alarms = list(assess_health(scene.view, scene.now).problems)
+    alarms = _problems(scene)
     glyphs = SETS[scene.glyphs]
     status, role = f"{glyphs.yes} no problems", "good"
     if alarms:

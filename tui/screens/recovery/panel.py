@@ -53,6 +53,7 @@ from tui.status.text.incident_summary import (
     outage_and_recovery_us,
     summary,
 )
+from tui.status.text.older_failures import missing_history_texts
 from tui.status.text.stage_text import describe_stage_blocker
 from tui.view.format import capitalized, duration, with_verb
 from tui.view.text_width import text_width
@@ -293,6 +294,8 @@ def _paint_next_step_advice(
         variants.append("Recovery is in progress.")
     elif incident is not None and scene.view.clients.awaits_audit and scene.view.clients.reads_back:
         variants = ["Waiting for the audit, which reads the writes back.", "Waiting for the audit."]
+    elif older := missing_history_texts(scene.view, scene.now):
+        variants = older
     else:
         state = "Nothing is scheduled." if scene.view.incidents else "Nothing has failed."
         if scene.view.casebook.lives.faults and action is None:

@@ -10,6 +10,7 @@ from collections.abc import Iterator, Sequence
 from cluster.client.routing import silence_causes
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
+from tui.status.details.discards import discard_advice
 from tui.status.health.checks.members import member_state_text
 from tui.status.health.findings import assess_health
 from tui.status.health.statements import ACCEPT_LOSS
@@ -32,7 +33,8 @@ def operator_advice(view: ClusterView, now: int) -> list[str]:
         return []
     alarms = assess_health(view, now).alarms
     refusing = (node for node in view.nodes.values() if refuses_writes(node, now))
-    advice = [f"{node.name}: {describe_disk_failure(node)}." for node in refusing]
+    advice = list(discard_advice(view, now))
+    advice += [f"{node.name}: {describe_disk_failure(node)}." for node in refusing]
     if any(alarm.code == "secrets-differ" and alarm.nodes for alarm in alarms):
         advice.append(
             "The secret is in the file given by `--secret-file`. A node reloads the file when it "

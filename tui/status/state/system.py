@@ -75,6 +75,14 @@ def traits_of(nodes: Mapping[NodeId, NodeView]) -> SystemTraits:
     return engine.traits or _RECORDED_TRAITS.get(engine.engine, _DEFAULT_TRAITS)
 
 
+def is_inspected(view: ClusterView) -> bool:
+    """Return whether masterless nodes are observed from outside their demo, simulation or talk. The
+    launcher of such nodes reports their processes, and no operator repairs them.
+    """
+    is_launched = any(node.process != "unknown" for node in view.nodes.values())
+    return not is_launched and engine_info(view) is None
+
+
 def is_locally_managed(view: ClusterView) -> bool:
     """Return whether masterless runs the nodes of an external system."""
     return traits_of(view.nodes).launched

@@ -15,6 +15,7 @@ from tui.status.state.agreement import MemberViews, is_live
 from tui.status.state.assessment import Assessment
 from tui.status.state.masters import followers, last_ended_master_term, leaders, leading_since
 from tui.status.state.node_states import node_state, state_predicate
+from tui.status.state.system import is_inspected
 from tui.view.format import counted, duration, joined, singular_or_plural, with_verb
 from tui.view.model import ClusterView
 
@@ -240,13 +241,12 @@ def check_discarded_writes(assessment: Assessment) -> Iterator[Finding]:
     if assessment.discarded_writes:
         writes, subcode = "acknowledged writes", "acknowledged"
     by_master: dict[NodeId, Counter[NodeId]] = {}
-    discards = assessment.view.court.discards
-    if not discards or assessment.now - discards[-1].at >= RECENT_CHANGE_US:
+    if not _has_just_discarded(assessment):
         return
     # The count covers a whole incident, like the one on the Recovery tab.
     starts = [incident.began for incident in assessment.view.incidents if incident.discarded]
     since = max(starts, default=assessment.now - RECENT_CHANGE_US)
-    for discard in discards:
+    for discard in assessment.view.court.discards:
         if discard.at >= since:
             by_master.setdefault(discard.master, Counter())[discard.node] += discard.count
     for master, counts in by_master.items():
@@ -257,10 +257,20 @@ def check_discarded_writes(assessment: Assessment) -> Iterator[Finding]:
         )
 
 
+def _has_just_discarded(assessment: Assessment) -> bool:
+    discards = assessment.view.court.discards
+    return bool(discards) and assessment.now - discards[-1].at < RECENT_CHANGE_US
+
+
 def check_earlier_discards(assessment: Assessment) -> Iterator[Finding]:
-    """Report the discarded writes that nodes have recorded, unless this view saw them happen."""
+    """Report the discarded writes that nodes have recorded. A demo that has shown the loss moves on,
+    but an inspected cluster reports it for as long as `status` does.
+    """
+    view = assessment.view
     nodes = [node for node in assessment.live_nodes if node.discarded_writes]
-    if not nodes or assessment.view.court.discards:
+    if not nodes or _has_just_discarded(assessment):
+        return
+    if view.court.discards and not is_inspected(view):
         return
     names = sorted_nodes(node.name for node in nodes)
     count = max(node.discarded_writes for node in nodes)  # Several nodes can have had each key.
