@@ -169,7 +169,7 @@ def _band(diagram: ClusterDiagram) -> Iterator[Markup]:
 def _partition_style(arc: Arc, replicas: Sequence[ReplicaMark]) -> str:
     """Return a partition's classes. Failed replicas make it red only if no other replica is left."""
     if not arc.priority:
-        return arc.track or arc.role
+        return arc.role
     failed = [replica.state == "failed" for replica in replicas]
     if not any(failed):
         return arc.role

@@ -3,14 +3,15 @@
 Lengths are in braille dots, which are square. A cell is two dots wide and four dots high, and it has
 one colour, so each cell shows one partition. A partition that is narrower than a cell takes the
 nearest cell if its `Arc.priority` is higher, so a small picture never hides a problem.
-The thickness of an arc repeats what its colour says. A highlight that can't use the colour is a thin
-track inside the band. Segments are separated by leaving out dots, and their labels stand outside.
+The thickness of an arc repeats what its colour says. Segments are separated by leaving out dots, and
+their labels stand outside.
 """
 
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
 from functools import lru_cache
+from itertools import product
 from math import atan2, cos, hypot, sin, tau
 from typing import Final, Literal, NamedTuple
 
@@ -35,6 +36,8 @@ _SEGMENT_DOTS_MIN: Final = 3.2
 """Mean length of a segment below which separate segments would look like noise."""
 _MARKED_DOTS_MIN: Final = 3.8
 """Mean length of a segment from which it has room for a mark, and stays distinct if it is thin."""
+_SLICE_MARGIN_DOTS: Final = 1.0
+"""Distance between the rim of a slice and its spokes."""
 _BRAILLE: Final = 0x2800
 _UPPER_DOTS: Final = 0x1B
 _SWATCHES: Final[dict[GlyphSet, dict[Weight, str]]] = {
@@ -42,9 +45,6 @@ _SWATCHES: Final[dict[GlyphSet, dict[Weight, str]]] = {
     "block": {"full": "█", "half": "▄", "line": "•", "crossed": "x"},
     "ascii": {"full": "#", "half": "=", "line": ":", "crossed": "x"},
 }
-_TRACK_SWATCHES: Final[dict[GlyphSet, str]] = {"braille": "⠉", "block": "▀", "ascii": "o"}
-_TRACK_DOTS: Final = (1.0, 3.0)
-"""The distances of the track's two edges from the inner edge of the band."""
 
 
 class Arc(NamedTuple):
@@ -53,8 +53,6 @@ class Arc(NamedTuple):
     role: str
     weight: Weight = "full"
     priority: int = 0
-    track: str = ""
-    """The colour of the partition's part of the track, or an empty string if it has none."""
 
 
 class ReplicaMark(NamedTuple):
@@ -94,16 +92,24 @@ class RingGeometry(NamedTuple):
     margin: int = 0
     is_wide: bool = False
     """Whether the ring contains no nodes, which leaves room for a larger and thicker band."""
+    stretch: float = 1.0
+    """The ratio of the ring's height to its width."""
+    has_slices: bool = False
+    """Whether the ring contains the names of replicas, which need a thin band."""
 
     @property
     def radius(self) -> float:
         """The outer radius in dots."""
         inset = 0 if self.is_wide else 1
-        radius = min(self.width * DOTS_X / 2 - 2 * inset, self.height * DOTS_Y / 2 - inset)
+        radius = min(
+            self.width * DOTS_X / 2 - 2 * inset, self.height * DOTS_Y / 2 / self.stretch - inset
+        )
         return radius - self.margin * DOTS_Y
 
     @property
     def thickness(self) -> float:
+        if self.has_slices:
+            return min(6.0, max(2.5, self.radius / 8.5))
         if self.is_wide:
             return min(8.0, max(3.6, self.radius / 6))
         return min(6.0, max(3.6 if self.radius > 24 else 3.0, self.radius / 11.5))
@@ -121,7 +127,10 @@ class RingGeometry(NamedTuple):
         `angle_turns` is a fraction of the full circle.
         """
         (x, y), radius = self.centre, self.radius - self.thickness / 2
-        x, y = x + radius * sin(angle_turns * tau), y - radius * cos(angle_turns * tau)
+        x, y = (
+            x + radius * sin(angle_turns * tau),
+            y - radius * self.stretch * cos(angle_turns * tau),
+        )
         return int(x // DOTS_X), int(y // DOTS_Y)
 
 
@@ -134,8 +143,6 @@ class _RingCell(NamedTuple):
 
 def legend_swatch(arc: Arc, glyphs: GlyphSet) -> StyledSpan:
     """Return the text and the colour role that represent a partition's style in a legend."""
-    if arc.track:
-        return _TRACK_SWATCHES[glyphs] * 2, arc.track
     return _SWATCHES[glyphs][arc.weight] * 2, arc.role
 
 
@@ -144,7 +151,7 @@ def _dots_between(ring: RingGeometry, inner: float, outer: float) -> dict[CellXY
     centre_x, centre_y = ring.centre
     points: list[Point] = []
     for y in range(ring.height * DOTS_Y):
-        dy = y + 0.5 - centre_y
+        dy = (y + 0.5 - centre_y) / ring.stretch
         if abs(dy) >= outer:
             continue
         near, far = int(max(0.0, inner**2 - dy**2) ** 0.5), int((outer**2 - dy**2) ** 0.5)
@@ -155,9 +162,10 @@ def _dots_between(ring: RingGeometry, inner: float, outer: float) -> dict[CellXY
     return {(number % ring.width, number // ring.width): dots for number, dots in pattern}
 
 
-def _turn_of(ring: RingGeometry, x: int, y: int) -> float:
+def _turn_of(ring: RingGeometry, x: float, y: float) -> float:
+    """Return the direction of a point from the centre, as a fraction of the full circle."""
     centre_x, centre_y = ring.centre
-    return atan2((x + 0.5) * DOTS_X - centre_x, centre_y - (y + 0.5) * DOTS_Y) / tau % 1.0
+    return atan2(x - centre_x, (centre_y - y) / ring.stretch) / tau % 1.0
 
 
 @lru_cache(maxsize=8)
@@ -174,20 +182,15 @@ def _ring_cells(ring: RingGeometry) -> list[_RingCell]:
             "line": line.get((x, y), 0),
             "crossed": half.get((x, y), 0),
         }
-        cells.append(_RingCell(_turn_of(ring, x, y), x, y, dots))
+        cells.append(_RingCell(_turn_of(ring, (x + 0.5) * DOTS_X, (y + 0.5) * DOTS_Y), x, y, dots))
     return sorted(cells, key=lambda cell: cell.turn)
 
 
 @lru_cache(maxsize=8)
-def _track_cells(ring: RingGeometry) -> dict[CellXY, int]:
-    near, far = _TRACK_DOTS
-    return _dots_between(ring, ring.inner_radius - far, ring.inner_radius - near)
-
-
-@lru_cache(maxsize=8)
-def band_cells(ring: RingGeometry) -> frozenset[CellXY]:
-    """Return the positions of the cells that the ring covers."""
-    return frozenset((cell.x, cell.y) for cell in _ring_cells(ring))
+def band_cells(ring: RingGeometry, dots_min: int = 1) -> frozenset[CellXY]:
+    """Return the positions of the cells that the ring covers with at least `dots_min` dots."""
+    covered = (cell for cell in _ring_cells(ring) if cell.dots["full"].bit_count() >= dots_min)
+    return frozenset((cell.x, cell.y) for cell in covered)
 
 
 def _cell_glyph(cell: _RingCell, weight: Weight, glyphs: GlyphSet, dot_mask: int) -> str:
@@ -198,10 +201,10 @@ def _cell_glyph(cell: _RingCell, weight: Weight, glyphs: GlyphSet, dot_mask: int
         return swatch if (cell.dots["full"] & dot_mask).bit_count() >= 4 else " "
     if glyphs == "block" and weight == "line":
         return swatch if dots.bit_count() >= 2 else " "
-    return _dots_glyph(dots, glyphs)
+    return dots_glyph(dots, glyphs)
 
 
-def _dots_glyph(dots: int, glyphs: GlyphSet) -> str:
+def dots_glyph(dots: int, glyphs: GlyphSet) -> str:
     """Return the braille character of a cell's dots, or else the closest half block."""
     if glyphs == "braille":
         return chr(_BRAILLE + dots) if dots else " "
@@ -214,19 +217,36 @@ def _dot_masks_with_gaps(ring: RingGeometry, gap_angles: tuple[float, ...]) -> d
     """Return the dots of each cell that remain when a gap is left at the start of each segment.
     A tiny segment has no gap, which would hide it.
     """
-    (centre_x, centre_y), length = ring.centre, tau * (ring.radius - ring.thickness / 2)
+    length = tau * (ring.radius - ring.thickness / 2)
     gap = min(3.0, max(1.0, length / len(gap_angles) / 4)) / length
     points: list[Point] = []
     for cell in _ring_cells(ring):
         for x in range(cell.x * DOTS_X, (cell.x + 1) * DOTS_X):
             for y in range(cell.y * DOTS_Y, (cell.y + 1) * DOTS_Y):
-                turn = atan2(x + 0.5 - centre_x, centre_y - y - 0.5) / tau % 1.0
+                turn = _turn_of(ring, x + 0.5, y + 0.5)
                 index = bisect_right(gap_angles, turn) - 1
                 is_tiny = (
                     gap_angles[(index + 1) % len(gap_angles)] - gap_angles[index]
                 ) % 1.0 < 2 * gap
                 if is_tiny or (turn - gap_angles[index]) % 1.0 >= gap:
                     points.append((x, y))
+    pattern = dot_pattern(ring.width, ring.height, points)
+    return {(number % ring.width, number // ring.width): dots for number, dots in pattern}
+
+
+@lru_cache(maxsize=8)
+def _dot_masks_of_slices(ring: RingGeometry, count: int) -> dict[CellXY, int]:
+    """Return the dots of each cell that remain with a gap around each spoke. A cell has one colour,
+    so it keeps only the dots of the slice that contains its centre.
+    """
+    margin = _SLICE_MARGIN_DOTS * count / (tau * ring.radius)
+    points: list[Point] = []
+    for cell in _ring_cells(ring):
+        for dx, dy in product(range(DOTS_X), range(DOTS_Y)):
+            x, y = cell.x * DOTS_X + dx, cell.y * DOTS_Y + dy
+            position = _turn_of(ring, x + 0.5, y + 0.5) * count - int(cell.turn * count)
+            if margin <= position <= 1 - margin:
+                points.append((x, y))
     pattern = dot_pattern(ring.width, ring.height, points)
     return {(number % ring.width, number // ring.width): dots for number, dots in pattern}
 
@@ -377,15 +397,15 @@ def draw_ring(
     dots_min = _SEGMENT_DOTS_MIN
     dots_min *= 1 if glyphs == "braille" else 3  # Other glyph sets can leave out only whole cells.
     masks: dict[CellXY, int] = {}
-    if 1 < len(segments) <= tau * geometry.radius / dots_min:
+    if geometry.has_slices and len(arcs) > 1:
+        masks = _dot_masks_of_slices(geometry, len(arcs))
+    elif 1 < len(segments) <= tau * geometry.radius / dots_min:
         masks = _dot_masks_with_gaps(geometry, tuple(segment.start for segment in segments))
     for cell, arc in zip(cells, shown, strict=True):
         mask = masks.get((cell.x, cell.y), 0) if masks else 0xFF
         if (character := _cell_glyph(cell, arc.weight, glyphs, mask)) != " ":
             style = CellStyle(arc.role, bold=arc.weight == "crossed")
             frame.set_cell(cell.x, cell.y, character, intern_style(style))
-    if any(arc.track for arc in arcs):
-        _paint_track(frame, geometry, arcs, glyphs)
     boxes = (
         segment_label_boxes(geometry.width, geometry.height, segments) if geometry.margin else ()
     )
@@ -396,14 +416,3 @@ def draw_ring(
             ink = segment.ink
             frame.text(box.x, box.y, segment.mark, ink.fg, bg=ink.bg, bold=ink.bold)
     return frame
-
-
-def _paint_track(frame: Frame, ring: RingGeometry, arcs: tuple[Arc, ...], glyphs: GlyphSet) -> None:
-    for (x, y), dots in _track_cells(ring).items():
-        role = arcs[int(_turn_of(ring, x, y) * len(arcs)) % len(arcs)].track
-        if not role or not frame.is_blank(x, y):
-            continue
-        if glyphs != "ascii":
-            frame.text(x, y, _dots_glyph(dots, glyphs), role)
-        elif dots.bit_count() >= 2:
-            frame.text(x, y, _TRACK_SWATCHES[glyphs], role)

@@ -131,12 +131,21 @@ def test_bars_of_claims_name_their_total() -> None:
     assert body_text(steps_of("Give each room")[-1]).count("of 12 rooms") == 2
 
 
+def slices_of(scene: SlideScene) -> list[list[str]]:
+    """Return the names in each slice. A column of names has one slice in each half of the ring."""
+    lines = [line[:55] for line in body_text(scene).splitlines()]
+    spoke = next(y for y, line in enumerate(lines) if "⠤⠤⠤" in line)
+    slices = {}
+    for y, line in enumerate(lines):
+        for name in re.finditer(r"[ +]n\d", line):
+            slices.setdefault((name.start(), y < spoke), []).append(name[0])
+    return [names for _, names in sorted(slices.items())]
+
+
 def test_ring_shows_three_owners_of_each_partition_and_the_replicas_that_moved() -> None:
     first, last = steps_of(RING)[:2]
-    before, after = (
-        re.findall(r"([ +]n\d) ([ +]n\d) ([ +]n\d)", body_text(step)) for step in (first, last)
-    )
-    assert len(before) == len(after) == 8
+    before, after = slices_of(first), slices_of(last)
+    assert [len(names) for names in before + after] == [3] * 16
     moved = 0
     for old, new in zip(before, after, strict=True):
         arrived = {mark[1:] for mark in new} - {mark[1:] for mark in old}
@@ -144,7 +153,7 @@ def test_ring_shows_three_owners_of_each_partition_and_the_replicas_that_moved()
         moved += len(arrived)
     # The talk has said that everything that moves goes to the new node.
     assert 0 < moved == sum(marks.count("+n5") for marks in after)
-    assert "what n5 took over" in body_text(last)
+    assert "+ marks a new replica" in body_text(last)
     for size in ((100, 30), (80, 24)):
         assert f"{moved} of 24 replicas moved" in paint_slide(steps_of(RING)[-1], *size).words
 

@@ -37,6 +37,12 @@ from tui.screens.panels.cluster_picture.panel import (
     paint_cluster_diagram,
     paint_ring_panel,
 )
+from tui.screens.panels.cluster_picture.ring_status import (
+    FAILING_ARC,
+    FAILING_LABEL,
+    REQUESTS_FAIL,
+    hides_failures,
+)
 from tui.screens.panels.cluster_picture.summary import (
     SELECTED_MARK,
     health_arc,
@@ -266,6 +272,8 @@ def ring_status_label(scene: Scene, ring: ObservedRing, state: RingAvailability)
         return [f"{text} {side}".rstrip(), text, f"{share} lacks a {terms.replica}", share], "warn"
     if outdated := outdated_status(scene, ring.layout.members):
         return outdated
+    if hides_failures(scene, ()):
+        return [f"{glyphs.dead} {REQUESTS_FAIL}"], "bad"
     return [f"{glyphs.yes} {ring_agreement_text(ring)}", f"{glyphs.yes} agreed"], "good"
 
 
@@ -324,10 +332,7 @@ def _build_ring_drawing(
             node = node._replace(tags=(badges[NodeId(node.name)],))
         return node._replace(caption=node.caption or names.get(NodeId(node.name), ""))
 
-    lit = _owned_arc_indexes(layout, scene.selected) if scene.selected in owned else None
-    arcs, _ = ring_arcs_and_highlight(
-        _arc_health(scene, layout, state), lit, needs_monochrome(scene)
-    )
+    arcs, _ = _arcs_and_selection(scene, layout, _arc_health(scene, layout, state))
     if not state.is_known:
         arcs = (Arc("muted"),) * PARTS
     pin = None
@@ -424,15 +429,29 @@ def _ring_legend(scene: Scene, ring: ObservedRing, state: RingAvailability) -> l
     )
     texts = (f"all {plural(terms.replica)} up", degraded, critical)
     health = _arc_health(scene, ring.layout, state) if ring.layout.ends else ()
-    drawn = set(health)
-    entries += [
-        [legend_swatch(health_arc(level), scene.glyphs), (f" {texts[level]}", "muted")]
-        for level in sorted(drawn, reverse=True)
+    styles = {health_arc(level): texts[level] for level in sorted(set(health), reverse=True)}
+    arcs, lit = _arcs_and_selection(scene, ring.layout, health)
+    styles |= {FAILING_ARC: FAILING_LABEL, lit: "on the selected node"}
+    if lit in arcs:
+        del styles[health_arc(Health.FULL)]
+    return entries + [
+        [legend_swatch(arc, scene.glyphs), (f" {text}", "muted")]
+        for arc, text in styles.items()
+        if arc in arcs
     ]
-    if scene.selected in ring.layout.members and drawn:
-        owned = _owned_arc_indexes(ring.layout, scene.selected)
-        _, lit = ring_arcs_and_highlight(health, owned, needs_monochrome(scene))
-        if not any(drawn):
-            del entries[-1:]
-        entries.append([legend_swatch(lit, scene.glyphs), (" on the selected node", "muted")])
-    return entries
+
+
+def _arcs_and_selection(
+    scene: Scene, layout: RingLayout, health: tuple[Health, ...]
+) -> tuple[tuple[Arc, ...], Arc]:
+    """Return the style of each part of the band, and that of the selected node's ranges. Only a band
+    without a problem shows those ranges.
+    """
+    is_failing = hides_failures(scene, health)
+    owned = None
+    if scene.selected in layout.members and not any(health) and not is_failing:
+        owned = _owned_arc_indexes(layout, scene.selected)
+    arcs, lit, _ = ring_arcs_and_highlight(health, owned, needs_monochrome(scene))
+    if is_failing:
+        arcs = tuple(arc if arc.priority else FAILING_ARC for arc in arcs)
+    return arcs, lit

@@ -1,4 +1,5 @@
-"""The Ring panel of the Overview and of the Ring tab: one band, the list in its centre, and a legend.
+"""The Ring panel of the Overview and of the Ring tab: the slices of a small ring, or else one band
+with a list in its centre, and a legend.
 
 The panel answers one question: where does a key belong? The nodes and their messages are drawn
 elsewhere.
@@ -36,8 +37,14 @@ from tui.screens.panels.cluster_picture.summary import (
     summarise_cluster,
 )
 from tui.screens.panels.ring_state import highlighted_key_location, ring_state, shorten
+from tui.screens.panels.sliced_ring import SlicedRing, sliced_ring
 from tui.screens.panels.wrapping import wrap
 from tui.screens.ring.partition_list import ListedRing, paint_partition_list
+from tui.screens.ring.slices import (
+    draw_sliced_ring,
+    explanation_legend,
+    marks_legend,
+)
 from tui.status.state.placement import PartitionLocation, locate_key
 from tui.view.memo import IdentityCache
 from tui.view.text_width import text_width
@@ -46,6 +53,8 @@ _BAND_MIN: Final = Box(0, 0, 14, 5)
 _LEGEND_ROWS: Final = 3
 _LEGEND_HEIGHT_MIN: Final = 13
 """Rows inside the border from which the legend has rows of its own. Below that, it is in the border."""
+_NARROW_WIDTH_MAX: Final = 30
+"""Width up to which the slices take a row of the legend."""
 _LABELS_ACROSS: Final = 3
 """Number of labels that must fit across a small ring. Wider labels would hide its shape."""
 _NUMBERED_MARK_RADIUS: Final = 28
@@ -63,6 +72,7 @@ def paint_band_panel(
     *,
     location: PartitionLocation | None = None,
     labels_segments: bool = True,
+    numbers_slices: bool = False,
 ) -> None:
     """Draw the ring, and mark `location` or by default the followed key. A cluster whose keys have
     masters has no such ring, so the panel shows its nodes instead.
@@ -72,19 +82,22 @@ def paint_band_panel(
     if table is None or not state.has_band:
         paint_ring_panel(frame, scene, box, tab)
         return
-    summary, inner = summarise_cluster(scene), box.inset(1, 1)
-    if not needs_monochrome(scene):
-        summary = _EVEN.get(summary, None, lambda: _with_even_thickness(summary))
+    places = [location or highlighted_key_location(scene)]
+    if scene.compared_key:
+        places.append(locate_key(scene.view, table, scene.compared_key))
+    followed = tuple(place for place in places if place is not None)
+    has_slices = state.has_slices and labels_segments
+    if has_slices and _try_paint_slices(
+        frame, scene, box, tab, followed, has_numbers=numbers_slices
+    ):
+        return
+    summary, inner = with_even_thickness(scene, summarise_cluster(scene)), box.inset(1, 1)
     legend_rows = _LEGEND_ROWS if inner.height >= _LEGEND_HEIGHT_MIN else 0
     band_rows = min(inner.height - legend_rows, inner.width // 2)
     picture, legend = inner.split_top(band_rows)
     spare_rows = max(0, legend.height - _LEGEND_ROWS - 1) // 2
     picture = picture._replace(y=picture.y + spare_rows)
     legend = legend.split_top(spare_rows + (legend.height > _LEGEND_ROWS + 1))[1]
-    places = [location or highlighted_key_location(scene)]
-    if scene.compared_key:
-        places.append(locate_key(scene.view, table, scene.compared_key))
-    followed = tuple(place for place in places if place is not None)
     entries = [entry for entry in summary.entries if entry.partitions]
     in_border = [_short_entry(scene, entry) for entry in reversed(entries[legend.height :])]
     paint_border(frame, box, summary, ring_disagreement_legend(scene) + in_border, tab)
@@ -96,14 +109,64 @@ def paint_band_panel(
         _paint_band(frame, scene, picture, summary, ring, has_labels=labels_segments)
 
 
-def _with_even_thickness(summary: ClusterSummary) -> ClusterSummary:
-    """Return a band without notches. Its colours and the marks in its centre show the failed replicas."""
+def _try_paint_slices(
+    frame: Frame,
+    scene: Scene,
+    box: Box,
+    tab: ScreenName | None,
+    followed: tuple[PartitionLocation, ...],
+    *,
+    has_numbers: bool,
+) -> bool:
+    """Draw the panel with slices. Return False, and draw nothing, if their names don't fit."""
+    table, inner = ring_state(scene).table, box.inset(1, 1)
+    if table is None or inner.width < _BAND_MIN.width or inner.height < _LEGEND_HEIGHT_MIN:
+        return False
+    summary = with_even_thickness(scene, summarise_cluster(scene, highlights_band=False))
+    ring = sliced_ring(scene, table, summary.move)
+    is_narrow = inner.width <= _NARROW_WIDTH_MAX
+    size = inner.width, inner.height - _LEGEND_ROWS + is_narrow
+    picture = draw_sliced_ring(scene, summary, ring, followed, size=size, has_numbers=has_numbers)
+    if picture is None:
+        return False
+    spare_rows = max(0, inner.height - picture.height - _LEGEND_ROWS - 1) // 2
+    paste_with_click_targets(frame, picture, inner.x, inner.y + spare_rows)
+    legend = inner.split_top(spare_rows + picture.height)[1]
+    legend = legend.split_top(legend.height > _LEGEND_ROWS + 1)[1]
+    lines = slices_legend(scene, summary, ring, legend.width - 1, legend.height)
+    _paint_legend_lines(frame, legend, lines)
+    # In a split, the slices show the ring of every side.
+    in_border = ring_disagreement_legend(scene) if ring.side_count == 1 else []
+    paint_border(frame, box, summary, in_border + lines[legend.height :], tab)
+    return True
+
+
+def slices_legend(
+    scene: Scene, summary: ClusterSummary, ring: SlicedRing, width: int, rows: int
+) -> list[StyledText]:
+    """Return the lines of the legend of the slices. Only the problems can exceed `rows`."""
+    entries = [entry for entry in reversed(summary.entries) if entry.partitions]
+    problems = [entry for entry in entries if entry.arc.role != "band"]
+    lines = _entry_lines(scene, problems, width) + marks_legend(scene, ring, width)
+    lines = explanation_legend(ring, width, rows - len(lines)) + lines
+    if len(lines) < rows:
+        lines += _entry_lines(scene, [entry for entry in entries if entry not in problems], width)
+    return lines
+
+
+def with_even_thickness(scene: Scene, summary: ClusterSummary) -> ClusterSummary:
+    """Return a band without notches, if its colours and the marks of the replicas show the problems."""
+    if needs_monochrome(scene):
+        return summary
 
     def even(arc: Arc) -> Arc:
         return arc._replace(weight="full") if arc.weight == "half" else arc
 
-    entries = tuple(entry._replace(arc=even(entry.arc)) for entry in summary.entries)
-    return summary._replace(arcs=tuple(map(even, summary.arcs)), entries=entries)
+    def convert() -> ClusterSummary:
+        entries = tuple(entry._replace(arc=even(entry.arc)) for entry in summary.entries)
+        return summary._replace(arcs=tuple(map(even, summary.arcs)), entries=entries)
+
+    return _EVEN.get(summary, None, convert)
 
 
 def _paint_band(
@@ -167,11 +230,14 @@ def _paint_segment_labels(
     segments: tuple[RingSegment, ...],
     ring: ListedRing,
 ) -> tuple[Box, ...]:
-    """Name the replicas on each segment of a small ring, or else number them. Return the places of
-    the labels, or nothing if they don't fit.
+    """Name the replicas on each segment of a small ring, or else number them. A ring that
+    usually has slices is never numbered. Return the places of the labels, or nothing if they don't fit.
     """
     followed = {place.partition for place in ring.followed}
-    for form in (tuple(map(with_full_names, segments)), segments):
+    forms = [tuple(map(with_full_names, segments))]
+    if not ring_state(scene).has_slices:
+        forms.append(segments)
+    for form in forms:
         boxes = replica_label_boxes(band, form)
         if boxes and boxes[0].width * _LABELS_ACROSS <= band.width:
             for partition, (box, segment) in enumerate(zip(boxes, form, strict=True)):
@@ -206,14 +272,7 @@ def _paint_legend(
     A band in one colour shows no owners, so a further row says how to see them.
     """
     room = box.width - 4
-    digits = max((len(str(entry.partitions)) for entry in entries), default=0)
-    lines: list[StyledText] = []
-    for entry in entries:
-        count = f"{entry.partitions:>{digits}}"
-        texts = _texts_after_count(entry, names_unit=not lines)
-        text = first_fitting(texts, room - digits) or fit(min(texts, key=text_width), room - digits)
-        swatch = legend_swatch(entry.arc, scene.glyphs)
-        lines.append([swatch, (f" {count}", "title"), (text, "muted")])
+    lines = _entry_lines(scene, entries, box.width - 1)
     if location is not None and location.key:
         variants = [f"the partition of “{location.key}”", shorten(location.key, room)]
         lines.append([(f" {KEY_MARK}", "accent"), (f" {first_fitting(variants, room)}", "muted")])
@@ -222,6 +281,24 @@ def _paint_legend(
         if len(lines) + len(advice) <= box.height:
             lines.append([(f" {SETS[scene.glyphs].down}", "key"), (f" {advice[0]}", "muted")])
             lines += [[(f"   {rest}", "muted")] for rest in advice[1:]]
+    _paint_legend_lines(frame, box, lines)
+
+
+def _entry_lines(scene: Scene, entries: list[LegendEntry], width: int) -> list[StyledText]:
+    """Return a line for each style of the band, with its number of partitions."""
+    digits = max((len(str(entry.partitions)) for entry in entries), default=0)
+    room = width - digits - len("## ")
+    lines: list[StyledText] = []
+    for entry in entries:
+        count = f"{entry.partitions:>{digits}}"
+        texts = _texts_after_count(entry, names_unit=not lines)
+        text = first_fitting(texts, room) or fit(min(texts, key=text_width), room)
+        swatch = legend_swatch(entry.arc, scene.glyphs)
+        lines.append([swatch, (f" {count}", "title"), (text, "muted")])
+    return lines
+
+
+def _paint_legend_lines(frame: Frame, box: Box, lines: list[StyledText]) -> None:
     width = max((sum(text_width(text) for text, _ in line) for line in lines), default=0)
     for y, line in zip(range(box.y, box.bottom), lines, strict=False):
         frame.write_spans(box.x + max(1, (box.width - width) // 2), y, line)

@@ -1,4 +1,5 @@
-"""The Ring tab: the band, the key lookup, the Ownership table and the replicas per node.
+"""The Ring tab: the ring, the key lookup and the Ownership table. Beside a band, the table has no
+room for counts, so a further panel shows the replicas per node.
 
 Everything is drawn from the ownership table that the nodes report. If their tables differ, the most
 common one is drawn, and the picture's border says how many nodes use another.
@@ -29,6 +30,7 @@ from tui.screens.panels.ownership import ownership_panel_size, paint_ownership
 from tui.screens.panels.ring_state import highlighted_location, ring_state
 from tui.screens.ring.band_panel import paint_band_panel
 from tui.screens.ring.key_lookup import paint_lookup_panel
+from tui.screens.ring.notes import paint_ring_notes
 from tui.screens.ring.replica_shares import paint_shares_panel
 from tui.status.state.observed import ring_to_display
 from tui.status.state.placement import PartitionLocation, locate_partition
@@ -45,6 +47,7 @@ _BAND_ROWS: Final = 13
 """Rows that the Ring panel needs to list a partition with its neighbours."""
 _SHORT_LOOKUP_ROWS: Final = 7
 _TALL: Final = 26
+_SLICES_WIDTH_MIN: Final = 38
 _LOOKUP_ROWS: Final = 11
 _COUNT_ROWS: Final = 3
 _NOTE_ROWS: Final = 6
@@ -57,6 +60,8 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
         paint_rings(frame, scene, body, named)
     elif width < _TWO_COLUMNS or body.height < _ALL_PANELS_ROWS or scene.source == ON_STAGE:
         _paint_compact_layout(frame, scene, body)
+    elif ring_state(scene).has_slices:
+        _paint_panels_beside_slices(frame, scene, body)
     else:
         _paint_panels(frame, scene, body)
     paint_chrome(frame, scene, "ring")
@@ -77,13 +82,37 @@ def _paint_compact_layout(frame: Frame, scene: Scene, body: Box) -> None:
         paint_ring_panel(frame, scene, picture, tab=None)
     else:
         paint_band_panel(frame, scene, picture, None, location=highlighted_location(scene))
-    (paint_shares_panel if state.has_ring else paint_roles_panel)(frame, scene, details)
+    if state.has_slices:
+        paint_ownership(frame, scene, details, highlighted_location(scene))
+    else:
+        (paint_shares_panel if state.has_ring else paint_roles_panel)(frame, scene, details)
+
+
+def _marked_location(scene: Scene) -> PartitionLocation | None:
+    """Return the highlighted partition, or the first as an example until there is a key."""
+    table, location = ring_state(scene).table, highlighted_location(scene)
+    return locate_partition(table, 0) if location is None and table is not None else location
+
+
+def _paint_panels_beside_slices(frame: Frame, scene: Scene, body: Box) -> None:
+    location, (_, table_rows) = _marked_location(scene), ownership_panel_size(scene)
+    picture, side = body.split_left(
+        min(max(_SLICES_WIDTH_MIN, body.width * 5 // 12), 2 * body.height)
+    )
+    lookup_rows = _LOOKUP_ROWS if body.height >= _TALL else _LOOKUP_ROWS - 1
+    lookup_rows = max(_SHORT_LOOKUP_ROWS, min(lookup_rows, side.height - table_rows - 1))
+    lookup, ownership = side.split_top(lookup_rows)
+    paint_band_panel(frame, scene, picture, None, location=location, numbers_slices=True)
+    paint_lookup_panel(frame, scene, lookup, location)
+    roomy_rows = 2 * table_rows + _NOTE_ROWS
+    if ownership.height >= roomy_rows + _EVENT_ROWS:
+        ownership, events = ownership.split_top(roomy_rows)
+        paint_events_panel(frame, scene, events)
+    paint_ring_notes(frame, scene, paint_ownership(frame, scene, ownership, location))
 
 
 def _paint_panels(frame: Frame, scene: Scene, body: Box) -> None:
-    state, location = ring_state(scene), highlighted_location(scene)
-    if location is None and state.table is not None:
-        location = locate_partition(state.table, 0)  # An example, until there is a key.
+    state, location = ring_state(scene), _marked_location(scene)
     table_width, table_rows = ownership_panel_size(scene)
     roomy = body.width >= _SIDE_COLUMN and body.height >= _TALL
     if state.table is None:

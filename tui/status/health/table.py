@@ -1584,6 +1584,15 @@ RULES: Final[tuple[Rule, ...]] = (
         dashboard="short",
     ),
     Rule(
+        "replicas-reduced/hint-backlog",
+        replicas.check_replicas,
+        "info",
+        "Every replica is up, but some have a lasting backlog of hints.",
+        tone="warn",
+        allows_service=True,
+        dashboard="short",
+    ),
+    Rule(
         "replicas-reduced",
         replicas.check_replicas,
         "info",

@@ -36,6 +36,7 @@ from tui.status.state.coverage import (
     ring_of_split_side,
     serving_groups,
 )
+from tui.status.state.hint_backlogs import backlogged_nodes
 from tui.status.state.losses import (
     is_every_disk_emptied,
     nodes_with_lost_data,
@@ -111,6 +112,8 @@ class Assessment(Struct, frozen=True, kw_only=True):
     """The nodes that their peers have marked as dead or removed, or whose process has exited."""
     refusing: tuple[NodeId, ...]
     """The live nodes whose disks reject writes."""
+    missing_writes: frozenset[NodeId]
+    """The serving owners of a masterless cluster that reject writes or have a backlog of hints."""
     open_incidents: tuple[Incident, ...]
     """The open failures and splits. A fault of every link is not among them."""
     sides: tuple[Side, ...]
@@ -263,18 +266,31 @@ def _assess(view: ClusterView, now: int) -> Assessment:
     if architecture == "failover":  # An elected master discards only unacknowledged writes.
         discarded_writes = sum(discard.count for discard in view.court.discards)
 
+    is_external = engine_info(view) is not None
+    refusing = tuple(name for name, node in view.nodes.items() if refuses_writes(node, now))
+    has_faulty_links = any(FAULTS[f.kind].affects_network for f in view.casebook.lives.faults)
+    missing_writes: set[NodeId] = set()
+    if ring is not None and not is_external:
+        missing_writes.update(refusing)
+        for side in sides:
+            missing_writes |= backlogged_nodes(
+                view, now, side.nodes, is_split=len(sides) > 1, has_faulty_links=has_faulty_links
+            )
+        missing_writes = {name for name in missing_writes if partitions_by_node(ring).get(name)}
+
     return Assessment(
         view=view,
         now=now,
         membership=membership,
         architecture=architecture,
-        is_external=engine_info(view) is not None,
+        is_external=is_external,
         write_quorum=write_quorum,
         read_quorum=read_quorum,
         ring=ring,
         masters=leaders(view, now),
         down=failed_nodes(view, membership),
-        refusing=tuple(name for name, node in view.nodes.items() if refuses_writes(node, now)),
+        refusing=refusing,
+        missing_writes=frozenset(missing_writes),
         open_incidents=tuple(each for each in view.incidents if not each.ended and each.subjects),
         sides=tuple(sides),
         replicas=replicas,
@@ -293,7 +309,7 @@ def _assess(view: ClusterView, now: int) -> Assessment:
         unconfirmed_writes=unconfirmed_writes,
         discarded_writes=discarded_writes,
         has_lost_every_disk=has_lost_every_disk,
-        has_faulty_links=any(FAULTS[f.kind].affects_network for f in view.casebook.lives.faults),
+        has_faulty_links=has_faulty_links,
     )
 
 

@@ -122,6 +122,8 @@ class RingDiff(NamedTuple):
     """The change in each member's number of replicas."""
     gained: dict[NodeId, frozenset[int]]
     """The partitions of which each member has become a replica."""
+    lost: dict[NodeId, frozenset[int]]
+    """The partitions of which each earlier member is no longer a replica."""
 
 
 _MOVES: Final = IdentityCache[RingDiff | None](8)
@@ -159,6 +161,7 @@ def _compare_rings(before: RingTable, after: RingTable) -> RingDiff | None:
         replicas=sum(map(len, gained)),
         changes={name: len(owned) - len(old.get(name, ())) for name, owned in new.items()},
         gained=dict(zip(new, gained, strict=True)),
+        lost={name: owned.difference(new.get(name, ())) for name, owned in old.items()},
     )
 
 

@@ -107,14 +107,19 @@ def test_wall_separates_the_replicas_on_different_sides() -> None:
 
 @pytest.mark.parametrize("glyphs", SETS)
 @pytest.mark.parametrize("colour", [True, False])
-def test_selection_is_visible_and_leaves_a_failure_unchanged(
-    glyphs: GlyphSet, colour: bool
-) -> None:
+def test_selection_leaves_a_band_with_a_failure_unchanged(glyphs: GlyphSet, colour: bool) -> None:
     scene = replace(cluster_of(5, "n3"), glyphs=glyphs, colour=colour)
-    plain = cells_by_role(panel(scene))
-    lit = cells_by_role(panel(replace(scene, selected=NodeId("n2"))))
-    assert lit["warn"] == plain["warn"] > 0
-    assert lit["selection"] > 20
+    plain, lit = panel(scene), panel(replace(scene, selected=NodeId("n2")))
+    assert lit.lines() == plain.lines()
+    for role in ("warn", "band"):
+        assert cells_by_role(lit)[role] == cells_by_role(plain)[role] > 0
+
+
+def test_selection_colours_a_healthy_band_and_draws_nothing_inside_it() -> None:
+    scene = cluster_of(5)
+    plain, lit = panel(scene), panel(replace(scene, selected=NodeId("n2")))
+    assert lit.lines()[1:-4] == plain.lines()[1:-4]
+    assert cells_by_role(lit)["selection"] > 20
 
 
 def test_selecting_the_only_failed_node_adds_nothing_to_the_band() -> None:
@@ -139,7 +144,7 @@ def test_legend_counts_unreachable_partitions_apart_from_those_below_quorum() ->
     assert re.search(f"×× +{up[0]} are unreachable", text)
 
 
-@pytest.mark.parametrize(("partitions", "size"), [(8, SMALL), (8, MEDIUM), (16, MEDIUM)])
+@pytest.mark.parametrize(("partitions", "size"), [(16, MEDIUM), (16, LARGE)])
 def test_small_ring_labels_every_segment(partitions: int, size: tuple[int, int]) -> None:
     frame = panel(with_partitions(replace(cluster_of(5, "n3"), followed_key=""), partitions), size)
     labels = re.findall(r"(?:[ ✕]n?\d){3}", "\n".join(frame.lines()[1:-4]))

@@ -2,14 +2,18 @@
 
 from __future__ import annotations
 
+from itertools import pairwise
+
 import pytest
 
 from tests.tui.screens.overview.simulated import SimulatedCluster
+from tests.tui.screens.ring.nodes import running_nodes
 from tests.tui.status.scenarios import SCENARIOS
 from tui.scene import Scene
 from tui.screens.panels.cluster_picture.summary import summarise_cluster
 from tui.screens.panels.ring_state import ring_state
 from tui.screens.ring.screen import paint
+from tui.status.health.findings import health_findings
 
 
 def green_partitions(scene: Scene) -> set[int]:
@@ -53,3 +57,39 @@ def test_a_split_has_one_name_for_its_partitions_and_one_note_for_its_hints() ->
     assert "below quorum" not in text
     assert "hints for 5 nodes" in text
     assert "more note" not in text
+
+
+def ring_and_banner(cluster: SimulatedCluster, frames: int) -> list[tuple[frozenset[int], bool]]:
+    """Return the green partitions of some frames, and whether the verdict promises all replicas."""
+    seen = []
+    for _ in range(frames):
+        cluster.advance(250_000)
+        codes = {finding.code for finding in health_findings(cluster.view, cluster.now)}
+        seen.append((frozenset(green_partitions(cluster.scene)), "replicas-available" in codes))
+    return seen
+
+
+def test_promptly_delivered_hints_colour_nothing() -> None:
+    cluster = SimulatedCluster(answers_per_s=20).run("cut n1 n2")
+    assert set(ring_and_banner(cluster, 16)) == {(frozenset(range(64)), True)}
+    assert any(sample.hints for sample in cluster.view.history)
+
+
+def test_lasting_backlog_marks_its_node_until_the_hints_are_delivered() -> None:
+    cluster = SimulatedCluster(answers_per_s=20, partitions=8)
+    cluster.run("kill n3", 2, "cut n3 n4", "start n3", 2)
+    nodes = {node.name: node for node in running_nodes(cluster)}
+    assert nodes["n4"].hints.count_for_target("n3")
+    others = frozenset(p for p, names in enumerate(nodes["n3"].placement.ring.owners) if "n3" not in names)  # fmt: skip
+    assert set(ring_and_banner(cluster, 12)) == {(others, False)}
+    cluster.run("heal", 3)
+    assert ring_and_banner(cluster, 1) == [(frozenset(range(8)), True)]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", range(1, 7))
+def test_constant_packet_loss_keeps_the_colours_steady(seed: int) -> None:
+    cluster = SimulatedCluster(seed=seed, answers_per_s=40).run("lose 20%", 6)
+    seen = ring_and_banner(cluster, 40)
+    assert sum(before != after for before, after in pairwise(seen)) <= 2
+    assert not any(is_promised and len(green) < 64 for green, is_promised in seen)

@@ -169,7 +169,7 @@ def diagram_legend(
     styles = summary.entries
     if has_caption:
         # After the caption, "on n4" would seem to say where the value is.
-        styles = [e for e in styles if "selection" not in (e.arc.role, e.arc.track)]
+        styles = [e for e in styles if e.arc.role != "selection"]
     colours = [
         [legend_swatch(entry.arc, scene.glyphs), (f" {entry.short}", "muted")]
         for entry in styles

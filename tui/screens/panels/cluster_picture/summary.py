@@ -7,7 +7,7 @@ from typing import Final, NamedTuple
 
 from cluster.values.members import NodeId
 from cluster.values.snapshot import RingTable
-from tui.draw.frame import CellStyle, ColourRole, StyledVariants
+from tui.draw.frame import CellStyle, ColourRole
 from tui.draw.ring_band import (
     Arc,
     ReplicaMark,
@@ -16,6 +16,18 @@ from tui.draw.ring_band import (
 )
 from tui.glyphs import SETS
 from tui.scene import Scene
+from tui.screens.panels.cluster_picture.ring_status import (
+    FAILING_ARC,
+    FAILING_LABEL,
+    NEED_FALLBACK,
+    REQUESTS_FAIL,
+    fallbacks_complete_quorums,
+    hides_failures,
+    is_only_divided,
+    lagging_nodes,
+    ring_status_label,
+    with_lagging_partitions,
+)
 from tui.screens.panels.outdated import (
     degraded_label,
     outdated_status,
@@ -23,6 +35,7 @@ from tui.screens.panels.outdated import (
 from tui.screens.panels.ring_state import (
     LABEL_WIDTH,
     RingState,
+    displayed_move,
     has_masters,
     master_role_name,
     node_initials,
@@ -31,6 +44,7 @@ from tui.screens.panels.ring_state import (
     shorten,
 )
 from tui.status.health.cluster_state import cluster_state
+from tui.status.health.findings import assess_health
 from tui.status.state.assessment import Assessment, assess
 from tui.status.state.masters import architecture_of
 from tui.status.state.placement import (
@@ -38,7 +52,6 @@ from tui.status.state.placement import (
     RingDiff,
     RingHealth,
     master_ranges,
-    recent_ring_change,
     ring_difference,
 )
 from tui.status.state.requirements import outdated_replicas
@@ -58,7 +71,6 @@ _WEIGHTS: Final[dict[Health, Weight]] = {
     Health.CRITICAL: "crossed",
 }
 """The shapes that show a partition's health without colour."""
-_NEED_FALLBACK: Final = "need a fallback"
 _ARCHITECTURES: Final = {
     "single": "one fixed master",
     "primary": "a master and its workers",
@@ -95,7 +107,19 @@ class LegendEntry(NamedTuple):
 
 def _singular(predicate: str) -> str:
     verb, space, rest = predicate.partition(" ")
-    return {"have": "has", "are": "is", "lack": "lacks"}.get(verb, verb) + space + rest
+    verbs = {"have": "has", "are": "is", "lack": "lacks", "need": "needs"}
+    return verbs.get(verb, verb) + space + rest
+
+
+class _Highlight(NamedTuple):
+    """Partitions that the band shows in a colour of their own, and their wordings in the legend."""
+
+    partitions: frozenset[int]
+    role: ColourRole
+    short: str
+    predicates: Sequence[str]
+    others: str
+    """The predicate of the remaining healthy partitions."""
 
 
 class ClusterSummary(NamedTuple):
@@ -116,9 +140,12 @@ class ClusterSummary(NamedTuple):
 _SUMMARIES: Final = IdentityCache[ClusterSummary](16)
 
 
-def summarise_cluster(scene: Scene, earlier_ring: RingTable | None = None) -> ClusterSummary:
+def summarise_cluster(
+    scene: Scene, earlier_ring: RingTable | None = None, *, highlights_band: bool = True
+) -> ClusterSummary:
     """Describe the ring, or the members of a cluster without one. The summary highlights the
-    replicas that have moved since `earlier_ring`, or by default in the last few seconds.
+    replicas that have moved since `earlier_ring`, or by default in the last few seconds. Without
+    `highlights_band`, the arcs show only the health of the partitions.
     """
     state = ring_state(scene)
     if state.table is None or not state.has_ring:
@@ -126,25 +153,14 @@ def summarise_cluster(scene: Scene, earlier_ring: RingTable | None = None) -> Cl
     ring = state.table
     assessment = assess(scene.view, scene.now)
     health = assessment.health
-    # In a split, each side removes the other, which is not a rebalancing of the cluster. Partitions
-    # that started empty haven't moved either.
-    move = None
-    if earlier_ring is not None:
-        move = ring_difference(earlier_ring, ring)
-    elif not assessment.is_split and not assessment.started_empty:
-        move = recent_ring_change(scene.view, ring, scene.now)
-    status, _ = _ring_status_label(scene, ring, health)
-    choices = scene.selected, scene.colour, scene.glyphs, tuple(state.owned.items()), status[0]
-    outdated = (
-        tuple(outdated_replicas(scene.view)),
-        frozenset(unready_nodes(scene.view)),
-        _nodes_missing_writes(assessment),
-    )
-    failed = failed_nodes(scene)
+    move = displayed_move(scene) if earlier_ring is None else ring_difference(earlier_ring, ring)
+    status, role = ring_status_label(scene, ring, health)
+    choices = scene.selected, scene.colour, scene.glyphs, highlights_band
+    nodes = tuple(state.owned.items()), failed_nodes(scene), lagging_nodes(scene)
     summary = _SUMMARIES.get_for_all(
         (ring, health, move),
-        (choices, outdated, failed, assessment.unreachable),
-        lambda: _summarise_ring(scene, ring, health, move),
+        (choices, nodes, status[0], role, assessment.unreachable),
+        lambda: _summarise_ring(scene, ring, health, move, highlights_band=highlights_band),
     )
     is_unexplained = summary.status_role in ("warn", "bad") and not scene.view.incidents
     if is_unexplained and cluster_state(scene.view, scene.now) == "STARTING":
@@ -164,62 +180,82 @@ def _mark_startup_partitions_pending(
 
 
 def _summarise_ring(
-    scene: Scene, ring: RingTable, health: RingHealth, move: RingDiff | None
+    scene: Scene,
+    ring: RingTable,
+    health: RingHealth,
+    move: RingDiff | None,
+    *,
+    highlights_band: bool,
 ) -> ClusterSummary:
     by_node = ring_state(scene).owned
-    owned = by_node.get(scene.selected) if scene.selected and move is None else None
-    drawn = _with_outdated_partitions(scene, health)
-    lit, highlight = (move.partitions, "accent") if move is not None else (owned, "selection")
-    arcs, lit_arc = ring_arcs_and_highlight(
-        drawn.partitions, lit, needs_monochrome(scene), highlight
-    )
-    empty = bool(assess(scene.view, scene.now).started_empty)
-    entries = health_legend_entries(ring, drawn, started_empty=empty)
-    if drawn != health:
-        missing_writes = _nodes_missing_writes(assess(scene.view, scene.now))
-        is_down = Health.DEGRADED in health.partitions or bool(unready_nodes(scene.view))
-        is_outdated = bool(outdated_replicas(scene.view)) or bool(missing_writes)
-        label = degraded_label("replica", is_down=is_down, is_outdated=is_outdated)
-        predicates = ["lack a current replica", "are degraded"]
-        degraded = entries[1]._replace(short=label, predicates=predicates)
-        entries = (entries[0], degraded, *entries[2:])
-    if not ring.led:
-        arcs, entries = _separate_unreachable(assess(scene.view, scene.now), health, arcs, entries)
-    status, role = _ring_status_label(scene, ring, health)
+    drawn = with_lagging_partitions(scene, health)
+    arcs, entries = _health_arcs_and_entries(scene, ring, health, drawn)
+    status, role = ring_status_label(scene, ring, health)
     shares = {name: share_text(ring, len(own)) for name, own in by_node.items()}
     if ring.led and ring.slots:  # A replica or a former master owns none of its shard's slots.
         masters = {ring.members[owners[0]] for owners in ring.owners if owners}
         for name in shares.keys() - masters:
             shares[name] = "" if name in failed_nodes(scene) else "replica"
+
+    highlight = None
     if move is not None:
         shares = {name: _change_text(change) for name, change in move.changes.items()}
         total = f"{move.replicas} of {sum(map(len, by_node.values()))}"
         predicates = [f"moved ({total} replicas)", "have a new replica", "moved"]
-        moved = LegendEntry(lit_arc, len(move.partitions), f"{total} replicas moved", predicates)
-        entries = _with_highlight(entries, moved, "did not move")
+        short = f"{total} replicas moved"
+        highlight = _Highlight(move.partitions, "accent", short, predicates, "did not move")
         if role != "bad":
             changes = (move.joined, "joined"), (move.left, "removed")
             text = ", ".join(f"{joined(names, 2)} {verb}" for names, verb in changes if names)
             status, role = [text], "accent"
-    if owned is not None and scene.selected is not None:
-        name = shorten(scene.selected, 12)
+    elif scene.selected is not None and scene.selected in by_node:
+        name, owned = shorten(scene.selected, 12), by_node[scene.selected]
         if role == "good":
             count = f"{len(owned)} of {ring.partitions}"
             share = format_ring_share(ring, len(owned)) if ring.slots else count
             status, role = [f"{name} holds {share}"], "title"
-        predicates = [f"have a replica on {name}", f"are on {name}"]
-        entries = _with_highlight(
-            entries, LegendEntry(lit_arc, len(owned), f"on {name}", predicates), "are elsewhere"
-        )
+        # Beside a problem, the highlight would show only some of the node's partitions.
+        if owned and not any(drawn.partitions):
+            predicates = [f"have a replica on {name}", f"are on {name}"]
+            highlight = _Highlight(owned, "selection", f"on {name}", predicates, "are elsewhere")
+
     if ring.slots:
         subtitles = [f"{ring.slots:,} hash slots"]
     else:
         partitions = counted(ring.partitions, "partition")
         subtitles = [f"{partitions} × {counted(ring.replicas, 'replica')}", partitions]
     segments = ring_segments(ring, move, failed_nodes(scene))
-    return ClusterSummary(
+    summary = ClusterSummary(
         "Ring", subtitles, status, role, arcs, entries, segments, tuple(shares.items()), move
     )
+    if hides_failures(scene, drawn.partitions):
+        unverified = entries[0]._replace(
+            arc=FAILING_ARC, short=FAILING_LABEL, predicates=[f"are {FAILING_LABEL}", "are up"]
+        )
+        arcs = tuple(arc if arc.priority else FAILING_ARC for arc in arcs)
+        return summary._replace(arcs=arcs, entries=(unverified, *entries[1:]))
+    if highlight is not None and highlights_band:
+        return _with_highlight(scene, summary, drawn, highlight)
+    return summary
+
+
+def _health_arcs_and_entries(
+    scene: Scene, ring: RingTable, health: RingHealth, drawn: RingHealth
+) -> tuple[tuple[Arc, ...], tuple[LegendEntry, ...]]:
+    """Return the style of each partition, and the legend. `drawn` also rates the lagging replicas."""
+    assessment = assess(scene.view, scene.now)
+    arcs = tuple(map(health_arc, drawn.partitions))
+    entries = health_legend_entries(ring, drawn, started_empty=bool(assessment.started_empty))
+    if drawn != health:
+        is_down = Health.DEGRADED in health.partitions or bool(unready_nodes(scene.view))
+        is_outdated = bool(outdated_replicas(scene.view)) or bool(assessment.missing_writes)
+        label = degraded_label("replica", is_down=is_down, is_outdated=is_outdated)
+        predicates = ["lack a current replica", "are degraded"]
+        degraded = entries[1]._replace(short=label, predicates=predicates)
+        entries = (entries[0], degraded, *entries[2:])
+    if ring.led:
+        return arcs, entries
+    return _separate_unreachable(assessment, health, arcs, entries)
 
 
 def _separate_unreachable(
@@ -239,32 +275,28 @@ def _separate_unreachable(
     )
     count = critical.partitions - len(unreachable)
     few = LegendEntry(thin, count, "below quorum", ["are below quorum", "below quorum"])
-    if _fallbacks_complete_quorums(assessment, health):
-        few = LegendEntry(thin, count, _NEED_FALLBACK, [_NEED_FALLBACK])
+    if fallbacks_complete_quorums(assessment, health):
+        few = LegendEntry(thin, count, NEED_FALLBACK, [NEED_FALLBACK])
     word = "missing" if assessment.started_empty else "unreachable"
     none = LegendEntry(critical.arc, len(unreachable), word, [f"are {word}"])
     return arcs, (*entries[:-1], few, none)
 
 
-def _fallbacks_complete_quorums(assessment: Assessment, health: RingHealth) -> bool:
-    """Return whether the partitions without a quorum of replicas still work on a side of a split."""
-    if assessment.is_external or assessment.unreachable or assessment.unreadable:
-        return False
-    return bool(health.divided)
-
-
 def _with_highlight(
-    entries: tuple[LegendEntry, ...], lit: LegendEntry, others: str
-) -> tuple[LegendEntry, ...]:
-    """Add the entry of the highlighted partitions, and drop the states that no partition has. If the
-    highlight replaces the healthy colour, that colour's entry describes the rest as `others`.
-    """
-    if not lit.arc.track and lit.arc.role not in _ROLES.values():
-        healthy, *rest = entries
-        count = healthy.partitions - lit.partitions
-        entries = healthy._replace(partitions=count, short="others", predicates=[others]), *rest
-    kept = tuple(entry for entry in entries if entry.partitions)
-    return kept if any(entry.arc == lit.arc for entry in kept) else (*kept, lit)
+    scene: Scene, summary: ClusterSummary, health: RingHealth, lit: _Highlight
+) -> ClusterSummary:
+    """Colour the healthy partitions among those of a highlight, and add their legend entry."""
+    arcs, lit_arc, other_arc = ring_arcs_and_highlight(
+        health.partitions, lit.partitions, needs_monochrome(scene), lit.role
+    )
+    # A partition without a quorum can have a style of its own.
+    arcs = tuple(old if old.priority else new for old, new in zip(summary.arcs, arcs, strict=True))
+    entries = (
+        LegendEntry(other_arc, arcs.count(other_arc), "others", [lit.others]),
+        *summary.entries[1:],
+        LegendEntry(lit_arc, arcs.count(lit_arc), lit.short, lit.predicates),
+    )
+    return summary._replace(arcs=arcs, entries=tuple(each for each in entries if each.partitions))
 
 
 def share_text(ring: RingTable, partitions: int) -> str:
@@ -278,26 +310,6 @@ def _change_text(change: int) -> str:
     if change == 0:
         return "same"
     return f"gets {change}" if change > 0 else f"gives {-change}"
-
-
-def _with_outdated_partitions(scene: Scene, health: RingHealth) -> RingHealth:
-    """Rate the partitions of each outdated or unready node as degraded, unless they are worse."""
-    levels = list(health.partitions)
-    missing_writes = _nodes_missing_writes(assess(scene.view, scene.now))
-    for name in outdated_replicas(scene.view).keys() | unready_nodes(scene.view) | missing_writes:
-        for partition in ring_state(scene).owned.get(name, ()):
-            levels[partition] = max(levels[partition], Health.DEGRADED)
-    return health._replace(partitions=tuple(levels))
-
-
-def _nodes_missing_writes(assessment: Assessment) -> frozenset[NodeId]:
-    """Return the serving masterless nodes that reject writes, or haven't received their hints yet."""
-    if assessment.is_external:
-        return frozenset()
-    names = set(assessment.refusing)
-    for side in assessment.sides:
-        names.update(name for name in side.nodes if side.hints_by_target.get(name))
-    return frozenset(names)
 
 
 def needs_monochrome(scene: Scene) -> bool:
@@ -358,23 +370,21 @@ def ring_arcs_and_highlight(
     to_highlight: frozenset[int] | None,
     monochrome: bool,
     highlight: ColourRole = "selection",
-) -> tuple[tuple[Arc, ...], Arc]:
-    """Return the drawing style of each partition, and the style that stands for `to_highlight` in
-    a legend. The highlight colours the band only if all partitions are healthy, so that it never
-    hides a problem. Otherwise it is a track beside the band.
+) -> tuple[tuple[Arc, ...], Arc, Arc]:
+    """Return the drawing style of each partition, of a healthy one among `to_highlight`, and of any
+    other healthy one. A partition with a problem keeps its style. Without colour, the other healthy
+    partitions become thin.
     """
-    uses_track = monochrome or any(partitions)
-
-    def lit(arc: Arc) -> Arc:
-        return arc._replace(track=highlight) if uses_track else arc._replace(role=highlight)
-
+    healthy = health_arc(Health.FULL)
     arcs = [health_arc(health) for health in partitions]
-    degraded = {index for index, health in enumerate(partitions) if health == Health.DEGRADED}
-    if degraded and to_highlight == degraded:  # These partitions already stand out.
-        return tuple(arcs), health_arc(Health.DEGRADED)
-    for partition in to_highlight or ():
-        arcs[partition] = lit(arcs[partition])
-    return tuple(arcs), lit(health_arc(Health.FULL))
+    if not to_highlight:
+        return tuple(arcs), healthy._replace(role=highlight), healthy
+    lit = healthy._replace(role=highlight)
+    others = healthy._replace(weight="line") if monochrome else healthy
+    for partition, health in enumerate(partitions):
+        if health == Health.FULL:
+            arcs[partition] = lit if partition in to_highlight else others
+    return tuple(arcs), lit, others
 
 
 def health_legend_entries(
@@ -383,7 +393,7 @@ def health_legend_entries(
     replicas, quorum = ring.replicas, health.quorum
     if ring.led:
         texts: list[tuple[str, ...]] = [
-            ("all up", "have their master and replicas up"),
+            ("healthy", "have their master and replicas up"),
             ("fewer copies", "lack a replica"),
             ("no master", "have no master up"),
         ]
@@ -394,7 +404,7 @@ def health_legend_entries(
         few = "none" if quorum == 1 else "1 or none" if quorum == 2 else f"under {quorum}"
         texts = [
             (up, f"have {up}", f"have {stored}", f"with {stored}"),
-            (f"only {some} up", f"have only {some}: still a quorum", f"with only {some} up"),
+            (f"only {some} up", f"have only {some} replicas up", f"have only {some} up"),
             (f"{few} up", f"have {few} up"),
         ]
         if health.divided:
@@ -403,7 +413,7 @@ def health_legend_entries(
             texts[2] = (f"{few} per side", f"have {few} up on each side")
         if started_empty:  # The owners of such partitions are up.
             texts[2] = ("lack data", "lack their data or a quorum", "lack data")
-        if _is_only_divided(health):
+        if is_only_divided(health):
             texts[1] = ("divided", "are divided by the split", "are divided")
     return tuple(
         LegendEntry(health_arc(level), health.partitions.count(level), short, predicates)
@@ -414,52 +424,6 @@ def health_legend_entries(
         or health.divided
         or level in health.partitions
     )
-
-
-def _is_only_divided(health: RingHealth) -> bool:
-    """Return whether a split is the only problem of every unhealthy partition."""
-    if Health.CRITICAL in health.partitions:
-        return False
-    return 0 < health.divided == health.partitions.count(Health.DEGRADED)
-
-
-def _ring_status_label(scene: Scene, ring: RingTable, health: RingHealth) -> StyledVariants:
-    glyphs = SETS[scene.glyphs]
-    critical = health.partitions.count(Health.CRITICAL)
-    degraded = health.partitions.count(Health.DEGRADED)
-    assessment = assess(scene.view, scene.now)
-    lagging = unready_nodes(scene.view) | _nodes_missing_writes(assessment)
-    if _is_only_divided(health):
-        count, symbol, word, role = degraded, glyphs.suspect, "divided", "warn"
-    elif assessment.unreachable and not assessment.is_external:
-        count, symbol, role = len(assessment.unreachable), glyphs.dead, "bad"
-        word = "missing" if assessment.started_empty else "unreachable"
-    elif critical and _fallbacks_complete_quorums(assessment, health):
-        count, symbol, word, role = critical, glyphs.dead, _NEED_FALLBACK, "bad"
-    elif critical:
-        # Redis can reject queries for all slots when some lack a master.
-        led_word = "lack a master" if ring.slots else "unavailable"
-        word = led_word if ring.led else "below quorum"
-        count, symbol, role = critical, glyphs.dead, "bad"
-    elif assessment.refusing and not any(side.writable for side in assessment.sides):
-        return [f"{glyphs.dead} writes fail"], "bad"
-    elif degraded or lagging.intersection(ring.members):
-        count = _with_outdated_partitions(scene, health).partitions.count(Health.DEGRADED)
-        symbol, word, role = glyphs.suspect, "degraded", "warn"
-    elif assessment.is_split and not assessment.is_external:
-        return [f"{glyphs.suspect} split"], "warn"  # Each partition is stored on only one side.
-    elif outdated := outdated_status(scene, ring.members):
-        return outdated
-    elif assessment.has_lost_data or assessment.has_faulty_links:
-        return ["all replicas up", "all up"], "muted"
-    else:
-        return [f"{glyphs.yes} all replicas up", f"{glyphs.yes} all up"], "good"
-    if ring.slots:
-        short = "all" if count == ring.partitions else f"{percent_of_ring(ring, count)}%"
-        return [
-            f"{symbol} {share} {word}" for share in (format_ring_share(ring, count), short)
-        ], role
-    return [f"{symbol} {count} of {ring.partitions} {word}", f"{symbol} {count} {word}"], role
 
 
 def _summarise_members(scene: Scene, state: RingState) -> ClusterSummary:
@@ -486,6 +450,10 @@ def _summarise_members(scene: Scene, state: RingState) -> ClusterSummary:
         status, role = f"{glyphs.suspect} {total - unhealthy} of {total} up", "warn"
     else:
         status, role = f"{glyphs.yes} all up" if state.states else "", "good"
+    if role == "good" and assess_health(view, scene.now).effect.fails:
+        role = "warn"
+        if not masters:
+            status, role = f"{glyphs.dead} {REQUESTS_FAIL}", "bad"
     if role == "good" and (outdated := outdated_status(scene, state.states)):
         return ClusterSummary("Cluster", [*subtitles, nodes], *outdated)
     return ClusterSummary("Cluster", [*subtitles, nodes], [status], role)

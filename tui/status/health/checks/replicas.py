@@ -9,7 +9,7 @@ from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from cluster.values.snapshot import RingTable
 from tui.status.health.incidents import partition_transfers_finding
-from tui.status.health.statements import info_finding
+from tui.status.health.statements import info_finding, sorted_nodes
 from tui.status.state.assessment import Assessment
 from tui.status.state.coverage import ReplicaShortfall, masters_without_replica, replica_shortfall
 from tui.status.state.placement import partitions_by_node
@@ -35,6 +35,11 @@ def check_replicas(assessment: Assessment) -> list[Finding]:
     shortfall = replica_shortfall(ring, assessment.replicas)
     if view.observed.skipped_checks and (shortfall is None or assessment.is_calm):
         return []  # The count would be a guess.
+    # A disk that rejects writes has a finding of its own.
+    backlogged = sorted_nodes(assessment.missing_writes.difference(assessment.refusing))
+    if shortfall is None and backlogged:
+        text = f"{with_verb(backlogged, 'is', 'are')} missing recent writes"
+        return [info_finding("replicas-reduced", text, subcode="hint-backlog", nodes=backlogged)]
     if shortfall is None:
         return [_full_replication_finding(ring)]
     if shortfall.have and _is_rebalancing(assessment, ring):
