@@ -53,7 +53,7 @@ ENTRIES: Final = (
       screens=_PICTURE),
     E(("divided", "on one side"), "A partition is divided if several sides store it, each by its own ring. Its replicas can then diverge.",
       screens=_PICTURE),
-    E(("SPLIT", "cut off from", "one side:", "one split", "same split"), "The nodes on one side of the wall cannot reach the nodes on the other side.", screens=_PICTURE),
+    E(("SPLIT", "cut off from", "one side:", "is the split", "marks the split"), "The nodes on one side of the wall cannot reach the nodes on the other side.", screens=_PICTURE),
     E(("first replica", "nodes with a"), "The mark beside a segment names the first node that stores it, or all of them if there is room.",
       screens=_PICTURE),
     E(("stored on", "the partition of"), "A key's hash selects its partition, and these nodes store the partition. ✕ marks a failed replica, and + a new one.",

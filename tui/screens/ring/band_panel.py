@@ -200,8 +200,10 @@ def _draw_band(
         labels = _paint_segment_labels(picture, scene, band, summary.segments, ring)
     marks = labels or [_paint_mark(picture, band, ring, each) for each in ring.followed]
     radius = band.inner_radius - 1
+    # The simpler form of a sliced ring names only the replicas of the followed key.
+    with_neighbours = not labels and not (has_labels and ring_state(scene).has_slices)
     paint_partition_list(
-        picture, scene, ring, radius=radius, obstacles=marks, with_neighbours=not labels
+        picture, scene, ring, radius=radius, obstacles=marks, with_neighbours=with_neighbours
     )
     return picture
 

@@ -194,7 +194,7 @@ def marks_legend(scene: Scene, ring: SlicedRing, width: int) -> list[StyledText]
         sides = ring_state(scene).sides
         wall = "|" if scene.glyphs == "ascii" else "┃"
         names = f" {wall} ".join(join_spaced(side, 4) for side in sides)
-        variants = [f"is one split: {names}", "is the same split", "one split"]
+        variants = [f"is the split: {names}", "marks the split"]
         lines.append([(f" {wall}", "bad"), (f" {first_fitting(variants, width - 3)}", "muted")])
     meanings: dict[ReplicaState, list[str]] = {
         "new": ["marks a new replica", "new replica"],
