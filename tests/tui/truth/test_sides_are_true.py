@@ -122,3 +122,29 @@ def test_loss_alone_forms_no_sides(percent: int) -> None:
     for scene in run_of(Scenario((f"lose {percent}%", 20, "lose nothing", 6))).scenes():
         assert cluster_state(scene.view, scene.now) != "NETWORK SPLIT"
         assert not open_sides(scene)
+
+
+# `.ci/run` omits the three tests above, and runs one small case of each.
+
+
+@pytest.mark.slow
+def test_small_split_that_begins_during_loss_gets_an_incident() -> None:
+    scenario = Scenario(("lose 1%", 1, "split n3", 6), nodes=3)
+    *_, scene = run_of(scenario, UnannouncedSplitRun).scenes()
+    assert open_sides(scene) == [(("n1", "n2"), ("n3",))]
+
+
+@pytest.mark.slow
+def test_later_loss_keeps_the_incident_of_a_small_split() -> None:
+    scenario = Scenario(("split n3", 7, "lose 30%", 2), nodes=3)
+    *_, before, _, after = run_of(scenario, UnannouncedSplitRun).scenes()
+    (split,) = before.view.incidents
+    open_splits = [each for each in after.view.incidents if each.sides and not each.ended]
+    assert [(each.began, each.sides) for each in open_splits] == [(split.began, split.sides)]
+
+
+@pytest.mark.slow
+def test_loss_alone_forms_no_sides_in_a_small_cluster() -> None:
+    for scene in run_of(Scenario(("lose 90%", 6), nodes=3)).scenes():
+        assert cluster_state(scene.view, scene.now) != "NETWORK SPLIT"
+        assert not open_sides(scene)
