@@ -7,6 +7,7 @@ from pathlib import Path
 import msgspec
 
 from cluster.config import SECOND
+from cluster.facts import CopyObserved, Fact
 from cluster.sim.interactive.commands import AdvanceTime, Setup
 from cluster.sim.interactive.session import WatchSession
 from cluster.sim.simulator import START
@@ -51,6 +52,20 @@ def test_episode_is_compressed_after_its_end_and_does_not_depend_on_the_batches(
     for start in range(0, len(facts), 7):
         stepwise = fold(stepwise, facts[start : start + 7])
     assert stepwise.episodes == view.episodes
+
+
+def test_picture_names_the_key_only_if_the_receiver_is_seen_to_have_it() -> None:
+    def is_copy_of_n3(fact: Fact) -> bool:
+        return isinstance(fact.payload, CopyObserved) and fact.payload.subject == "n3"
+
+    facts = facts_of(4, "kill n3", 4, "start n3", 4)
+    unconfirmed = [fact for fact in facts if not is_copy_of_n3(fact)]
+    shown = []
+    for each in (facts, unconfirmed):
+        view = fold(ClusterView(), each)
+        (incident,) = view.incidents
+        shown.append(stage_picture(view, incident, incident.stage("returned"), "cart").shows_key)
+    assert shown == [True, False]
 
 
 def test_reports_beyond_the_limit_are_still_counted() -> None:

@@ -244,6 +244,7 @@ def test_column_of_the_remaining_nodes_counts_only_its_own_side(width) -> None:
     sides: dict[int, set[str]] = {}
     for column in layout.columns:
         assert column.x + column.width <= width
+        assert not set(layout.walls).intersection(range(column.x, column.x + column.width))
         sides.setdefault(sum(x < column.x for x in layout.walls), set()).update(column.nodes)
     left, everyone = set(NAMES[:4]), set(scene.view.nodes)
     expected = [left, everyone - left] if width > 24 else [everyone]
