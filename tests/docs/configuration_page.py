@@ -32,7 +32,7 @@ VARIABLES = {
     "SSL_CERT_FILE": "A file with the CA certificates that commands and clients trust.",
     **{f"MASTERLESS_{key.upper()}": f"Overrides `{key}` in the configuration file." for key in CHOICES},
     "XDG_CONFIG_HOME": "The directory that contains `masterless/config.toml`.",
-    "XDG_STATE_HOME": "The directory that contains the [state directory](../guide/tutorial.md#saved-progress) `masterless`.",
+    "XDG_STATE_HOME": "The directory that contains the [state directory](../install.md#where-the-demo-keeps-its-files) `masterless`.",
     "NO_COLOR": "If this variable is not empty, the output has no colours.",
     "TERM": "The terminal type. If it is `dumb`, commands print lines of text instead of opening the dashboard.",
     "COLORTERM": "If this variable is `truecolor` or `24bit`, the dashboard uses 24-bit colours.",
