@@ -24,8 +24,10 @@ def ranked(query: str, *sections: Section) -> list[Section]:
         ("rotate", section("Rotate it."), section("Rotate it.", page="reference/cli")),
         ("rotate", section("Rotate it.", page="rotate"), section("Rotate it.")),
         ("list keys", section("List keys. Others."), section("List others. Keys.")),
+        ("rotate", section("Text.", "Rotate"), section("Text.", "Rotate old certificates")),
+        ("rotate", section("Rotate.", page="teaching/talk"), section("Rotate.", page="teaching/x")),
     ],
-    ids=["heading", "length", "folder", "page name", "nearness"],
+    ids=["heading", "length", "folder", "page name", "nearness", "whole heading", "main use"],
 )
 def test_better_section_comes_first(query: str, better: Section, worse: Section) -> None:
     assert ranked(query, worse, better) == [better, worse]

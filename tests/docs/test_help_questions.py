@@ -20,12 +20,17 @@ import masterless
         ("inspect the demo", ["inspect-a-cluster"]),
         ("How do I inspect the running demo?", ["inspect-a-cluster"]),
         ("Why does a second PUT keep both values?", ["store-data", "keys", "conflicts"]),
-        ("How do I start the talk at section 4?", ["talk"]),
+        ("How do I start the talk at part 4?", ["talk"]),
         ("How do I make the demo end in CI?", ["local-cluster"]),
         ("What changed in this version?", ["upgrade"]),
         ("How do I keep my data between runs?", ["local-cluster"]),
         ("Can I list keys?", ["applications/keys"]),
         ("How do I run seven nodes?", ["local-cluster"]),
+        ("How do I change the number of nodes?", ["local-cluster"]),
+        ("How do I slow the pictures down?", ["basics"]),
+        ("The port is already in use", ["local-cluster"]),
+        ("Where does the demo keep its files?", ["install"]),
+        ("How do I uninstall it?", ["install"]),
     ],
 )
 def test_help_leads_with_the_page_that_answers_a_question(

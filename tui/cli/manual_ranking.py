@@ -2,7 +2,8 @@
 
 The ranking is BM25F (Robertson and Zaragoza, "The Probabilistic Relevance Framework"). A rare word
 counts more than a common word, a repetition counts less than the first match, and a match in a
-heading counts more than a match in a long text. Words that are near each other earn a bonus.
+heading counts more than a match in a long text. Words that are near each other earn a bonus, and so
+does a heading that has few words besides the query's.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ from typing import Final, NamedTuple
 _QUESTION_WORDS: Final = "how what when where which who why can could do does is are may should"
 _FUNCTION_WORDS: Final = (
     "a an the this that these those my your our its i you we it me am was were be been did has have "
-    "will would to of in on at by for from with into as and or if there make get use mean means"
+    "will would to of in on at by for from with into as and or if there make take get use mean means"
 )
 _IGNORED_WORDS: Final = frozenset(f"{_QUESTION_WORDS} {_FUNCTION_WORDS}".split())
 """The words that don't indicate a topic."""
@@ -37,14 +38,22 @@ _NEAR_BONUS: Final = 0.5
 """The share of the commoner word's weight that two neighbouring words of the query earn if they are
 near each other.
 """
-_FACTOR_BY_FOLDER: Final = {
-    "guide": 1.15,
+_FACTOR_BY_PATH: Final = {
+    "install": 1.3,
+    "guide": 1.3,
+    "dashboard": 1.3,
+    "operations/local-cluster": 1.3,
+    "teaching/talk": 1.3,
+    "inspect/overview": 1.3,
+    "guide/read-the-code": 0.7,
     "inspect": 0.8,
-    "contributing": 0.5,
     "index": 0.7,
     "reference": 0.7,
+    "contributing": 0.5,
 }
-"""Factors that put an explanation before a list of details, and masterless before other systems."""
+"""The factor of a page, or else of its folder. The pages about the three uses come first: running the
+demo, giving the talk and inspecting a cluster. Lists of details and single external systems come last.
+"""
 
 
 class Section(NamedTuple):
@@ -114,9 +123,21 @@ def rank_sections(sections: Sequence[Section], words: Sequence[str]) -> list[Ran
         for first, second in pairwise(found):
             if _are_near(first, second, section):
                 score += _NEAR_BONUS * min(rarity[first], rarity[second])
-        score *= _FACTOR_BY_FOLDER.get(section.page.partition("/")[0], 1)
+        in_heading = [each for each in found if each.search(section.heading)]
+        score += _share_of_heading(in_heading, section) * sum(rarity[each] for each in in_heading)
+        score *= _page_factor(section.page)
         ranked.append(RankedSection(section, score, max(found, key=rarity.__getitem__)))
     return ranked
+
+
+def _page_factor(page: str) -> float:
+    folder = page.partition("/")[0]
+    return _FACTOR_BY_PATH.get(page, _FACTOR_BY_PATH.get(folder, 1))
+
+
+def _share_of_heading(patterns: Sequence[re.Pattern[str]], section: Section) -> float:
+    """Return the share of a heading's topic words that `patterns`, which all match it, account for."""
+    return len(patterns) / max(len(topic_words(section.heading)), len(patterns), 1)
 
 
 def _weighted_count(pattern: re.Pattern[str], section: Section, mean_length: float) -> float:
