@@ -14,14 +14,8 @@ from collections.abc import Mapping
 from typing import Final
 
 from cluster.analysis.incidents.member_views import changed_names
-from cluster.analysis.incidents.sides import connected_components
 from cluster.values.members import MemberState, NodeId
-from tui.status.state.agreement import (
-    RECENT_US,
-    considered_dead_by,
-    is_live,
-    summarize_opinions,
-)
+from tui.status.state.agreement import RECENT_US, is_live, summarize_opinions
 from tui.view.model import Belief, NodeView
 
 EpochAndState = tuple[int, MemberState]
@@ -53,8 +47,6 @@ class MemberStateCounts:
         self._rows = rows
         self._live: dict[NodeId, Mapping[NodeId, Belief]] = {}
         """The membership row of each live observer, as it was last counted."""
-        self._epochs: dict[NodeId, int] = {}
-        """The epoch of each live observer."""
         self._columns: dict[NodeId, Counter[EpochAndState]] = {}
         self._dissenting: set[NodeId] = set()
         self._accused: set[NodeId] = set()
@@ -65,12 +57,6 @@ class MemberStateCounts:
         """A cache of whether nodes disagree about each member that only some nodes know, with the
         set of `running_but_suspected` for which the cache is valid.
         """
-        self._dead: dict[NodeId, set[NodeId]] = {}
-        """The members that each live observer considers dead."""
-        self._mutual: set[tuple[NodeId, NodeId]] = set()
-        """Pairs of live observers that consider each other dead."""
-        self._split: bool | None = False
-        """Whether the cluster is split, or None if that must be recomputed."""
         self._silent_at = 0
         """The earliest time at which a live observer can have been silent for too long."""
 
@@ -122,53 +108,30 @@ class MemberStateCounts:
         return False
 
     @property
-    def is_split(self) -> bool:
-        """Whether the cluster is split into two or more groups, as in `agreement.divided`."""
-        if self._split is None:
-            self._split = self._compute_is_split()
-        return self._split
-
-    def _compute_is_split(self) -> bool:
-        rows = self._rows
-        if not any(
-            a in considered_dead_by(rows, b, (a,)) and b in considered_dead_by(rows, a, (b,))
-            for a, b in self._mutual
-        ):
-            return False
-        live = [name for name, row in self._live.items() if row]
-        cut = {
-            name: considered_dead_by(rows, name, self._dead[name] & self._live.keys())
-            for name in live
-        }
-        return len(connected_components(cut)) > 1
+    def accuses_running_node(self) -> bool:
+        """Whether most peers of some running node consider it suspect, dead or removed."""
+        return not self._accused.isdisjoint(self._live)
 
     # --- Rows ------------------------------------------------------------------------------------
 
     def _add_observer(self, name: NodeId, node: NodeView, dirty_members: set[NodeId]) -> None:
         """Add the current member list of a live node to the counts."""
         before = self._live.get(name)
-        if before is node.beliefs and self._epochs[name] == node.epoch:
+        if before is node.beliefs:
             return
         if before is None:
             dirty_members.update(self._columns)  # A new observer affects every column.
             before = self._live[name] = NOTHING
-            self._dead[name] = set()
-            self._split = None
-        if self._epochs.get(name) != node.epoch:
-            self._epochs[name] = node.epoch
-            self._split = None
         self._live[name] = node.beliefs
-        self._apply_member_list_diff(name, before, node.beliefs, dirty_members)
+        self._apply_member_list_diff(before, node.beliefs, dirty_members)
 
     def _remove_observer(self, name: NodeId, dirty_members: set[NodeId]) -> None:
-        self._apply_member_list_diff(name, self._live[name], NOTHING, dirty_members)
-        del self._live[name], self._dead[name], self._epochs[name]
+        self._apply_member_list_diff(self._live[name], NOTHING, dirty_members)
+        del self._live[name]
         dirty_members.update(self._columns)
-        self._split = None
 
     def _apply_member_list_diff(
         self,
-        observer: NodeId,
         before: Mapping[NodeId, Belief],
         after: Mapping[NodeId, Belief],
         dirty_members: set[NodeId],
@@ -187,23 +150,6 @@ class MemberStateCounts:
                 if new is not None:
                     column[new.epoch, new.state] += 1
                 dirty_members.add(name)
-            dead = new is not None and DEAD <= new.state <= REMOVED
-            if dead or (old is not None and DEAD <= old.state <= REMOVED):
-                self._set_dead(observer, name, dead=dead)
-
-    def _set_dead(self, observer: NodeId, subject: NodeId, *, dead: bool) -> None:
-        """Record whether an observer considers a member dead."""
-        pair = (observer, subject) if observer < subject else (subject, observer)
-        if not dead:
-            self._dead[observer].discard(subject)
-            self._mutual.discard(pair)
-            self._split = None if self._split else self._split
-            return
-        self._dead[observer].add(subject)
-        if subject in self._live and observer in self._dead[subject]:
-            self._mutual.add(pair)
-        if self._mutual and not self._split:
-            self._split = None
 
     # --- Columns ---------------------------------------------------------------------------------
 

@@ -333,7 +333,7 @@ def suspicions_of_running_nodes(
             continue
         beliefs = {other: nodes[other].beliefs.get(name) for other in observers if other != name}
         accusing = {other: b for other, b in beliefs.items() if b and SUSPECT <= b.state <= REMOVED}
-        mutual = {other for other in accusing if _sees_state_or_worse(node, nodes[other], SUSPECT)}
+        mutual = {other for other in accusing if sees_state_or_worse(node, nodes[other], SUSPECT)}
         if all(b.epoch < node.epoch for b in accusing.values()) and not mutual:
             # The suspicions concern the previous process, and the new one has not joined yet.
             continue
@@ -503,23 +503,7 @@ def split_sides(view: ClusterView, now: int) -> NodeGroups:
     return member_agreement(view, now).sides
 
 
-def considered_dead_by(
-    nodes: Mapping[NodeId, NodeView], observer: NodeId, candidates: Iterable[NodeId]
-) -> set[NodeId]:
-    """Return the nodes in `candidates` that the named node considers dead or removed.
-
-    If a peer has restarted since it was marked as dead, it is included only if it also considers
-    the named node dead.
-    """
-    beliefs = nodes[observer].beliefs
-    return {
-        other for other in candidates
-        if (belief := beliefs.get(other)) is not None and DEAD <= belief.state <= REMOVED
-        and (belief.epoch >= nodes[other].epoch or _sees_state_or_worse(nodes[other], nodes[observer], DEAD))
-    }  # fmt: skip
-
-
-def _sees_state_or_worse(observer: NodeView, peer: NodeView, min_state: MemberState) -> bool:
+def sees_state_or_worse(observer: NodeView, peer: NodeView, min_state: MemberState) -> bool:
     """Return whether `observer` considers `peer` to be in the state `min_state` or worse, such as suspect
     or dead. Only opinions formed since `observer` started count.
     """
