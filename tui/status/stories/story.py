@@ -345,14 +345,7 @@ def trace_roots(
 
 
 def default_trace(index: TraceIndex, now: int) -> CausalTrace | None:
-    """Select the trace to show by default: a recent failure detection if there is one, otherwise a
-    recent operation.
-
-    The selected operation stays the same for `SLOT_US`.
-    """
-    detections = trace_roots(index, now - SETTLED_US, 0)
-    if detections and now - detections[0].at < FRESH_US:
-        return build_trace(index, detections[0], now)
+    """Select a recent trace, preferably an operation. The selection stays the same for `SLOT_US`."""
     slot = now // SLOT_US * SLOT_US - SETTLED_US
     roots = trace_roots(index, slot, COMPARED_MAX)
     if not roots:  # The trace has only just started, so use its oldest story.

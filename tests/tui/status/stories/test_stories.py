@@ -155,19 +155,11 @@ def test_wording_of_lost_messages_and_accusations() -> None:
 # --- selection and navigation -------------------------------------------------------------------
 
 
-def test_default_story_prefers_a_death_to_an_operation() -> None:
+def test_default_story_is_an_operation_even_after_a_death() -> None:
     seen, now = view()
-    first = default_trace(TraceIndex(seen.trace), now)
-    assert first is not None
-    assert first.subject == "accusation"
-    quiet = [f for f in told()[0] if not isinstance(f.payload, MemberChanged | ProbeMissed)
-             and not isinstance(f.payload, SuspicionRaised)]  # fmt: skip
-    calm = fold(
-        ClusterView(), [f for f in quiet if type(f.payload).__name__ != "SuspicionConfirmed"]
-    )
-    second = default_trace(TraceIndex(calm.trace), now)
-    assert second is not None
-    assert second.subject == "operation"
+    story = default_trace(TraceIndex(seen.trace), now)
+    assert story is not None
+    assert story.subject == "operation"
 
 
 def test_following_an_effect_and_then_its_cause_returns_to_the_step() -> None:
