@@ -21,7 +21,7 @@ from cluster.facts import (
 )
 from cluster.values.members import MemberState, NodeId
 from cluster.values.snapshot import RingTable
-from tui.view.model import NodeView
+from tui.view.model import NodeView, informant
 
 
 class EventKindAndNode(NamedTuple):
@@ -30,6 +30,7 @@ class EventKindAndNode(NamedTuple):
     kind: str
     subject: NodeId = NodeId("")
     amount: int = 0
+    decided: bool = False
 
 
 def classify_event(fact: Fact, reporter: NodeView | None) -> EventKindAndNode:
@@ -41,7 +42,9 @@ def classify_event(fact: Fact, reporter: NodeView | None) -> EventKindAndNode:
     payload = fact.payload
     match payload:
         case MemberChanged():
-            return EventKindAndNode(_membership_event_kind(payload, reporter), payload.claim.name)
+            kind = _membership_event_kind(payload, reporter)
+            decided = fact.basis == "reported" and not informant(fact.node, payload.reporter)
+            return EventKindAndNode(kind, payload.claim.name, decided=decided)
         case SuspicionRaised():
             return EventKindAndNode("suspect", payload.subject)
         case SuspicionConfirmed():

@@ -74,7 +74,7 @@ from tui.status.text.event_log import (
 )
 from tui.status.text.finding_text import describe_finding, uncapitalize
 from tui.view.format import Phrase, counted, duration, format_bytes, joined, latency
-from tui.view.model import LAB, OBSERVER, Belief
+from tui.view.model import LAB, OBSERVER, Belief, informant
 
 MANY_HINTS: Final = 50
 """Number of hints from which a delivery is logged even if more hints remain."""
@@ -100,7 +100,7 @@ def describe_member_change(payload: MemberChanged, fact: Fact, before: ViewDraft
     polled = fact.basis != "reported"
     if name == fact.node:
         return Phrase("announced that it is leaving") if state is MemberState.LEFT else None
-    by_gossip = not polled and payload.reporter not in (fact.node, "", name)
+    by_gossip = not polled and informant(fact.node, payload.reporter) not in ("", name)
     source = f" (gossip from {payload.reporter})" if by_gossip else ""
     if polled and (own_name := dict(traits_of(before.nodes).state_names).get(state.label)):
         source = f" ({own_name})"

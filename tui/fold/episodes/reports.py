@@ -27,6 +27,7 @@ from cluster.facts import (
 from cluster.values.members import NOBODY, MemberState, NodeId
 from tui.fold.episodes.scope import Scope
 from tui.view.episodes.model import REPORTS_PER_KIND_MAX, Episode, Report, ReportKind
+from tui.view.model import informant
 
 _MembershipPayload = ProbeMissed | MemberChanged | SuspicionRefuted | DrainEnded
 _DataPayload = HintsDelivered | TransferFinished | PartitionFilled | TreeCompared | PulseReported
@@ -77,8 +78,7 @@ def _membership_reports(fact: Fact, payload: _MembershipPayload, scope: Scope) -
                 yield Report("missed probe", node, at, target, helpers=payload.asked)
         case MemberChanged(claim=claim):
             if payload.via != "boot" and scope.concerns(node, claim.name):
-                was_told = payload.via in ("gossip", "pushpull") and payload.reporter != node
-                teller = payload.reporter if was_told else NOBODY
+                teller = informant(node, payload.reporter)
                 yield Report(_STATE_KINDS[claim.state], node, at, teller, claim.name)
         case SuspicionRefuted():
             if scope.id.subject in (node, NOBODY):

@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 from cluster.analysis.incidents.model import Incident
 from cluster.values.members import MemberState, NodeId, natural_sort_key
 from tui.view.format import joined
-from tui.view.model import Belief, ClusterView
+from tui.view.model import Belief, ClusterView, informant
 
 _VERBS: Final = {
     MemberState.ALIVE: "marked {subject} as alive",
@@ -59,9 +59,10 @@ def describe_sources(subject: NodeId, holders: Mapping[NodeId, Belief]) -> str:
 
 
 def _reason(name: NodeId, subject: NodeId, belief: Belief) -> str:
-    if belief.learned_from == subject:
+    teller = informant(name, belief.learned_from)
+    if teller == subject:
         return " after a message from {subject} itself"
-    if belief.learned_from not in ("", name):
+    if teller:
         return " after a message from a peer"
     return _OWN_REASONS.get(belief.via, "")
 

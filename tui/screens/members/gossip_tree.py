@@ -34,7 +34,7 @@ from tui.status.state.system import (
 from tui.status.text.event_log import member_status_text
 from tui.view.format import counted, duration, join_spaced, latency
 from tui.view.memo import IdentityCache
-from tui.view.model import Belief
+from tui.view.model import Belief, informant
 from tui.view.text_width import text_width
 
 _TIME_WIDTH: Final = 8
@@ -189,11 +189,7 @@ def _paint_discovery(frame: Frame, scene: Scene, box: Box, change: MembershipCha
             y += 1
         frame.write_lines(box.x, y, lines[: max(0, box.bottom - y)])
         y += len(lines) + gap
-    sources = {
-        belief.learned_from
-        for name, belief in change.holders.items()
-        if belief.learned_from != name
-    }
+    sources = {informant(name, belief.learned_from) for name, belief in change.holders.items()}
     if sources <= {"", change.subject}:
         rest = box.split_top(y - box.y)[1]
         _paint_caption_if_fits(frame, rest, "No node needed gossip for this.")
@@ -228,11 +224,10 @@ def _gossip_tree_rows(change: MembershipChange) -> list[_GossipTreeRow]:
     roots: list[NodeId] = []
     seen: set[NodeId] = set()
     for name, belief in change.holders.items():
-        sender = change.holders.get(belief.learned_from)
+        sender = change.holders.get(informant(name, belief.learned_from))
         # With equal times, two nodes can name each other, and the first one becomes the root.
         if (
             sender is not None
-            and belief.learned_from != name
             and sender.since <= belief.since
             and (belief.learned_from in seen or sender.learned_from != name)
         ):
@@ -278,8 +273,8 @@ def _paint_tree_row(
 
 def _gossip_source_label(row: _GossipTreeRow) -> TextVariants:
     """Return labels that say how a node learned of the membership change, from longest to shortest."""
-    via, sender = row.belief.via, row.belief.learned_from
-    if sender in ("", row.name):
+    via, sender = row.belief.via, informant(row.name, row.belief.learned_from)
+    if not sender:
         return _ORIGINS.get(via, ("detected locally", "detected"))
     channel = {"pushpull": "state sync", "probe": "probe"}.get(via, "gossip")
     return f"{channel} from {sender}", channel

@@ -79,7 +79,7 @@ _SUMMARIES: Final[dict[str, _MergedLineTemplates]] = {
     "fault.end.loss": _MergedLineTemplates("Packet loss ended on {subjects}", per_subject=False),
     "probe": _MergedLineTemplates("{subjects} missed probes from {nodes}"),
     "suspect": _MergedLineTemplates("{nodes} suspect {subjects}", "{nodes} suspects {subjects}"),
-    "dead": _MergedLineTemplates("{nodes} declared {subjects} dead"),
+    "dead": _MergedLineTemplates("{nodes} marked {subjects} as dead"),
     "removed": _MergedLineTemplates("{nodes} removed {subjects} from the cluster"),
     "left": _MergedLineTemplates("{nodes} learned that {subjects} left"),
     "forgotten": _MergedLineTemplates("{nodes} forgot {subjects} permanently"),
@@ -299,6 +299,8 @@ def _merged_text_variants(
     subjects = sorted({line.subject for line in lines if line.subject}, key=natural_sort_key)
     template = summary.singular if len(reporters) == 1 and summary.singular else summary.text
     mutual = not summary.per_subject and len(reporters) > 1 and {*reporters} == {*subjects}
+    if first.kind == "dead" and all(line.decided for line in lines):
+        template = "{nodes} declared {subjects} dead"
     everyone = (
         first.kind == "dead"
         and len(reporters) > 2

@@ -73,7 +73,7 @@ def test_the_panel_keeps_the_most_informative_rows_with_offsets_from_the_fault()
     assert killed == "+0.00 s  ✕ You killed n4"
     assert suspected.startswith("+0.31 s  ◐ n1, n2")
     assert suspected.endswith("suspect n4")
-    assert dead.endswith("✕ All four declared n4 dead")
+    assert dead.endswith("✕ All four marked n4 as dead")
     assert panel(scene_at(DEAD, can_inject_faults=False), 3)[0].endswith("n4 was killed")
 
 

@@ -7,6 +7,7 @@ from __future__ import annotations
 import re
 
 import pytest
+from msgspec.structs import replace
 
 from cluster.values.members import NodeId
 from tui.status.text.event_briefs import brief_texts
@@ -24,9 +25,8 @@ NODES = [NodeId(f"n{number}") for number in range(1, 6)]
 
 def line(at: int, node: str, kind: str, subject: str = "", amount: int = 0) -> EventLine:
     """Return a log line with a unique text, so that any merging must be based on its other fields."""
-    return EventLine(
-        at, NodeId(node), f"text {at}", "plain", kind=kind, subject=NodeId(subject), amount=amount
-    )
+    fields = {"kind": kind, "subject": NodeId(subject), "amount": amount, "decided": True}
+    return EventLine(at, NodeId(node), f"text {at}", "plain", **fields)
 
 
 def sizes(*lines: EventLine) -> list[int]:
@@ -89,6 +89,14 @@ def test_all_is_used_only_if_every_other_node_reported() -> None:
     lines = [line(at, node, "dead", "n0") for at, node in enumerate(nodes[1:])]
     assert merge_lines(lines, nodes)[0].texts[0] == "All 12 declared n0 dead"
     assert merge_lines(lines[1:], nodes)[0].texts[0] == "11 nodes declared n0 dead"
+
+
+@pytest.mark.wording
+def test_nodes_declared_a_death_only_if_none_of_them_was_told() -> None:
+    own = [line(at, node, "dead", "n1") for at, node in enumerate(NODES[1:])]
+    one_told = [*own[:-1], replace(own[-1], decided=False)]
+    assert merge_lines(own, NODES)[0].texts[0] == "All four declared n1 dead"
+    assert merge_lines(one_told, NODES)[0].texts[0] == "All four marked n1 as dead"
 
 
 def test_lines_of_old_recordings_stay_unmerged() -> None:
