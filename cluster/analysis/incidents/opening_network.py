@@ -198,7 +198,7 @@ def _is_replaced_by_split(incident: Incident, cluster: ObservedCluster) -> bool:
 def _new_split_incident(
     split: Split, absorbed: list[Incident], cluster: ObservedCluster, fact: Fact
 ) -> Incident:
-    began = fact.at
+    began = min((i.began for i in absorbed if i.fault == "isolate"), default=fact.at)
     if not isinstance(fact.payload, FaultInjected | ProcessObserved):
         earliest = fact.at if split.is_injected else _last_contact(split, cluster, fact)
         began = min((i.began for i in absorbed), default=earliest)

@@ -7,6 +7,7 @@ stages that the cluster's architecture has, and adds what the record lacks, such
 
 from __future__ import annotations
 
+from itertools import takewhile
 from typing import Final
 
 from msgspec.structs import replace
@@ -97,6 +98,7 @@ def incident_stages(view: ClusterView, now: int, incident: Incident | None) -> l
     if _too_few_nodes_to_rebuild(view, now, incident):
         corrected["rebuilt"] = IncidentStage("rebuilt", skipped=True, waiting_on="too few nodes")
     corrected |= _stages_skipped_by_replacement(view, incident)
+    corrected |= _abandoned_stages(incident, stages)
     for name in ("rebuilt", "one view"):
         stage = incident.stage(name)
         if stage.ended and stage.missing is None:  # Earlier releases didn't assess the stages.
@@ -129,6 +131,18 @@ def _stages_skipped_by_replacement(
     if not incident.stage("hints").began:
         skipped["hints"] = IncidentStage("hints", skipped=True)
     return skipped
+
+
+def _abandoned_stages(
+    incident: Incident, stages: list[IncidentStage]
+) -> dict[StageName, IncidentStage]:
+    """Relabel the last stages of an incident that a further failure has ended. Their work still
+    waits, and belongs to the incident of that failure.
+    """
+    if not incident.ended or incident.false_alarm:
+        return {}
+    unreached = takewhile(lambda stage: stage.skipped, reversed(stages))
+    return {stage.name: replace(stage, waiting_on="interrupted") for stage in unreached}
 
 
 def _unobserved_failover_stages(
@@ -243,6 +257,8 @@ def _failover_stage(view: ClusterView, now: int, incident: Incident | None) -> I
         lost_master = lost_master or stepped_down or previous.node in affected
     if not lost_master:
         successors = [r for r in successors if r.node in affected and r.began < healed]
+        if not successors and not incident.ended and terms and all(r.ended for r in terms):
+            return IncidentStage("promoted", wait_code="election")  # No node is the master now.
         if not successors:
             return IncidentStage("promoted", skipped=True)
     if successors:
