@@ -184,7 +184,7 @@ LIVES: Final[dict[str, DiagramKind]] = {
         DiagramKind("recovery", "", "below", "the stages of the latest incident"),
         DiagramKind("flow", "", "below", "messages over time, with one lane per node"),
         DiagramKind("rooms", "", "below", "the node on which each room runs"),
-        DiagramKind("events", "", "below", "the event log, newest last"),
+        DiagramKind("events", "", "below", "the event log, by recovery stage"),
         DiagramKind("plots", "", "below", "requests, latency and messages over time"),
         DiagramKind("pair", "NAME", "below", "the progress and results of a do/don't experiment"),
         DiagramKind(

@@ -128,7 +128,7 @@ def _single_reports(scene: Scene, known: list[EventLine]) -> list[_Line]:
 
 
 def _paint_log(frame: Frame, scene: Scene, box: Box) -> None:
-    """Draw the lines of the log, newest last, scrolled back by `scene.scroll`."""
+    """Draw the lines of the log, scrolled back by `scene.scroll`."""
     is_unmerged = bool(scene.filter) or (scene.line is not None and scene.line.fact is not None)
     if is_unmerged:
         known = [line for line in scene.view.events if line.at <= scene.now]
@@ -149,9 +149,10 @@ def _paint_log(frame: Frame, scene: Scene, box: Box) -> None:
         (f"{counted(later, 'later line')} below" * bool(later), "notice"),
         ("a room is a named process with state" * has_rooms, "muted"),
     ]
-    subtitle = "newest last"
+    has_stages = any(line.group.stage for line in lines)
+    subtitle = "in the order of the recovery stages" if has_stages else "newest last"
     if len(scene.view.events) >= EVENTS_MAX:  # A full log has dropped its oldest lines.
-        subtitle = f"of the last {duration(scene.now - scene.view.events[0].at)}"
+        subtitle = f"of the last {duration(scene.now - scene.view.events[0].at)}, {subtitle}"
     inner = paint_panel(
         frame,
         box,

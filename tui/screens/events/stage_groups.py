@@ -1,24 +1,30 @@
 """Groups the rows of the event log under the recovery stages of their incidents.
 
 Stages overlap, so a row's kind decides its stage, and its time decides only if the kind doesn't. The
-groups of an incident are in the order of their first rows. An injected fault ends the groups of its
-incident, so that no row is listed before its cause. Overlapping incidents are listed one after the
-other, and the one with the latest injected fault or repair comes last.
+groups of an incident are in the order of the Recovery strip. Overlapping incidents are listed one
+after the other, and the one with the latest injected fault or repair comes last.
 """
 
 from __future__ import annotations
 
 from collections.abc import Sequence
-from itertools import groupby
+from operator import attrgetter, itemgetter
 from typing import Final, NamedTuple
 
+from cluster.analysis.incidents.member_views import CUTTING
 from cluster.analysis.incidents.model import Incident, IncidentStage, StageName
 from tui.scene import Scene
 from tui.status.details.incident_stages import incident_stages
-from tui.status.text.event_rows import EventRow, collapse_similar_rows
+from tui.status.text.event_rows import (
+    MERGE_US,
+    SUSPICION_KINDS,
+    EventRow,
+    collapse_similar_rows,
+    merge_repeated_suspicions,
+)
 
 _STAGE_OF_KIND: Final[dict[str, StageName]] = {
-    **dict.fromkeys(("fault.begin", "link.begin", "probe", "window.close", "proc.state"), "silent"),
+    **dict.fromkeys(("probe", "window.close", "proc.state"), "silent"),
     "suspect": "suspected",
     **dict.fromkeys(("dead", "rooms.died", "rooms.recovered"), "dead"),
     **dict.fromkeys(("follows", "master.chosen", "reign.begin", "reign.end", "slots"), "promoted"),
@@ -34,7 +40,7 @@ _STAGE_AFTER_RETURN: Final[dict[str, StageName]] = {
 }
 """The stages of the rows that follow the node's return or the heal. All other rows belong to Rejoin."""
 _REPAIRS: Final = ("fault.begin.start", "fault.begin.resume", "fault.begin.heal")
-_ACCUSATIONS: Final = ("probe", "suspect", "dead", "removed")
+_ACCUSATIONS: Final = (*SUSPICION_KINDS, "dead", "removed")
 
 
 class StageGroup(NamedTuple):
@@ -51,74 +57,91 @@ def group_by_stage(scene: Scene, rows: Sequence[EventRow]) -> list[StageGroup]:
     """Return the groups of chronologically ordered rows."""
     incidents = scene.view.incidents
     oldest = rows[0].at if rows else scene.now
-    stages = {
-        index: incident_stages(scene.view, scene.now, incident)
-        for index, incident in enumerate(incidents)
-        if not incident.ended or incident.ended >= oldest
-    }
-    groups: list[StageGroup] = []
-    growing: dict[tuple[int | None, StageName | None], StageGroup] = {}
-    previous = None
+    current = [index for index, each in enumerate(incidents) if not 0 < each.ended < oldest]
+    outside: list[EventRow] = []
+    by_incident: dict[int, list[EventRow]] = {}
     for row in rows:
-        index = _incident_of(row, incidents, list(stages))
-        if index is not None and row.kind == "load.count" and row.tone == "good":
-            continue  # A routine audit of the workload belongs to no stage.
-        stage = None if index is None else _stage_of(row, incidents[index], stages[index])
-        if index is None and (index, stage) != previous:
-            growing.clear()
-        elif row.kind.startswith("fault.") and (index, stage) != previous:
-            growing = {key: group for key, group in growing.items() if key[0] not in (index, None)}
-        previous = index, stage
-        if previous not in growing:
-            growing[previous] = StageGroup(index, stage, [])
-            groups.append(growing[previous])
-        growing[previous].rows.append(row)
-    groups = _with_incidents_apart(groups)
-    for index, shown in stages.items():
-        _insert_convergence(groups, index, shown[-1])
-    return [_with_collapsed_rows(group, incidents) for group in groups]
+        index = _incident_of(row, incidents, current)
+        if index is None:
+            outside.append(row)
+        elif row.kind != "load.count" or row.tone != "good":  # A routine audit has no stage.
+            by_incident.setdefault(index, []).append(row)
+    timed = [(row.at, StageGroup(None, None, [row])) for row in outside]
+    for index, own in by_incident.items():
+        at = _latest_fault_time(own)
+        timed += [(at, group) for group in _groups_of_incident(scene, index, own)]
+    groups: list[StageGroup] = []
+    for _, group in sorted(timed, key=itemgetter(0)):
+        if groups and group.incident is None and groups[-1].incident is None:
+            groups[-1].rows.extend(group.rows)
+        else:
+            groups.append(group)
+    return groups
 
 
-def _with_incidents_apart(groups: list[StageGroup]) -> list[StageGroup]:
-    """Reorder each run of incidents, so that the groups of each incident are adjacent."""
-    ordered: list[StageGroup] = []
-    for _, run in groupby(groups, key=lambda group: group.incident is None):
-        by_incident: dict[int | None, list[StageGroup]] = {}
-        for group in run:
-            by_incident.setdefault(group.incident, []).append(group)
-        for own_groups in sorted(by_incident.values(), key=_latest_fault_time):
-            ordered += own_groups
-    return ordered
-
-
-def _latest_fault_time(groups: Sequence[StageGroup]) -> int:
+def _latest_fault_time(rows: Sequence[EventRow]) -> int:
     """Return the time of the latest injected fault or repair, or else that of the first row."""
-    times = [row.at for group in groups for row in group.rows if row.kind.startswith("fault.")]
-    return max(times, default=groups[0].rows[0].at)
+    return max((row.at for row in rows if row.kind.startswith("fault.")), default=rows[0].at)
 
 
-def _with_collapsed_rows(group: StageGroup, incidents: Sequence[Incident]) -> StageGroup:
-    if group.incident is None:
-        return group
-    rows = collapse_similar_rows(group.rows, incidents[group.incident].sides)
-    return group._replace(rows=sorted(rows, key=lambda row: row.at))
+def _groups_of_incident(scene: Scene, index: int, rows: Sequence[EventRow]) -> list[StageGroup]:
+    incident = scene.view.incidents[index]
+    stages = incident_stages(scene.view, scene.now, incident)
+    by_stage: dict[StageName, list[EventRow]] = {stage.name: [] for stage in stages}
+    if _has_unreliable_links(incident):
+        rows = merge_repeated_suspicions(rows)
+    for row in rows:
+        by_stage[_stage_of(row, incident, stages)].append(row)
+    groups: list[StageGroup] = []
+    for stage in stages:
+        collapsed = collapse_similar_rows(by_stage[stage.name], incident.sides)
+        if collapsed or (stage is stages[-1] and stage.ended):
+            groups.append(StageGroup(index, stage.name, sorted(collapsed, key=attrgetter("at"))))
+    return groups
+
+
+def _has_unreliable_links(incident: Incident) -> bool:
+    """Return whether lost or late packets make running nodes suspect each other again and again."""
+    return incident.is_network_wide or (incident.fault in ("loss", "delay") and not incident.sides)
 
 
 def _incident_of(row: EventRow, incidents: Sequence[Incident], indexes: list[int]) -> int | None:
     """Return the incident of the row's subject or reporter, or otherwise the latest open one."""
-    ongoing = [i for i in indexes if incidents[i].began <= row.at <= (incidents[i].ended or row.at)]
+    unfinished = [i for i in reversed(indexes) if not 0 < incidents[i].ended < row.at]
+    if _is_injection(row):
+        caused = [i for i in unfinished if _can_cause(row, incidents[i])]
+        return min(caused, key=lambda i: abs(incidents[i].began - row.at), default=None)
+    ongoing = [i for i in unfinished if incidents[i].began <= row.at]
     line = row.lines[0]
-    if row.kind.startswith("fault.begin.") and row.kind not in _REPAIRS:
-        ongoing = [i for i in ongoing if incidents[i].began == row.at] or [
-            i for i in ongoing if line.subject in incidents[i].subjects
-        ]
-    for name in (line.subject, line.node):
-        for index in reversed(ongoing):
-            if name in incidents[index].subjects:
-                return index
+    of_subject = [i for i in ongoing if line.subject in incidents[i].subjects]
+    of_reporter = [i for i in ongoing if line.node in incidents[i].subjects]
+    of_links = [i for i in ongoing if _has_unreliable_links(incidents[i])]
     if row.kind in _ACCUSATIONS:  # The failure of a third node doesn't explain an accusation.
-        ongoing = [i for i in ongoing if incidents[i].sides or incidents[i].is_network_wide]
-    return ongoing[-1] if ongoing else None
+        splits = [i for i in ongoing if incidents[i].sides]
+        candidates = of_subject or splits or of_links or of_reporter
+    elif row.kind.startswith("fault.end."):
+        candidates = [i for i in ongoing if _can_cause(row, incidents[i])] or of_subject or ongoing
+    else:
+        candidates = of_subject or of_reporter or ongoing
+    return candidates[0] if candidates else None
+
+
+def _is_injection(row: EventRow) -> bool:
+    return row.kind.startswith("fault.begin.") and row.kind not in _REPAIRS
+
+
+def _can_cause(fault: EventRow, incident: Incident) -> bool:
+    """Return whether a fault fits an incident. A command can inject several faults in turn, and the
+    incident then begins with the last one.
+    """
+    kind = fault.kind.rpartition(".")[2]
+    if incident.began > fault.at + MERGE_US:
+        return False
+    if incident.sides:
+        return kind in (*CUTTING, incident.fault)
+    if incident.is_network_wide:
+        return kind == incident.fault
+    return fault.lines[0].subject == incident.subject
 
 
 def _stage_of(row: EventRow, incident: Incident, stages: list[IncidentStage]) -> StageName:
@@ -126,6 +149,8 @@ def _stage_of(row: EventRow, incident: Incident, stages: list[IncidentStage]) ->
     begun = [stage for stage in stages[:-1] if stage.began and not stage.skipped] or stages[:1]
     kind = row.kind.rpartition(".")[0] if row.kind.startswith(("fault.", "link.")) else row.kind
     name = _STAGE_OF_KIND.get(kind)
+    if kind in ("fault.begin", "link.begin") and not 0 < incident.stage("silent").ended < row.at:
+        name = "silent"  # A further fault belongs to the stage that it interrupts.
     returned_at = incident.stage("back").began
     is_electing = any(s.name == name == "promoted" and not 0 < s.ended < returned_at for s in begun)
     if 0 < returned_at <= row.at and not is_electing:
@@ -135,10 +160,3 @@ def _stage_of(row: EventRow, incident: Incident, stages: list[IncidentStage]) ->
             return stage.name
     earlier = [stage for stage in begun if stage.began <= row.at] or begun[:1]
     return max(reversed(earlier), key=lambda stage: stage.began).name
-
-
-def _insert_convergence(groups: list[StageGroup], incident: int, last: IncidentStage) -> None:
-    """Add an incident's last stage after its other groups, if that stage has ended."""
-    positions = [place for place, group in enumerate(groups) if group.incident == incident]
-    if positions and last.ended:
-        groups.insert(positions[-1] + 1, StageGroup(incident, last.name, []))

@@ -235,7 +235,13 @@ def suggest_remedy(scene: Scene, incident: Incident) -> Remedy | None:
     return Remedy(key, f"{verb} {node}", (f"press {key} to {verb} {node}", f"press {key}"))
 
 
-_FAULT_LABELS: Final = {**FAULT_PARTICIPLES, "cut": "lost a link", "wipe": "wiped"}
+_FAULT_LABELS: Final = {
+    **FAULT_PARTICIPLES,
+    "cut": "lost a link",
+    "wipe": "wiped",
+    "delay": "slowed down",
+    "loss": "lost packets",
+}
 
 
 def fault_label(scene: Scene, incident: Incident, others: Sequence[Incident] = ()) -> str:

@@ -52,7 +52,7 @@ _ABOUT_EXTERNAL: Final[dict[ScreenName, str]] = {
     "rooms": "The processes that have a unique name in the cluster, with duplicates first. If there are none, "
     "the figures that each node reports.",
     "key": "The nodes that own a key, computed from the ring. The dashboard never reads the key's value.",
-    "events": "The changes that polling has detected, with the newest last.",
+    "events": "The changes that polling has detected, by recovery stage.",
 }
 """The descriptions that differ for an external system."""
 _ABOUT_APPLICATION: Final = (

@@ -118,12 +118,14 @@ _SUMMARIES: Final[dict[str, _MergedLineTemplates]] = {
 _COLLAPSED: Final = {
     "probe": "{subjects} missed probes",
     "suspect": "{subjects} {was} suspected",
+    "dead": "{subjects} {was} marked as dead",
     "hints.stored": "The writes for {subjects} were kept as hints",
     "alive": "{subjects} {was} marked as alive again",
 }
 _COLLAPSED_MUTUAL: Final = {
     "probe": "{nodes} missed each other's probes",
     "suspect": "{nodes} suspected each other",
+    "dead": "{nodes} marked each other as dead",
     "hints.stored": "{nodes} kept each other's writes as hints",
     "alive": "{nodes} marked each other as alive again",
 }
@@ -142,6 +144,8 @@ _OWN_ACTIONS: Final = {
     "fault.end.pause": "You resumed {}",
 }
 _ACCUSATIONS: Final = ("probe", "suspect", "dead")
+SUSPICION_KINDS: Final = ("probe", "suspect", "suspect.refute", "alive", "member.flap")
+"""The kinds of line that a suspicion of a running node produces, from its cause to its end."""
 _STATE_CHANGES: Final = ("suspect", "dead", "removed", "alive", "rejoined")
 _UNDONE_KINDS: Final[dict[str, tuple[str, ...]]] = {
     **dict.fromkeys(("alive", "rejoined"), _ACCUSATIONS),
@@ -351,6 +355,19 @@ def collapse_similar_rows(rows: Sequence[EventRow], sides: SplitSides = ()) -> l
         collapsed = [row for row in collapsed if row is kept or row.kind != kind]
         collapsed[collapsed.index(kept)] = EventRow(tuple(lines), texts)
     return collapsed
+
+
+def merge_repeated_suspicions(rows: Sequence[EventRow]) -> list[EventRow]:
+    """Replace several suspicions, with their missed probes and their refutations, with one row."""
+    suspicions = [row for row in rows if row.kind == "suspect"]
+    if len(suspicions) < 2:
+        return list(rows)
+    lines = tuple(line for row in suspicions for line in row.lines)
+    subjects = sorted({line.subject for line in lines}, key=natural_sort_key)
+    cause = "Lost or late packets caused repeated suspicions of"
+    texts = *(f"{cause} {joined(subjects, most)}" for most in (5, 1)), "Suspicions recurred"
+    others = [row for row in rows if row.kind not in SUSPICION_KINDS]
+    return sorted([*others, EventRow(lines, texts)], key=lambda row: row.at)
 
 
 def _collapsed_texts(kind: str, lines: Sequence[EventLine], sides: SplitSides) -> tuple[str, ...]:

@@ -18,6 +18,7 @@ from tui.scene import Scene
 from tui.screens.events.screen import paint, paint_events_panel
 from tui.screens.events.stage_groups import group_by_stage
 from tui.screens.panels.event_list import merged_event_rows, paint_event_rows
+from tui.status.text.event_rows import SUSPICION_KINDS
 from tui.view.model import EVENTS_MAX, ClusterView, EventLine
 
 
@@ -137,6 +138,38 @@ def test_overlapping_incidents_are_listed_one_after_the_other() -> None:
     subjects = [scene.view.incidents[group.incident].subject for group in groups]
     assert [subject for subject, _ in groupby(subjects)] == ["n4", "n2"]
     assert len({(group.incident, group.stage) for group in groups}) == len(groups)
+
+
+def test_stages_are_in_the_order_of_the_strip_even_if_a_hint_precedes_the_suspicion() -> None:
+    scene = SimulatedCluster(answers_per_s=40, partitions=8).run("kill n4", 1).scene
+    groups = [g for g in group_by_stage(scene, merged_event_rows(scene)) if g.stage]
+    assert [group.stage for group in groups] == ["silent", "suspected", "dead", "hints"]
+    assert groups[3].rows[0].at < groups[1].rows[0].at
+
+
+@pytest.mark.parametrize(
+    "steps",
+    [
+        ("isolate n3", 1, "split n2", 1),
+        ("split n1,n2", 1, "cut n3 n4", 1),
+        ("lose 5%", 1, "kill n3", 1),
+    ],
+)
+def test_each_injected_fault_belongs_to_an_incident(steps: tuple) -> None:
+    scene = SimulatedCluster(partitions=8).run(*steps).scene
+    groups = group_by_stage(scene, merged_event_rows(scene))
+    owners = [g.incident for g in groups for row in g.rows if row.kind.startswith("fault.")]
+    assert len(owners) == 2
+    assert None not in owners
+
+
+@pytest.mark.parametrize("fault", ["lose 40%", "slow n3 1500ms"])
+def test_repeated_suspicions_of_running_nodes_are_one_row(fault: str) -> None:
+    scene = SimulatedCluster(partitions=8, profile="interactive").run(fault, 8).scene
+    rows = merged_event_rows(scene)
+    assert sum(row.kind == "suspect" for row in rows) > 2
+    listed = [row.kind for group in group_by_stage(scene, rows) for row in group.rows]
+    assert [kind for kind in listed if kind in SUSPICION_KINDS] == ["suspect"]
 
 
 def test_the_collapsed_rows_of_a_stage_are_in_the_order_of_their_times() -> None:
