@@ -100,12 +100,14 @@ def _track_hints(
     for target in map(NodeId, old.hints_for):
         if not scope.concerns(holder, target):
             continue
-        hint = KeyDelivery(key, "hint", holder, target, True, values, old.context)
+        hint = None
+        if all(each.written_at < scope.returned_at for each in old.siblings):
+            hint = KeyDelivery(key, "hint", holder, target, True, values, old.context)
         for each in known:
             if (each.key, each.source, each.target, each.is_sent) == (key, holder, target, False):
                 hint = each
                 deliveries.remove(each)
-        if has_kept_values:
+        if hint is not None and has_kept_values:
             deliveries.append(replace(hint, is_sent=target not in new.hints_for))
     return deliveries
 
