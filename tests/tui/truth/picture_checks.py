@@ -31,9 +31,7 @@ from tui.status.details.meaning import Meaning
 from tui.status.details.pictures import join_or_drain_picture, stage_picture
 from tui.status.details.pictures.model import StagePicture
 from tui.status.details.short_values import shortened
-from tui.status.details.write_steps import Link, Step
-from tui.status.state.assessment import assess
-from tui.status.state.node_states import node_states
+from tui.status.details.write_steps import Link, Step, shorter_forms
 from tui.status.stories.sequence import CLIENT
 from tui.view.episodes.model import episode_id_of
 
@@ -46,6 +44,7 @@ _DRAWN_US: Final = 30 * SECOND
 _AFTER_RETURN: Final = ("back", "returned", "trees clean", "one view")
 _LATE_KINDS: Final = ("follows", "discarded", "value changed", "master data")
 """The kinds of work that can follow their stage's end, on a node that was running at that end."""
+_OPERATION_KINDS: Final = ("replicas", "request", "response", "no quorum")
 _NODE: Final = re.compile(r"\bn\d+\b")
 _NUMBER: Final = re.compile(r"(?<![\w,])\d+(?:,\d{3})*")
 
@@ -107,23 +106,20 @@ class PictureCheck:
         story = pictured_story(scene, copies)
         if story.caption is not None:
             return  # This is the picture of a stage.
-        marks = list(marks_of(story.steps))
+        forms = shorter_forms(story.steps)
+        marks = list(dict.fromkeys(mark for steps in forms for mark in marks_of(steps)))
         since = scene.now - _DRAWN_US
         if marks != self._drawn:
             self._drawn = marks
             yield from self.mark_faults(marks, Judge(self.wiretap, since, scene.now))
         caption = explain_moment(scene.view, scene.now, copies, story.stale_read, story.drawn)
         yield from self._operation_faults(caption, marks, Judge(self.wiretap, since, scene.now))
-        has_replicas = any(each.kind == "replicas" for each in caption.meanings)
-        judge = Judge(self.wiretap, since if has_replicas else scene.now - REPORT_US, scene.now)
-        # The states of nodes and masters are judged by the tests of the screens.
-        states = node_states(scene.view, scene.now)
-        others = [name for name, state in states.items() if not state.healthy]
-        others += assess(scene.view, scene.now).masters
-        if caption.meanings:
-            yield from self.caption_faults(caption, judge, others)
-        elif self._unstated_values(" ".join(caption.wordings[0])):
-            yield f"the caption {caption.wordings[0]} has a value, but no meaning"
+        for meaning in caption.meanings:
+            # An operation stays drawn for a while, but any other statement is about the present.
+            is_drawn = meaning.kind in _OPERATION_KINDS
+            judge = Judge(self.wiretap, since if is_drawn else scene.now - REPORT_US, scene.now)
+            yield from self._meaning_faults(caption, meaning, judge)
+        yield from self._wording_faults(caption, ())
 
     def _operation_faults(
         self, caption: Caption, marks: Sequence[Mark], judge: Judge
@@ -131,9 +127,8 @@ class PictureCheck:
         """Yield a fault if a caption explains another key or kind of quorum than the drawn one."""
         meanings = {mark.meaning.kind: mark.meaning for mark in marks if mark.meaning}
         other = {"quorum": "sloppy quorum", "sloppy quorum": "quorum"}.get(caption.term)
-        if (
-            other in meanings and caption.tone != "bad"
-        ):  # A refusal names the quorum that it lacked.
+        is_refusal = caption.tone == "bad"  # It names the quorum that the write lacked.
+        if other in meanings and not is_refusal:
             yield f"the caption {caption.wordings[0]} is below a {other}"
         if "request" not in meanings:
             return
@@ -181,7 +176,9 @@ class PictureCheck:
             until = max(judge.until, picture.snapshot.at) if picture.snapshot else judge.until
             cells = [Mark(c.meaning, c.texts, node=n) for n, c in picture.figure.cells.items()]
             yield from self.mark_faults(cells, Judge(self.wiretap, judge.since, until), subjects)
-        yield from self.caption_faults(picture.caption, judge, subjects)
+        for meaning in picture.caption.meanings:
+            yield from self._meaning_faults(picture.caption, meaning, judge)
+        yield from self._wording_faults(picture.caption, subjects)
         yield from self._card_faults(picture)
 
     def mark_faults(
@@ -200,12 +197,11 @@ class PictureCheck:
                 if words := self._unstated_words(text, [mark.meaning], nodes):
                     yield f"the label {text!r} has {words}, but means {mark.meaning}"
 
-    def caption_faults(
-        self, caption: Caption, judge: Judge, subjects: Sequence[NodeId]
-    ) -> Iterator[str]:
-        for meaning in caption.meanings:
-            if meaning.kind not in RULES or not self._is_true(Mark(meaning, ()), judge):
-                yield f"false caption {caption.wordings[0]}: {meaning}"
+    def _meaning_faults(self, caption: Caption, meaning: Meaning, judge: Judge) -> Iterator[str]:
+        if meaning.kind not in RULES or not self._is_true(Mark(meaning, ()), judge):
+            yield f"false caption {caption.wordings[0]}: {meaning}"
+
+    def _wording_faults(self, caption: Caption, subjects: Sequence[NodeId]) -> Iterator[str]:
         for sentences in caption.wordings:
             if words := self._unstated_words(" ".join(sentences), caption.meanings, subjects):
                 yield f"the caption {sentences} has {words}, but means {caption.meanings}"

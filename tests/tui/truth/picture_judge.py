@@ -37,6 +37,7 @@ from tests.tui.truth.wiretap import Call, Message, Wiretap, values_of
 from tui.status.details.meaning import Meaning
 
 _PROBE_US: Final = 5 * SECOND
+_JOIN_US: Final = 3 * SECOND
 
 
 def is_name_of(name: str, value: str) -> bool:
@@ -145,7 +146,8 @@ class Judge:
         return any(map(_is_sloppy, self._successes(meaning)))
 
     def no_quorum(self, meaning: Meaning) -> bool:
-        return not all(map(_is_success, self._responses()))
+        is_needed = meaning.part in (0, self.wiretap.world.config.data.write_quorum)
+        return is_needed and not all(map(_is_success, self._responses()))
 
     def _responses(self) -> list[Any]:
         """Return the drawn calls' responses, and the results of coordinators, which can get lost."""
@@ -220,13 +222,40 @@ class Judge:
         views = [set(self.wiretap.states(name, "view", *recent)) for name in meaning.nodes]
         return bool(set.intersection(*views))
 
+    def stopped(self, meaning: Meaning) -> bool:
+        return self.every_node(meaning, "running", lambda is_running: not is_running)
+
+    def _is_doubted(self, name: NodeId) -> bool:
+        opinions = (each for peer in self.hosts for each in self.states(peer, "opinions"))
+        return any(each.get(name) != "alive" for each in opinions)
+
+    def absent(self, meaning: Meaning) -> bool:
+        return all(not all(self.states(n, "running")) or self._is_doubted(n) for n in meaning.nodes)
+
+    def joining(self, meaning: Meaning) -> bool:
+        def holds(name: NodeId) -> bool:
+            changed_at, _ = self.wiretap.changes(name, "running")[-1]
+            is_new = changed_at > self.since - _JOIN_US
+            return is_new or self._is_doubted(name) or any(self.states(name, "receiving"))
+
+        return all(map(holds, meaning.nodes))
+
+    def fault(self, meaning: Meaning) -> bool:
+        """Without nodes, the whole network has the fault."""
+        if meaning.code == "cut":
+            return self.every_pair(meaning, self.wiretap.world.network.is_cut)
+        kinds = ("delay", "slow disk") if meaning.code == "slow" else (meaning.code,)
+        subjects = {each.subject for each in self.wiretap.faults if each.kind in kinds}
+        return bool(subjects) and subjects.issuperset(meaning.nodes)
+
     def drain(self, meaning: Meaning) -> bool:
-        (name,) = meaning.nodes
-        return any(self.states(name, "running")) and bool(self.wiretap.changes(name, "ring"))
+        return self.every_node(meaning, "draining", bool)
 
     def drained(self, meaning: Meaning) -> bool:
-        (name,) = meaning.nodes
-        return self.every_node(meaning, "ring", lambda ring: not ring.replica_counts().get(name))
+        def holds(name: NodeId) -> bool:
+            return any(not ring.replica_counts().get(name) for ring in self.states(name, "ring"))
+
+        return all(map(holds, meaning.nodes))
 
     # --- Data ------------------------------------------------------------------------------------
 
@@ -292,11 +321,16 @@ class Judge:
         return self.every_node(meaning, "values", lambda held: not are_among(meaning.values, held))
 
     def siblings(self, meaning: Meaning) -> bool:
-        """The disks are recorded only for the followed key. For another key, a result must agree."""
-        is_other_key = any(call.request.key != self.wiretap.key for call in self.drawn_calls)
-        if is_other_key and any(each.siblings == meaning.count > 1 for each in self._results()):
-            return True
-        return self.every_node(meaning, "values", lambda held: len(held) == meaning.count > 1)
+        """A coordinator sends its siblings before they reach its disk."""
+        (name,) = meaning.nodes
+        keys = {call.request.key for call in self.drawn_calls}
+        writes = (each.body for to in self.hosts for each in self.sent(name, to, ReplicaWrite))
+        counts = {len(each.versions.siblings) for each in writes if each.key in keys}
+        counts.update(map(len, self.states(name, "values")))
+        return meaning.count > 1 and meaning.count in counts
+
+    def receiving(self, meaning: Meaning) -> bool:
+        return self.every_node(meaning, "receiving", bool)
 
     def _finished_receiving(self, name: NodeId) -> int:
         return sum(len(old - new) for old, new in pairwise(self.states(name, "receiving")))
@@ -380,6 +414,9 @@ class Judge:
 
     # --- Masters ---------------------------------------------------------------------------------
 
+    def master(self, meaning: Meaning) -> bool:
+        return self.every_node(meaning, "rule", lambda rule: rule.leads)
+
     def no_master(self, meaning: Meaning) -> bool:
         return self.every_node(meaning, "rule", lambda rule: not rule.master)
 
@@ -410,6 +447,11 @@ class Judge:
         return self.every_pair(meaning, lambda *pair: self.delivered(*pair, CopyPage))
 
     def discarded(self, meaning: Meaning) -> bool:
+        """Without nodes, the count is the cluster's total."""
+        if not meaning.nodes:
+            histories = (self.wiretap.states(n, "discarded", 0, self.until) for n in self.hosts)
+            gains = (new - old for each in histories for old, new in pairwise(each) if new > old)
+            return 0 < meaning.count <= sum(gains)
         counts = [self.states(name, "discarded") for name in meaning.nodes]
         return all(c[-1] > c[0] for c in counts) and meaning.count <= sum(c[-1] for c in counts)
 
@@ -447,6 +489,10 @@ RULES: Final[dict[str, Callable[[Judge, Meaning], bool]]] = {
     "news": Judge.news,
     "denial": Judge.denial,
     "agreement": Judge.agreement,
+    "stopped": Judge.stopped,
+    "absent": Judge.absent,
+    "joining": Judge.joining,
+    "fault": Judge.fault,
     "drain": Judge.drain,
     "drained": Judge.drained,
     "hints kept": Judge.hints_kept,
@@ -457,6 +503,7 @@ RULES: Final[dict[str, Callable[[Judge, Meaning], bool]]] = {
     "lacks": Judge.lacks,
     "siblings": Judge.siblings,
     "replicas": Judge.replicas,
+    "receiving": Judge.receiving,
     "replicas copied": Judge.replicas_copied,
     "replicas started": Judge.replicas_started,
     "replicas missing": Judge.replicas_missing,
@@ -464,6 +511,7 @@ RULES: Final[dict[str, Callable[[Judge, Meaning], bool]]] = {
     "partitions owned": Judge.partitions_owned,
     "comparison": Judge.comparison,
     "keys repaired": Judge.keys_repaired,
+    "master": Judge.master,
     "no master": Judge.no_master,
     "vote": Judge.vote,
     "takeover": Judge.takeover,

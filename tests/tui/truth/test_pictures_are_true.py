@@ -2,17 +2,25 @@
 
 from __future__ import annotations
 
+import re
 from typing import get_args
 
 import pytest
 from msgspec.structs import replace
 
+from cluster.config import MS
+from cluster.sim.interactive.commands import ObserveKey
+from cluster.sim.interactive.manual_requests import ManualRequest
+from cluster.values.members import NodeId
+from tests.tui.screens.overview.simulated import SimulatedCluster
 from tests.tui.truth.picture_checks import PictureCheck
 from tests.tui.truth.picture_judge import RULES
 from tests.tui.truth.scenarios import Scenario
 from tests.tui.truth.schedules import Schedule, draw_schedule
 from tui.fold.episodes import recorder, reports
+from tui.screens.overview.screen import paint
 from tui.status.details.meaning import MarkKind
+from tui.status.details.pictures import stage_picture
 
 RESTART = Schedule(Scenario(("kill n4", 7, "start n4", 3), operations_per_s=20))
 
@@ -44,7 +52,7 @@ def test_pictures_of_one_fault_are_true(steps, architecture, kinds) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", [4, 6, *range(7, 100)])
+@pytest.mark.parametrize("seed", dict.fromkeys([42, 4, *range(100)]))
 def test_pictures_of_overlapping_faults_are_true(seed: int) -> None:
     schedule = draw_schedule(seed)
     assert not PictureCheck(schedule).faults(), schedule.title
@@ -72,3 +80,26 @@ def test_tenfold_hint_counts_are_found(monkeypatch, report_kind, mark_kind) -> N
 def test_mark_of_a_kind_without_a_rule_is_a_fault(monkeypatch) -> None:
     monkeypatch.delitem(RULES, "followed hint")
     assert any("no rule can judge 'hint " in each for each in PictureCheck(RESTART).faults())
+
+
+@pytest.mark.slow
+def test_sees_cell_names_the_dead_peers_and_not_one_that_has_left() -> None:
+    cluster = SimulatedCluster(profile="interactive").run("leave n5", 4, "split n1,n2", 5)
+    incident = cluster.view.incidents[-1]
+    figure = stage_picture(cluster.view, incident, incident.stage("dead"), "").figure
+    assert figure.cells["n1"].texts[0] == "n3,n4 dead"
+
+
+@pytest.mark.slow
+def test_caption_names_the_drawn_key_when_the_cards_follow_another_one() -> None:
+    cluster = SimulatedCluster(profile="interactive", answers_per_s=20)
+    cluster.send(ObserveKey("hello"))
+    cluster.send(ManualRequest(1, "put", NodeId("n1"), b"hello", b"world"))
+    cluster.run(1, "kill n4", 3, "start n4", 10)
+    for _ in range(40):
+        cluster.advance(500 * MS)
+        text = "\n".join(paint(cluster.scene, 120, 36).lines())
+        if drawn := re.search(r"a (?:write|read) of (\S+)", text):
+            break
+    assert drawn
+    assert f"The ring assigns {drawn[1].rstrip(',')} to" in text

@@ -6,13 +6,14 @@ The record never reads a fact, so it can judge what the dashboard derives from t
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 from typing import Any, NamedTuple
 
 from cluster.facts import MessageReceived, MessageSent
 from cluster.messages import Compound
+from cluster.sim.faults import TimedFault
 from cluster.sim.interactive.commands import SimCommand
 from cluster.sim.interactive.session import InteractiveSim
 from cluster.sim.simulator import Host
@@ -63,6 +64,11 @@ class Wiretap:
         """The followed key. The demo can choose another one when a fault begins."""
         return self._simulation.copies.key.encode()
 
+    @property
+    def faults(self) -> Sequence[TimedFault]:
+        """The faults that are in effect."""
+        return self._simulation.faults.active_episodes()
+
     def changes(self, node: NodeId, topic: str) -> list[tuple[int, Any]]:
         return self._changes[node, topic]
 
@@ -74,7 +80,7 @@ class Wiretap:
 
     def look_at_hosts(self) -> None:
         for host in self.world.hosts.values():
-            self._look_at(host)
+            self._note(host, self._state_of(host))
 
     def _on_send(self, host: Host, effect) -> None:
         self._record(self.sent, effect.to, effect.packet)
@@ -102,25 +108,30 @@ class Wiretap:
 
     def _on_fact(self, fact) -> None:
         """Look at a node whenever it has something to report, without reading that report."""
-        if isinstance(fact.payload, MessageSent | MessageReceived):
-            return
-        if fact.node in self.world.hosts:
-            self._look_at(self.world.hosts[fact.node])
-        else:
+        host = self.world.hosts.get(fact.node)
+        if host is None:
             self.look_at_hosts()
+        elif isinstance(fact.payload, MessageSent | MessageReceived):
+            # These facts are frequent, and only a value can be replaced before the next other one.
+            self._note(host, [("values", self._values_on(host))])
+        else:
+            self._note(host, self._state_of(host))
 
-    def _look_at(self, host: Host) -> None:
-        for topic, state in self._state_of(host):
+    def _note(self, host: Host, states: Iterable[tuple[str, Any]]) -> None:
+        for topic, state in states:
             changes = self._changes[host.name, topic]
             if not changes or changes[-1][1] != state:
                 changes.append((self.world.now, state))
 
-    def _state_of(self, host: Host) -> Iterator[tuple[str, Any]]:
+    def _values_on(self, host: Host) -> tuple[str, ...]:
         partition = partition_of(self.key, self.world.config.ring.partitions)
         record = host.disk.record(partition, self.key)
         values = values_of(record.versions if record else None)
         self.values.update(values)
-        yield "values", values
+        return values
+
+    def _state_of(self, host: Host) -> Iterator[tuple[str, Any]]:
+        yield "values", self._values_on(host)
         yield "running", host.node is not None and not host.paused
         if (node := host.node) is None:
             return
@@ -128,6 +139,7 @@ class Wiretap:
         yield "incarnation", node.members.own_claim.incarnation
         yield "view", node.members.digest()
         yield "ring", node.placement.ring
+        yield "draining", node.drain.is_active
         yield "hints", {each.target: each.count for each in node.hints.counts_by_target()}
         yield "receiving", frozenset(node.transfers.receiving)
         if node.policy is not None:

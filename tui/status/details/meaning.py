@@ -16,7 +16,7 @@ MarkKind = Literal[
     "quorum",  # The operation succeeded with the `count` copies on `nodes`.
     "sloppy quorum",  # Likewise, but one of those nodes isn't a replica.
     "siblings",  # The node keeps `count` concurrent versions.
-    "no quorum",  # The operation failed.
+    "no quorum",  # The operation failed. A write needed `part` copies, if that is stated.
     "read repair",  # The node sent the newest version to `targets`.
     "untraced",  # `targets` confirmed the operation, but the trace lacks some of their messages.
     # Membership.
@@ -26,6 +26,10 @@ MarkKind = Literal[
     "news",  # The source told the target that `about` has the state `code`.
     "denial",  # The node denied that it had failed.
     "agreement",  # The node has the same view as the other running nodes.
+    "stopped",  # The nodes' processes don't run.
+    "absent",  # The nodes have stopped, or a peer doesn't consider them alive.
+    "joining",  # The nodes have started, and haven't caught up with the cluster yet.
+    "fault",  # The nodes have an injected fault of the kind `code`. A cut link leads to `targets`.
     "drain",  # The node has begun to give up its partitions.
     "drained",  # The node owns no partitions any more.
     # Data.
@@ -36,6 +40,7 @@ MarkKind = Literal[
     "stores",  # The node's copy of the followed key has `values`.
     "lacks",  # The node's copy of the followed key doesn't have `values`.
     "value changed",  # The node's copy of the followed key changed from `before` to `values`.
+    "receiving",  # The nodes are copying partitions.
     "replicas copied",  # The nodes received `count` partition replicas.
     "replicas started",  # The nodes began to serve `count` replicas without any transfer.
     "replicas missing",  # No reachable node had the data of `count` partitions.
@@ -44,6 +49,7 @@ MarkKind = Literal[
     "comparison",  # The nodes compared the hash trees of `count` partitions.
     "keys repaired",  # The comparisons repaired `count` keys.
     # Masters.
+    "master",  # The nodes act as master.
     "no master",  # The node stopped following its master.
     "vote",  # The source voted for the target.
     "takeover",  # The node chose itself as master for the term `count`.

@@ -14,6 +14,7 @@ from tui.status.details.caption.moment import (
 )
 from tui.status.details.caption.values import sloppy_quorum
 from tui.status.details.key_copies import value_phrase
+from tui.status.details.meaning import Meaning
 from tui.status.health.cluster_state import cluster_state
 from tui.status.state.sides import blocked_links
 from tui.view.format import counted, singular_or_plural
@@ -62,39 +63,43 @@ def packet_loss(moment: Moment) -> Caption | None:
 def suspected_node(moment: Moment) -> Caption | None:
     if suspects := moment.nodes_in("suspect"):
         first = f"{subject(suspects, 'has', 'have')} missed a probe, and might be slow or dead."
-        return caption("suspect", "warn", (first, "A node stays suspect until it replies or times out."))  # fmt: skip
+        second = "A node stays suspect until it replies or times out."
+        return caption("suspect", "warn", (first, second)).about("absent", suspects)
     stopped = [name for name in moment.nodes_in("gone", "paused") if moment.states[name].observers]
     if not stopped:
         return None
     first = f"{subject(stopped, 'has', 'have')} stopped, but the peers don't know it yet."
-    return caption("probe", "warn", (first, "They find out when a probe gets no reply."))
+    second = "They find out when a probe gets no reply."
+    return caption("probe", "warn", (first, second)).about("stopped", stopped)
 
 
 def failing_disk(moment: Moment) -> Caption | None:
     if not (refusing := moment.assessment.refusing):
         return None
     first = f"The {singular_or_plural(refusing, 'disk', 'disks')} of {subject(refusing, 'rejects', 'reject')} writes."
-    return caption("durable", "warn", (first, "Only a durable copy, one on disk, counts as saved."))
+    text = caption("durable", "warn", (first, "Only a durable copy, one on disk, counts as saved."))
+    return text.stating(Meaning("fault", tuple(refusing), code="full disk"))
 
 
 def drained_node(moment: Moment) -> Caption | None:
     drains = {node.name: node.drain for node in moment.assessment.live_nodes if node.drain}
+    second = "After such a drain, a node can stop safely."
     if draining := [name for name, drain in drains.items() if not drain.done]:
         first = f"{subject(draining, 'is moving its', 'are moving their')} data to the other nodes."
-    elif drains:
-        first = f"{subject(list(drains), 'is', 'are')} running, but without any data."
-    else:
+        return caption("drain", "plain", (first, second)).about("drain", draining)
+    if not drains:
         return None
-    return caption("drain", "plain", (first, "After such a drain, a node can stop safely."))
+    first = f"{subject(list(drains), 'is', 'are')} running, but without any data."
+    return caption("drain", "plain", (first, second)).about("drained", drains)
 
 
 def lost_data(moment: Moment) -> Caption | None:
     assessment = moment.assessment
     if assessment.discarded_writes:
-        first = (
-            f"A former master discarded writes to {counted(assessment.discarded_writes, 'key')}."
-        )
-        return caption("split brain", "bad", (first, "After a split brain, one master's writes are lost."))  # fmt: skip
+        discarded = Meaning("discarded", count=assessment.discarded_writes)
+        first = f"A former master discarded writes to {counted(discarded.count, 'key')}."
+        second = "After a split brain, one master's writes are lost."
+        return caption("split brain", "bad", (first, second)).stating(discarded)
     if not assessment.has_lost_data:
         return None
     first = "Some keys were only on disks that are now empty."
@@ -107,7 +112,8 @@ def moving_partitions(moment: Moment) -> Caption | None:
         return None
     if filling := [node.name for node in assessment.live_nodes if node.filling]:
         first = f"{subject(filling, 'is', 'are')} copying partitions from other nodes."
-        return caption("partition", "plain", (first, "A partition is a fixed share of all keys."))
+        second = "A partition is a fixed share of all keys."
+        return caption("partition", "plain", (first, second)).about("receiving", filling)
     return None
 
 
@@ -119,10 +125,15 @@ def failed_node(moment: Moment) -> Caption | None:
     running = with_same_values([c for c in moment.newest if not c.last_known and c.is_replica])
     if not running:
         first = f"{away}, and the other nodes keep running."
-        return caption("replicas", "warn", (first, "Each key has copies on several nodes, its replicas."))  # fmt: skip
+        second = "Each key has copies on several nodes, its replicas."
+        return caption("replicas", "warn", (first, second)).about("absent", absent)
     first = f"{away}, but {value_phrase(running[0])} is on {names(holders(running))}."
     second = "Each node that stores a key is called its replica."
-    return caption("replica", "warn", (first, second)).stating(stored_on(running))
+    return (
+        caption("replica", "warn", (first, second))
+        .stating(stored_on(running))
+        .about("absent", absent)
+    )
 
 
 def cut_link(moment: Moment) -> Caption | None:
@@ -135,7 +146,7 @@ def cut_link(moment: Moment) -> Caption | None:
         "warn",
         (first, "Other nodes check on them with indirect probes, so neither seems dead."),
         (first, "Indirect probes through others keep both alive."),
-    )
+    ).stating(Meaning("fault", (link[0],), (link[1],), code="cut"))
 
 
 def slow_node(moment: Moment) -> Caption | None:
@@ -145,17 +156,21 @@ def slow_node(moment: Moment) -> Caption | None:
     first = (
         f"{subject(slow, 'is', 'are')} slow, but still running." if slow else "The network is slow."
     )
+    term, second = "latency", "A slow master raises the latency of every request."
     if moment.is_masterless:
-        return caption("quorum", "warn", (first, "A write waits only for the fastest nodes, a quorum."))  # fmt: skip
-    if slow and set(slow).isdisjoint(moment.assessment.masters):
-        return caption("latency", "warn", (first, "The requests that it handles have a higher latency."))  # fmt: skip
-    if not slow:
-        return caption("latency", "warn", (first, "That raises the latency of every request."))
-    return caption("latency", "warn", (first, "A slow master raises the latency of every request."))
+        term, second = "quorum", "A write waits only for the fastest nodes, a quorum."
+    elif not slow:
+        second = "That raises the latency of every request."
+    elif set(slow).isdisjoint(moment.assessment.masters):
+        second = "The requests that it handles have a higher latency."
+    return caption(term, "warn", (first, second)).stating(
+        Meaning("fault", tuple(slow), code="slow")
+    )
 
 
 def joining_node(moment: Moment) -> Caption | None:
     if not (joining := moment.nodes_in("joining", "starting")):
         return None
     first = f"{subject(joining, 'is', 'are')} joining the cluster."
-    return caption("gossip", "plain", (first, "Peers pass the news on, which is called gossip."))
+    second = "Peers pass the news on, which is called gossip."
+    return caption("gossip", "plain", (first, second)).about("joining", joining)

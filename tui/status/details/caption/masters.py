@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from cluster.values.members import NodeId
 from tui.status.details.caption.moment import Caption, Moment, caption, names, stored_on
 from tui.status.details.key_copies import value_phrase
 
@@ -16,7 +17,7 @@ def several_masters(moment: Moment) -> Caption | None:
         "bad",
         (first, "That is called split brain, and only one master's writes will survive."),
         (first, "That is split brain, and it loses writes."),
-    )
+    ).about("master", masters)
 
 
 def no_master(moment: Moment) -> Caption | None:
@@ -36,17 +37,17 @@ def split(moment: Moment) -> Caption | None:
     assessment = moment.assessment
     if moment.is_masterless or not assessment.is_split or not assessment.masters:
         return None
-    serving = [side for side in assessment.sides if side.master and side.service == "writes"]
+    serving = [side.master for side in assessment.sides if side.master and side.service == "writes"]
     if not serving:
         first = "No side has enough nodes to save a write."
         return caption("majority", "bad", (first, "A master needs a majority of the founders."))
-    first = f"Only the side of the master, {serving[0].master}, can save writes."
+    first = f"Only the side of the master, {serving[0]}, can save writes."
+    term, second = "single point of failure", "The master is a single point of failure."
     if assessment.architecture == "majority":
-        return caption("majority", "warn", (first, "It has a majority, so no other side can have one."))  # fmt: skip
-    if assessment.architecture == "failover":
-        return caption("failover", "warn", (first, "A failover on another side will add a master."))
-    second = "The master is a single point of failure."
-    return caption("single point of failure", "warn", (first, second))
+        term, second = "majority", "It has a majority, so no other side can have one."
+    elif assessment.architecture == "failover":
+        term, second = "failover", "A failover on another side will add a master."
+    return caption(term, "warn", (first, second)).about("master", serving[:1])
 
 
 def failed_follower(moment: Moment) -> Caption | None:
@@ -57,17 +58,26 @@ def failed_follower(moment: Moment) -> Caption | None:
     away = moment.absence_of(absent)
     if assessment.architecture == "primary":
         first = f"{away}, and no key has a second copy."
-        return caption("replica", "bad", (first, "Without a replica, a worker's keys go down with it."))  # fmt: skip
-    first = f"{away}, but the master, {assessment.masters[0]}, is running."
+        second = "Without a replica, a worker's keys go down with it."
+        return caption("replica", "bad", (first, second)).about("absent", absent)
+    master = assessment.masters[0]
+    first = f"{away}, but the master, {master}, is running."
+    text = caption("master", "warn", (first, "A write needs only the master."))
     if assessment.architecture == "majority":
-        return caption("majority", "warn", (first, "It saves writes while it can reach a majority."))  # fmt: skip
-    return caption("master", "warn", (first, "A write needs only the master."))
+        text = caption(
+            "majority", "warn", (first, "It saves writes while it can reach a majority.")
+        )
+    return text.about("absent", absent).about("master", [master])
 
 
 def healthy(moment: Moment) -> Caption | None:
     if moment.is_masterless:
         return None
     master = moment.assessment.masters[0]
+    return _role_of_master(moment, master).about("master", [master])
+
+
+def _role_of_master(moment: Moment, master: NodeId) -> Caption:
     if moment.drawn is not None and moment.drawn.is_read:
         first = f"{master} is the master, so it handles this read."
         return caption("master", "plain", (first, "Every request goes through the master."))

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import Final, NamedTuple
 
 from cluster.outbox import format_key
@@ -11,7 +11,7 @@ from cluster.values.members import NodeId
 from tui.status.details.caption.drawn import DrawnOperation
 from tui.status.details.key_copies import KeyCopies, NodeCopy
 from tui.status.details.key_writes import KeyWrite
-from tui.status.details.meaning import Meaning
+from tui.status.details.meaning import MarkKind, Meaning
 from tui.status.details.short_values import shortened
 from tui.status.state.assessment import Assessment, assess
 from tui.status.state.node_states import NodeState, node_states, state_predicate
@@ -34,6 +34,10 @@ class Caption(NamedTuple):
 
     def stating(self, *meanings: Meaning) -> Caption:
         return self._replace(meanings=meanings)
+
+    def about(self, kind: MarkKind, nodes: Iterable[NodeId]) -> Caption:
+        """Add a meaning that has only nodes."""
+        return self.stating(*self.meanings, Meaning(kind, tuple(nodes)))
 
 
 def caption(term: str, tone: Tone, *wordings: Sentences) -> Caption:

@@ -44,7 +44,8 @@ def stale_read(moment: Moment) -> Caption | None:
         return None
     cause, value = STALE_CAUSES[read.missed.cause][0], moment.name_of(read.missed.value)
     first = f"The read missed {value}, which makes it a stale read."
-    return caption("stale read", "bad", (first, f"The cause: {cause}."))
+    missed = Meaning("stores", values=(value,))
+    return caption("stale read", "bad", (first, f"The cause: {cause}.")).stating(missed)
 
 
 def lost_key(moment: Moment) -> Caption | None:
@@ -128,6 +129,7 @@ def refused_write(moment: Moment) -> Caption | None:
         return None  # The cause of the refusal is over.
     reason = _REFUSALS.get(write.result.error)
     first = f"{write.node} refused the latest write{f': {reason}' if reason else ''}."
+    refusal = Meaning("response", (write.node,), code="refused")
     if moment.is_masterless and write.result.error == "no quorum":
         copies = counted(assessment.write_quorum, "copy", "copies")
         return caption(
@@ -135,8 +137,8 @@ def refused_write(moment: Moment) -> Caption | None:
             "bad",
             (first, f"A write needs {copies}, which is called a quorum."),
             (f"{write.node} refused the latest write: no quorum.", f"A quorum is the {copies} that a write needs."),
-        )  # fmt: skip
-    return caption("refused", "bad", (first, "A refused write changes nothing."))
+        ).stating(refusal, Meaning("no quorum", part=assessment.write_quorum))  # fmt: skip
+    return caption("refused", "bad", (first, "A refused write changes nothing.")).stating(refusal)
 
 
 def waiting_write(moment: Moment) -> Caption | None:
@@ -147,7 +149,8 @@ def waiting_write(moment: Moment) -> Caption | None:
     if not _NOTICEABLE_US < moment.assessment.now - write.began < _ABANDONED_US:
         return None
     first = f"A new write waits at {write.node}, so its outcome is open."
-    return caption("outcome", "warn", (first, "The cards still show the earlier values."))
+    text = caption("outcome", "warn", (first, "The cards still show the earlier values."))
+    return text.stating(Meaning("request", targets=(write.node,), code="put"))
 
 
 def mergeable_versions(moment: Moment) -> Caption | None:
