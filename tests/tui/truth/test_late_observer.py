@@ -136,5 +136,6 @@ def test_a_failure_that_has_left_the_history_is_called_older(size) -> None:
     for screen in ("home", "recovery", "events"):
         text = screen_text(view, observer.now, screen, size)
         assert re.search(rf"n3 .*history.*{age} ago", text), text
+        assert "✓ idle" not in text
     lines = incidents_text(build_incidents_document(observer.failure_history(), observer.now))
     assert re.search("n3 .*history.* ago", " ".join(lines))

@@ -198,6 +198,8 @@ def _panel_status_label(scene: Scene, incident: Incident | None) -> StyledVarian
         is_intact = False
     if assess_health(scene.view, scene.now).effect.is_impaired:
         is_intact = False
+    if incident is None and missing_history_texts(scene.view, scene.now):
+        is_intact = False
     mark = f"{SETS[scene.glyphs].yes} " if is_intact else ""
     role = "good" if is_intact else "muted"
     if incident is None:
