@@ -294,7 +294,7 @@ def _failure_detection_facts(index: TraceIndex, subject: NodeId, root: Fact) -> 
 
 def _suspicion_facts(index: TraceIndex, subject: NodeId, root: Fact) -> list[Fact]:
     """Return the events in which peers report a node as unresponsive, suspect or dead, oldest
-    first. Only events from the same failure as `root` are included.
+    first. The events start with `root`.
     """
     reports = [
         fact
@@ -303,8 +303,6 @@ def _suspicion_facts(index: TraceIndex, subject: NodeId, root: Fact) -> list[Fac
     ]
     reports.sort(key=lambda fact: (fact.hlc, fact.node, fact.seq))
     position = next((i for i, fact in enumerate(reports) if fact.hlc >= root.hlc), 0)
-    while position > 0 and reports[position].at - reports[position - 1].at <= LULL_US:
-        position -= 1
     return reports[position:]
 
 

@@ -37,6 +37,14 @@ def test_the_detection_is_about_the_subject_of_the_incident(steps: tuple, subjec
     assert detection.about == subject
 
 
+def test_the_detection_omits_an_earlier_failure_of_the_same_node() -> None:
+    cluster = SimulatedCluster(partitions=8, profile="interactive")
+    scene = cluster.run("pause n2", 3, "resume n2", 1, "isolate n2", 2).scene
+    detection = scene.story_selection.kept.detection
+    assert detection is not None
+    assert detection.began >= scene.view.incidents[-1].began
+
+
 def test_a_failure_is_listed_under_one_heading_and_each_stage_once() -> None:
     scene = scene_after("kill n4", 4)
     saved, index = scene.story_selection.kept, TraceIndex(scene.view.trace)
