@@ -15,6 +15,11 @@ from msgspec.structs import replace
 
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
+from tests.tui.truth.headline_checks import (
+    culprit_in_headlines,
+    incident_in_headlines,
+    stages_in_events,
+)
 from tests.tui.truth.outputs import Outputs, banner_of, node_regions
 from tui.draw.frame import Frame, style_by_id
 from tui.scene import has_stage_pictures
@@ -385,7 +390,8 @@ CHECKS: Final = (
     state_in_json, state_in_rows_and_pictures, state_in_filters, state_on_node_pages,
     state_in_sentences, leading_problem, ranking, culprit_of_network_fault, effect_on_clients,
     impacts_in_report, cause_in_banner, step_in_recovery, state_of_alarmed_broker,
-    symbols_before_names, master_in_masterless_cluster,
+    symbols_before_names, master_in_masterless_cluster, incident_in_headlines,
+    culprit_in_headlines, stages_in_events,
 )  # fmt: skip
 
 

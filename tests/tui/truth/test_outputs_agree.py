@@ -34,7 +34,16 @@ NETWORK_FAULTS = {
 }
 CUTS_DURING_LOSS = Scenario(("lose 1%", 2, "cut n3,n1", "cut n3,n2", 7), nodes=3, partitions=16)
 SIMULATED = NETWORK_FAULTS | EXAMPLES | {"cuts-during-loss": CUTS_DURING_LOSS}
-QUICK = ("loss", "outage", "redis/dead_master_loads_data", "rabbitmq/alarms")
+CUT_OFF_N1 = ("cut n1 n2", "cut n1 n3", "cut n1 n4", "cut n1 n5")
+HEADLINES = {
+    "isolate": Scenario(("isolate n5", 5, "heal", 1), partitions=8),
+    "cuts": Scenario((*CUT_OFF_N1, 5, "heal", 2), partitions=8),
+    "kill-and-isolate": Scenario(("kill n2", 1, "isolate n4", 5, "start n2", 2), partitions=8),
+    "isolate-and-split": Scenario(
+        ("isolate n3", 1, "split n2", 5), nodes=3, architecture="single", partitions=8
+    ),
+}
+QUICK = ("loss", "outage", "isolate", "redis/dead_master_loads_data", "rabbitmq/alarms")
 
 
 def cases(names: Iterable[str]) -> list[object]:
@@ -52,6 +61,13 @@ class BadSwitchRun(ScenarioRun):
         return not (is_fault and payload.kind in ("loss", "delay"))
 
 
+class TracedRun(ScenarioRun):
+    """A run whose view has the single messages, so that the Messages tab has stories."""
+
+    def is_observed(self, fact: Fact) -> bool:
+        return True
+
+
 def contradictions_in(scenario: Scenario, run: type[ScenarioRun] = ScenarioRun) -> list[str]:
     return contradictions([(scene.view, scene.now) for scene in run(scenario).scenes()])
 
@@ -64,6 +80,11 @@ def test_outputs_agree_about_an_external_system(name: str) -> None:
 @pytest.mark.parametrize("name", cases(SIMULATED))
 def test_outputs_agree_in_an_example(name: str) -> None:
     assert not contradictions_in(SIMULATED[name])
+
+
+@pytest.mark.parametrize("name", cases(HEADLINES))
+def test_the_headlines_of_the_tabs_agree(name: str) -> None:
+    assert not contradictions_in(HEADLINES[name], TracedRun)
 
 
 @pytest.mark.slow
