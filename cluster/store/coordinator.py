@@ -278,11 +278,12 @@ class Coordinator:
                 self.reads.send_speculative_read(op)
 
     def _replace_replica(self, op: Operation, unresponsive_node: NodeId) -> None:
-        self._out.swap_causing_fact_ids(op.causes)
+        previous_causes = self._out.swap_causing_fact_ids(op.causes)
         if isinstance(op.request, GetRequest):
             self.reads.replace_replica(op, unresponsive_node)
         else:
             self.writes.replace_replica(op, op.request, unresponsive_node)
+        self._out.swap_causing_fact_ids(previous_causes)
 
     def on_peer_lost(self, name: NodeId) -> None:
         """Handle a lost connection to a node. Every operation that is waiting for that node

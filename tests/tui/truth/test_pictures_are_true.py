@@ -59,6 +59,11 @@ def test_pictures_of_overlapping_faults_are_true(seed: int) -> None:
 
 
 @pytest.mark.slow
+def test_write_does_not_get_the_failure_of_a_read_that_times_out_beside_it() -> None:
+    assert not PictureCheck(draw_schedule(83)).faults()
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("report_kind", "mark_kind"),
     [("hints stored", "hints kept"), ("hints delivered", "hints delivered")],
