@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from cluster.values.members import NodeId
@@ -33,6 +34,8 @@ _CHAPTER_US: Final = 20_000_000
 """Time after its end for which a chapter is shown if no operation follows it."""
 ROWS_MIN: Final = 5
 """Rows that the steps of a usual write need when they are condensed."""
+_UNCOUNTED_MAX: Final = 2
+"""Largest number of an operation's uncounted nodes that need columns. A master writes to all nodes."""
 _STEPS: Final = IdentityCache[tuple[Step, ...]](8)
 _ROWS: Final = IdentityCache[tuple[Step, ...]](8)
 
@@ -56,11 +59,9 @@ class PicturedStory(NamedTuple):
         can stand in for the several ends of one arrow, for the marks of several nodes, and for the
         ends of a stage's further arrows.
         """
-        steps = [] if self.sections else list(self.steps)
-        for section in sorted(self.sections, key=lambda section: section.rank):
-            steps += most_important(section.steps, 1)
-            steps += (step for step in section.steps if step.marks)
-        return [name for step in steps for name in _needed_nodes(step) if name != CLIENT]
+        if self.has_client and not self.sections:
+            return _nodes_of_operation(self.steps)
+        return _needed_nodes(_examples(self.sections) if self.sections else self.steps)
 
     @property
     def has_client(self) -> bool:
@@ -86,7 +87,32 @@ class PicturedStory(NamedTuple):
         return _ROWS.get(self.sections or self.steps, (layout[:3], rows), arrange)
 
 
-def _needed_nodes(step: Step) -> list[NodeId]:
+def _nodes_of_operation(steps: tuple[Step, ...]) -> list[NodeId]:
+    """Return the nodes that a client called, those that a quorum counted, and then the other nodes."""
+    links = [link for step in steps for link in step.links]
+    names = [link.target for link in links if link.source == CLIENT]
+    for step in steps:
+        if step.remark is not None and step.remark.is_decision and step.remark.meaning is not None:
+            names += step.remark.meaning.nodes
+    ends = dict.fromkeys(name for link in links for name in link[:2])
+    uncounted = [name for name in ends if name != CLIENT and name not in names]
+    return names + uncounted if len(uncounted) <= _UNCOUNTED_MAX else names
+
+
+def _examples(sections: Sequence[Section]) -> list[Step]:
+    """Return the main arrow and the marks of each stage, the most important stage's first."""
+    steps: list[Step] = []
+    for section in sorted(sections, key=lambda section: section.rank):
+        steps += most_important(section.steps, 1)
+        steps += (step for step in section.steps if step.marks)
+    return steps
+
+
+def _needed_nodes(steps: Sequence[Step]) -> list[NodeId]:
+    return [name for step in steps for name in _own_nodes(step) if name != CLIENT]
+
+
+def _own_nodes(step: Step) -> list[NodeId]:
     if step.marks:
         changed = [m.node for m in step.marks if m.meaning and m.meaning.kind == "value changed"]
         return [step.marks[0].node] if len(step.marks) == 1 else changed
@@ -99,7 +125,8 @@ def earlier_nodes(scene: Scene, since: int) -> list[NodeId]:
     In that order, a node loses its column only if a picture needs a hidden node.
     """
     pictures: list[tuple[int, Chapter | TracedWrite]] = []
-    pictures += ((chapter.shown_at, chapter) for chapter in shown_chapters(scene, since))
+    chapters = shown_chapters(scene, since)
+    pictures += ((chapter.shown_at, chapter) for chapter in chapters)
     pictures += ((write.began, write) for write in scene.view.followed.writes)
     pictures.sort(key=lambda each: each[0])
     ends = [*(at for at, _ in pictures[1:]), scene.now]
@@ -108,7 +135,11 @@ def earlier_nodes(scene: Scene, since: int) -> list[NodeId]:
     for (_, picture), end in zip(pictures, ends, strict=False):
         if isinstance(picture, Chapter):
             hidden_until = held_until(scene, picture)
-            names[:0] = (_chapter_story(scene, picture) or PicturedStory()).nodes
+            later = chapters[chapters.index(picture) + 1 :]
+            replaced_at = later[0].shown_at if later else scene.now
+            story = chapter_story(scene, picture)
+            steps = _examples(story.sections) if story is not None else []
+            names[:0] = _needed_nodes([step for step in steps if step.at <= replaced_at])
         elif end > hidden_until:
             names[:0] = picture.node, *(picture.result.replicas if picture.result else ())
     return names

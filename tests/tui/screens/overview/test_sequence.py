@@ -41,7 +41,7 @@ class Shown(NamedTuple):
     needed: frozenset[str]
     """The nodes that the picture names, and the nodes that aren't healthy."""
     cause: object
-    """Changes with each command, each incident, each member and each split."""
+    """The members and their sides, which decide how many columns fit."""
 
 
 def shown_in(scene: Scene, size: tuple[int, int]) -> Shown:
@@ -55,15 +55,13 @@ def shown_in(scene: Scene, size: tuple[int, int]) -> Shown:
     needed = {name for step in story.steps for link in step.links for name in link[:2]}
     needed |= {each.node for step in story.steps for each in (step.remark, *step.marks) if each}
     needed |= {name for name, node in state.states.items() if not node.healthy}
-    commands = [mark.at for mark in scene.view.marks if mark.kind in ("fault", "heal")]
-    incidents = [incident.began for incident in scene.view.incidents]
     return Shown(
         at=scene.now,
         picture=(story.titles[0], story.played_since) if story.sections else None,
         stage_rows={term: y - top for term, y in rows.items()} if story.sections else {},
         columns=frozenset(regions.keys() - {"others"}),
         needed=frozenset(needed),
-        cause=(commands, incidents, list(state.states), state.sides),
+        cause=(list(state.states), state.sides),
     )
 
 
