@@ -13,7 +13,6 @@ from cluster.config import MS
 from tui.scene import Scene
 from tui.screens.overview.chapters import CHAPTER_STAGES, Chapter, ChapterKind
 from tui.screens.overview.columns import ColumnLayout
-from tui.screens.overview.step_labels import labels_of, margin_label
 from tui.screens.overview.step_rows import BLANK, fitted, spread
 from tui.screens.panels.followed import highlighted_key
 from tui.screens.panels.stages import stage_titles
@@ -51,6 +50,8 @@ _WHOLE: Final = Slot(5, 12, 0)
 """The place of a chapter's only stage."""
 _REPAIR_BY_MASTER: Final = Slot(4, 6, 0)
 _GAP_MAX: Final = 3
+_TIMES_FROM: Final = 13
+"""Width of the gutter from which most stages have room for their times."""
 _TITLES: Final[dict[ChapterKind, tuple[str, str]]] = {
     "detection": ("how the others found out about {node}", "how the nodes found out"),
     "failover": ("the failover from {node}", "the failover"),
@@ -205,15 +206,12 @@ def _divide_rows(sections: Sequence[Section], rows: int) -> tuple[int, list[int]
 
 
 def _add_margin(layout: ColumnLayout, rows: list[Step], start: int, section: Section) -> None:
-    """Name a stage in its first row. If the time doesn't fit beside the name, it is a row higher or lower."""
+    """Name a stage in its first row. Its time is omitted unless it fits beside the name, because a
+    time on another row could belong to either of two stages.
+    """
     if start >= len(rows) or not section.title:
         return
-    both = f"{section.time} {section.title}"
-    rows[start] = first = rows[start]._replace(margin=(both, section.title))
-    label = margin_label(layout, first, labels_of(layout, first))
-    if label is not None and label.text == both:
-        return
-    if start and rows[start - 1] is BLANK:
-        rows[start - 1] = Step(margin=(section.time,))
-    elif start + 1 < len(rows):
-        rows[start + 1] = rows[start + 1]._replace(margin=(section.time,))
+    margin = (section.title,)
+    if layout.gutter.width >= _TIMES_FROM:
+        margin = (f"{section.time} {section.title}", *margin)
+    rows[start] = rows[start]._replace(margin=margin)

@@ -42,7 +42,8 @@ def paint_lifelines(
     thread = intern_style(CellStyle("thread"))
     calls = [link for step in steps for link in step.links if CLIENT in link[:2]]
     for x in {client_x(layout, link) for link in calls}:
-        _paint_client_name(frame, layout, x, box)
+        column = next(column for column in layout.columns if column.centre > x)
+        _paint_client_name(frame, layout, x, box, end=column.centre - 2 if names else column.x)
         frame.vertical_line(x, box.y + 1, box.height - 1, "│", thread)
     nodes = layout.pictured_nodes(scene)
     for column in layout.columns:
@@ -62,11 +63,11 @@ def _paint_name(frame: Frame, column: Column, y: int, style: CellStyle) -> None:
         frame.add_hitbox(left, y, text_width(label), 1, column.nodes[0])
 
 
-def _paint_client_name(frame: Frame, layout: ColumnLayout, x: int, row: Box) -> None:
+def _paint_client_name(frame: Frame, layout: ColumnLayout, x: int, row: Box, *, end: int) -> None:
     start = max([row.x, *(wall + 1 for wall in layout.walls if wall < x)])
-    end = min(column.centre for column in layout.columns if column.centre > x) - 2
     label = first_fitting([CLIENT_LABEL, CLIENT_LABEL.strip(), "cl"], end - start)
-    frame.text(max(start, x - len(label) // 2), row.y, label, "title", bg="done.bg", bold=True)
+    left = max(start, min(x - len(label) // 2, end - len(label)))
+    frame.text(left, row.y, label, "title", bg="done.bg", bold=True)
 
 
 def paint_steps(

@@ -18,10 +18,13 @@ from tui.draw.panel import first_fitting, fit
 from tui.screens.overview.columns import Column, ColumnLayout
 from tui.status.details.write_steps import Link, Remark, Step
 from tui.status.stories.sequence import CLIENT
+from tui.view.format import counted
 from tui.view.text_width import text_width
 
 CLIENT_LABEL: Final = " client "
 _BAND: Final = "bar.bg"
+_OVERHANG: Final = 2
+"""Cells by which a plain remark can pass the next lifeline."""
 
 
 class Label(NamedTuple):
@@ -88,7 +91,7 @@ def margin_label(layout: ColumnLayout, step: Step, labels: Sequence[Label]) -> L
     """Return the text to the left of the lifelines, in the room that the row's `labels` leave."""
     if not step.margin:
         return None
-    end = min([label.x for label in labels] + ([] if step.note else [layout.columns[0].centre]))
+    end = min([layout.columns[0].centre, *(label.x for label in labels)])
     width = end - layout.gutter.x
     text = first_fitting(step.margin, width - 1) or fit(step.margin[-1], width)
     return Label(layout.gutter.x, text, CellStyle("faint"))
@@ -102,9 +105,12 @@ def _side_of(layout: ColumnLayout, x: int, step: Step) -> range:
     return range(start, min([last.x + last.width, *(wall for wall in layout.walls if wall > x)]))
 
 
+def _padded(text: str, width: int) -> str:
+    return first_fitting([f" {text} "], width) or text
+
+
 def _centred(text: str, x: int, room: range, style: CellStyle) -> Label:
-    """Return a label as close to `x` as the room allows, with padding if that fits too."""
-    text = first_fitting([f" {text} "], len(room)) or text
+    """Return a label as close to `x` as the room allows."""
     width = text_width(text)
     return Label(max(room.start, min(x - width // 2, room.stop - width)), text, style)
 
@@ -121,11 +127,12 @@ def _arrow_label(layout: ColumnLayout, step: Step, spans: Sequence[Span]) -> Lab
     is_fan_out = len(senders) == 1 < len(spans)
     if not is_fan_out:
         shaft = _longest_shaft(layout, spans)
-        # A label gives up a detail for its padding, but it isn't reduced to one word for that.
+        # A label gives up a detail to leave some shaft, but it isn't reduced to one word for that.
         phrases = [label for label in step.labels if " " in label]
         if text := first_fitting(phrases, len(shaft) - 2) or first_fitting(step.labels, len(shaft)):
             is_bold = not step.is_reply or spans[0].link.target == CLIENT
-            return _centred(text, shaft.start + len(shaft) // 2, shaft, CellStyle(step.role, bold=is_bold))  # fmt: skip
+            middle, style = shaft.start + len(shaft) // 2, CellStyle(step.role, bold=is_bold)
+            return _centred(_padded(text, len(shaft) - 2), middle, shaft, style)
     if len(senders) > 1 or spans[0].link.source == CLIENT:
         return None
     x, heads = spans[0].start, [span.head for span in spans]
@@ -133,8 +140,8 @@ def _arrow_label(layout: ColumnLayout, step: Step, spans: Sequence[Span]) -> Lab
     start = max((head + 1 for head in heads if head < x), default=x - reach)
     stop = min((head for head in heads if head > x), default=x + reach + 1)
     room = range(max(start, between.start), min(stop, between.stop))
-    text = first_fitting(step.labels, len(room))
-    return _centred(text, x, room, CellStyle("badge", step.role, bold=True)) if text else None
+    text, style = first_fitting(step.labels, len(room)), CellStyle("badge", step.role, bold=True)
+    return _centred(_padded(text, len(room)), x, room, style) if text else None
 
 
 def _longest_shaft(layout: ColumnLayout, spans: Sequence[Span]) -> range:
@@ -158,9 +165,9 @@ def remark_label(layout: ColumnLayout, step: Step) -> Label | None:
     side, is_right = _side_of(layout, x, step), x == max(ends)
     room = side.stop - x - 1 if is_right else x - side.start
     padded = " {} "
-    if not remark.is_decision:  # Without a fill, it must not seem to start at the next lifeline.
+    if not remark.is_decision:  # Without a fill, a long remark would seem to be the next node's.
         between = _room_between_lifelines(layout, step, x)
-        room = min(room, between.stop - x if is_right else x - between.start + 1)
+        room = min(room, _OVERHANG + (between.stop - x if is_right else x - between.start + 1))
         padded = " {}" if is_right else "{} "
     if text := first_fitting([padded.format(text) for text in remark.labels], room):
         return Label(x + 1 if is_right else x - text_width(text), text, _style_of(remark))
@@ -174,17 +181,15 @@ def _mark_labels(layout: ColumnLayout, step: Step) -> Iterator[Label]:
         if own := [mark for mark in step.marks if mark.node in column.nodes]:
             marked[column] = own
     rooms = {column: _room_of_mark(layout, step, column, marked) for column in marked}
-    # Equal marks get equal wordings, however much room each of them has.
+    # Equal marks look equal, however much room each of them has.
     width = min((len(rooms[column]) for column in marked if not column.counts_others), default=0)
     for column, own in marked.items():
-        text = first_fitting(own[0].labels, width)
-        if column.counts_others:
-            counts = f"{len(own)} nodes", f"×{len(own)}"
-            text = first_fitting(
-                counts if len(step.marks) > 1 else own[0].labels, len(rooms[column])
-            )
-        # If no wording fits, the margin and the caption name the decision.
-        yield _centred(text or "*", column.centre, rooms[column], _style_of(own[0]))
+        texts, room = own[0].labels, rooms[column]
+        if column.counts_others and len(step.marks) > 1:
+            texts = counted(len(own), "node"), f"×{len(own)}"
+        limit = len(room) if column.counts_others else width
+        text = first_fitting(texts, limit) or "*"  # The margin and the caption name the decision.
+        yield _centred(_padded(text, limit), column.centre, room, _style_of(own[0]))
 
 
 def _room_of_mark(
@@ -215,7 +220,7 @@ def _note_label(layout: ColumnLayout, step: Step) -> Label:
     nodes = step.meaning.nodes if step.meaning is not None else ()
     own = {side for column, side in sides.items() if not set(nodes).isdisjoint(column.nodes)}
     side = max(own if len(own) == 1 else sides.values(), key=len)
-    margin = first_fitting(step.margin, layout.columns[0].centre - layout.gutter.x + 1)
+    margin = first_fitting(step.margin, layout.columns[0].centre - layout.gutter.x - 1)
     room = range(max(side.start, layout.gutter.x + text_width(margin) + 1), side.stop)
     lifelines = [column.centre for column in layout.columns if column.centre in side]
     text = first_fitting(step.note, len(room)) or fit(step.note[-1], len(room))
@@ -223,5 +228,7 @@ def _note_label(layout: ColumnLayout, step: Step) -> Label:
     padding = max(0, min(room.stop, lifelines[-1] + 2) - start - text_width(text))
     style = CellStyle(step.role, _BAND)
     if padding < 2:
-        return _centred(text, (lifelines[0] + lifelines[-1] + 1) // 2, room, style)
+        return _centred(
+            _padded(text, len(room)), (lifelines[0] + lifelines[-1] + 1) // 2, room, style
+        )
     return Label(start, " " * (padding // 2) + text + " " * (padding - padding // 2), style)

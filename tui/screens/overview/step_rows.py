@@ -7,7 +7,13 @@ from typing import Final
 
 from tui.screens.overview.columns import ColumnLayout
 from tui.screens.overview.step_labels import remark_label, spans_of
-from tui.status.details.write_steps import Remark, Step, most_important, shorter_forms
+from tui.status.details.write_steps import (
+    Remark,
+    Step,
+    is_counted_copy,
+    most_important,
+    shorter_forms,
+)
 
 BLANK: Final = Step()
 _TALL_FROM: Final = 18
@@ -69,6 +75,10 @@ def _carries_value(step: Step) -> bool:
 
 def _rows_of(layout: ColumnLayout, step: Step) -> Iterator[Step]:
     """Yield a step's row, and a further row for a remark that has no place beside the arrow."""
+    if step.links and is_counted_copy(step) and not spans_of(layout, step):
+        # Both ends are in the column of the remaining nodes, so there is no arrow.
+        copy = Remark(step.links[0].source, step.labels, step.role, meaning=step.meaning)
+        yield Step(marks=(copy,))
     if step.remark is None or remark_label(layout, step) is not None:
         if step.marks or step.note or spans_of(layout, step):
             yield step

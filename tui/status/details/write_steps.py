@@ -205,7 +205,7 @@ def _merge_requests(steps: tuple[Step, ...]) -> Iterator[Step]:
 def _is_same_request(first: Step, second: Step) -> bool:
     if not first.links or not second.links or first.is_reply:
         return False
-    if _is_counted_copy(first.remark) or _is_counted_copy(second.remark):
+    if is_counted_copy(first.remark) or is_counted_copy(second.remark):
         return False
     return (first.links[0].source, first.labels) == (second.links[0].source, second.labels)
 
@@ -213,11 +213,11 @@ def _is_same_request(first: Step, second: Step) -> bool:
 def _drop_comments(steps: tuple[Step, ...]) -> Iterator[Step]:
     for step in steps:
         remark = step.remark
-        if step.links or remark is None or remark.is_decision or _is_counted_copy(remark):
+        if step.links or remark is None or remark.is_decision or is_counted_copy(remark):
             yield step
 
 
-def _is_counted_copy(mark: Step | Remark | None) -> bool:
+def is_counted_copy(mark: Step | Remark | None) -> bool:
     meaning = mark.meaning if mark is not None else None
     return meaning is not None and meaning.kind in ("copy", "message") and meaning.count > 0
 
@@ -235,9 +235,9 @@ def _merge_copies(steps: tuple[Step, ...]) -> Iterator[Step]:
             if uncounted != rows[start:]:
                 rows[start:] = [*uncounted, _copies_row(decision.nodes, noun)]
             start, uncounted = len(rows) + 1, []
-        elif not _is_counted_copy(step.remark):
-            uncounted += [] if _is_counted_copy(step) else [step]
-        elif step.links and not _is_counted_copy(step):
+        elif not is_counted_copy(step.remark):
+            uncounted += [] if is_counted_copy(step) else [step]
+        elif step.links and not is_counted_copy(step):
             uncounted.append(step._replace(remark=None))
         rows.append(step)
     return iter(rows)
@@ -259,7 +259,7 @@ def most_important(steps: tuple[Step, ...], rows: int) -> tuple[Step, ...]:
 
     def importance(step: Step) -> tuple[bool, ...]:
         remarks = (*step.marks, *filter(None, [step.remark]))
-        is_result = has_client([step]) or any(map(_is_counted_copy, (step, *remarks)))
+        is_result = has_client([step]) or any(map(is_counted_copy, (step, *remarks)))
         is_decision = any(remark.is_decision for remark in remarks)
         is_hint = bool(step.links) and step.role == "warn"
         return (

@@ -38,6 +38,8 @@ class Drawing:
         self.steps: Sequence[Step] = ()
         self.layout: ColumnLayout | None = None
         self.frame = Frame(0, 0)
+        self.top = 0
+        """The row of the first step."""
         self._is_in_steps = False
         with ExitStack() as stack:
             stack.enter_context(patch.object(Frame, "text", self._watched_text(Frame.text)))
@@ -49,6 +51,7 @@ class Drawing:
 
     def _paint_steps(self, frame: Frame, scene, layout, box, steps, highlighted) -> None:
         self.frame, self.layout, self.steps, self._is_in_steps = frame, layout, steps, True
+        self.top = box.y
         paint_steps(frame, scene, layout, box, steps, highlighted)
         self._is_in_steps = False
 
@@ -87,8 +90,15 @@ class Drawing:
 def misplaced_labels(drawing: Drawing) -> Iterator[str]:
     """Describe each label that belongs to no arrow, node, note or margin at its position."""
     for label in drawing.labels:
-        if not any(_belongs_to(drawing, label, step) for step in drawing.steps):
+        if not _belongs_to(drawing, label, drawing.steps[label.y - drawing.top]):
             yield f"{label.text!r} is misplaced in {drawing.line(label)!r}"
+
+
+def unlabelled_arrows(drawing: Drawing) -> Iterator[str]:
+    for y, step in enumerate(drawing.steps, drawing.top):
+        labels = [label for label in drawing.labels if label.y == y]
+        if step.links and step.labels and not any(_is_one_of(each, step.labels) for each in labels):
+            yield f"none of {step.labels} is in {''.join(drawing.frame.chars[y])!r}"
 
 
 def _belongs_to(drawing: Drawing, label: Label, step: Step) -> bool:
@@ -101,7 +111,7 @@ def _belongs_to(drawing: Drawing, label: Label, step: Step) -> bool:
         return True
     for remark in filter(None, (step.remark, *step.marks)):
         x = drawing.lifeline(remark.node)
-        is_count = remark in step.marks and re.fullmatch(r"×\d+|\d+ nodes", label.text)
+        is_count = remark in step.marks and re.fullmatch(r"×\d+|\d+ nodes?", label.text)
         touches = x is not None and label.cells.start - 1 <= x <= label.cells.stop
         if touches and (is_count or _is_one_of(label, remark.labels)):
             return True
@@ -141,7 +151,7 @@ def uncounted_copies(drawing: Drawing, steps: Sequence[Step]) -> Iterator[str]:
     places = "|".join(ordinal(number) for number in range(1, 10))
     shown = sum(bool(re.match(places, label.text)) for label in drawing.labels)
     for label in drawing.labels:
-        if count := re.fullmatch(r"×(\d+)|(\d+) nodes", label.text):
+        if count := re.fullmatch(r"×(\d+)|(\d+) nodes?", label.text):
             shown += int(count[1] or count[2])
     if shown < sum(counts):
         yield f"{shown} of {sum(counts)} counted copies are drawn"

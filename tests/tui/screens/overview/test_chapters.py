@@ -2,18 +2,21 @@
 
 from __future__ import annotations
 
+from functools import partial
 from itertools import groupby
 
 import pytest
 from msgspec.structs import replace
 
 from cluster.config import MS, SECOND
+from tests.tui.screens.overview.layout_checks import Drawing
 from tests.tui.screens.overview.simulated import SimulatedCluster
 from tui.scene import Scene
 from tui.screens.overview.chapters import current_chapter
 from tui.screens.overview.pictured_story import PicturedStory, pictured_story
 from tui.screens.overview.screen import paint
 from tui.screens.panels.followed import followed_copies
+from tui.status.details.write_steps import Step
 
 FRAME_US = 500 * MS
 
@@ -113,6 +116,17 @@ def test_picture_has_only_counts_without_a_followed_key() -> None:
     meanings = [step.meaning for step in story.steps if step.meaning is not None]
     assert any(meaning.kind == "hints delivered" and meaning.count for meaning in meanings)
     assert not any(meaning.values for meaning in meanings)
+
+
+def test_return_draws_one_amber_hint_with_a_badge_and_a_total() -> None:
+    scene = interactive(answers_per_s=20).run("kill n4", 6, "start n4", 2).scene
+    for size in ((80, 24), (120, 36)):
+        drawing = Drawing(partial(paint, scene, *size))
+        hint, change, total = [step for step in drawing.steps if step != Step()][1:]
+        assert ([link.target for link in hint.links], hint.role) == (["n4"], "warn")
+        assert [(mark.node, mark.is_decision) for mark in change.marks] == [("n4", True)]
+        assert (total.meaning.kind, total.links) == ("hints delivered", ())
+        assert total.meaning.count > 1
 
 
 def test_values_of_an_earlier_key_are_not_drawn_after_the_user_follows_another() -> None:

@@ -8,7 +8,12 @@ from functools import partial
 import pytest
 
 from cluster.config import SECOND
-from tests.tui.screens.overview.layout_checks import Drawing, misplaced_labels, uncounted_copies
+from tests.tui.screens.overview.layout_checks import (
+    Drawing,
+    misplaced_labels,
+    uncounted_copies,
+    unlabelled_arrows,
+)
 from tests.tui.screens.overview.simulated import card_regions
 from tests.tui.truth.scenarios import Scenario
 from tests.tui.truth.schedules import LONG_PREFIX, Schedule, ScheduleRun, draw_schedule
@@ -21,6 +26,7 @@ from tui.screens.overview.pictured_story import pictured_story
 from tui.screens.overview.screen import arrange_panels
 from tui.screens.overview.stage_panel import paint_stage_picture
 from tui.screens.panels.followed import followed_copies, highlighted_key
+from tui.screens.panels.ring_state import ring_state
 from tui.status.details.incident_stages import incident_stages
 from tui.status.details.pictures import stage_picture
 
@@ -44,13 +50,23 @@ def overview_faults(scene: Scene, width: int, height: int) -> Iterator[str]:
     yield from drawing.covered
     yield from misplaced_labels(drawing)
     yield from uncounted_copies(drawing, pictured_story(scene, followed_copies(scene)).steps)
+    yield from unlabelled_arrows(drawing)
     yield from equal_looking_values(scene, frame)
+    yield from hidden_subject(scene, frame)
     for x in drawing.layout.walls if drawing.layout else ():
         for name, card in card_regions(frame).items():
             if card.x <= box.x + x < card.x + card.width:
                 yield f"the card of {name} covers the wall"
     if {row[box.right - 1] for row in frame.chars[box.y : box.bottom]} - set("│┤╮╯"):
         yield "the border is covered"
+
+
+def hidden_subject(scene: Scene, frame: Frame) -> Iterator[str]:
+    """Describe the node of the latest running incident, if it is a member without a column."""
+    running = [each for each in scene.view.incidents if each.confirmed and not each.ended]
+    for incident in [each for each in running if not each.sides][-1:]:
+        if incident.subject in ring_state(scene).states.keys() - card_regions(frame).keys():
+            yield f"{incident.subject} has no column"
 
 
 def equal_looking_values(scene: Scene, frame: Frame) -> Iterator[str]:
