@@ -85,7 +85,7 @@ def moved_stages(frames: list[Shown]) -> Iterator[str]:
 
 
 def needless_column_changes(scenes: list[Scene], frames: list[Shown]) -> Iterator[str]:
-    for scene, (before, after) in zip(scenes[1:], pairwise(frames), strict=True):
+    for scene, (before, after) in zip(scenes[:-1], pairwise(frames), strict=True):
         is_in_incident = any(not incident.ended for incident in scene.view.incidents)
         entering = after.columns - before.columns
         if is_in_incident and before.cause == after.cause and entering.isdisjoint(after.needed):
