@@ -33,6 +33,7 @@ EXAMPLES = {
     "kill-long-after-split": Schedule([("split", "n4"), 4, ("heal",), 4, ("kill", "n3"), 3]),
     "kill-in-split": Schedule([("split", "n4", "n5"), 4, ("kill", "n3"), 4]),
     "pause-in-split": Schedule([("split", "n4", "n5"), 4, ("pause", "n5"), 4, ("heal",), 3]),
+    "kills-before-the-history": draw_schedule(138),
 }
 
 

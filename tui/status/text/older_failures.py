@@ -21,12 +21,13 @@ def absent_without_incident(
 
 
 def older_failure_texts(names: Sequence[NodeId], history_us: int) -> list[str]:
-    """Return a long and a short sentence about failures that precede a history of this length."""
+    """Describe failures that precede a history of this length, with the longest sentence first."""
     failed, age = joined(names), duration(history_us)
     subject = f"failure of {failed} is" if len(names) == 1 else f"failures of {failed} are"
     return [
         f"The {subject} older than the nodes' history, which began {age} ago.",
         f"{failed} failed before the history began, {age} ago.",
+        f"The history began {age} ago.",
     ]
 
 
@@ -34,5 +35,7 @@ def missing_history_texts(view: ClusterView, now: int) -> list[str]:
     """Return `older_failure_texts` for a dashboard, or nothing if its history lacks no failure."""
     if not view.history_begins_at:
         return []
-    names = absent_without_incident(view, now, view.incidents)
+    # A node's state can reveal an incident whose events have left the history.
+    recorded = [each for each in view.incidents if each.began >= view.history_begins_at]
+    names = absent_without_incident(view, now, recorded)
     return older_failure_texts(names, now - view.history_begins_at) if names else []
