@@ -58,6 +58,8 @@ ROWS = (
         Figure(SCREENS, "home relative to a minimal Textual app"), 1.5),
     Row("failure", "CPU time per tick: the Overview during a failure / a minimal Textual app",
         Figure(SCREENS, "home during a failure relative to a minimal Textual app"), 1.5),
+    Row("slices", "CPU time per tick: the Overview with slices during a failure / a minimal Textual app",
+        Figure(SCREENS, "home with slices during a failure relative to a minimal Textual app"), 1.5),
     Row("key", "p95 CPU time in ms from a key press to its frame, at 10,000 facts per second",
         Figure("screens --only keys", "key press under load, live view, CPU time: p95"), 100),
     Row("puts", "CPU time per durable write: masterless / a minimal quorum store",

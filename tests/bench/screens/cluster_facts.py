@@ -22,13 +22,20 @@ ROUND_US = 16 * SECOND
 
 
 def simulate(
-    facts_min: int, *, failures: bool = True, operations_per_s: float = 40.0
+    facts_min: int, *, failures: bool = True, operations_per_s: float = 40.0, partitions: int = 64
 ) -> tuple[list[Fact], list[Fact]]:
     """Return the facts of the warm-up, and at least `facts_min` later facts.
 
     With `failures`, n4 is killed two seconds into each round and restarted four seconds later.
     """
-    setup = Setup(7, 5, rooms=24, answers_per_s=operations_per_s, background_writes=True)
+    setup = Setup(
+        7,
+        5,
+        rooms=24,
+        answers_per_s=operations_per_s,
+        background_writes=True,
+        partitions=partitions,
+    )
     session = WatchSession(setup)
     before: list[Fact] = []
     after: list[Fact] = []
