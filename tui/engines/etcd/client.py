@@ -325,6 +325,8 @@ class EtcdMember:
         self.read_error = ""
         """The reason why the member rejected the last linearizable read, or an empty string."""
         self._read_began = 0
+        self._served_read_began = 0
+        """The start of the last linearizable read that succeeded."""
         self._slow_since = 0
         """The start of the current series of slow reads, or 0 if the last read was fast."""
         self._slowest_us = 0
@@ -440,6 +442,7 @@ class EtcdMember:
             async with asyncio.timeout(READ_S):
                 await self._session.request(self.address, RANGE, PROBE_READ)
             self._reads += 1
+            self._served_read_began = began
             self.read_error = ""
         except TimeoutError:
             pass
@@ -456,6 +459,12 @@ class EtcdMember:
             if refused:  # The user may lack permission to read, so wait before retrying.
                 self._reads_at = asyncio.get_running_loop().time() + READ_RETRY_S
         self.read_task = None
+
+    def has_just_served_read(self, now: TimeUs) -> bool:
+        """Return whether a linearizable read has succeeded that began within the last request timeout.
+        A member that has timed out was already silent then.
+        """
+        return now - self._served_read_began < REQUEST_TIMEOUT_S * 1e6
 
     def read_slowness(self, now: TimeUs) -> SlowPeriodAndMaxLatencyUs:
         """Return two durations in microseconds: the time since reads became slow, and the latency

@@ -91,7 +91,8 @@ async def leader_hangs(session: Session) -> None:
     shorten(session.patch, 0.8, "REQUEST_TIMEOUT_S")
     cluster = play(session, "quiet")
     await cluster.look(1)
-    cluster.paused = {AT_N2}
+    cluster.paused, cluster.slow = {AT_N2}, {etcd_member.RANGE: 60}
+    cluster.at += 800_000  # The request timeout doesn't advance the fake clock.
     await cluster.look(0.5)
     elect(cluster, AT_N3, 9)
     await cluster.look()

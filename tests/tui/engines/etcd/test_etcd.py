@@ -14,7 +14,7 @@ from cluster.values.members import Address, MemberState, NodeId
 from tests.loopback import free_port
 from tests.tui.engines.etcd import scenarios
 from tests.tui.engines.etcd.recorded import START, Recorded
-from tests.tui.engines.etcd.scenarios import AT_N3, shorten
+from tests.tui.engines.etcd.scenarios import AT_N2, AT_N3, shorten
 from tests.tui.engines.etcd.servers import Members, each_server
 from tests.tui.engines.watcher import now, watching
 from tui.cli.text.status_report import build_status
@@ -79,12 +79,23 @@ async def test_dead_leader_is_replaced_and_the_gap_is_reported() -> None:
 
 async def test_hung_leader_blocks_all_clients_until_it_is_replaced() -> None:
     _, hung, replaced, two_hung = await scenarios.leader_hangs.run()
-    hung.expect("queries-refused/leader-hung", "n2")
+    hung.expect("queries-refused/leader-hung", "n2", "log of n2")
     assert (hung.poll.unsettled, hung.poll.failures) == (True, {N2: "timeout"})
     replaced.expect("member-away/member-hung", "n2", "n1", "n3", "kill -CONT", "log of n2")
     assert "kill -CONT" in "".join(line for line in replaced.home(80) if "Action needed" in line)
     assert "leader-changed/new-leader" in replaced.diagnoses
     two_hung.expect("queries-refused/majority-hung", "n1 n2", "kill -CONT", "log of n1 and n2")
+
+
+async def test_silent_leader_that_confirms_reads_blocks_only_its_own_clients(
+    play: Play, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    shorten(monkeypatch, 0.8, "REQUEST_TIMEOUT_S")
+    cluster = play("quiet")
+    await cluster.look(1)
+    cluster.paused = {AT_N2}
+    await cluster.look(1, every=0.5)
+    cluster.observations[-1].expect("member-away/member-hung", "n2", "log of n2")
 
 
 async def test_only_listed_member_that_hangs_is_a_timeout() -> None:

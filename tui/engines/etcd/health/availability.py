@@ -117,7 +117,11 @@ def _advice_for_hung(names: Sequence[NodeId]) -> str:
 
 
 def check_hung_members(poll: PollResult) -> Iterator[CandidateFinding]:
-    """Report hung members. All requests hang if the leader or too many members are affected."""
+    """Report hung members. All requests hang if the leader or too many members are affected.
+
+    A member that is out of file descriptors keeps its connections to its peers, and can still lead.
+    A linearizable read through another member shows that.
+    """
     if not poll.hung:
         return
     names = poll.names_of(poll.hung)
@@ -126,7 +130,8 @@ def check_hung_members(poll: PollResult) -> Iterator[CandidateFinding]:
     cause = with_verb(names, UNRESPONSIVE, "accept connections but do not respond")
     step = resume = _advice_for_hung(names)
     short_step = f"check the log of {joined(names, 1)}, or kill -CONT"
-    if len(left) >= poll.quorum_size and poll.leader not in poll.hung:
+    is_serving = any(member.has_just_served_read(poll.at) for member in poll.answers.values())
+    if is_serving or (len(left) >= poll.quorum_size and poll.leader not in poll.hung):
         rest = poll.names_of(poll.answers)
         impact = f"Requests to {joined(names)} hang"
         short = f"{'it' if one else 'they'} might be {hang_causes()}"
@@ -173,7 +178,7 @@ def check_hung_members(poll: PollResult) -> Iterator[CandidateFinding]:
                 cause=f"{short}; the other members are electing a new leader",
                 short_cause=short,
                 outlook="The other members will elect a new leader within seconds",
-                next_step="",
+                next_step=f"if this lasts, {step}",
                 short_step="",
                 subcode="leader-hung",
             )
