@@ -28,6 +28,7 @@ from tui.screens.panels.parts import filtered_lines, hidden_rows_text, uses_room
 from tui.screens.panels.stages import (
     fault_label,
     format_stage_duration,
+    is_instant_agreement,
     recent_incident,
     stage_state,
     stage_symbol,
@@ -243,7 +244,7 @@ def _stage_note(scene: Scene, incident: Incident, stage: IncidentStage) -> str:
         return ""
     if stage.name == "one view":
         return f"{duration(stage.ended - incident.began)} after the incident began"
-    return f"took {took}"
+    return "on all nodes at once" if is_instant_agreement(scene, stage) else f"took {took}"
 
 
 def _involves_node(line: EventLine, name: str) -> bool:

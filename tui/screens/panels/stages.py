@@ -13,6 +13,7 @@ from cluster.analysis.incidents.model import (
     IncidentStage,
     StageName,
 )
+from cluster.config import MS
 from cluster.values.faults import FAULTS
 from tui.glyphs import SETS
 from tui.keys import BY_ACTION, is_available, node_to_restart, undo_fault_command
@@ -196,6 +197,13 @@ def format_stage_duration(scene: Scene, stage: IncidentStage) -> str:
     if interval_us and stage.ended and length < interval_us:
         return f"< {duration(interval_us)}"
     return duration(length, use_minutes=False)
+
+
+def is_instant_agreement(scene: Scene, stage: IncidentStage) -> bool:
+    """Return whether all nodes marked a node as dead within a millisecond of each other."""
+    if stage.name != "dead" or stage_state(stage) != "finished":
+        return False
+    return stage.ended - stage.began < MS and not poll_interval_us(scene.view, stage.ended)
 
 
 class Remedy(NamedTuple):

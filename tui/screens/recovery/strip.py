@@ -37,6 +37,7 @@ from tui.screens.panels.stages import (
     StageState,
     current_stage_index,
     ended_before_first_poll,
+    is_instant_agreement,
     stage_state,
     stage_symbol,
     stage_texts,
@@ -268,21 +269,28 @@ def _stage_captions(
         return ("not measured", "earlier"), "muted"
     if is_end_time_unknown(stage):
         return ("each side",), "muted"
+    if is_instant_agreement(scene, stage):
+        return ("all at once", "at once"), "muted"
     must_start = any(incident.subject in each.must_start for each in scene.view.adapter_findings)
     if stage.name == "promoted" and stage.began and stage.open and must_start:
         return ("blocked",), "bad"
     if stage.began:
-        took, (amount, _) = stage_duration(scene, stage), stage_count_text_and_verb(stage)
-        if stage.ended:
-            return (f"{took}, {amount}" if amount else took, took), "muted"
-        if amount and stage.name == "hints" and len(assess(scene.view, scene.now).hints) > 1:
-            # Other panels count the hints for all nodes.
-            scope = "between sides" if incident.sides else f"for {incident.subject}"
-            if stage.count == sum(assess(scene.view, scene.now).hints.values()):
-                scope = "in all"
-            return (f"{amount} {scope}", f"{stage.count:,} {scope}", took), "warn"
-        return ((f"{amount} so far", amount, took) if amount else (f"{took} so far", took)), "warn"
+        return _progress_captions(scene, incident, stage)
     if stage.name == "back" and (action := suggest_remedy(scene, incident)):
         return action.labels, "accent"
     starts = (each for each in upcoming_events(scene) if each.stage == stage.name)
     return tuple(each.when for each in starts if incident.subject in each.nodes), "muted"
+
+
+def _progress_captions(scene: Scene, incident: Incident, stage: IncidentStage) -> StyledVariants:
+    """Return the duration and the count of a stage that has begun."""
+    took, (amount, _) = stage_duration(scene, stage), stage_count_text_and_verb(stage)
+    if stage.ended:
+        return (f"{took}, {amount}" if amount else took, took), "muted"
+    if amount and stage.name == "hints" and len(assess(scene.view, scene.now).hints) > 1:
+        # Other panels count the hints for all nodes.
+        scope = "between sides" if incident.sides else f"for {incident.subject}"
+        if stage.count == sum(assess(scene.view, scene.now).hints.values()):
+            scope = "in all"
+        return (f"{amount} {scope}", f"{stage.count:,} {scope}", took), "warn"
+    return ((f"{amount} so far", amount, took) if amount else (f"{took} so far", took)), "warn"

@@ -43,7 +43,7 @@ _BRIEFS: Final[dict[str, tuple[str, ...]]] = {
     "forgotten": ("{subjects} {was} forgotten",),
     "member.flap": ("{nodes} saw a peer flap",),
     "ring": ("New ring of {amount} nodes",),
-    "owner.filled": ("{nodes} got partitions",),
+    "owner.filled": ("Partitions were copied",),
     "xfer.cancel": ("{nodes} cancelled a transfer",),
     "drain.progress": ("{nodes} is draining",),
     "drain.end": ("{nodes} ended its drain",),
