@@ -124,7 +124,7 @@ def test_quitting_a_demo_as_it_returns_from_the_talk_raises_no_error() -> None:
 def test_inspect_follows_the_demo_that_returns_from_the_talk() -> None:
     with open_terminal(*DEMO) as demo:
         demo.see("HEALTHY")
-        with open_terminal("inspect") as inspector:
+        with open_terminal(*DEMO[:2], "inspect") as inspector:
             inspector.see("HEALTHY")
             demo.type(b"T")
             demo.see("Basis of the talk")

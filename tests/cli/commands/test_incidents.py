@@ -96,6 +96,9 @@ def test_json_has_the_documented_keys() -> None:
         "cause",
         "impacts",
         "damage",
+        "history_begins_at",
+        "older_failures",
+        "loss",
     } == set(report)
     promised = {"subject", "epoch", "fault", "open", "summary", "began", "ended", "took_us"}
     assert promised <= set(report["incidents"][0])
