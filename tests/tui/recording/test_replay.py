@@ -123,7 +123,7 @@ async def test_every_screen_can_show_the_past_of_a_live_cluster() -> None:
                 break
             await pilot.press("left_square_bracket")
         assert app.displayed_scene().now == KILLED
-        death = "declared n4 dead"
+        death = "marked n4 as dead"
         for key, screen in (("2", "ring"), ("3", "matrix"), ("5", "recovery"), ("6", "events")):
             await pilot.press(key)
             await see_screen(pilot, screen)
