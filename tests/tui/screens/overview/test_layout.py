@@ -110,7 +110,7 @@ def test_labels_stand_where_they_belong(name: str) -> None:
     assert layout_faults(FIXED[name]) == []
 
 
-@pytest.mark.parametrize("seed", range(60))
+@pytest.mark.parametrize("seed", list(dict.fromkeys((40, 24, *range(60)))))
 def test_labels_stand_where_they_belong_under_overlapping_faults(seed: int) -> None:
     schedule = draw_schedule(seed)
     assert layout_faults(schedule) == [], schedule.title

@@ -108,7 +108,7 @@ def test_nothing_returns_or_moves_without_a_cause(name: str, size: tuple[int, in
     assert sequence_faults(FIXED[name], size) == []
 
 
-@pytest.mark.parametrize("seed", range(60))
+@pytest.mark.parametrize("seed", list(dict.fromkeys((11, 17, *range(60)))))
 def test_nothing_returns_or_moves_under_overlapping_faults(seed: int) -> None:
     schedule = draw_schedule(seed)
     assert sequence_faults(schedule, (120, 36) if seed % 3 == 1 else (80, 24)) == [], schedule.title
