@@ -12,7 +12,7 @@ from tui.draw.frame import Frame
 from tui.screens.overview import columns_panel, stage_panel
 from tui.screens.overview.columns import ColumnLayout
 from tui.screens.overview.lifelines import paint_steps
-from tui.status.details.write_steps import Step
+from tui.status.details.write_steps import Step, has_client
 from tui.status.stories.message_wording import ordinal
 from tui.status.stories.sequence import CLIENT
 from tui.view.memo import IdentityCache
@@ -95,10 +95,14 @@ def misplaced_labels(drawing: Drawing) -> Iterator[str]:
 
 
 def unlabelled_arrows(drawing: Drawing) -> Iterator[str]:
+    """Describe each arrow without a label, except for a client's arrow of two cells behind a wall."""
     for y, step in enumerate(drawing.steps, drawing.top):
+        line = "".join(drawing.frame.chars[y])
+        if has_client([step]) and re.search(f"{WALL}│[─╌▶◀✕●]{{2}}│", line):
+            continue
         labels = [label for label in drawing.labels if label.y == y]
         if step.links and step.labels and not any(_is_one_of(each, step.labels) for each in labels):
-            yield f"none of {step.labels} is in {''.join(drawing.frame.chars[y])!r}"
+            yield f"none of {step.labels} is in {line!r}"
 
 
 def _belongs_to(drawing: Drawing, label: Label, step: Step) -> bool:
