@@ -171,6 +171,10 @@ def _open_suspicion_incident(
     if _is_symptom_of_network(incidents, cluster, suspect, opinion):
         return incidents
     views = cluster.status_by_observer(suspect)
+    original = views.get(opinion.accuser)
+    if original is not None and original.state is MemberState.ALIVE:
+        # The accuser has withdrawn this accusation. A resumed node still receives old gossip.
+        return incidents
     existing = next((i for i in incidents if i.is_failure_of(suspect) and not i.ended), None)
     if existing is not None and not _has_failed_again(existing, fact, opinion, views):
         return incidents

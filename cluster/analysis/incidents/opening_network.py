@@ -112,6 +112,8 @@ def open_split(
     related = [i for i in incidents if _is_replaced_by_split(i, cluster)]
     absorbed = [i for i in related if not i.stage("back").began]
     incident = next((i for i in absorbed if i.sides), None)
+    if incident is not None and not split.is_injected and _is_merging(incident, cluster, fact.at):
+        return incidents
     if incident is None:
         incident = _new_split_incident(split, absorbed, cluster, fact)
     elif incident.sides == split.sides and len(related) == 1:
@@ -167,6 +169,20 @@ def _needs_incident(
         return False
     # Just after a heal, gossip still spreads the old accusations.
     return not healed_at or split.declared_at > healed_at + UNNOTICED_US
+
+
+def _is_merging(split: Incident, cluster: ObservedCluster, now: TimeUs) -> bool:
+    """Return whether a node has just regained contact with another side of a split. The nodes of a
+    healed split reunite one by one, so their groups in between aren't sides.
+    """
+    return any(
+        observer not in side
+        and opinion.state is MemberState.ALIVE
+        and opinion.since > max(split.stage("dead").began, now - UNNOTICED_US)
+        for side in split.sides
+        for name in side
+        for observer, opinion in cluster.status_by_observer(name).items()
+    )
 
 
 def _is_undetected_isolation(cluster: ObservedCluster) -> bool:

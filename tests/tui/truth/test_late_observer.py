@@ -34,6 +34,7 @@ EXAMPLES = {
     "kill-in-split": Schedule([("split", "n4", "n5"), 4, ("kill", "n3"), 4]),
     "pause-in-split": Schedule([("split", "n4", "n5"), 4, ("pause", "n5"), 4, ("heal",), 3]),
     "kills-before-the-history": draw_schedule(138),
+    "resume-after-heal": draw_schedule(254),
 }
 
 
@@ -47,6 +48,12 @@ def incident_errors(
         if own and own[-1].stage("back").began:
             yield f"{name} is down, but has returned according to its incident"
     splits = [incident for incident in incidents if incident.sides]
+    for split in splits:
+        sides = [set(side) for side in split.sides]
+        if not any(
+            all(s <= t.nodes or not s & t.nodes for s in sides) for t in observer.split_sides
+        ):
+            yield f"the network was never split into {split.sides}"
     for incident in incidents:
         name, ended = incident.subject, incident.ended or observer.now
         if not incident.is_failure_of(name) or not name or observer.had_stopped(name, ended):
