@@ -31,7 +31,7 @@ REAL_NODES = Path("tests/real")
 OUTPUT_COMPARISON = Path("tests/tui/truth")
 """The tests that compare the screens, `status` and the report with each other and with the simulator."""
 COMPARED_SOURCES = (
-    "cluster/analysis", "tui/cli/text", "tui/cli/cluster_queries.py", "tui/draw", "tui/engines",
+    "cluster/analysis", "tui/api", "tui/cli/text", "tui/cli/cluster_queries.py", "tui/draw", "tui/engines",
     "tui/fold", "tui/offers", "tui/recording", "tui/screens", "tui/sources", "tui/status", "tui/view",
 )  # fmt: skip
 """The sources that `OUTPUT_COMPARISON` guards. A module at the top of `tui/` selects it anyway."""
