@@ -66,7 +66,8 @@ def with_own_rows(layout: ColumnLayout, steps: Sequence[Step]) -> tuple[Step, ..
 
 
 def _is_change(remark: Remark) -> bool:
-    return remark.meaning is not None and remark.meaning.kind == "value changed"
+    """Return whether a remark says what an arrow changed at its receiver."""
+    return remark.meaning is not None and remark.meaning.kind in ("value changed", "followed copy")
 
 
 def _carries_value(step: Step) -> bool:

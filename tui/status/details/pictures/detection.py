@@ -124,8 +124,8 @@ def suspect(stage: Stage) -> StagePicture:
     told = gossip_rows(suspicions, _gossip_labels)
     steps = decided + told
     brief = steps[:1]
-    accused = opinion_meaning(suspicions, stage.subject)
-    text = _suspicion_caption(stage, accused).stating(accused)
+    drawn = opinion_meaning(own or suspicions, stage.subject)
+    text = _suspicion_caption(stage, drawn).stating(drawn)
     incident = stage.incident
     if incident is not None and (incident.false_alarm or incident.is_network_wide):
         denials = stage.reports("refuted", across_return=True)
@@ -134,6 +134,7 @@ def suspect(stage: Stage) -> StagePicture:
         if not incident.is_network_wide:
             steps += alive_rows(stage.reports("alive", across_return=True))
         if denials:
+            accused = opinion_meaning(suspicions, stage.subject)
             denied = Meaning("denial", nodes_of(denials))
             text = _false_alarm_caption(stage, accused, denied).stating(accused, denied)
     return picture(steps, brief, text, opinions_figure(stage))

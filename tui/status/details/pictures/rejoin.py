@@ -90,7 +90,7 @@ def anti_entropy(stage: Stage) -> StagePicture:
     changes = arrival_rows(arrivals)
     nodes = sorted_nodes(name for each in pairs.values() for name in (each.node, each.peer) if name)
     repaired = Meaning("keys repaired", nodes, count=total(repairs))
-    result = _anti_entropy_result(stage, repaired)
+    result = _anti_entropy_result(stage, repaired, max(each.at for each in pairs.values()))
     text = _anti_entropy_caption(stage, repaired.count, arrivals)
     text = text.stating(repaired, *map(arrival_meaning, arrivals[-1:]))
     return picture([*steps, *changes, result], [*changes, result], text, shows_key=bool(changes))
@@ -112,12 +112,13 @@ def _comparison_row(comparison: Report, repairs: Sequence[Report]) -> Step:
     return row
 
 
-def _anti_entropy_result(stage: Stage, repaired: Meaning) -> Step:
+def _anti_entropy_result(stage: Stage, repaired: Meaning, latest_at: int) -> Step:
     keys = counted(repaired.count, "key") if repaired.count else "no key"
     nodes = who(repaired.nodes)
     if not stage.is_complete:
         result = f"{keys} repaired so far"
-        return note(repaired, f"{nodes} compare their data: {result}", result, f"{keys} repaired")
+        texts = f"{nodes} compare their data: {result}", result, f"{keys} repaired"
+        return note(repaired, *texts, at=latest_at)
     variants = f"✓ {nodes} compared their data: {keys} needed a repair", f"✓ {keys} needed a repair"
     return note(repaired, *variants, f"✓ {keys} repaired", role="good", at=stage.record.ended)
 
