@@ -66,9 +66,11 @@ def paint_events_panel(frame: Frame, scene: Scene, box: Box) -> None:
         return [*earlier, *most_informative_rows(during, count)]
 
     shown = _HIGHLIGHTS.get(rows, (count, origin, shows_rooms), select_highlights)
-    status = [f"since the {_FAULT_NOUNS.get(incident.fault, 'failure')}"] if incident else []
-    if incident is not None and incident.wiped:
-        status = ["since the failure"]  # The node might have been killed before the wipe.
+    status: list[str] = []
+    if incident is not None and all(row.at >= origin for row in shown):
+        # A wiped node might have been killed before the wipe.
+        noun = "failure" if incident.wiped else _FAULT_NOUNS.get(incident.fault, "failure")
+        status = [f"since the {noun}"]
     inner = paint_panel(frame, box, "Events", tab="events", status=status)
     paint_event_rows(frame, scene, inner, shown, origin_us=origin)
     if not shown:
@@ -137,7 +139,7 @@ def _paint_log(frame: Frame, scene: Scene, box: Box) -> None:
         note = hidden_rows_text(len(lines), len(known))
     else:
         lines = _lines_under_headings(scene)
-        note = "/ searches the single reports" * scene.takes_keys
+        note = "/ searches the events of each node" * scene.takes_keys
     count = max(0, box.height - 2)
     frame.scroll_max = max(0, len(lines) - count)
     later = min(scene.scroll, frame.scroll_max)
@@ -244,7 +246,7 @@ def _stage_note(scene: Scene, incident: Incident, stage: IncidentStage) -> str:
         return ""
     if stage.name == "one view":
         return f"{duration(stage.ended - incident.began)} after the incident began"
-    return "on all nodes at once" if is_instant_agreement(scene, stage) else f"took {took}"
+    return "on all running nodes at once" if is_instant_agreement(scene, stage) else f"took {took}"
 
 
 def _involves_node(line: EventLine, name: str) -> bool:

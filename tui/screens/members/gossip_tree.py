@@ -125,7 +125,7 @@ def paint_gossip_tree_panel(frame: Frame, scene: Scene, box: Box) -> None:
     change, is_external = latest_membership_change(scene), engine_info(scene.view) is not None
     if change is None:
         inner = paint_panel(frame, box, "Latest change")
-        _paint_caption_if_fits(frame, inner, "No membership change has been seen to spread yet.")
+        _paint_caption_if_fits(frame, inner, "The latest change has not been seen to spread.")
         return
     branches = _gossip_tree_rows(change)
     is_tree = any(branch.prefix for branch in branches)

@@ -285,6 +285,8 @@ def _stage_captions(
 def _progress_captions(scene: Scene, incident: Incident, stage: IncidentStage) -> StyledVariants:
     """Return the duration and the count of a stage that has begun."""
     took, (amount, _) = stage_duration(scene, stage), stage_count_text_and_verb(stage)
+    if stage.overtaken:
+        return (f"cut short after {took}", "cut short"), "faint"
     if stage.ended:
         return (f"{took}, {amount}" if amount else took, took), "muted"
     if amount and stage.name == "hints" and len(assess(scene.view, scene.now).hints) > 1:
