@@ -7,6 +7,7 @@ configuration, such as the delay before a dead node leaves the ring.
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Collection
 from typing import Final, NamedTuple
 
 from msgspec import Struct
@@ -14,11 +15,14 @@ from msgspec.structs import replace
 
 from cluster.analysis.incidents.model import StageName
 from cluster.config import PROFILES, Config
+from cluster.store.ring import Ring, build_ring
 from cluster.values.members import MemberState, NodeId, natural_sort_key
+from cluster.values.snapshot import RingTable
 from tui.draw.panel import TextVariants
 from tui.scene import Scene
 from tui.screens.panels.event_list import can_user_inject_faults
 from tui.status.health.findings import assess_health
+from tui.status.health.statements import sorted_nodes
 from tui.status.state.agreement import MemberViews, member_agreement
 from tui.status.state.assessment import Assessment, Side, assess
 from tui.status.state.coverage import (
@@ -57,6 +61,8 @@ UNTIL_STOPPED: Final = {True: "until you stop it", False: "until stopped"}
 """Text for how long an injected network fault lasts, keyed by whether the viewer can stop the
 fault.
 """
+_PREDICTED_MEMBERS_MAX: Final = 32
+"""Computing the next ring of a larger cluster would delay a frame."""
 _UNSCHEDULED_US: Final = 10**12
 """Offset that sorts events without a time after all others."""
 
@@ -405,10 +411,32 @@ def _hint_handoff_forecast(scene: Scene, target: NodeId, hint_count: int) -> Tim
     )
 
 
-def _removal_texts(
-    assessment: Assessment, side: Side | None, names: list[NodeId]
-) -> tuple[str, str]:
+def predicted_ring(scene: Scene, ring: RingTable, leaving: Collection[NodeId]) -> Ring | None:
+    """Return the ring after some members have left, or None if it can't be predicted."""
+    config = reported_config(scene)
+    if config is None or len(ring.members) > _PREDICTED_MEMBERS_MAX:
+        return None
+    staying = tuple(name for name in ring.members if name not in leaving)
+    return build_ring(staying, ring.partitions, ring.replicas, config.ring.load_slack)
+
+
+def _new_owners(scene: Scene, ring: RingTable, leaving: list[NodeId]) -> tuple[NodeId, ...]:
+    """Return the nodes that will get a replica when some members leave, if they are known."""
+    after = predicted_ring(scene, ring, leaving)
+    if after is None:
+        return ()
+    owned = partitions_by_node(ring)
+    return sorted_nodes(
+        name
+        for partition, owners in enumerate(after.owners)
+        for name in owners
+        if partition not in owned.get(name, ())
+    )
+
+
+def _removal_texts(scene: Scene, side: Side | None, names: list[NodeId]) -> tuple[str, str]:
     """Describe, at length and briefly, what happens when `side` removes nodes from its ring."""
+    assessment = assess(scene.view, scene.now)
     event = f"{with_verb(names, 'leaves', 'leave')} the ring"
     if side is None or side.ring is None:
         return event, event
@@ -419,22 +447,24 @@ def _removal_texts(
         problem = f"{counted(len(sourceless), 'partition')} can't be rebuilt"
         return f"{event}, but {problem}, because no replica is reachable", f"{event}; {problem}"
 
-    receivers = [name for name in side.nodes if name in side.ring.members and name not in names]
+    staying = [name for name in side.nodes if name in side.ring.members and name not in names]
     if assessment.is_split:
         event = f"{event} of {joined(side.nodes)}"
-    if not replicas or len(receivers) < side.ring.replicas:
+    if not replicas or len(staying) < side.ring.replicas:
         return event, event
     amount = counted(len(replicas), "replica")
+    absent = [name for name in side.ring.members if name not in staying]
+    receivers = _new_owners(scene, side.ring, absent)
     if assessment.is_split:
+        take = with_verb(receivers, "takes", "take") if receivers else "the majority side takes"
         return (
-            f"{joined(receivers)} take over the {amount} of {joined(names)}",
+            f"{take} over the {amount} of {joined(names)}",
             f"the majority side takes over {amount}",
         )
     rebuilt = f"its {amount} {singular_or_plural(replicas, 'is', 'are')} rebuilt"
     if len(assessment.open_incidents) > 1:  # Each removal changes the shares of the other nodes.
         rebuilt = "its replicas are rebuilt"
-    # In a large cluster, only some of the live nodes receive a replica.
-    targets = joined(receivers) if len(receivers) <= 5 else "other nodes"
+    targets = joined(receivers) if 0 < len(receivers) <= 5 else "other nodes"
     return f"{event}, and {rebuilt} on {targets}", f"{event}, and {rebuilt}"
 
 
@@ -449,6 +479,6 @@ def _removal_forecast(
     side = next(iter(assessment.sides), None)
     if assessment.is_split:
         side = assessment.side_of(node_group[0])
-    event, short = _removal_texts(assessment, side, names)
+    event, short = _removal_texts(scene, side, names)
     due = _countdown_forecast(scene.now, min(item.since for item in removals), at, event)
     return at, replace(due, short=short, stage="rebuilt", nodes=tuple(names))

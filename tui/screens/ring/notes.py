@@ -2,15 +2,12 @@
 
 from __future__ import annotations
 
-from typing import Final
-
-from cluster.store.ring import build_ring
 from cluster.values.members import NodeId, natural_sort_key
 from cluster.values.snapshot import MOVES_PREFIX, RingTable, TransferRow
 from tui.draw.frame import Frame, StyledSpan
 from tui.draw.panel import Box, first_fitting
 from tui.scene import Scene
-from tui.screens.panels.forecast import reported_config
+from tui.screens.panels.forecast import predicted_ring, reported_config
 from tui.screens.panels.ring_state import RingState, ring_state
 from tui.screens.panels.wrapping import wrap
 from tui.status.details.detail_labels import display_label
@@ -20,9 +17,6 @@ from tui.status.state.system import nodes_not_replicating, reports_metric
 from tui.status.text.finding_text import as_listed, headline
 from tui.view.format import counted, duration, format_bytes, format_partitions, joined, with_verb
 from tui.view.model import NodeView
-
-_FORECAST_MEMBERS_MAX: Final = 32
-"""Computing the next ring of a larger cluster would delay a frame."""
 
 
 def paint_ring_notes(frame: Frame, scene: Scene, box: Box) -> None:
@@ -42,15 +36,14 @@ def replica_counts_without_dead_nodes(
     """Predict how many replicas each node will own after the dead nodes are removed from the ring.
     The prediction is made only while a removal is pending.
     """
-    staying = tuple(name for name in ring.members if state.states[name].word != "dead")
+    dead = [name for name in ring.members if state.states[name].word == "dead"]
     config = reported_config(scene)
-    due = len(staying) < len(ring.members) < min(2 * len(staying), _FORECAST_MEMBERS_MAX + 1)
-    rebalances = due and not ring.led and not state.membership.network_groups
+    is_due = 0 < 2 * len(dead) < len(ring.members)
+    rebalances = is_due and not ring.led and not state.membership.network_groups
     if not rebalances or config is None or config.profile == "lesson":
         return {}
-    return build_ring(
-        staying, ring.partitions, ring.replicas, config.ring.load_slack
-    ).replica_counts()
+    after = predicted_ring(scene, ring, dead)
+    return {} if after is None else after.replica_counts()
 
 
 def _paint_notes(frame: Frame, scene: Scene, box: Box, notes: list[StyledSpan]) -> None:
@@ -154,5 +147,5 @@ def _idle_ring_notes(ring: RingTable) -> list[StyledSpan]:
         return [("A replica copies all slots of its master.", "muted")]
     if len(ring.members) <= ring.replicas:
         return [("Every node has a replica of every partition.", "muted")]
-    text = "Partitions are scattered, so all nodes share a failed node's work."
+    text = "Partitions are scattered, so other nodes share a failed node's work."
     return [(text, "muted")]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections import Counter
 from functools import cache
 from math import atan2, hypot, tau
@@ -17,6 +18,7 @@ from tui.draw.frame import ClickRegion, Frame, style_by_id
 from tui.draw.panel import Box
 from tui.glyphs import SETS, ascii_only
 from tui.scene import Scene
+from tui.screens.panels.forecast import upcoming_events
 from tui.screens.ring.band_panel import paint_band_panel
 from tui.screens.ring.screen import paint
 
@@ -214,3 +216,16 @@ def test_ownership_shows_from_where_and_to_where_replicas_moved(size, steps) -> 
 @pytest.mark.parametrize("size", [(80, 24), (120, 36)])
 def test_ring_tab_with_slices(size) -> None:
     assert_golden_body(f"ring-slices-{size[0]}x{size[1]}", paint(cluster_after(*JOIN).scene, *size))
+
+
+@pytest.mark.wording
+@pytest.mark.parametrize("fault", ["kill n4", "split n1,n2"])
+def test_forecast_names_only_the_nodes_that_get_a_replica(fault: str) -> None:
+    cluster = SimulatedCluster(partitions=8).run(fault, 6)
+    (text,) = (each.what for each in upcoming_events(cluster.scene) if each.stage == "rebuilt")
+    survivor = next(node for node in running_nodes(cluster) if node.name == "n5")
+    before = survivor.placement.ring.owners
+    cluster.run(10)
+    after = survivor.placement.ring.owners
+    receivers = {name for old, new in zip(before, after, strict=True) for name in new if name not in old}  # fmt: skip
+    assert set(re.findall(r"n\d", text)) - set(re.findall(r"n\d", fault)) == receivers
