@@ -179,6 +179,8 @@ def _open_suspicion_incident(
     if existing is not None and not _has_failed_again(existing, fact, opinion, views):
         return incidents
     cause = cluster.fault_on(suspect)
+    if cause is not None and cause.kind in CUTTING and not cluster.node(suspect).epoch:
+        cause = None  # A cut link doesn't explain why the observer has no report of the member.
     began = cluster.last_heard_at(suspect, fact.node, opinion.since)
     if cause is not None and cause.at <= opinion.since:
         began = cause.at

@@ -9,6 +9,7 @@ import pytest
 
 from cluster.analysis.incidents.model import Incident
 from cluster.config import SECOND
+from cluster.inputs import FaultChanged
 from cluster.values.members import MemberState
 from tests.tui.truth.late_observer import LateObserver, Schedule, draw_schedule
 from tui.cli.text.incidents import (
@@ -123,6 +124,18 @@ def errors_of(schedule: Schedule) -> list[str]:
 @pytest.mark.parametrize("name", EXAMPLES)
 def test_a_failure_during_or_after_a_split_has_its_own_incident(name) -> None:
     assert not errors_of(EXAMPLES[name])
+
+
+def test_reported_cuts_do_not_explain_a_node_that_has_stopped() -> None:
+    observer = LateObserver(Schedule([("split", "n1", "n2")]))
+    sides = ("n1", "n2"), ("n3", "n4", "n5")
+    for side, others in (sides, sides[::-1]):
+        for name in side:  # A real node reports the cuts that `fault split` gives it.
+            cut = FaultChanged("cut", others, "", healed=False, active_faults=())
+            observer.world._deliver_input(observer.world.host(name), cut)
+    observer.play([3, ("kill", "n4"), 4])
+    incidents = observer.dashboard().incidents
+    assert [each.fault for each in incidents if each.is_failure_of("n4")] == [""]
 
 
 @pytest.mark.slow
