@@ -145,7 +145,10 @@ def _side_width(scene: Scene, body: Box) -> int:
     """Return the width beside the columns. It shrinks a little if that gives every node a column."""
     width = min(max(_BAND_MIN.width, body.width * 32 // 100), body.width - _COLUMNS_MIN.width)
     remaining = body.width - width_for_all_nodes(scene) - 2
-    return remaining if width - _SIDE_SHRINK_MAX <= remaining < width else width
+    least = width - _SIDE_SHRINK_MAX
+    if ring_state(scene).has_slices:  # The names in the slices need the whole minimum width.
+        least = max(least, _BAND_MIN.width)
+    return remaining if least <= remaining < width else width
 
 
 def _stack_columns(scene: Scene, box: Box) -> list[PlacedPanel]:

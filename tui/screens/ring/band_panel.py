@@ -195,13 +195,14 @@ def _draw_band(
 ) -> Frame:
     band = RingGeometry(box.width, box.height, is_wide=True)
     picture = draw_ring(band, summary.arcs, scene.glyphs, summary.segments).copy()
+    # The simpler form of a sliced ring names only the replicas of the followed key.
+    replaces_slices = has_labels and ring_state(scene).has_slices
     labels = ()
-    if has_labels:
+    if has_labels and not replaces_slices:
         labels = _paint_segment_labels(picture, scene, band, summary.segments, ring)
     marks = labels or [_paint_mark(picture, band, ring, each) for each in ring.followed]
     radius = band.inner_radius - 1
-    # The simpler form of a sliced ring names only the replicas of the followed key.
-    with_neighbours = not labels and not (has_labels and ring_state(scene).has_slices)
+    with_neighbours = not labels and not replaces_slices
     paint_partition_list(
         picture, scene, ring, radius=radius, obstacles=marks, with_neighbours=with_neighbours
     )
@@ -232,14 +233,11 @@ def _paint_segment_labels(
     segments: tuple[RingSegment, ...],
     ring: ListedRing,
 ) -> tuple[Box, ...]:
-    """Name the replicas on each segment of a small ring, or else number them. A ring that
-    usually has slices is never numbered. Return the places of the labels, or nothing if they don't fit.
+    """Name the replicas on each segment of a small ring, or else number them. Return the places
+    of the labels, or nothing if they don't fit.
     """
     followed = {place.partition for place in ring.followed}
-    forms = [tuple(map(with_full_names, segments))]
-    if not ring_state(scene).has_slices:
-        forms.append(segments)
-    for form in forms:
+    for form in (tuple(map(with_full_names, segments)), segments):
         boxes = replica_label_boxes(band, form)
         if boxes and boxes[0].width * _LABELS_ACROSS <= band.width:
             for partition, (box, segment) in enumerate(zip(boxes, form, strict=True)):

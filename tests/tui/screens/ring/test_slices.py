@@ -19,6 +19,7 @@ from tui.draw.panel import Box
 from tui.glyphs import SETS, ascii_only
 from tui.scene import Scene
 from tui.screens.panels.forecast import upcoming_events
+from tui.screens.registry import paint_screen
 from tui.screens.ring.band_panel import paint_band_panel
 from tui.screens.ring.screen import paint
 
@@ -229,3 +230,10 @@ def test_forecast_names_only_the_nodes_that_get_a_replica(fault: str) -> None:
     after = survivor.placement.ring.owners
     receivers = {name for old, new in zip(before, after, strict=True) for name in new if name not in old}  # fmt: skip
     assert set(re.findall(r"n\d", text)) - set(re.findall(r"n\d", fault)) == receivers
+
+
+def test_a_sixth_node_leaves_room_for_the_slices_in_a_small_terminal() -> None:
+    scene = cluster_after(*JOIN).scene
+    frame = paint_screen("home", scene, 80, 24)
+    names = [hit for hit in frame.hits if isinstance(hit.target, str) and hit.x < SMALL[0]]
+    assert len(names) == 24
