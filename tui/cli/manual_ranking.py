@@ -125,12 +125,12 @@ def rank_sections(sections: Sequence[Section], words: Sequence[str]) -> list[Ran
                 score += _NEAR_BONUS * min(rarity[first], rarity[second])
         in_heading = [each for each in found if each.search(section.heading)]
         score += _share_of_heading(in_heading, section) * sum(rarity[each] for each in in_heading)
-        score *= _page_factor(section.page)
+        score *= page_factor(section.page)
         ranked.append(RankedSection(section, score, max(found, key=rarity.__getitem__)))
     return ranked
 
 
-def _page_factor(page: str) -> float:
+def page_factor(page: str) -> float:
     folder = page.partition("/")[0]
     return _FACTOR_BY_PATH.get(page, _FACTOR_BY_PATH.get(folder, 1))
 

@@ -8,7 +8,14 @@ from fnmatch import fnmatchcase
 from typing import Final, NamedTuple
 
 from tui.cli.manual_pages import page_files
-from tui.cli.manual_ranking import Section, is_question, phrase_pattern, rank_sections, topic_words
+from tui.cli.manual_ranking import (
+    Section,
+    is_question,
+    page_factor,
+    phrase_pattern,
+    rank_sections,
+    topic_words,
+)
 
 _EXCERPT_CHARACTERS: Final = 70
 """The length of an excerpt on each side of the match."""
@@ -107,7 +114,8 @@ def _search_phrase(sections: list[Section], phrase: str) -> list[SearchResult]:
         score = _HEADING_WEIGHT * len(pattern.findall(heading)) + len(pattern.findall(text))
         if score:
             score += _HEADING_WEIGHT * bool(pattern.search(page.replace("-", " ")))
-            results.append(SearchResult(page, heading, _excerpt_around_match(text, pattern), score))
+            excerpt = _excerpt_around_match(text, pattern)
+            results.append(SearchResult(page, heading, excerpt, score * page_factor(page)))
     return _best_first(results)
 
 
