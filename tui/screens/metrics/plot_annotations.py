@@ -17,7 +17,7 @@ from tui.view.model import TimelineMark
 from tui.view.text_width import text_width
 
 _TICK_COLUMNS_MIN: Final = 13
-_NOUNS: Final = {"fault": "fault", "heal": "repair"}
+_NOUNS: Final = {"fault": ("fault", "faults"), "heal": ("fix", "fixes")}
 """The kinds of marks that a chart shows."""
 
 
@@ -108,7 +108,7 @@ def _label_variants(marks: Sequence[TimelineMark]) -> Iterator[list[tuple[str, s
     counts = Counter(mark.kind for mark in marks)
     if len(marks) > len(counts) == 1:
         yield [(marks[-1].kind, f"{marks[-1].label} +{len(marks) - 1}")]
-    yield [(kind, counted(count, _NOUNS[kind])) for kind, count in counts.items()]
+    yield [(kind, counted(count, *_NOUNS[kind])) for kind, count in counts.items()]
 
 
 def _width(spans: StyledText) -> int:

@@ -220,7 +220,7 @@ def describe_room_burst(burst: RoomEventBurst) -> Phrase:
         "failed": f"stopped restarting {rooms} that kept crashing",
         "won": f"merged {rooms} that also ran on {others}",
         "lost": f"stopped duplicates of {rooms} after a merge on {others}",
-        "fenced": f"is fenced off from {rooms}: {others} {holds} newer tokens",
+        "fenced": f"is fenced off from {rooms}: {others or 'other nodes'} {holds} newer tokens",
         "moved": f"moved {rooms} to {others}: at most {worst} of downtime",
         "stayed": f"failed to move {rooms} to {others}",
         "died": f"took over {rooms} from dead nodes",
