@@ -9,7 +9,7 @@ from typing import Final
 from tests.tui.truth.outputs import Outputs
 
 _FAULT: Final = (
-    r"split|packet loss|[\w ,]+? "
+    r"split|packet loss|[\w ,@.]+? "
     r"(?:killed|paused|isolated|wiped|went silent|lost a link|lost packets|slowed down)"
 )
 _RECOVERY: Final = re.compile(rf"╭ Stages .*─ (?:incident \d+ of \d+: )?({_FAULT}) at \d")
