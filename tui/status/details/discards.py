@@ -1,6 +1,6 @@
 """The advice about writes that a `failover` cluster is about to discard, or has discarded.
 
-When two masters meet, the one whose name sorts first stays (`cluster.masters.failover`). Mending a
+When two masters meet, the one whose name sorts first stays (`cluster.masters.failover`). Healing a
 split, or resuming a paused master, therefore loses the other master's writes.
 """
 
@@ -35,7 +35,7 @@ def discard_advice(view: ClusterView, now: int) -> Iterator[str]:
         yield _several_masters_warning(assessment)
     elif assessment.is_split:
         yield (
-            "Before you mend the network, stop the clients that write. Each side chooses a master, "
+            "Before you heal the network, stop the clients that write. Each side chooses a master, "
             "and the writes of all but one will be discarded."
         )
     elif assessment.masters:
@@ -55,9 +55,9 @@ def _several_masters_warning(assessment: Assessment) -> str:
     names = joined(sorted_nodes(losers), len(losers))
     if assessment.view.nodes[winner].new_disks or assessment.view.nodes[winner].lost_partitions:
         # A master that started without the data merges that of its followers.
-        return "Mending the network can discard acknowledged writes. First stop all clients."
+        return "Healing the network can discard acknowledged writes. First stop all clients."
     return (
-        f"Mending the network discards the writes made through {names} since the split, because "
+        f"Healing the network discards the writes made through {names} since the split, because "
         f"{winner} stays master. First stop the clients of {names}, or send them to {winner}, and "
         f"copy the keys that you need from {others[0]}."
     )
@@ -71,6 +71,6 @@ def _absent_master_warning(assessment: Assessment, master: NodeId) -> Iterator[s
         names = " or ".join(rivals)
         yield (
             f"If {names} is only paused or cut off, it can return as master and discard the writes "
-            f"that {master} has accepted since. To keep them, first stop it with kill -9, and "
-            f"restart it once it can reach {master}."
+            f"that {master} has accepted since. To keep those writes, stop that node with kill -9 "
+            f"instead of resuming it, and restart it when it can reach {master}."
         )
