@@ -42,7 +42,7 @@ def test_the_readme_shows_the_current_overview() -> None:
 @pytest.mark.wording
 def test_readme_animation_shows_the_detection_the_hint_and_its_delivery() -> None:
     text = " ".join(" ".join(ElementTree.parse(PICTURE).getroot().itertext()).split())
-    for label in ("suspects n4", "hint tea", "hints, with tea"):
+    for label in ("suspects n4", "hint tea", "milk → tea"):
         assert label in text
 
 
