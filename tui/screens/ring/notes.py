@@ -147,5 +147,5 @@ def _idle_ring_notes(ring: RingTable) -> list[StyledSpan]:
         return [("A replica copies all slots of its master.", "muted")]
     if len(ring.members) <= ring.replicas:
         return [("Every node has a replica of every partition.", "muted")]
-    text = "Partitions are scattered, so other nodes share a failed node's work."
+    text = "Partitions are scattered, so nodes share a failed node's work."
     return [(text, "muted")]
