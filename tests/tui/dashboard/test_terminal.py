@@ -165,10 +165,10 @@ def test_kill_shortcut_stops_a_node_and_the_verdict_reports_it(
     terminal.see("Ownership")
     assert terminal.colours(), "so that the test without colour can fail"
     terminal.press("Down")  # The first selection is the first replica of the followed key.
-    terminal.see(" on n4")
+    terminal.see("▸n4")
     terminal.press("k")
     terminal.see("n4", line=VERDICT)
-    terminal.see("✕ n4")
+    terminal.see("✕n4")
     terminal.press("1")
     terminal.see("✕ n4 killed")
     terminal.press("u")

@@ -152,8 +152,8 @@ async def it_fits_a_phone(page: Page) -> None:
             "for (const button of document.querySelectorAll('nav button'))"
             f" if (button.textContent === {word!r}) button.click()"
         )
-    await page.until(shows("Replicas per node"))
-    await page.until(shows("on n1"))
+    await page.until(shows("Ownership"))
+    await page.until(shows("n1 is alive"))
 
 
 def _same(url: str, page: str) -> bool:
