@@ -153,7 +153,7 @@ async def it_fits_a_phone(page: Page) -> None:
             f" if (button.textContent === {word!r}) button.click()"
         )
     await page.until(shows("Ownership"))
-    await page.until(shows("n1 is alive"))
+    await page.until(shows("▸n1"))
 
 
 def _same(url: str, page: str) -> bool:
