@@ -217,7 +217,9 @@ class Incident(Struct, frozen=True):
 
     def separates(self, one: NodeId, other: NodeId) -> bool:
         """Return whether the incident interrupts the traffic between two nodes."""
-        return any((one in side) != (other in side) for side in self.sides or ((self.subject,),))
+        if not self.sides:
+            return (one == self.subject) != (other == self.subject)
+        return any((one in side) != (other in side) for side in self.sides)
 
     def stage(self, name: StageName) -> IncidentStage:
         """Return the named stage. A stage that doesn't apply to this cluster is returned as
