@@ -124,7 +124,9 @@ def _lay_out(scene: Scene, box: Box, copies: KeyCopies, story: PicturedStory) ->
     overlapping = [each for each in incidents if not 0 < each.ended < incidents[-1].began]
     affected = [each.subject for each in reversed(overlapping) if not each.sides]
     earlier = earlier_nodes(scene, overlapping[0].began if overlapping else 0)
-    involved = [*story.nodes, *earlier, *involved_nodes(copies, story)]
+    # The other nodes with a copy would lose their columns as soon as they have handed it off.
+    replicas = [copy.node for copy in copies.nodes.values() if copy.is_replica]
+    involved = [*story.nodes, *earlier, *replicas]
     return lay_out_columns(scene, box, involved, affected=affected, has_clients=True)
 
 
