@@ -50,8 +50,8 @@ _WHOLE: Final = Slot(5, 12, 0)
 """The place of a chapter's only stage."""
 _REPAIR_BY_MASTER: Final = Slot(4, 6, 0)
 _GAP_MAX: Final = 3
-_TIMES_FROM: Final = 13
-"""Width of the gutter from which most stages have room for their times."""
+_NAMES_FROM: Final = 13
+"""Width of the gutter from which a stage's name has room beside its time."""
 _TITLES: Final[dict[ChapterKind, tuple[str, str]]] = {
     "detection": ("how the others found out about {node}", "how the nodes found out"),
     "failover": ("the failover from {node}", "the failover"),
@@ -163,9 +163,11 @@ def _titles(chapter: Chapter, subject: str) -> tuple[str, ...]:
 
 
 def offset_text(span_us: int, *, is_short: bool = False) -> str:
-    """Return "+0.55 s". The short form has one decimal from one second on."""
+    """Return "+0.55 s". The short form has about two significant digits."""
     seconds = max(0, span_us) / 1_000_000
-    decimals = 1 if is_short and seconds >= 1 else 2
+    decimals = 2
+    if is_short and seconds >= 0.995:
+        decimals = 1 if seconds < 9.95 else 0
     return f"+{seconds:.{decimals}f} s" if seconds < 100 else f"+{duration(span_us)}"
 
 
@@ -173,14 +175,15 @@ def section_rows(layout: ColumnLayout, sections: Sequence[Section], rows: int) -
     """Return at most `rows` rows. The place of a stage depends only on their number."""
     if len(sections) == 1:
         drawn = list(spread(fitted(layout, sections[0].steps, rows), rows))
-        _add_margin(layout, drawn, drawn[:1].count(BLANK), sections[0])
+        top = drawn[:1].count(BLANK)
+        _add_margin(layout, drawn, top, sections[0], has_gaps=bool(top))
         return tuple(drawn)
     top, heights = _divide_rows(sections, rows)
     drawn = [BLANK] * top
     for section, height in zip(sections, heights, strict=True):
         start = len(drawn)
         drawn += fitted(layout, section.steps, min(height, section.slot.rows_max))
-        _add_margin(layout, drawn, start, section)
+        _add_margin(layout, drawn, start, section, has_gaps=bool(top))
         drawn += [BLANK] * (start + height - len(drawn))
     return tuple(drawn)
 
@@ -205,13 +208,17 @@ def _divide_rows(sections: Sequence[Section], rows: int) -> tuple[int, list[int]
     return top, heights
 
 
-def _add_margin(layout: ColumnLayout, rows: list[Step], start: int, section: Section) -> None:
-    """Name a stage in its first row. Its time is omitted unless it fits beside the name, because a
-    time on another row could belong to either of two stages.
+def _add_margin(
+    layout: ColumnLayout, rows: list[Step], start: int, section: Section, *, has_gaps: bool
+) -> None:
+    """Give a stage's first row its time. The stage's name follows the time. In a narrow gutter, the
+    name takes the row above, if the picture has gaps between its stages.
     """
     if start >= len(rows) or not section.title:
         return
-    margin = (section.title,)
-    if layout.gutter.width >= _TIMES_FROM:
+    margin = (section.time,)
+    if layout.gutter.width >= _NAMES_FROM:
         margin = (f"{section.time} {section.title}", *margin)
+    elif has_gaps and rows[start - 1] is BLANK:
+        rows[start - 1] = Step(margin=(section.title,))
     rows[start] = rows[start]._replace(margin=margin)

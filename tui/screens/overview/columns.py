@@ -19,7 +19,9 @@ _PITCH_MAX: Final = 26
 _OTHERS_PITCH: Final = 5
 _LANE_MIN: Final = 3
 _LANE_MAX: Final = 7
-"""Cells after a wall for the client of that side. The lane is narrower if then all nodes fit."""
+"""Cells after a wall for the client of that side."""
+_LANE_TIGHT: Final = 2
+"""The narrowest lane in which a client's arrow has a label. It is used if then all nodes fit."""
 _GUTTER_MIN: Final = 9
 _GUTTER_ROOMY: Final = 15
 _GUTTER_MAX: Final = 24
@@ -62,7 +64,8 @@ class ColumnLayout(NamedTuple):
 
 def width_for_all_nodes(scene: Scene) -> int:
     """Return the smallest width in which every node has a column."""
-    return _GUTTER_MIN + PITCH_MIN * len(ring_state(scene).states)
+    state = ring_state(scene)
+    return _GUTTER_MIN + PITCH_MIN * len(state.states) + _LANE_TIGHT * len(state.sides[1:])
 
 
 def lay_out_columns(
@@ -138,7 +141,7 @@ def _choose_nodes_and_sides(
         for count in range(min(len(ranked), width // PITCH_MIN), 0, -1):
             shown = set(ranked[:count])
             counters = _count_sides_with_others(sides, shown)
-            lanes = lane * (len(sides) - 1) if counters else 0
+            lanes = (lane if counters else min(lane, _LANE_TIGHT)) * (len(sides) - 1)
             if count * PITCH_MIN + _OTHERS_PITCH * counters + lanes <= width:
                 return shown, sides
     return set(ranked[:1]), everyone

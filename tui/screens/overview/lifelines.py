@@ -84,8 +84,8 @@ def paint_steps(
         step = _with_own_tick(scene, step)
         _paint_arrows(frame, scene, layout, y, step)
         labels = labels_of(layout, step)
-        if has_margins and (margin := margin_label(layout, step, labels)) is not None:
-            labels.append(margin)
+        if has_margins and step.margin:
+            labels.append(margin_label(layout, step))
         for x, text, style in labels:
             frame.text(x, y, text, style.fg, bg=style.bg, bold=style.bold)
     if highlighted is not None:

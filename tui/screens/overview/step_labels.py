@@ -87,20 +87,16 @@ def labels_of(layout: ColumnLayout, step: Step) -> list[Label]:
     return [label for label in labels if label is not None]
 
 
-def margin_label(layout: ColumnLayout, step: Step, labels: Sequence[Label]) -> Label | None:
-    """Return the text to the left of the lifelines, in the room that the row's `labels` leave."""
-    if not step.margin:
-        return None
-    end = min([layout.columns[0].centre, *(label.x for label in labels)])
-    width = end - layout.gutter.x
-    text = first_fitting(step.margin, width - 1) or fit(step.margin[-1], width)
+def margin_label(layout: ColumnLayout, step: Step) -> Label:
+    """Return the text to the left of the lifelines. The row's other labels leave room for it."""
+    width = layout.columns[0].centre - layout.gutter.x - 1
+    text = first_fitting(step.margin, width) or fit("".join(step.margin[-1:]), width)
     return Label(layout.gutter.x, text, CellStyle("faint"))
 
 
 def _side_of(layout: ColumnLayout, x: int, step: Step) -> range:
     """Return the cells that no wall separates from `x`, without those of the row's margin."""
-    first, last = layout.columns[0], layout.columns[-1]
-    left = first.x if step.margin else layout.gutter.x + 1
+    left, last = margin_label(layout, step).cells.stop + 1, layout.columns[-1]
     start = max([left, *(wall + 1 for wall in layout.walls if wall < x)])
     return range(start, min([last.x + last.width, *(wall for wall in layout.walls if wall > x)]))
 
@@ -186,9 +182,11 @@ def _mark_labels(layout: ColumnLayout, step: Step) -> Iterator[Label]:
     for column, own in marked.items():
         texts, room = own[0].labels, rooms[column]
         if column.counts_others and len(step.marks) > 1:
-            texts = counted(len(own), "node"), f"×{len(own)}"
+            count = f"×{len(own)}"
+            shared = [text for text in texts if all(text in mark.labels for mark in own)]
+            texts = *(f"{text} {count}" for text in shared), counted(len(own), "node"), count
         limit = len(room) if column.counts_others else width
-        text = first_fitting(texts, limit) or "*"  # The margin and the caption name the decision.
+        text = first_fitting(texts, limit) or "*"  # The caption names the decision.
         yield _centred(_padded(text, limit), column.centre, room, _style_of(own[0]))
 
 
@@ -219,10 +217,8 @@ def _note_label(layout: ColumnLayout, step: Step) -> Label:
     sides = {column: _side_of(layout, column.centre, step) for column in layout.columns}
     nodes = step.meaning.nodes if step.meaning is not None else ()
     own = {side for column, side in sides.items() if not set(nodes).isdisjoint(column.nodes)}
-    side = max(own if len(own) == 1 else sides.values(), key=len)
-    margin = first_fitting(step.margin, layout.columns[0].centre - layout.gutter.x - 1)
-    room = range(max(side.start, layout.gutter.x + text_width(margin) + 1), side.stop)
-    lifelines = [column.centre for column in layout.columns if column.centre in side]
+    room = max(own if len(own) == 1 else sides.values(), key=len)
+    lifelines = [column.centre for column in layout.columns if column.centre in room]
     text = first_fitting(step.note, len(room)) or fit(step.note[-1], len(room))
     start = max(room.start, lifelines[0] - 1)
     padding = max(0, min(room.stop, lifelines[-1] + 2) - start - text_width(text))

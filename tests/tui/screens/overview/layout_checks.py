@@ -10,15 +10,18 @@ from unittest.mock import patch
 
 from tui.draw.frame import Frame
 from tui.screens.overview import columns_panel, stage_panel
+from tui.screens.overview.chapter_story import Section
 from tui.screens.overview.columns import ColumnLayout
 from tui.screens.overview.lifelines import paint_steps
-from tui.status.details.write_steps import Step, has_client
+from tui.status.details.write_steps import Step
 from tui.status.stories.message_wording import ordinal
 from tui.status.stories.sequence import CLIENT
 from tui.view.memo import IdentityCache
 from tui.view.text_width import text_width, to_cells
 
 WALL = "┃"
+COUNT = re.compile(r"(?:(?P<text>.+) )?×(?P<times>\d+)|(?P<nodes>\d+) nodes?")
+STAGE_TIME = re.compile(r"\+[\d.]+ (s|min)\b")
 
 
 class Label(NamedTuple):
@@ -95,14 +98,18 @@ def misplaced_labels(drawing: Drawing) -> Iterator[str]:
 
 
 def unlabelled_arrows(drawing: Drawing) -> Iterator[str]:
-    """Describe each arrow without a label, except for a client's arrow of two cells behind a wall."""
     for y, step in enumerate(drawing.steps, drawing.top):
-        line = "".join(drawing.frame.chars[y])
-        if has_client([step]) and re.search(f"{WALL}│[─╌▶◀✕●]{{2}}│", line):
-            continue
         labels = [label for label in drawing.labels if label.y == y]
         if step.links and step.labels and not any(_is_one_of(each, step.labels) for each in labels):
-            yield f"none of {step.labels} is in {line!r}"
+            yield f"none of {step.labels} is in {''.join(drawing.frame.chars[y])!r}"
+
+
+def untimed_stages(drawing: Drawing, sections: Sequence[Section]) -> Iterator[str]:
+    """Describe a picture whose margin doesn't have exactly one time for each of its stages."""
+    expected = [section.time for section in sections if section.title]
+    drawn = [time[0] for label in drawing.labels if (time := STAGE_TIME.match(label.text))]
+    if drawing.steps and drawn != expected:
+        yield f"the margin has {drawn} instead of {expected}"
 
 
 def _belongs_to(drawing: Drawing, label: Label, step: Step) -> bool:
@@ -115,7 +122,8 @@ def _belongs_to(drawing: Drawing, label: Label, step: Step) -> bool:
         return True
     for remark in filter(None, (step.remark, *step.marks)):
         x = drawing.lifeline(remark.node)
-        is_count = remark in step.marks and re.fullmatch(r"×\d+|\d+ nodes?", label.text)
+        count = COUNT.fullmatch(label.text) if remark in step.marks else None
+        is_count = count and count["text"] in (None, *remark.labels)
         touches = x is not None and label.cells.start - 1 <= x <= label.cells.stop
         if touches and (is_count or _is_one_of(label, remark.labels)):
             return True
@@ -153,10 +161,11 @@ def uncounted_copies(drawing: Drawing, steps: Sequence[Step]) -> Iterator[str]:
     if not numbered or not drawing.steps:
         return
     places = "|".join(ordinal(number) for number in range(1, 10))
-    shown = sum(bool(re.match(places, label.text)) for label in drawing.labels)
+    texts = [label.text for label in drawing.labels if not COUNT.fullmatch(label.text)]
+    shown = sum(bool(re.match(places, text)) for text in texts)
     for label in drawing.labels:
-        if count := re.fullmatch(r"×(\d+)|(\d+) nodes?", label.text):
-            shown += int(count[1] or count[2])
+        if count := COUNT.fullmatch(label.text):
+            shown += int(count["times"] or count["nodes"])
     if shown < sum(counts):
         yield f"{shown} of {sum(counts)} counted copies are drawn"
 

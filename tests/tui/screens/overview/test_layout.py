@@ -13,6 +13,7 @@ from tests.tui.screens.overview.layout_checks import (
     misplaced_labels,
     uncounted_copies,
     unlabelled_arrows,
+    untimed_stages,
 )
 from tests.tui.screens.overview.simulated import card_regions
 from tests.tui.truth.scenarios import Scenario
@@ -49,7 +50,9 @@ def overview_faults(scene: Scene, width: int, height: int) -> Iterator[str]:
     drawing = Drawing(partial(paint_columns_panel, frame, scene, box))
     yield from drawing.covered
     yield from misplaced_labels(drawing)
-    yield from uncounted_copies(drawing, pictured_story(scene, followed_copies(scene)).steps)
+    story = pictured_story(scene, followed_copies(scene))
+    yield from uncounted_copies(drawing, story.steps)
+    yield from untimed_stages(drawing, story.sections)
     yield from unlabelled_arrows(drawing)
     yield from equal_looking_values(scene, frame)
     yield from hidden_subject(scene, frame)

@@ -10,6 +10,7 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.config import MS
+from tests.tui.screens.overview.layout_checks import STAGE_TIME
 from tests.tui.screens.overview.simulated import SimulatedCluster, card_regions
 from tests.tui.truth.scenarios import Scenario
 from tests.tui.truth.schedules import Schedule, ScheduleRun, draw_schedule
@@ -18,12 +19,10 @@ from tui.screens.overview.pictured_story import pictured_story
 from tui.screens.overview.screen import paint
 from tui.screens.panels.followed import followed_copies
 from tui.screens.panels.ring_state import ring_state
-from tui.status.text.stage_text import TERMS
 
 pytestmark = pytest.mark.slow
 
 FRAME_US = 250 * MS
-STAGE_TITLES = [texts[0] for texts in TERMS.values()]
 FIXED = {
     "kill and restart": Schedule(Scenario(("kill n4", 8, "start n4", 9), 9, partitions=8)),
     "split and heal": Schedule(Scenario(("split n1,n2", 11, "heal", 8), partitions=8)),
@@ -51,14 +50,15 @@ def shown_in(scene: Scene, size: tuple[int, int]) -> Shown:
     regions = card_regions(frame)
     left, first = lines[2].index("╭ 3 Membership"), next(iter(regions.values()))
     margins = {y: lines[y][left : first.x + first.width // 2] for y in range(top, size[1] - 8)}
-    rows = {term: y for term in STAGE_TITLES for y, text in margins.items() if term[:8] in text}
+    timed = [y - top for y, text in margins.items() if STAGE_TIME.search(text)]
+    titles = [section.title for section in story.sections if section.steps]
     needed = {name for step in story.steps for link in step.links for name in link[:2]}
     needed |= {each.node for step in story.steps for each in (step.remark, *step.marks) if each}
     needed |= {name for name, node in state.states.items() if not node.healthy}
     return Shown(
         at=scene.now,
         picture=(story.titles[0], story.played_since) if story.sections else None,
-        stage_rows={term: y - top for term, y in rows.items()} if story.sections else {},
+        stage_rows=dict(zip(titles, timed, strict=False)),
         columns=frozenset(regions.keys() - {"others"}),
         needed=frozenset(needed),
         cause=(list(state.states), state.sides),
