@@ -25,6 +25,7 @@ run_stages() {
     [ ${#chosen[@]} = 0 ] || steps=("${chosen[@]}")
 
     results=$(mktemp -d) || exit
+    chmod 755 "$results" # A stage can work in it as another user.
     trap 'rm -rf "$results"' EXIT
     trap stop_stages INT TERM HUP
     set -m # Each stage gets its own process group, in which SIGINT is not ignored.

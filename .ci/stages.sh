@@ -5,7 +5,7 @@
 # Only stages that mostly wait for downloads share a step, so no test runs on an overloaded machine.
 steps=(
     "tools"
-    "servers environment javascript lock"
+    "servers environment clone javascript lock"
     "oldest"
     "slow"
     "smoke"
@@ -23,7 +23,9 @@ stage_environment() {
 }
 
 # The temporary directory is behind a symbolic link, as it is on macOS.
-stage_oldest() { quick_tests --linked-tmpdir 3.11.2; }
+oldest_python=(--linked-tmpdir 3.11.2)
+stage_clone() { .ci/test-python --install-in "$results/clone" "${oldest_python[@]}"; }
+stage_oldest() { quick_tests --installed-in "$results/clone" "${oldest_python[@]}"; }
 
 stage_slow() { run_tests "slow and not long and not real and not sweep"; }
 stage_smoke() { run_tests "smoke and not sweep"; }
@@ -39,7 +41,7 @@ install_environment() {
     PATH=/usr/bin:$PATH retry ./demo.sh test --install
 }
 
-# quick_tests [--linked-tmpdir] VERSION: runs the README's commands without servers. The tests that
+# quick_tests [OPTION...] VERSION: runs the README's commands without servers. The tests that
 # need a server may be skipped there, because the stages `smoke` and `real` run them.
 quick_tests() {
     .ci/test-python "$@" "${strict[@]}" --allow-skips=real "${pytest_arguments[@]}"

@@ -27,9 +27,10 @@ PRINT_EXPRESSIONS = """
 run_tests() { echo "$1"; }
 quick_tests() { echo "not slow and not real"; } # A real test might be skipped there.
 install_programs() { :; }
+results=
 for stage in ${steps[*]}; do
     case $stage in
-        environment | javascript | lock) ;;
+        environment | clone | javascript | lock) ;;
         *) ("stage_$stage") ;;
     esac
 done
