@@ -29,6 +29,7 @@ from tui.screens.panels.stages import (
     fault_label,
     format_stage_duration,
     is_instant_agreement,
+    last_join_or_drain_at,
     recent_incident,
     stage_state,
     stage_symbol,
@@ -57,15 +58,16 @@ def paint_events_panel(frame: Frame, scene: Scene, box: Box) -> None:
     """Draw the most informative recent events. During an incident, times are offsets from its start."""
     rows, count, incident = merged_event_rows(scene), box.height - 2, recent_incident(scene)
     origin = incident.began if incident is not None else 0
+    since = origin or last_join_or_drain_at(scene)
     shows_rooms = bool(scene.filter) or uses_rooms(scene)
 
     def select_highlights() -> list[EventRow]:
         notable = rows if shows_rooms else [row for row in rows if not _is_quiz_routine(row)]
-        during = [row for row in notable if row.at >= origin]
+        during = [row for row in notable if row.at >= since]
         earlier = most_informative_rows(notable[: len(notable) - len(during)], count - len(during))
         return [*earlier, *most_informative_rows(during, count)]
 
-    shown = _HIGHLIGHTS.get(rows, (count, origin, shows_rooms), select_highlights)
+    shown = _HIGHLIGHTS.get(rows, (count, since, shows_rooms), select_highlights)
     status: list[str] = []
     if incident is not None and all(row.at >= origin for row in shown):
         # A wiped node might have been killed before the wipe.

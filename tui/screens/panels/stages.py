@@ -100,17 +100,26 @@ def is_total_outage(scene: Scene) -> bool:
 
 
 def recent_incident(scene: Scene) -> Incident | None:
-    """Return the incident to display, but only if it is ongoing, ended recently, or the writes of
-    a workload haven't been read back. Otherwise, return None.
+    """Return the incident to display, but only if it is ongoing, is the cluster's latest recent
+    change, or the writes of a workload haven't been read back. Otherwise, return None.
     """
     incident = None if is_total_outage(scene) else displayed_incident(scene)
     if incident is None:
         return None
-    if incident.ended and scene.now - incident.ended >= RECENT_US:
+    is_old = (
+        scene.now - incident.ended >= RECENT_US or last_join_or_drain_at(scene) > incident.ended
+    )
+    if incident.ended and is_old:
         read_back = read_back_result(scene.view)
         if read_back is None or read_back.state == "passed":
             return None
     return incident_unless_superseded(scene, incident)
+
+
+def last_join_or_drain_at(scene: Scene) -> int:
+    """Return the time at which the latest join or drain began, or 0 if there was none."""
+    episodes = scene.view.episodes.ids
+    return max((each.began for each in episodes if each.kind in ("join", "drain")), default=0)
 
 
 def incident_unless_superseded(scene: Scene, incident: Incident | None) -> Incident | None:

@@ -35,6 +35,7 @@ from tui.screens.observed.recovery import (
 from tui.screens.panels.forecast import upcoming_events
 from tui.screens.panels.stages import (
     StageState,
+    concurrent_failures,
     current_stage_index,
     ended_before_first_poll,
     is_instant_agreement,
@@ -261,6 +262,9 @@ def _stage_captions(
     """Return the caption that appears under a stage, in several lengths, and its colour role."""
     if incident is None:
         return stage_texts(scene, stage.name).captions, "faint"
+    if stage.skipped and not stage.waiting_on and concurrent_failures(scene, incident):
+        # The panel's title names several nodes, and another one might have needed the stage.
+        return (f"not needed for {incident.subject}", f"not for {incident.subject}"), "faint"
     if stage.skipped:
         return (stage.waiting_on or "not needed", "skipped"), "faint"
     if stage.missing:

@@ -55,3 +55,18 @@ def test_caption_uses_the_word_on_the_card(command: str, clause: str) -> None:
     cluster.run(f"{command} n3")
     cluster.advance(7 * SECOND)
     assert caption_of(cluster).wordings[0][0].startswith(f"n3 {clause}, ")
+
+
+def test_skipped_stage_names_its_node_if_another_node_needed_the_stage() -> None:
+    cluster = SimulatedCluster(architecture="failover").run("kill n1", 2, "kill n3", 5)
+    first, second = cluster.view.incidents
+    assert (first.stage("promoted").skipped, second.stage("promoted").skipped) == (False, True)
+    assert "not needed for n3" in "".join(paint(cluster.scene, 120, 36).lines())
+
+
+def test_join_replaces_a_finished_incident_in_events_and_recovery() -> None:
+    cluster = SimulatedCluster(partitions=8).run("kill n4", 2, "start n4", 7)
+    assert "since the kill" in "".join(paint(cluster.scene, 120, 36).lines())
+    text = "".join(paint(cluster.run("add", 3).scene, 120, 36).lines())
+    assert "New ring of 6 nodes" in text
+    assert "returned after" not in text
