@@ -171,6 +171,7 @@ class PictureCheck:
         marks = list(marks_of(picture.steps))
         marks += [each for each in marks_of(picture.brief_steps) if each not in marks]
         yield from self.mark_faults(marks, judge, subjects)
+        yield from _unrelated_changes(picture)
         if picture.figure is not None:
             # A figure belongs to the cards, which state their own time.
             until = max(judge.until, picture.snapshot.at) if picture.snapshot else judge.until
@@ -289,3 +290,13 @@ class PictureCheck:
                 stored = self.wiretap.states(name, "values", *period)
                 if not any(are_names_of(copy.values, values) for values in stored):
                     yield f"false card of {name}: {copy.values}"
+
+
+def _unrelated_changes(picture: StagePicture) -> Iterator[str]:
+    """Yield a fault for each arrow whose badge shows a value that the arrow didn't carry."""
+    for step in (*picture.steps, *picture.brief_steps):
+        change = step.remark.meaning if step.remark is not None else None
+        if change is None or change.kind != "value changed" or step.meaning is None:
+            continue
+        if step.meaning.values and set(step.meaning.values).isdisjoint(change.values):
+            yield f"the arrow {step.labels[0]!r} has the badge {step.remark.labels[0]!r}"

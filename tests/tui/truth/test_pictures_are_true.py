@@ -59,6 +59,12 @@ def test_pictures_of_overlapping_faults_are_true(seed: int) -> None:
 
 
 @pytest.mark.slow
+def test_hint_does_not_get_the_badge_of_a_later_hint() -> None:
+    steps = "split n1,n2", 9, "split n3,n4", 9, "heal", 4
+    assert not PictureCheck(Schedule(Scenario(steps, 6, seed=2, partitions=8), "cart")).faults()
+
+
+@pytest.mark.slow
 def test_write_does_not_get_the_failure_of_a_read_that_times_out_beside_it() -> None:
     assert not PictureCheck(draw_schedule(83)).faults()
 

@@ -162,14 +162,14 @@ def catch_up(stage: Stage) -> StagePicture:
     pairs = {(each.node, each.peer): each for each in delivered if each.node}
     carried = [e for e in stage.deliveries if e.kind == "hint" and (e.source, e.target) in pairs]
     arrivals = catch_up_arrivals(stage)
+    # A node can receive several hints for the key, of which a later one replaces the others.
+    carried.sort(key=lambda hint: _change_made_by(hint.target, hint.values, arrivals) is None)
     copied = transfer_total(stage)
     if not delivered and not copied:
         return _nothing_delivered(stage, arrivals)
-    changes = {each.node: arrival_remark(each) for each in arrivals}
     key_rows = [_hint_row(pairs[e.source, e.target], e.values) for e in carried[: ROWS_MAX - 1]]
     key_rows += key_transfer_rows(stage)[: 2 - bool(delivered)]
-    key_rows = [row._replace(remark=changes.pop(row.links[0].target, None)) for row in key_rows]
-    unexplained = arrival_rows([each for each in arrivals if each.node in changes])
+    key_rows, unexplained = _with_changes(key_rows, arrivals)
     counts = [_hint_count_row(each) for each in pairs.values()] if len(pairs) <= ROWS_MAX else []
     other_example = [_hint_row(each, ()) for each in list(pairs.values())[:1]]
     example = key_rows[:1] or other_example or transfer_example(stage)
@@ -182,6 +182,29 @@ def catch_up(stage: Stage) -> StagePicture:
     figure = figure or _delivered_figure(stage, delivered)
     brief = [*example, *([] if key_rows else unexplained), totals[0]]
     return picture(steps, brief, text, figure, shows_key=bool(key_rows or unexplained))
+
+
+def _change_made_by(
+    target: NodeId, values: tuple[str, ...], arrivals: Sequence[KeyArrival]
+) -> KeyArrival | None:
+    """Return the change after which a node stored one of the values that it was sent."""
+    for each in arrivals:
+        if each.node == target and not set(values).isdisjoint(each.after):
+            return each
+    return None
+
+
+def _with_changes(
+    key_rows: Sequence[Step], arrivals: Sequence[KeyArrival]
+) -> tuple[list[Step], list[Step]]:
+    """Return the arrows with the changes that they made, and a row for the remaining changes."""
+    remaining, rows = list(arrivals), list[Step]()
+    for row in key_rows:
+        assert row.meaning is not None
+        change = _change_made_by(row.links[0].target, row.meaning.values, remaining)
+        rows.append(row._replace(remark=arrival_remark(change) if change is not None else None))
+        remaining = [each for each in remaining if each is not change]
+    return rows, arrival_rows(remaining)
 
 
 def _hint_row(delivered: Report, values: tuple[str, ...]) -> Step:
