@@ -80,7 +80,7 @@ def _shortcut_offers(
         label = capitalized(footer_label(key, scene, screen))
         if action == "undo":
             heals = undo_fault_command(scene) == "reconnect"
-            label = "Heal the network" if heals else "Undo the last fault"
+            label = "Heal the network" if heals else "Undo the last action"
         elif action == "talk":
             label = "Present the talk"
         elif action == "freeze" and not scene.frozen and not controls_simulation(scene):

@@ -72,9 +72,9 @@ def _rebalance_forecast_notes(
     ring: RingTable, predicted_counts: dict[NodeId, int]
 ) -> list[StyledSpan]:
     dead = [name for name in ring.members if predicted_counts and name not in predicted_counts]
-    if not dead:
-        return []
     count = sum(len(partitions_by_node(ring)[name]) for name in dead)
+    if not count:
+        return []
     text = f"Unless {with_verb(dead, 'returns', 'return')} in time, "
     if len(predicted_counts) < ring.replicas:
         return [(f"{text}the ring shrinks to {counted(len(predicted_counts), 'node')}.", "")]

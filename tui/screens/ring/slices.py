@@ -32,7 +32,7 @@ from tui.screens.panels.sliced_ring import (
     replica_symbol,
 )
 from tui.status.state.placement import PartitionLocation
-from tui.view.format import counted, join_spaced
+from tui.view.format import join_spaced
 from tui.view.memo import IdentityCache
 from tui.view.text_width import text_width
 
@@ -211,10 +211,11 @@ def marks_legend(scene: Scene, ring: SlicedRing, width: int) -> list[StyledText]
 
 def explanation_legend(ring: SlicedRing, width: int, rows: int) -> list[StyledText]:
     """Return the longest explanation of the slices that fits, or nothing."""
+    count = len(ring.partitions)
     variants = (
         ("A slice is a partition of the keys,", "with the nodes that store it."),
         ("A slice is a partition,", "with the nodes that store it."),
-        (f"{counted(len(ring.partitions), 'partition')}, each", "with its replicas"),
+        (f"{count} partitions, each" if count > 1 else "1 partition,", "with its replicas"),
         ("A slice names the nodes that store it.",),
         ("A slice names its replicas.",),
     )
