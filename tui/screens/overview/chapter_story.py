@@ -13,6 +13,7 @@ from cluster.config import MS
 from tui.scene import Scene
 from tui.screens.overview.chapters import CHAPTER_STAGES, Chapter, ChapterKind
 from tui.screens.overview.columns import ColumnLayout
+from tui.screens.overview.step_labels import margin_width
 from tui.screens.overview.step_rows import BLANK, fitted, spread
 from tui.screens.panels.followed import highlighted_key
 from tui.screens.panels.stages import stage_titles
@@ -219,6 +220,6 @@ def _add_margin(
     margin = (section.time,)
     if layout.gutter.width >= _NAMES_FROM:
         margin = (f"{section.time} {section.title}", *margin)
-    elif has_gaps and rows[start - 1] is BLANK:
+    elif has_gaps and rows[start - 1] is BLANK and len(section.title) <= margin_width(layout):
         rows[start - 1] = Step(margin=(section.title,))
     rows[start] = rows[start]._replace(margin=margin)

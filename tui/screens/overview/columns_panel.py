@@ -26,7 +26,12 @@ from tui.screens.overview.cards import card_labels, paint_cards
 from tui.screens.overview.columns import ColumnLayout, lay_out_columns, width_for_all_nodes
 from tui.screens.overview.diagnosis_panel import needs_operator
 from tui.screens.overview.figures import figure_rows, paint_figures
-from tui.screens.overview.lifelines import highlight_step, paint_lifelines, paint_steps
+from tui.screens.overview.lifelines import (
+    highlight_step,
+    paint_lifelines,
+    paint_margin_heading,
+    paint_steps,
+)
 from tui.screens.overview.membership_panel import membership_status
 from tui.screens.overview.pictured_story import (
     ROWS_MIN,
@@ -173,6 +178,7 @@ def _messages_frame(
         frame = Frame(width, height)
         paint_section(frame, "Messages", tab="flow", status=story.titles, status_role="muted")
         paint_lifelines(frame, scene, layout, body, steps)
+        paint_margin_heading(frame, layout, body.y, steps)
         paint_walls(frame, scene, layout, body.y, body.height)
         paint_steps(frame, scene, layout, rows, steps, None)
         return frame

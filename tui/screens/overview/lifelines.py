@@ -70,6 +70,14 @@ def _paint_client_name(frame: Frame, layout: ColumnLayout, x: int, row: Box, *, 
     frame.text(left, row.y, label, "title", bg="done.bg", bold=True)
 
 
+def paint_margin_heading(frame: Frame, layout: ColumnLayout, y: int, steps: Sequence[Step]) -> None:
+    """Say from when the margin's times count, in the row of the lifelines' names."""
+    if any(step.margin for step in steps) and not has_client(steps):
+        first = layout.columns[0]
+        room = first.centre - text_width(f" {first.label} ") // 2 - layout.gutter.x
+        frame.text(layout.gutter.x, y, first_fitting(["since fault"], room), "faint")
+
+
 def paint_steps(
     frame: Frame,
     scene: Scene,

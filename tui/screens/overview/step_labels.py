@@ -87,9 +87,13 @@ def labels_of(layout: ColumnLayout, step: Step) -> list[Label]:
     return [label for label in labels if label is not None]
 
 
+def margin_width(layout: ColumnLayout) -> int:
+    return layout.columns[0].centre - layout.gutter.x - 1
+
+
 def margin_label(layout: ColumnLayout, step: Step) -> Label:
     """Return the text to the left of the lifelines. The row's other labels leave room for it."""
-    width = layout.columns[0].centre - layout.gutter.x - 1
+    width = margin_width(layout)
     text = first_fitting(step.margin, width) or fit("".join(step.margin[-1:]), width)
     return Label(layout.gutter.x, text, CellStyle("faint"))
 
@@ -182,12 +186,22 @@ def _mark_labels(layout: ColumnLayout, step: Step) -> Iterator[Label]:
     for column, own in marked.items():
         texts, room = own[0].labels, rooms[column]
         if column.counts_others and len(step.marks) > 1:
-            count = f"×{len(own)}"
-            shared = [text for text in texts if all(text in mark.labels for mark in own)]
-            texts = *(f"{text} {count}" for text in shared), counted(len(own), "node"), count
+            texts = _combined_texts(own)
         limit = len(room) if column.counts_others else width
         text = first_fitting(texts, limit) or "*"  # The caption names the decision.
         yield _centred(_padded(text, limit), column.centre, room, _style_of(own[0]))
+
+
+def _combined_texts(marks: Sequence[Remark]) -> tuple[str, ...]:
+    """Return the texts of one mark that stands for several. Numbers of hints are added up, because
+    a number of nodes would be misread beside them.
+    """
+    meanings = [mark.meaning for mark in marks if mark.meaning is not None]
+    if hints := sum(each.count for each in meanings if each.kind == "hints kept"):
+        return counted(hints, "hint"), str(hints)
+    shared = [text for text in marks[0].labels if all(text in mark.labels for mark in marks)]
+    times = f"×{len(marks)}"
+    return *(f"{text} {times}" for text in shared), counted(len(marks), "node"), times
 
 
 def _room_of_mark(

@@ -124,6 +124,9 @@ def _belongs_to(drawing: Drawing, label: Label, step: Step) -> bool:
         x = drawing.lifeline(remark.node)
         count = COUNT.fullmatch(label.text) if remark in step.marks else None
         is_count = count and count["text"] in (None, *remark.labels)
+        if remark.meaning is not None and remark.meaning.kind == "hints kept":
+            total = sum(each.meaning.count for each in step.marks if drawing.lifeline(each.node) == x)  # fmt: skip
+            is_count = label.text.split()[0].replace(",", "") == str(total)
         touches = x is not None and label.cells.start - 1 <= x <= label.cells.stop
         if touches and (is_count or _is_one_of(label, remark.labels)):
             return True
