@@ -60,7 +60,7 @@ def test_caption_uses_the_word_on_the_card(command: str, clause: str) -> None:
 def test_skipped_stage_names_its_node_if_another_node_needed_the_stage() -> None:
     cluster = SimulatedCluster(architecture="failover").run("kill n1", 2, "kill n3", 5)
     assert not cluster.view.nodes["n3"].rule.leads
-    assert "not needed for n3" in "".join(paint(cluster.scene, 120, 36).lines())
+    assert "not for n3" in "".join(paint(cluster.scene, 120, 36).lines())
 
 
 def test_join_replaces_a_finished_incident_in_events_and_recovery() -> None:
