@@ -28,6 +28,7 @@ from tui.recording.timeline import has_state_to_draw
 from tui.scene import Scene
 from tui.screens.registry import PAINTERS
 from tui.status.state.system import engine_info
+from tui.status.stories.story_playback import ROW_US
 from tui.view.memo import IdentityCache
 from tui.view.model import ClusterView
 
@@ -36,11 +37,12 @@ TICK_US: Final = 1_000_000 // FPS
 FOLD_US: Final = 8_000
 """The part of a tick that is spent on folding facts. Later ticks catch up with a flood (40,000 facts per
 second). A larger value would catch up sooner, but would delay key presses."""
-STEP_US: Final = 250_000
-"""The longest time between two frames of Overview, whose arrows appear about every 0.6 seconds."""
+STEP_US: Final = ROW_US // 2 - TICK_US // 2
+"""The longest time between two frames of Overview. The highlight then stays on each arrow for two
+frames. Half a tick is subtracted, because a frame waits for the next tick."""
 CROWDED_STEP_US: Final = 400_000
 """`STEP_US` for a cluster with very many nodes, where a frame costs more."""
-BATCH_US: Final = 115_000
+BATCH_US: Final = STEP_US // 2
 """The time for which facts accumulate if no frame is due, because batches are cheaper to fold."""
 BATCH_FACTS_MAX: Final = 200
 IMPORT_DELAY_US: Final = 3_000_000
