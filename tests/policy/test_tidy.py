@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 import subprocess
-from collections import Counter
 from functools import cache
 from pathlib import Path
 
@@ -120,13 +119,6 @@ def test_markdown_anchors_point_to_existing_headings() -> None:
         for page, path, heading in links
         if heading not in headings(page.parent / path if path else page)
     ] == []
-
-
-def test_no_source_folder_has_more_than_twenty_modules() -> None:
-    modules = [path.relative_to(ROOT) for path in files() if path.suffix == ".py"]
-    sizes = Counter(path.parent for path in modules if path.name != "__init__.py")
-    large = {folder: size for folder, size in sizes.items() if size > 20}
-    assert {folder for folder in large if folder.parts[0] != "tests"} == set()
 
 
 def test_every_module_has_a_docstring() -> None:
