@@ -27,6 +27,7 @@ from cluster.facts import (
 from cluster.outbox import format_key
 from cluster.values.members import NodeId
 from talk.deck.model import Act, Slide, diagrams_of, slide_actions
+from tui.status.details.write_steps import Step
 from tui.status.stories.message_wording import KnownValues
 from tui.status.stories.sequence import CLIENT, SequenceDiagram, SequenceRow, sequence_diagram_of
 from tui.status.stories.story import SETTLED_US, CausalTrace, build_trace
@@ -49,6 +50,8 @@ class SequenceExamples:
 
     def __init__(self, slide: Slide, since: int) -> None:
         self.found: dict[str, SequenceDiagram] = {}
+        self.writes: tuple[tuple[Step, ...], ...] = ()
+        """The traced messages of the slide's `write` actions so far, for the `story` diagram."""
         self._wanted = {d.subject for d in diagrams_of(slide) if d.kind == "sequence" and d.subject}
         self._own_write = next((act for act in slide_actions(slide) if act.verb == "write"), None)
         self._since = since
