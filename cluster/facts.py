@@ -579,6 +579,10 @@ class OperationStarted(Struct, frozen=True, array_like=True, tag="op.start"):
     key: str
     partition: int
     owners: tuple[NodeId, ...]
+    from_client: bool = True
+    """Whether a client sent the request to this node. Earlier releases don't report this."""
+    is_sampled: bool = True
+    """Whether sampling selected the operation. Otherwise, its client requested the trace."""
 
 
 class OperationFinished(Struct, frozen=True, array_like=True, tag="op.end"):

@@ -250,31 +250,36 @@ class OpenOperations:
         owners: tuple[NodeId, ...],
     ) -> Operation:
         self._number += 1
-        traced = self._should_trace(request)
+        traced, is_sampled = self._choose_tracing(request)
         op = Operation(self._number, reply_to, request, partition, self._out.now, traced)
         self.open[op.number] = op
         if op.traced:
-            key_label = format_key(request.key)
-            started_fact = self._out.emit(
-                OperationStarted(op.number, op.kind, key_label, partition, owners)
+            started = OperationStarted(
+                op.number,
+                op.kind,
+                format_key(request.key),
+                partition,
+                owners,
+                from_client=not reply_to.node and not reply_to.internal,
+                is_sampled=is_sampled,
             )
-            op.causes = (started_fact.id,)
+            op.causes = (self._out.emit(started).id,)
         return op
 
-    def _should_trace(self, request: DataRequest) -> bool:
-        """Return whether to trace a request.
+    def _choose_tracing(self, request: DataRequest) -> tuple[bool, bool]:
+        """Return whether to trace a request, and whether sampling has decided that.
 
         A client can ask for tracing, subject to a rate limit, or opt out. If the client does
         neither, requests are sampled.
         """
         requested = request.trace if isinstance(request, PutRequest | GetRequest) else None
         if requested is False:
-            return False
+            return False, False
         recent, now = self._requested_traces, self._out.now
         if requested and (len(recent) < REQUESTED_TRACES_PER_S or now - recent[0] >= 1_000_000):
             recent.append(now)
-            return True
-        return self._out.try_use_trace_budget(MESSAGES_PER_OPERATION)
+            return True, False
+        return self._out.try_use_trace_budget(MESSAGES_PER_OPERATION), True
 
     def fork_background_operation(self, op: Operation) -> Operation:
         """Open a copy of an operation that runs in the background, with its own full timeout.
