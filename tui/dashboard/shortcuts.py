@@ -44,7 +44,8 @@ MOVES: Final[dict[Action, PlaybackCommand]] = {move: move for move in get_args(P
 @dataclass
 class Shortcuts:
     host: DashboardHost
-    options: DashboardOptions
+    options: Callable[[], DashboardOptions]
+    """Returns the app's current options."""
     state: DashboardState
     feed: FactFeed
     keys: KeyValueControls
@@ -60,7 +61,7 @@ class Shortcuts:
     def perform(self, action: Action) -> None:
         if action == "quit":
             self.host.leave()
-        elif self.options.remote and not BY_ACTION[action].remote:
+        elif self.options().remote and not BY_ACTION[action].remote:
             self.state.show_notice("This action is not available in the browser view.")
         elif not (
             self.state.closing
@@ -126,11 +127,11 @@ class Shortcuts:
         self.command_line.open_prompt(action)
 
     def show_browser_urls(self) -> None:
-        self.state.show_notice(self.options.browser_urls)
+        self.state.show_notice(self.options().browser_urls)
 
     def handle_navigation(self, action: Action) -> None:
         screen = None if self.state.selection.log else self.state.selection.screen
-        if action == "log" and self.options.read_log is None:
+        if action == "log" and self.options().read_log is None:
             self.state.show_notice("Logs are available only for the nodes of the mix command.")
             return
         if screen == "key" and action in ("next_node", "previous_node"):
@@ -180,7 +181,7 @@ class Shortcuts:
         )
 
     def save_recording(self) -> None:
-        name, now = self.options.title, self.feed.live_time()
+        name, now = self.options().title, self.feed.live_time()
         self.saver.save_recording(self.feed.playback.buffer, self.feed.view, name, now)
 
     def _try_delegate_action(self, action: Action) -> bool:
