@@ -64,7 +64,7 @@ def paint_messages_panel(frame: Frame, scene: Scene, box: Box) -> None:
     panel = _PANELS.get(diagram, key, lambda: _render_panel(scene, story, diagram, played, box))
     paste_with_click_targets(frame, panel, box.x, box.y)
     if not idle or box.height >= _FOOTER_MIN_HEIGHT:
-        _paint_message_rates(frame, scene.view, box)
+        _paint_message_rates(frame, scene, box)
 
 
 def count_uninvolved_nodes(
@@ -147,8 +147,8 @@ def _subtitle_and_status(scene: Scene, trace: CausalTrace, width: int) -> tuple[
     return subtitle, first_fitting(statuses, room - len(subtitle))
 
 
-def _paint_message_rates(frame: Frame, view: ClusterView, box: Box) -> None:
-    entries = [[(" ", ""), *entry, (" ", "")] for entry in message_rate_labels(view)]
+def _paint_message_rates(frame: Frame, scene: Scene, box: Box) -> None:
+    entries = [[(" ", ""), *entry, (" ", "")] for entry in message_rate_labels(scene)]
     if not entries or box.height < 4:
         return
     if box.height >= _FOOTER_MIN_HEIGHT:
@@ -161,9 +161,9 @@ def _paint_message_rates(frame: Frame, view: ClusterView, box: Box) -> None:
         x = frame.write_spans(x, y, entry)
 
 
-def message_rate_labels(view: ClusterView) -> list[StyledText]:
+def message_rate_labels(scene: Scene) -> list[StyledText]:
     """Return the legend entries that give the messages per second of each family."""
-    return _RATES.get(view.nodes, None, lambda: _format_message_rates(view))
+    return _RATES.get(scene.view.nodes, None, lambda: _format_message_rates(scene.view))
 
 
 def _format_message_rates(view: ClusterView) -> list[StyledText]:

@@ -8,7 +8,7 @@
 │ client      n1         n2         n3          │  `lifelines`
 │   ├ put tea ▶│          │          ╎          │
 │ n3 missed tea, so n2 keeps it …               │  The caption
-╰ per second  data 317  probes 33 ──────────────╯
+╰ messages/s  data 317  probes 33 ──────────────╯
 """
 
 from __future__ import annotations
@@ -117,7 +117,7 @@ def _paint_border(frame: Frame, scene: Scene, copies: KeyCopies, box: Box) -> No
         subtitle=f"({SETS[scene.glyphs].yes} = saved)" if has_tick else "",
         status=status,
         status_role=role,
-        legend=message_rate_labels(scene.view) if box.height >= _RATES_FROM else (),
+        legend=message_rate_labels(scene) if box.height >= _RATES_FROM else (),
     )
 
 
