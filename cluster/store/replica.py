@@ -404,6 +404,7 @@ class Replica:
         on_stored: OnPersisted | None,
     ) -> None:
         writes: list[DiskWrite] = [PutRecord(partition, key, record)]
+        is_traced_hint = hint_for != NOBODY and bool(self._out.causing_fact_ids)
         if not self._placement.owns(partition):
             # This node is a fallback node, or the coordinator used an older ring.
             targets = self._hint_targets(partition, hint_for)
@@ -414,14 +415,18 @@ class Replica:
                         on_stored(f"{self._out.name} has reached its limit of hints for {target}")
                     return
                 writes.append(hint)
-            if self._out.try_use_trace_budget():
-                depth = self._hints.count_for_target(targets[0])
-                self._out.emit(HintStored(targets[0], format_key(key), depth))
+            if self._out.try_use_trace_budget() or is_traced_hint:
+                self._report_hint(targets[0], key)
         elif hint_for and hint_for != self._out.name:
             hint = self._hints.add(hint_for, partition, key)
             if hint is not None:
                 writes.append(hint)
+                if is_traced_hint:
+                    self._report_hint(hint_for, key)
         self._out.persist(tuple(writes), on_stored)
+
+    def _report_hint(self, target: NodeId, key: bytes) -> None:
+        self._out.emit(HintStored(target, format_key(key), self._hints.count_for_target(target)))
 
 
 def _find_higher_fencing_token(

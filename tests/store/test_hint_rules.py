@@ -8,7 +8,7 @@ import pytest
 
 from cluster.config import MS
 from cluster.effects import PutHint, PutRecord
-from cluster.facts import HintsDelivered, HintsExpired, HintsHandedOver
+from cluster.facts import HintsDelivered, HintsExpired, HintsHandedOver, HintStored
 from cluster.inputs import DrainCommand
 from cluster.messages import PutRequest, ReplicaWrite, ReplicaWritten
 from cluster.sim.disk import Disk
@@ -54,6 +54,14 @@ def test_record_and_hint_are_one_disk_write_that_precedes_the_acknowledgement(mo
     batches = [{type(write) for write in call.args[0].writes} for call in enqueue.call_args_list]
     assert {PutRecord, PutHint} in batches
     assert node.expect(ReplicaWritten, B) == ReplicaWritten(7)
+
+
+@pytest.mark.parametrize("name", [D, C], ids=["fallback", "replica"])
+def test_hint_of_a_traced_write_is_reported_without_a_trace_budget(name):
+    node = ScriptedNode(name, observe={"traced_messages_per_s": 0})
+    node.receive(B, ReplicaWrite(7, 0, KEY, NEW, A))
+    node.receive(B, ReplicaWrite(8, 0, KEY2, NEW, A), traced=True)
+    assert node.facts(HintStored) == [HintStored(A, KEY2.decode(), 2)]
 
 
 def test_hint_is_dropped_only_after_its_acknowledgement_and_the_record_stays():
