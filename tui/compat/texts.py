@@ -4,19 +4,50 @@ from __future__ import annotations
 
 from collections import defaultdict
 from itertools import groupby
-from typing import Final
+from typing import Final, NamedTuple
 
+from cluster.facts import OperationStarted
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from cluster.values.snapshot import EngineInfo, ReportedFigure
 from cluster.values.versions import Context, ReplicaJson
 from tui.status.details.key_detail import is_mergeable, merge_causal_contexts, missing_values_reason
 from tui.status.details.next_steps import required_action_texts
+from tui.status.stories.trace_index import TraceIndex
 from tui.status.text.finding_text import describe_finding
 from tui.view.followed_key import includes
 from tui.view.format import StatusLine, counted, joined
 from tui.view.key_inspection import CopyRelation, KeyCopy, KeyInspection
 from tui.view.model import ClusterView
+from tui.view.trace import Trace
+
+USED_MAX: Final = 200
+"""Maximum number of keys whose last use was looked up in the trace."""
+
+
+class UsedKey(NamedTuple):
+    """A key, and the last operation on it that was traced."""
+
+    key: str
+    written: bool
+    node: NodeId
+    at: int
+
+
+def recently_used_keys(trace: Trace, limit: int) -> dict[str, UsedKey]:
+    """Return up to `limit` recently used keys, newest first. A key is omitted if the trace
+    truncated it or masked a control character, because that label would name another key.
+    """
+    keys: dict[str, UsedKey] = {}
+    for fact in TraceIndex(trace).operation_starts():
+        match fact.payload:
+            case OperationStarted(key=key, kind=kind) if key and key[-1] != "…" and "·" not in key:
+                keys.setdefault(key, UsedKey(key, kind != "get", fact.node, fact.at))
+            case _:
+                pass
+        if len(keys) >= limit:
+            break
+    return keys
 
 
 def replica_version(held: ReplicaJson) -> tuple[Context, frozenset[tuple[str, int]]]:

@@ -18,6 +18,7 @@ import msgspec
 from msgspec.structs import replace
 
 from cluster.api.http_client import HttpApiClient, HttpApiError, key_url_path
+from cluster.config import SECOND
 from cluster.demo_key.writer import CONTENT_TYPE
 from cluster.runtime import clock
 from cluster.undecodable import UNDECODABLE
@@ -26,16 +27,16 @@ from cluster.values.versions import ReplicaJson
 from tui.line_editor import ENTERS, TypedLine, apply_edit_key, insert_text
 from tui.scene import Scene
 from tui.screens.observed.following import adjacent_item
+from tui.status.details.busiest_keys import rank_keys
 from tui.status.details.key_detail import (
     key_hash_partition_and_owners,
     query_unavailable_reason,
-    recently_used_keys,
 )
 from tui.status.state.coverage import most_common_ring
 from tui.status.state.masters import architecture_of
 from tui.status.text.external_systems import unavailable_reason
 from tui.view.followed_key import FollowedKey
-from tui.view.key_inspection import KeyCopy, KeyInspection, KeyReadResult
+from tui.view.key_inspection import KeyCopy, KeyInspection, KeyReadResult, ListedKey
 from tui.view.key_operation import truncate_label
 from tui.view.model import ClusterView, NodeView
 
@@ -47,6 +48,10 @@ NODES_MAX: Final = 64
 """Maximum number of nodes that one round queries. The key's replicas come first."""
 OFFERED_MAX: Final = 40
 """Maximum number of keys in the list of the Keys tab."""
+LIST_PERIOD_US: Final = 2 * SECOND
+"""Time between two refreshes of the list."""
+CHOOSING_US: Final = 5 * SECOND
+"""Time after the choice of a key in which the list isn't refreshed."""
 
 UNTRACED: Final = {"X-Masterless-Trace": "0"}
 """Keeps the polling reads out of the trace, where they would look like the user's own."""
@@ -77,6 +82,8 @@ class KeyInspector:
         self._can_query = read_replicas is not None or not is_browser_viewer
         self._task: asyncio.Task[None] | None = None
         self._view = ClusterView()
+        self._now = 0
+        self._chosen_at = 0
         self._quorum_reads = False
         self._tab_open = False
         self._followed: list[str] = []
@@ -99,8 +106,9 @@ class KeyInspector:
         return TypedLine("/", text, len(text), prompt="Find key: ", hint=hint)
 
     def open_prompt(self) -> None:
-        """Open the prompt for finding a key, and list the recently used keys as suggestions."""
-        self.seen = replace(self.seen, typing="", offered=self._recent_keys())
+        """Open the prompt for finding a key, and list the busiest keys as suggestions."""
+        self.seen = replace(self.seen, typing="")
+        self._refresh_list()
         self._changed()
 
     def show_key(self, key: str) -> None:
@@ -109,7 +117,10 @@ class KeyInspector:
         if key != self.seen.key:
             self._cancel_polling()
             offered = offered if key in offered else (key, *offered)[:OFFERED_MAX]
-            self.seen = KeyInspection(key, why_not=self.seen.why_not, offered=offered)
+            self.seen = KeyInspection(
+                key, why_not=self.seen.why_not, offered=offered, ranking=self.seen.ranking
+            )
+            self._chosen_at = self._now
         self._changed()
 
     def adjacent_key(self, step: int) -> str:
@@ -135,10 +146,21 @@ class KeyInspector:
         if (line := self.prompt_line) is not None:
             self.seen = replace(self.seen, typing=insert_text(line, text).text)
 
-    def _recent_keys(self) -> tuple[str, ...]:
-        shown = [key for key in (self.seen.key, self._view.followed.key) if key]
-        keys = (*shown, *self._followed, *recently_used_keys(self._view.trace, OFFERED_MAX))
-        return tuple(dict.fromkeys(keys))[:OFFERED_MAX]
+    def _refresh_list(self) -> None:
+        """List the shown key, then the busiest keys, and then the keys that the user followed before."""
+        ranking = rank_keys(self._view, self._now)
+        ranked = {row.key: row for row in ranking.keys}
+        keys = dict.fromkeys((self.seen.key, self._view.followed.key, *ranked, *self._followed))
+        rows = tuple(ranked.get(key) or ListedKey(key) for key in keys if key)[:OFFERED_MAX]
+        offered = tuple(row.key for row in rows if row.kind == "whole")
+        self.seen = replace(self.seen, offered=offered, ranking=replace(ranking, keys=rows))
+
+    def _is_list_due(self) -> bool:
+        """Return whether to refresh the list. Its rows don't move while the user is choosing a key."""
+        if self.is_prompt_open or 0 <= self._now - self._chosen_at < CHOOSING_US:
+            return False
+        ranking = self.seen.ranking
+        return ranking is None or not 0 <= self._now - ranking.at < LIST_PERIOD_US
 
     @staticmethod
     def _text_after_keypress(text: str, key: str, character: str | None) -> str | None:
@@ -155,9 +177,12 @@ class KeyInspector:
         with `tab_open` set if the Keys tab is open.
         """
         self._view, self._quorum_reads = scene.view, scene.writable
+        self._now = scene.now
         is_outdated = not self._followed and self.seen.key != scene.view.followed.key
         if tab_open and (not self._tab_open or not self.seen.offered or is_outdated):
             self._init_keys_tab(scene)
+        elif tab_open and self._is_list_due():
+            self._refresh_list()
         self._tab_open = tab_open
         why_not = self._unavailable_reason(scene)
         if why_not != self.seen.why_not:
@@ -197,13 +222,13 @@ class KeyInspector:
 
     def _init_keys_tab(self, scene: Scene) -> None:
         """Initialize the Keys tab when it opens. If the user hasn't chosen a key, display the demo's
-        key, or no key. The list of keys is filled only once, so that its entries don't shift while the user is
-        choosing.
+        key, or no key.
         """
         if not self._followed:
             key = scene.view.followed.key
             self.seen = KeyInspection(key, self.seen.typing, self.seen.why_not)
-        self.seen = replace(self.seen, offered=self._recent_keys(), copies=(), readings=())
+        self.seen = replace(self.seen, copies=(), readings=())
+        self._refresh_list()
 
     def _cancel_polling(self) -> None:
         if self._task is not None:

@@ -40,6 +40,30 @@ class KeyReadResult(Struct, frozen=True):
     detail: str = ""
 
 
+KeyLabelKind = Literal["whole", "prefix", "masked"]
+"""Whether a trace has the whole key, only its beginning, or placeholders for unprintable bytes."""
+
+
+class ListedKey(Struct, frozen=True):
+    """One row of the list of keys."""
+
+    key: str
+    kind: KeyLabelKind = "whole"
+    share: float | None = None
+    """The estimated fraction of all requests, or None if the key isn't among the busiest keys."""
+    replicas: tuple[NodeId, ...] = ()
+    """The key's replicas. The tuple is empty if the label covers keys of several partitions."""
+
+
+class KeyRanking(Struct, frozen=True):
+    """The busiest keys, and the size of the sample that they were found in."""
+
+    keys: tuple[ListedKey, ...]
+    traces: int
+    period_us: int
+    at: int
+
+
 class KeyInspection(Struct, frozen=True):
     """The latest query results for one key."""
 
@@ -54,6 +78,8 @@ class KeyInspection(Struct, frozen=True):
     readings: tuple[KeyReadResult, ...] = ()
     offered: tuple[str, ...] = ()
     """The keys that the user can choose from."""
+    ranking: KeyRanking | None = None
+    """The list as it was last refreshed, including the keys that the user has followed."""
 
 
 NO_INSPECTION = KeyInspection()

@@ -10,7 +10,12 @@ from tui.screens.glossary.entry import E
 _KEY: Final[tuple[ScreenName, ...]] = ("key",)
 
 ENTRIES: Final = (
-    E(("recently used",), "The keys that you followed, and keys from recently traced operations.", screens=_KEY),
+    E(("Busiest keys", "estimated share of requests", "sample of", "no recent traces"),
+      "The followed key, and the keys with the most requests. The shares are estimated from the traced requests.",
+      screens=_KEY),
+    E(("prefix", "binary key", "several partitions"),
+      "A trace shortens a long key and masks unprintable bytes, so this row can stand for several keys.", screens=_KEY),
+    E(("looked up",), "The keys that you have looked up in this dashboard.", screens=_KEY),
     E(("Copies", "replica", "role", "stored on", "stores"),
       "Each card shows what its node stores. The replicas are the nodes that own this key's partition.", screens=_KEY),
     E(("hint for", "extra copy"), "The node stores the key although it is not one of the key's replicas.", screens=_KEY),

@@ -10,7 +10,7 @@ from base64 import b64decode
 from binascii import Error as Base64Error
 from codecs import getincrementaldecoder
 from operator import attrgetter
-from typing import Final, NamedTuple
+from typing import Final
 
 from msgspec import Struct
 
@@ -19,7 +19,6 @@ from cluster.facts import (
     Fact,
     HintStored,
     OperationFinished,
-    OperationStarted,
     ReadRepaired,
     SiblingsKept,
 )
@@ -179,31 +178,6 @@ def truncate_key(key: str) -> str:
     same prefix become indistinguishable.
     """
     return key if len(key) <= KEY_CHARS_MAX else f"{key[: KEY_CHARS_MAX - 1]}…"
-
-
-class UsedKey(NamedTuple):
-    """A key, and the last operation on it that was traced."""
-
-    key: str
-    written: bool
-    node: NodeId
-    at: int
-
-
-def recently_used_keys(trace: Trace, limit: int) -> dict[str, UsedKey]:
-    """Return up to `limit` recently used keys, newest first. A key is omitted if the trace
-    truncated it or masked a control character, because that label would name another key.
-    """
-    keys: dict[str, UsedKey] = {}
-    for fact in TraceIndex(trace).operation_starts():
-        match fact.payload:
-            case OperationStarted(key=key, kind=kind) if key and key[-1] != "…" and "·" not in key:
-                keys.setdefault(key, UsedKey(key, kind != "get", fact.node, fact.at))
-            case _:
-                pass
-        if len(keys) >= limit:
-            break
-    return keys
 
 
 def count_overwritten_values(copies: tuple[KeyCopy, ...]) -> int:

@@ -328,8 +328,8 @@ def test_tab_lists_recent_keys_but_shows_none_that_the_user_did_not_choose() -> 
     assert not inspector.is_prompt_open
 
 
-@pytest.mark.parametrize(("typing", "rows"), [(None, 1), ("", 12)])
-def test_other_keys_take_one_row_until_the_prompt_opens(typing: str | None, rows: int) -> None:
+@pytest.mark.parametrize(("typing", "rows"), [(None, 5), ("", 12)])
+def test_other_keys_take_few_rows_until_the_prompt_opens(typing: str | None, rows: int) -> None:
     offered = (KEY, *(f"quiz/answer{number}" for number in range(11)))
     frame = paint(scene(replace(forked(), offered=offered, typing=typing)), 120, 36)
     listed = [hit for hit in frame.hits if str(hit.target).startswith(KEY_TARGET)]

@@ -1,0 +1,105 @@
+"""Compares the list of the busiest keys with the requests that the test's own clients sent."""
+
+from __future__ import annotations
+
+from collections import Counter
+from functools import cache, partial
+from random import Random
+
+import pytest
+from msgspec.structs import replace
+
+from cluster.config import MS, SECOND
+from cluster.messages import GetRequest, PutRequest
+from tests.tui.screens.overview.simulated import SimulatedCluster
+from tui.dashboard.key_inspector import CHOOSING_US, KeyInspector
+from tui.screens.keys.screen import paint
+from tui.status.details.busiest_keys import rank_keys
+from tui.status.details.key_detail import KEY_TARGET
+
+LONG_KEY = "session/eu-west-1/customer/000000000000000042"
+
+
+def send_requests(cluster, node, period_ms, make_request, sent):
+    """Schedule five seconds of requests to one node, and count them by key."""
+    world = cluster.session.simulation.world
+    for delay_us in range(0, 5 * SECOND, period_ms * MS):
+        request = make_request()
+        sent[request.key.decode(errors="replace")] += 1
+        world.after(delay_us, partial(world.ask, node, request, lambda _: None))
+
+
+@cache
+def uneven_traffic():
+    """Return a cluster in which one node serves most requests, but has a minority of the traces."""
+    cluster, sent = SimulatedCluster(background_writes=False), Counter()
+    send_requests(cluster, "n1", 10, lambda: GetRequest(b"hot"), sent)
+    send_requests(cluster, "n1", 200, lambda: GetRequest(b"watched", trace=True), sent)
+    for node in ("n2", "n3", "n4"):
+        send_requests(cluster, node, 100, lambda: GetRequest(b"warm"), sent)
+    send_requests(cluster, "n5", 100, lambda: PutRequest(LONG_KEY.encode(), b"v"), sent)
+    return cluster.run(5), sent
+
+
+def nodes_that_store(cluster, key):
+    world, holders = cluster.session.simulation.world, set()
+
+    def note(node, response):
+        if response.versions.siblings:
+            holders.add(node)
+
+    for node in cluster.view.nodes:
+        world.ask(node, GetRequest(key.encode(), here=True), partial(note, node))
+    cluster.advance(MS)
+    return holders
+
+
+def test_shares_match_the_requests_that_the_clients_sent():
+    cluster, sent = uneven_traffic()
+    shares = {row.key[:7]: row.share for row in rank_keys(cluster.view, cluster.now).keys}
+    expected = {key[:7]: count / sent.total() for key, count in sent.most_common()}
+    assert list(shares) == list(expected)
+    assert shares == pytest.approx(expected, abs=0.02)
+
+
+def test_forwarded_write_is_counted_once():
+    cluster, sent = SimulatedCluster(background_writes=False, architecture="failover"), Counter()
+    for node in cluster.view.nodes:
+        send_requests(cluster, node, 50, partial(PutRequest, node.encode(), b"v"), sent)
+    cluster.run(5)
+    shares = [row.share for row in rank_keys(cluster.view, cluster.now).keys]
+    assert shares == pytest.approx([0.2] * 5, abs=0.03)
+
+
+@pytest.mark.wording
+@pytest.mark.parametrize("size", [(120, 36), (80, 24)])
+def test_long_key_is_a_prefix_with_the_replicas_of_the_whole_key(size):
+    cluster, _ = uneven_traffic()
+    frame = paint(cluster.scene, *size)
+    line = next(line for line in frame.lines() if "session/" in line)
+    assert "(prefix)" in line
+    assert set(line.strip("│ ").split()[-3:]) == nodes_that_store(cluster, LONG_KEY)
+    assert any("sample of" in line for line in frame.lines())
+    followable = {hit.target for hit in frame.hits if str(hit.target).startswith(KEY_TARGET)}
+    assert followable == {KEY_TARGET + key for key in ("hot", "warm", "watched")}
+
+
+def test_prefix_of_many_keys_has_no_replicas():
+    cluster, random = SimulatedCluster(3, background_writes=False), Random(1)
+    send_requests(
+        cluster, "n1", 200, lambda: GetRequest(f"{LONG_KEY}{random.random()}".encode()), Counter()
+    )
+    cluster.run(3)
+    (row,) = rank_keys(cluster.view, cluster.now).keys
+    assert (row.kind, row.replicas) == ("prefix", ())
+
+
+def test_list_follows_the_traffic_unless_the_user_is_choosing():
+    cluster, _ = uneven_traffic()
+    scene, inspector = replace(cluster.scene, live=False), KeyInspector(lambda: None)
+    inspector.update_polling(scene, tab_open=True)
+    inspector.show_key("warm")
+    inspector.update_polling(replace(scene, now=scene.now + CHOOSING_US - 1), tab_open=True)
+    assert inspector.seen.offered == ("hot", "warm", "watched")
+    inspector.update_polling(replace(scene, now=scene.now + 60 * SECOND), tab_open=True)
+    assert inspector.seen.offered == ("warm",)

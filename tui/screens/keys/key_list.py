@@ -1,0 +1,115 @@
+"""The last panel of the Keys tab: the followed key, and the keys with the most requests.
+
+╭ Busiest keys estimated share of requests ──── a sample of 143 requests in 8 s ─╮
+│ ◆ cart                                               2%  replicas n1 n2 n4     │
+│   stock/tea                                         37%  replicas n5 n1 n3     │
+│   session/eu-west-1/customer/0000000000… (prefix)   12%  several partitions    │
+╰────────────────────────────────────────────────────────────────────────────────╯
+
+An external system has no traces, so its list has only the keys that the user has looked up.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from cluster.config import SECOND
+from tui.draw.frame import Frame
+from tui.draw.panel import Box, RemainingBox, first_fitting, fit, paint_panel
+from tui.scene import Scene
+from tui.screens.panels.ring_state import node_labels
+from tui.status.details.busiest_keys import rank_keys
+from tui.status.details.key_detail import KEY_TARGET
+from tui.status.state.system import engine_info
+from tui.view.format import counted, join_spaced
+from tui.view.key_inspection import KeyInspection, KeyLabelKind, KeyRanking, ListedKey
+from tui.view.key_operation import truncate_label
+from tui.view.text_width import text_width
+
+_REMARKS: Final[dict[KeyLabelKind, str]] = {
+    "whole": "",
+    "prefix": " (prefix)",
+    "masked": " (binary key)",
+}
+_SHARE_WIDTH: Final = 6
+_REPLICAS_WIDTH_MIN: Final = 35
+_SHORT_NAME_WIDTH: Final = 7
+
+
+def paint_key_list(
+    frame: Frame, scene: Scene, area: Box, inspection: KeyInspection
+) -> RemainingBox:
+    """Paint the list at the bottom of the area, and return the rest of the area."""
+    ranking = inspection.ranking or rank_keys(scene.view, scene.now)
+    known = {row.key for row in ranking.keys}
+    others = dict.fromkeys((inspection.key, *inspection.offered))
+    rows = [ListedKey(key) for key in others if key and key not in known]
+    rows += ranking.keys
+
+    is_external = engine_info(scene.view) is not None
+    height = area.height
+    if inspection.key and inspection.typing is None and not is_external:
+        height = min(len(rows) + 2, max(4, area.height // 3))
+    rest, box = area.split_bottom(height)
+    if is_external:
+        inner = paint_panel(frame, box, "Keys", subtitle="looked up")
+    else:
+        inner = paint_panel(
+            frame,
+            box,
+            "Busiest keys",
+            subtitle="estimated share of requests",
+            status=_describe_sample(ranking),
+        )
+    if rows:
+        _paint_rows(frame, scene, inner, rows, inspection.typing or inspection.key)
+    elif inner.height:
+        frame.text(inner.x, inner.y, fit(_empty_list_text(scene), inner.width), "muted")
+    return rest
+
+
+def _describe_sample(ranking: KeyRanking) -> tuple[str, ...]:
+    if not ranking.traces:
+        return ("no recent traces",)
+    sample = f"sample of {counted(ranking.traces, 'request')}"
+    seconds = max(1, round(ranking.period_us / SECOND))
+    return f"{sample} in {seconds} s", sample, "a sample"
+
+
+def _empty_list_text(scene: Scene) -> str:
+    if engine_info(scene.view) is None:
+        return "No request was traced in the last seconds."
+    return "Press / to look up a key." if scene.takes_keys else "No key was looked up."
+
+
+def _paint_rows(frame: Frame, scene: Scene, box: Box, rows: list[ListedKey], selected: str) -> None:
+    position = next((number for number, row in enumerate(rows) if row.key == selected), 0)
+    first = max(0, position - box.height + 1)
+    widest = max(text_width(row.key + _REMARKS[row.kind]) for row in rows) + 2
+    key_width = min(widest, max(box.width // 2, box.width - _SHARE_WIDTH - _REPLICAS_WIDTH_MIN))
+    for y, row in enumerate(rows[first : first + box.height], box.y):
+        is_selected = row.key == selected
+        remark = _REMARKS[row.kind]
+        name = truncate_label(row.key, max(2, key_width - 2 - len(remark)))
+        text = f"{'◆' if is_selected else ' '} {name}"
+        end = frame.text(box.x, y, text, "accent" if is_selected else "", bold=is_selected)
+        frame.text(end, y, remark, "muted")
+        if row.kind == "whole":
+            frame.add_hitbox(box.x, y, end - box.x, 1, KEY_TARGET + row.key)
+        if row.share is not None:
+            x = box.x + key_width + _SHARE_WIDTH
+            frame.text_right(x, y, "<1%" if row.share < 0.01 else f"{row.share:.0%}")
+            replicas = first_fitting(_describe_replicas(scene, row), box.right - x - 2)
+            frame.text(x + 2, y, replicas, "muted")
+
+
+def _describe_replicas(scene: Scene, row: ListedKey) -> tuple[str, ...]:
+    if not row.replicas:
+        return ("several partitions",)
+    labels = node_labels(tuple(scene.view.nodes), _SHORT_NAME_WIDTH)
+    short_names = " ".join(labels.get(name, name) for name in row.replicas)
+    return (
+        f"replicas {join_spaced(row.replicas)}",
+        f"replicas {short_names}",
+        counted(len(row.replicas), "replica"),
+    )
