@@ -18,7 +18,6 @@ from typing import Any
 import pytest
 
 from tests.compat.support import (
-    TOKEN_FILE,
     Headers,
     Node,
     checked_json,
@@ -38,7 +37,11 @@ from tests.loopback import free_address
 pytestmark = [pytest.mark.slow, pytest.mark.real]
 
 READ, WRITE = ({"Authorization": f"Bearer {tokens()[scope]}"} for scope in ("read", "write"))
-WITH_TOKEN = {"MASTERLESS_TOKEN_FILE": str(TOKEN_FILE)}
+
+
+def with_token(release: Path) -> dict[str, str]:
+    """Return the environment in which a command uses the token file of a release."""
+    return {"MASTERLESS_TOKEN_FILE": str(release / "tokens.txt")}
 
 
 def kept(release: Path) -> dict[str, Any]:
@@ -294,6 +297,22 @@ def test_other_cluster_is_reported_and_stays_separate(release: Path, tmp_path: P
             assert not missing_keys(release, "?here=1", json_keys(replica))
 
 
+@each_release_with("disks-commits.tar.gz")
+def test_commits_of_a_clone_that_ran_alone_stay_uncounted(release: Path, tmp_path: Path) -> None:
+    """In the saved data, a clone of n3 has made more commits than n3, but no peer has admitted it."""
+    data = unpack(release / "disks-commits.tar.gz", tmp_path)
+    counts = run_python(release / "program_commits.py", data / "n3", data / "clone/n3")
+    assert counts.split() == kept(release)["commit counts"]
+    with ExitStack() as stack:
+        first = start_saved_node(stack, data, "n1")
+        start_saved_node(stack, data, "n2", "--join", first.gossip)
+        with ExitStack() as original:
+            start_saved_node(original, data, "n3", "--join", first.gossip)
+            masterless("status", first.http, "--wait", 60)
+        start_saved_node(stack, data / "clone", "n3", "--join", first.gossip)
+        wait_until((data / "clone/n3/older-copy").exists)
+
+
 @each_release_with("disks-secret.tar.gz")
 def test_data_of_a_cluster_with_a_secret_is_served(release: Path, tmp_path: Path) -> None:
     """In the saved data, n5 was down while the keys `late/*` were written and the keys `gone/*`
@@ -330,7 +349,7 @@ def test_data_of_a_cluster_with_a_secret_is_served(release: Path, tmp_path: Path
         wait_until(lambda: sum(map(total, hints)) >= kept(release)["hints"])
         start("n5")
         first, last = nodes[0], nodes[4]
-        masterless("status", first.http, "--wait", 30, env=WITH_TOKEN)
+        masterless("status", first.http, "--wait", 30, env=with_token(release))
 
         check_values(first, 40, READ)
         check_siblings_and_room(first, WRITE)
@@ -341,7 +360,7 @@ def test_data_of_a_cluster_with_a_secret_is_served(release: Path, tmp_path: Path
         check_tokens(first)
         assert total("masterless_disk_damaged_total") == 0
         if (program := release / "program_sealed.py").exists():
-            run_python(program, first.http, release / "secret.txt", env=WITH_TOKEN)
+            run_python(program, first.http, release / "secret.txt", env=with_token(release))
         check_json_outputs(release, first, tmp_path / "home")
 
 
@@ -384,6 +403,6 @@ def check_json_outputs(release: Path, node: Node, home: Path) -> None:
     )
     assert (status["fine"], len(status["nodes"])) == (True, 5)
     for command in ("members", "ring", "rooms"):
-        checked_json(release, command, command, node.http, env=WITH_TOKEN)
+        checked_json(release, command, command, node.http, env=with_token(release))
     for path in ("/healthz", "/rooms"):
         assert not missing_keys(release, path, json_keys(node.json(path, READ)))

@@ -113,6 +113,15 @@ def test_program_reads_a_recording_of_an_election(release: Path) -> None:
     run_python(release / "program_election.py", release / "election.rec", release / "killed-n3.rec")
 
 
+@each_release_with("program_partitions.py")
+def test_recordings_keep_their_number_of_partitions(release: Path, tmp_path: Path) -> None:
+    single, default = tmp_path / "single.rec", tmp_path / "default.rec"
+    command = ("sim", "--seed", 1, "--nodes", 4, "--rooms", 0, "--for", 3, "--record")
+    masterless(*command, single, "--partitions", 1)
+    masterless(*command, default)
+    run_python(release / "program_partitions.py", release / "partitions.rec", single, default)
+
+
 @each_release_with("program_mix.py")
 def test_program_reads_a_recording_of_mix(release: Path, tmp_path: Path) -> None:
     run_python(release / "program_mix.py", release / "mix.rec")

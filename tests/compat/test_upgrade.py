@@ -23,7 +23,7 @@ from tests.real.hosts import STARTED_WITHIN_S, Clients, until_whole
 
 ROOT = Path(__file__).parents[2]
 RELEASES = sorted(path.parent.name for path in Path(__file__).parent.glob("*/disks.tar.gz"))
-LATEST_RELEASE = "7aca0034"
+LATEST_RELEASE = "b78dddbf"
 OLDER_RELEASES = [release for release in RELEASES if release != LATEST_RELEASE]
 NAMES = ("n1", "n2", "n3")
 WRITES_MIN = 100
@@ -141,6 +141,8 @@ async def incidents_of(name: str, address: str) -> list[dict[str, Any]]:
         pytest.param("3a8bb7d1", FAILOVER, marks=pytest.mark.sweep),
         pytest.param("05f5b099", MAJORITY, marks=pytest.mark.sweep),
         pytest.param("05f5b099", FAILOVER, marks=pytest.mark.sweep),
+        pytest.param("7aca0034", MAJORITY, marks=pytest.mark.sweep),
+        pytest.param("7aca0034", FAILOVER, marks=pytest.mark.sweep),
     ],
 )
 async def test_rolling_upgrade_and_partial_rollback_lose_no_writes(
