@@ -263,7 +263,7 @@ WORDING: dict[str, tuple[Callable[[], list[str]], list[str]]] = {
     ),
     "status-ended": (
         lambda: status_with(DEAD, N4, window_fails=REFUSES),
-        ["To bring n4 back, restart it with the same data directory", "has lost its disk"],
+        ["To bring n4", "back, restart it with the same data directory", "has lost its disk"],
     ),
     "status-wait": (restart_wait, ["In progress: the transfer of 7 partitions to n1."]),
     "kv-put": (lambda: write_notes("put", 2), ["stored as a sibling"]),

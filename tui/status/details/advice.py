@@ -1,11 +1,12 @@
 """The steps that an operator can take for the nodes of a masterless cluster, in any architecture.
 
-`status` prints them below its table, and the Diagnosis panel shows the same sentences.
+`status` prints them below its table, and the dashboard shows the same steps.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from typing import NamedTuple
 
 from cluster.client.routing import silence_causes
 from cluster.values.findings import Finding
@@ -13,32 +14,47 @@ from cluster.values.members import NodeId
 from tui.status.details.discards import discard_advice
 from tui.status.health.checks.members import member_state_text
 from tui.status.health.findings import assess_health
-from tui.status.health.statements import ACCEPT_LOSS
+from tui.status.health.statements import ACCEPT_LOSS, sorted_nodes
 from tui.status.state.agreement import member_agreement
-from tui.status.state.assessment import assess
+from tui.status.state.assessment import Assessment, assess
 from tui.status.state.coverage import refuses_writes
 from tui.status.state.legacy_findings import disk_error_cause
 from tui.status.state.masters import architecture_of
 from tui.status.state.node_states import node_states
 from tui.status.state.system import engine_info
-from tui.view.format import joined
-from tui.view.model import ClusterView, Launcher, NodeView
+from tui.view.format import format_ring_share, joined
+from tui.view.model import ClusterView, NodeView
+
+
+class AdviceStep(NamedTuple):
+    """One step, in complete sentences. Every form of a step includes its warning."""
+
+    text: str
+    shorter: tuple[str, ...] = ()
+    """Forms for less space, the longest first. They don't repeat the verdict."""
+    applies_now: bool = True
+    """False if the step is needed only after an earlier step has failed."""
 
 
 def operator_advice(view: ClusterView, now: int) -> list[str]:
-    """Return the advice as sentences, with the first step first. An external system has none,
-    because its findings contain their next steps.
+    """Return the full text of each step."""
+    return [step.text for step in advice_steps(view, now)]
+
+
+def advice_steps(view: ClusterView, now: int) -> list[AdviceStep]:
+    """Return the steps in order. An external system has none, because its findings contain their
+    next steps.
     """
     if engine_info(view) is not None:
         return []
     alarms = assess_health(view, now).alarms
     refusing = (node for node in view.nodes.values() if refuses_writes(node, now))
-    advice = list(discard_advice(view, now))
-    advice += [f"{node.name}: {describe_disk_failure(node)}." for node in refusing]
+    advice = [AdviceStep(text) for text in discard_advice(view, now)]
+    advice += [AdviceStep(f"{node.name}: {describe_disk_failure(node)}.") for node in refusing]
     if any(alarm.code == "secrets-differ" and alarm.nodes for alarm in alarms):
+        location = "The secret is in the file given by `--secret-file`."
         advice.append(
-            "The secret is in the file given by `--secret-file`. A node reloads the file when it "
-            "changes."
+            AdviceStep(f"{location} A node reloads the file when it changes.", (location,))
         )
     # Restarting or forgetting the nodes of another cluster could discard its data.
     is_other_cluster = any(alarm.code == "other-cluster" for alarm in alarms)
@@ -48,10 +64,9 @@ def operator_advice(view: ClusterView, now: int) -> list[str]:
     if not is_other_cluster and not has_own_step:
         advice += _recovery_advice(view, now, alarms, has_master=has_master)
     if len(view.nodes) == 1 and alarms:
-        advice.append(
-            f"If {next(iter(view.nodes))} should have joined other nodes, check --join, and that "
-            "their gossip ports are open for both TCP and UDP."
-        )
+        check = f"If {next(iter(view.nodes))} should have joined other nodes, check --join"
+        ports = "that their gossip ports are open for both TCP and UDP"
+        advice.append(AdviceStep(f"{check}, and {ports}.", (f"{check}.",)))
     return advice
 
 
@@ -63,7 +78,7 @@ def describe_disk_failure(node: NodeView) -> str:
 
 def _recovery_advice(
     view: ClusterView, now: int, alarms: Sequence[Finding], *, has_master: bool
-) -> Iterator[str]:
+) -> Iterator[AdviceStep]:
     """Yield advice on restoring the unavailable nodes, or on removing them permanently.
 
     Under a master, an empty disk or a removal can lose data, so the advice includes neither.
@@ -78,24 +93,29 @@ def _recovery_advice(
     unexplained = {name: state for name, state in states.items() if name not in misconfigured}
     cut_off = [name for name, state in unexplained.items() if state.cut_off]
     if cut_off:
-        yield f"{member_state_text('cut-off', cut_off)}. {_likely_split_causes(view, now, cut_off)}"
+        yield _split_advice(view, now, cut_off, member_state_text("cut-off", cut_off))
     elif separated := [name for name in _separated_nodes(view, now) if name in unexplained]:
-        yield f"The network is split. {_likely_split_causes(view, now, separated)}"
+        yield _split_advice(view, now, separated, "The network is split")
     emptied = {name for alarm in alarms if alarm.code == "data-lost" for name in alarm.nodes}
     if emptied and not has_master:
         yield from _empty_disk_advice(alarms)
     hung = [name for name, state in states.items() if state.hung]
     if hung:
         verb = "is" if len(hung) == 1 else "are"
-        yield (
-            f"{joined(hung, len(hung))} {verb} {silence_causes()}: check the host, and resume a "
-            "paused process with kill -CONT."
+        resume = "resume a paused process with kill -CONT"
+        yield AdviceStep(
+            f"{joined(hung, len(hung))} {verb} {silence_causes()}: check the host, and {resume}.",
+            (
+                f"Check {_with_addresses(view, hung)}, and {resume}.",
+                f"Check {joined(hung)}, and {resume}.",
+            ),
         )
     suspects = [n for n, s in unexplained.items() if s.word == "suspect" and n not in reporting]
     if suspects:
-        yield (
+        yield AdviceStep(
             f"Check {joined(suspects, len(suspects))} with ps: resume a paused process with "
-            "kill -CONT, restart one that has exited, or else test the network."
+            "kill -CONT, restart one that has exited, or else test the network.",
+            (f"Check {joined(suspects)} with ps, and then test the network.",),
         )
     down = [name for name, state in unexplained.items() if state.word in ("dead", "removed")]
     lost = [name for name in down if name not in (*cut_off, *hung)]
@@ -103,9 +123,9 @@ def _recovery_advice(
         return
     can_restart = not emptied.issuperset(lost)
     if can_restart:
-        yield _restart_advice(lost, view.launcher)
+        yield _restart_advice(view, lost)
     if not has_master:
-        yield from _replacement_advice(lost, can_restart=can_restart)
+        yield from _replacement_advice(assess(view, now), lost, can_restart=can_restart)
 
 
 def _separated_nodes(view: ClusterView, now: int) -> list[NodeId]:
@@ -114,33 +134,54 @@ def _separated_nodes(view: ClusterView, now: int) -> list[NodeId]:
     return [name for side in sides[1:] for name in side]
 
 
-def _likely_split_causes(view: ClusterView, now: int, cut_off: Sequence[NodeId]) -> str:
+def _with_addresses(view: ClusterView, names: Sequence[NodeId]) -> str:
+    """List nodes with their gossip addresses, as in "n3 (10.0.0.3:7400)"."""
+    labels: list[NodeId] = []
+    for name in names:
+        address = view.nodes[name].gossip
+        labels.append(NodeId(f"{name} ({address})") if address else name)
+    return joined(labels, len(labels))
+
+
+def _split_advice(
+    view: ClusterView, now: int, cut_off: Sequence[NodeId], symptom: str
+) -> AdviceStep:
     """Return the likely causes of a split that no check explains, each with a way to check it."""
     for name in member_agreement(view, now).observers:
         if view.nodes[name].faults:
-            command = f"fault heal --everywhere --at {view.nodes[name].window}"
-            return f"Injected faults are the likely cause. To end them, run `{command}`."
+            command = f"`fault heal --everywhere --at {view.nodes[name].window}`"
+            return AdviceStep(
+                f"{symptom}. Injected faults are the likely cause. To end them, run {command}.",
+                (f"To end the injected faults, run {command}.", f"Run {command}."),
+            )
     addresses = ", ".join(view.nodes[name].gossip for name in cut_off)
-    return (
-        f"The likely causes are a firewall or a broken route (test TCP and UDP to {addresses} from "
-        "another node), a wrong gossip address (compare it with the node's real address), or a "
-        "different secret (compare the files of --secret-file)."
+    test = f"TCP and UDP to {addresses} from another node"
+    return AdviceStep(
+        f"{symptom}. The likely causes are a firewall or a broken route (test {test}), a wrong "
+        "gossip address (compare it with the node's real address), or a different secret (compare "
+        "the files of --secret-file).",
+        (
+            f"Test {test}. Check the firewall, routes, gossip addresses and --secret-file.",
+            f"Test {test}.",
+            "Check the firewall, routes, gossip addresses and secret.",
+        ),
     )
 
 
-def _empty_disk_advice(alarms: Sequence[Finding]) -> Iterator[str]:
-    yield (
+def _empty_disk_advice(alarms: Sequence[Finding]) -> Iterator[AdviceStep]:
+    yield AdviceStep(
         "If the old disks were only unmounted, stop all nodes with kill -9 (SIGTERM would move "
         "their keys to other nodes), mount the disks, and restart all nodes. Data that exists only "
         "on the new disks will be lost."
     )
     if not any(alarm.subcode in ("replicas-lost", "new-cluster") for alarm in alarms):
-        yield f"If the old disks are lost, run {ACCEPT_LOSS} to clear this alert."
+        yield AdviceStep(f"If the old disks are lost, run {ACCEPT_LOSS} to clear this alert.")
 
 
-def _restart_advice(lost: Sequence[NodeId], launcher: Launcher) -> str:
+def _restart_advice(view: ClusterView, lost: Sequence[NodeId]) -> AdviceStep:
     names, pronoun = joined(lost, len(lost)), "it" if len(lost) == 1 else "them"
-    match launcher:
+    shorter: tuple[str, ...] = ()
+    match view.launcher:
         case "demo":
             step = "press s in the demo's own terminal"
         case "plain-demo":
@@ -149,17 +190,59 @@ def _restart_advice(lost: Sequence[NodeId], launcher: Launcher) -> str:
             step = (
                 "restart `up` with the same --data. Without --data, stopping `up` deletes all data"
             )
+            shorter = ("Restart `up` with the same --data; without --data, all data is deleted.",)
         case "":
-            step = f"restart {pronoun} with the same data directory"
-    return f"To bring {names} back, {step}."
+            names, how = _with_addresses(view, lost), "with the same data directory"
+            step = f"restart {pronoun} {how}"
+            shorter = (f"Restart {names} {how}.", f"Restart {joined(lost)} {how}.")
+    return AdviceStep(f"To bring {names} back, {step}.", shorter)
 
 
-def _replacement_advice(lost: Sequence[NodeId], *, can_restart: bool) -> Iterator[str]:
+def _replacement_advice(
+    assessment: Assessment, lost: Sequence[NodeId], *, can_restart: bool
+) -> Iterator[AdviceStep]:
     names, pronoun = joined(lost, len(lost)), "it" if len(lost) == 1 else "them"
     if can_restart:
-        yield (
+        yield AdviceStep(
             "If a node then reports that its data.mdb is damaged, follow the steps in that message "
-            "to rebuild the node."
+            "to rebuild the node.",
+            applies_now=False,
         )
-        yield "If a node has lost its disk, start it with an empty data directory."
-    yield f"If {names} will never return, use `forget` to remove {pronoun} from the cluster."
+        step = "If a node has lost its disk, start it with an empty data directory."
+        yield AdviceStep(
+            f"{step} {_empty_start_warning(assessment, lost)}".strip(), applies_now=False
+        )
+    yield AdviceStep(
+        f"If {names} will never return, use `forget` to remove {pronoun} from the cluster."
+    )
+
+
+def _empty_start_warning(assessment: Assessment, lost: Sequence[NodeId]) -> str:
+    """Describe the reads that fail if one of the lost nodes starts empty, or return "" if none do.
+
+    A fallback node counts towards a read quorum in place of a dead owner, but not in place of an
+    empty owner. The empty owner's transfer in turn waits for the other absent owner.
+    """
+    ring = assessment.ring
+    if ring is None:
+        return ""
+    failing = dict.fromkeys(lost, 0)
+    sharing: set[NodeId] = set()
+    for owners, holder_count in zip(ring.owners, assessment.replicas, strict=False):
+        names = (ring.members[index] for index in owners)
+        absent = {name for name in names if assessment.side_of(name) is None}
+        if len(absent) > 1 and holder_count < assessment.read_quorum:
+            for name in absent.intersection(lost):
+                failing[name] += 1
+                sharing |= absent
+    if not sharing:
+        return ""
+    share = format_ring_share(ring, max(failing.values()))
+    if len(sharing) == 2:
+        which, others = f"the {share} that {joined(sorted_nodes(sharing))} share", "node is"
+    else:
+        which, others = f"up to {share}, which it shares with other absent nodes,", "nodes are"
+    return (
+        f"Reads of {which} then fail until the other {others} back or removed, so first bring back "
+        "every node that has its data."
+    )
