@@ -8,6 +8,10 @@ The pauses between writes leave each state on the screen long enough to be read.
 next write comes soon, so that it misses the failed node. After a recovery, it waits until the replicas
 agree, and then for a whole period, because it would overwrite the value or the siblings that arrived.
 It also waits after the key has moved to other nodes.
+
+Writes that all enter at one node make that node look like a master, so a rotating writer uses each
+node in turn. The first write, and the first after a fault, enter at a replica, which doesn't have to
+forward them. Their diagrams then have only one new thing to explain.
 """
 
 from __future__ import annotations
@@ -72,7 +76,13 @@ class PlannedWrite(Struct, frozen=True):
 class DemoKeyWriter:
     """The schedule of the background writes, whose keys all start with `prefix`."""
 
-    def __init__(self, prefix: str = "", profile: ProfileName = "demo") -> None:
+    def __init__(
+        self, prefix: str = "", profile: ProfileName = "demo", *, rotates: bool = False
+    ) -> None:
+        self._rotates = rotates
+        self._needs_replica = True
+        self._entered_at: dict[NodeId, TimeUs] = {}
+        """The time of the latest write through each node."""
         self._after_failure_us = AFTER_FAILURE_US
         if profile == "interactive":
             self._after_failure_us = INTERACTIVE_AFTER_FAILURE_US
@@ -98,6 +108,10 @@ class DemoKeyWriter:
         """Never write `key` again, because the user writes it."""
         if key == self._first_key or key in self.spare_keys:
             self._user_keys.add(key)
+
+    def expect_fault(self) -> None:
+        """Let the next write enter at a replica, even if the fault leaves all nodes connected."""
+        self._needs_replica = True
 
     def next_write(self, now: TimeUs, copies: Copies, sides: Sides) -> PlannedWrite | None:
         """Return the write that is due now, if there is one."""
@@ -134,15 +148,23 @@ class DemoKeyWriter:
         context: Context = {}
         for name in side:
             context = join_contexts(context, copies[name].context)
-        # A replica doesn't have to forward the write, which keeps the sequence diagram short.
-        coordinator = next((name for name in side if copies[name].owner), side[0])
+        node = self._choose_entry_node(copies, side)
+        self._entered_at[node] = now
+        self._needs_replica = False
         value = VALUES[self._write_count % len(VALUES)]
         self._write_count += 1
         self._early_writes = max(0, self._early_writes - 1)
         self._written_at = now
         self._due_at = now + (self._after_failure_us if self._early_writes else PERIOD_US)
         self._awaits_agreement = False
-        return PlannedWrite(coordinator, self.key, value.encode(), context)
+        return PlannedWrite(node, self.key, value.encode(), context)
+
+    def _choose_entry_node(self, copies: Copies, side: Sequence[NodeId]) -> NodeId:
+        replicas = [name for name in side if copies[name].owner] or side
+        if not self._rotates:
+            return replicas[0]
+        candidates = replicas if self._needs_replica or self._early_writes else side
+        return min(candidates, key=lambda name: self._entered_at.get(name, -1))
 
     def should_switch(self, fault: FaultAction, copies: Copies, member_count: int) -> bool:
         """Return whether to look for another key before a fault is injected.
@@ -164,6 +186,7 @@ class DemoKeyWriter:
         if key in self._user_keys or _has_user_data(copies) or not _is_affected(copies, fault):
             return None
         self.key = key
+        self._needs_replica = True
         return self._plan_write(now, copies, tuple(copies))
 
 

@@ -77,7 +77,7 @@ VICTIM: Final = NodeId("n4")
 def demo_setup(architecture: ArchitectureName = "masterless") -> Setup:
     """Return the simulation that resembles `demo --architecture NAME` in a dashboard."""
     setup = Setup(SEED, nodes=5, rooms=40, background_writes=True, profile="interactive")
-    setup = replace(setup, architecture=architecture)
+    setup = replace(setup, architecture=architecture, rotate_writes=architecture == "masterless")
     return replace(setup, partitions=setup.dashboard_partitions)
 
 
@@ -100,7 +100,9 @@ class Tutorial:
 
     def _use_keys_of_real_demo(self) -> None:
         simulation = self._session.simulation
-        writer = simulation.background.writer = DemoKeyWriter(REAL_PREFIX, simulation.setup.profile)
+        setup = simulation.setup
+        writer = DemoKeyWriter(REAL_PREFIX, setup.profile, rotates=setup.rotate_writes)
+        simulation.background.writer = writer
         simulation.copies.follow(writer.key)
 
     def _send(self, order: SimCommand) -> SimResponse:

@@ -41,7 +41,9 @@ class DemoSource:
 
     def __init__(self, demo: Demo, live: LiveSource) -> None:
         self._demo, self._live = demo, live
-        self.writer = DemoKeyWriter(REAL_PREFIX, demo.lab.options.profile)
+        options = demo.lab.options
+        rotates = options.architecture == "masterless"
+        self.writer = DemoKeyWriter(REAL_PREFIX, options.profile, rotates=rotates)
         self._writes = TaskSet()
         self._planning = asyncio.Lock()
         self._clients: dict[Address, HttpApiClient] = {}
@@ -78,6 +80,7 @@ class DemoSource:
         """Inject or end a fault."""
         async with self._planning:
             await self._switch_key_if_missed(requested_fault(request))
+            self.writer.expect_fault()
             # This is the last chance to see what the fault's target stores.
             if key := self._live.copies.key:
                 for name, held in (await self._read_copies(key)).items():

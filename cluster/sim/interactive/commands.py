@@ -48,6 +48,8 @@ class Setup(Struct, frozen=True, tag="setup"):
     """Number of partitions, or 0 to choose it by the size of the cluster."""
     background_writes: bool = False
     """Whether a client writes the demo key every few seconds. Links of earlier releases ran without."""
+    rotate_writes: bool = False
+    """Whether those writes enter at each node in turn. It applies only to `masterless`."""
 
     @property
     def effective_architecture(self) -> ArchitectureName:

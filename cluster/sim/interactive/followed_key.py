@@ -118,9 +118,16 @@ class BackgroundWrites:
     """Runs a `DemoKeyWriter` in a simulation. It sends nothing in step mode."""
 
     def __init__(
-        self, world: World, stepper: Stepper, observer: CopyObserver, requests: ManualRequests
+        self,
+        world: World,
+        stepper: Stepper,
+        observer: CopyObserver,
+        requests: ManualRequests,
+        *,
+        rotates: bool = False,
     ) -> None:
-        self.writer = DemoKeyWriter(profile=world.config.profile)
+        rotates = rotates and world.config.architecture.kind == "masterless"
+        self.writer = DemoKeyWriter(profile=world.config.profile, rotates=rotates)
         self.is_followed = True
         """Whether the observer follows the writer's key, because the user hasn't chosen one."""
         self._requests = requests
@@ -140,6 +147,11 @@ class BackgroundWrites:
             self._send(write)
 
     def prepare_for(self, fault: FaultAction, member_count: int) -> None:
+        """Prepare the writer for a fault that is about to be injected."""
+        self._switch_key_if_missed(fault, member_count)
+        self.writer.expect_fault()
+
+    def _switch_key_if_missed(self, fault: FaultAction, member_count: int) -> None:
         """Switch to another key if the fault would miss all replicas of the current key."""
         writer, world = self.writer, self._world
         old_key = writer.key

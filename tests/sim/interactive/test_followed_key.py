@@ -88,6 +88,29 @@ def test_healthy_replicas_get_a_new_value_in_each_period() -> None:
     assert viewer[N1].values != first
 
 
+def entry_nodes(viewer: Viewer, periods: int) -> list[NodeId]:
+    """Return the nodes at which the writes of the next periods enter."""
+    since = viewer.now
+    viewer.wait(periods * PERIOD_US)
+    return [write.node for write in viewer.view.followed.writes if write.began > since]
+
+
+@pytest.mark.parametrize("fault", ["kill n4", "cut n1 n4"])
+def test_writes_enter_at_each_node_in_turn_but_at_a_replica_after_a_fault(fault: str) -> None:
+    viewer = Viewer(replace(QUIET, rotate_writes=True))
+    assert entry_nodes(viewer, 5) == [N2, N3, N4, N5, N1]
+    viewer.fault(fault)
+    first, second = entry_nodes(viewer, 2)
+    assert (first in REPLICAS, second) == (True, N2)
+
+
+def test_only_a_link_with_the_new_part_rotates_its_writes() -> None:
+    released = "#seed=7&rooms=0&answers_per_s=0&background_writes=True"
+    assert entry_nodes(Viewer(parse_link(released).setup), 1) == [N1]
+    shared = format_link(parse_link(f"{released}&rotate_writes=true"))
+    assert entry_nodes(Viewer(parse_link(f"#{shared}").setup), 1) == [N2]
+
+
 def test_value_goes_stale_waits_as_a_hint_and_arrives() -> None:
     viewer = Viewer()
     old = viewer[N4].values

@@ -400,7 +400,9 @@ def watch_or_record_simulation(
         return record_simulation(
             setup, recorded, lasting_us, parse_fault_plan(args.do, lasting_us), args.prog
         )
-    setup = replace(setup, partitions=args.partitions or setup.dashboard_partitions)
+    setup = replace(
+        setup, partitions=args.partitions or setup.dashboard_partitions, rotate_writes=True
+    )
     with exit_on_error(EXIT_FAILURE, SimError), serve_errors_as_command_errors():
         setup = setup if link is None else link.setup
         return run_sim(setup, args.speed, None, page, appearance_from_args(args), link)
