@@ -233,7 +233,7 @@ async def _run_until_shutdown(
         rng = seeded_random(options.seed, name, "node")
         node = Node(name, store.epoch, gossip, http_address, config, store, rng)
         shutdown = ShutdownRequests(driver.halt_on_error)
-        api = HttpApi(driver, security.tokens, security.tls)
+        api = HttpApi(driver, security.tokens, security.tls, driver.handle_inputs)
         await driver.start(node, udp, tcp, gossip, http_address)
         await api.open(listener)
         cleanup.pop_all()

@@ -18,6 +18,7 @@ from cluster.messages import (
 from cluster.values.faults import Direction, FaultKind
 from cluster.values.members import Address, NodeId
 from cluster.values.pipelines import FlowSpec
+from cluster.values.request_errors import RequestService
 from cluster.values.room_jobs import WorkerReport
 from cluster.values.snapshot import PathProblem
 
@@ -349,6 +350,15 @@ class FaultChanged(Struct, frozen=True):
     direction: Direction = "both"
 
 
+class RequestRefused(Struct, frozen=True):
+    """The HTTP server or a client's connection has refused a request without submitting it."""
+
+    service: RequestService
+    code: str
+    key: bytes
+    """The key, room or topic. It is empty unless the request was authenticated."""
+
+
 class ProcessMeasured(Struct, frozen=True):
     """Measurements of the node's process, such as event loop lag and memory use. The runtime
     supplies them before each metrics report.
@@ -375,6 +385,8 @@ class ProcessMeasured(Struct, frozen=True):
     """Whether `disk_error` reports a full disk."""
     disk_cause: str = ""
     """The short cause of `disk_error`, without advice."""
+    commit_us: int = 0
+    """Duration of the latest disk commit, or 0 if the disk was idle since the previous measurement."""
 
 
 Input = (
@@ -389,6 +401,7 @@ Input = (
     | CorruptionFound
     | RequestReceived
     | RequestAbandoned
+    | RequestRefused
     | FaultChanged
     | ProcessMeasured
 )

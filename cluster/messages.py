@@ -324,6 +324,8 @@ class Refusal(Struct, frozen=True, array_like=True, tag=25):
     fence: Count = 0
     """The number of the fencing token that forbids the write, or 0. Nodes of release 0.1 don't send
     this field, so read it through `cluster.values.rooms.blocking_token_number`."""
+    is_new_room: bool = False
+    """For `unknown behaviour`, whether the client chose the type, because the room isn't stored."""
 
 
 class RoomRequest(Struct, frozen=True, array_like=True, tag=60):

@@ -49,6 +49,7 @@ from cluster.inputs import (
     RequestAbandoned,
     RequestId,
     RequestReceived,
+    RequestRefused,
     RoomsQuery,
     SnapshotQuery,
     StartPipelineCommand,
@@ -272,6 +273,7 @@ class Node:
             PersistRefused: self._on_persist_refused,
             CorruptionFound: self._on_corruption_found,
             RequestAbandoned: self._on_request_abandoned,
+            RequestRefused: self._report.count_refused_request,
             FaultChanged: self._on_fault_changed,
         }
 

@@ -32,6 +32,8 @@ from cluster.facts import Fact, FactId, MessageReceived, MessageSent, Payload
 from cluster.inputs import RequestId, TimerKey
 from cluster.messages import KINDS, BroadcastItem, Compound, Message, Packet
 from cluster.values.members import NOBODY, Address, Claim, NodeId
+from cluster.values.request_counts import RequestCounter
+from cluster.values.request_errors import RequestService
 
 NUMBERS_PER_MS = 4_096
 """Request numbers reserved per millisecond of boot epoch. A node issues fewer requests than this
@@ -73,6 +75,8 @@ class Outbox:
         """Number of messages that this node's clients and rooms published since the last metrics
         report.
         """
+        self.requests = RequestCounter()
+        """The responses to clients since the last metrics report."""
         self.piggyback: Callable[[int], tuple[Claim, ...]] = lambda _free_bytes: ()
         self.on_writes: Callable[[tuple[DiskWrite, ...]], None] = lambda _writes: None
         """Callback that receives every batch of writes before it is passed to the driver."""
@@ -278,6 +282,13 @@ class Outbox:
 
     def reply(self, request: RequestId, response: Response) -> None:
         self.effects.append(Reply(request, response))
+
+    def count_error(
+        self, service: RequestService, code: str, key: bytes, *, is_new_room: bool = False
+    ) -> None:
+        """Count an error response to a client of this node."""
+        label = format_key(key[: self.config.data.key_bytes_max])  # Its cache retains the argument.
+        self.requests.count_error(service, code, label, self.now, is_new_room=is_new_room)
 
     def deliver_to_listeners(self, item: BroadcastItem, listener_number: int = 0) -> None:
         """Deliver a message to one local listener, or to all listeners of its topic if `listener_number`

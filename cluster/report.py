@@ -5,14 +5,19 @@ The totals are exact regardless of tracing. Each component reports its own indiv
 
 from __future__ import annotations
 
-from collections import deque
-
 from msgspec import Struct, field
+from msgspec.structs import replace
 
 from cluster.config import SECOND, Config
 from cluster.effects import Records
 from cluster.facts import MessageDropped, PulseReported, SnapshotTaken
-from cluster.inputs import PacketRejected, Persisted, PersistRefused, ProcessMeasured
+from cluster.inputs import (
+    PacketRejected,
+    Persisted,
+    PersistRefused,
+    ProcessMeasured,
+    RequestRefused,
+)
 from cluster.membership.identity import format_cluster_name
 from cluster.membership.membership import Membership
 from cluster.outbox import Outbox
@@ -25,13 +30,8 @@ from cluster.store.placement import Placement
 from cluster.store.transfer import Transfers
 from cluster.streams.topics import Topics
 from cluster.values.faults import FaultKind
-from cluster.values.snapshot import (
-    RECENT_US,
-    LostPartitions,
-    OperationRates,
-    RecentOperations,
-    TreeComparison,
-)
+from cluster.values.request_counts import RecentIntervals, RequestCounter
+from cluster.values.snapshot import LostPartitions, OperationRates, TreeComparison
 
 REFUSALS_MAX = 64
 OTHER_SECRETS_MAX = 64
@@ -76,14 +76,15 @@ class NodeStatusReporter(Struct):
     """
     other_secrets: dict[str, int] = field(default_factory=dict[str, int])
     """Time at which each address last used a different secret, with the most recent entry last."""
-    operations: deque[tuple[int, int, int]] = field(default_factory=deque[tuple[int, int, int]])
-    """(time, finished operations, failed operations) for each recent interval that had operations.
-    """
+    operations: RecentIntervals = field(default_factory=lambda: RecentIntervals(SECOND))
     disk_full: bool = False
     """Whether `disk_error` reports a full disk."""
     disk_cause: str = ""
     """The short cause of `disk_error`, without advice."""
     link_faults: dict[FaultKind, int] = field(default_factory=dict[FaultKind, int])
+
+    def __post_init__(self) -> None:
+        self.operations = RecentIntervals(self.config.observe.pulse_period_us)
 
     def set_disk_error(
         self, message: str, event: Persisted | PersistRefused | ProcessMeasured
@@ -97,6 +98,9 @@ class NodeStatusReporter(Struct):
     def record_start(self, pid: int) -> None:
         self.pid = pid
         self.started_at = self.pulsed_at = self.out.now
+
+    def count_refused_request(self, event: RequestRefused) -> None:
+        self.out.count_error(event.service, event.code, event.key)
 
     def count_dropped_packet(self, event: PacketRejected) -> None:
         """Count a dropped packet. Only the first few drops in each metrics interval are also
@@ -187,7 +191,7 @@ class NodeStatusReporter(Struct):
             other_secrets=dict(self.other_secrets),
             new_disks=sources.members.replaced.member_names(),
             unproven=len(sources.transfers.unproven),
-            recent=self._recent_operations(),
+            recent=self.operations.summarize(self.out.now),
             path_problems=self.measured.path_problems,
             voting=sources.coordinator.policy.voting_state(),
             lost_partitions=self._lost_partitions(),
@@ -196,26 +200,18 @@ class NodeStatusReporter(Struct):
             repeated_restarts=sources.members.restarts.status_rows(self.out.now),
         )
 
-    def _recent_operations(self) -> RecentOperations:
-        now, intervals = self.out.now, self.operations
-        while intervals and intervals[0][0] <= now - RECENT_US:
-            intervals.popleft()
-        return RecentOperations(
-            sum(total for _, total, _ in intervals),
-            sum(failed for _, _, failed in intervals),
-            sum(failed for at, _, failed in intervals if at > now - RECENT_US // 2),
-        )
-
     def _take_operation_rates(self) -> OperationRates:
         rates = self.sources.coordinator.operations.latencies.take_interval_rates()
-        if total := rates.puts + rates.gets:
-            self.operations.append((self.out.now, total, rates.failed))
+        counter, self.out.requests = self.out.requests, RequestCounter()
+        rates = replace(rates, valid=counter.valid_requests("keys"))
+        self.operations.add_requests(self.out.now, rates, counter)
         return rates
 
     def emit_metrics(self) -> None:
         """Emit the metrics report for the current interval, and start the next interval."""
         out, sources, measured = self.out, self.sources, self.measured
         out.set_timer(("pulse",), out.now + self.config.observe.pulse_period_us)
+        self.operations.add_delays(measured.lag_us, measured.commit_us)
         out.emit(
             PulseReported(
                 interval_us=out.now - self.pulsed_at,
@@ -251,7 +247,7 @@ class NodeStatusReporter(Struct):
                 disk_cause=self.disk_cause,
                 new_disks=sources.members.replaced.member_names(),
                 unproven=len(sources.transfers.unproven),
-                recent=self._recent_operations(),
+                recent=self.operations.summarize(out.now),
                 path_problems=measured.path_problems,
                 voting=sources.coordinator.policy.voting_state(),
                 lost_partitions=self._lost_partitions(),

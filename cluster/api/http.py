@@ -22,7 +22,8 @@ from cluster.config import Config
 from cluster.effects import Response
 from cluster.facts import Fact
 from cluster.inputs import Request
-from cluster.messages import BroadcastItem, Refusal
+from cluster.messages import BroadcastItem, Refusal, RoomRequest
+from cluster.store.operations import DataRequest
 from cluster.values.faults import ActiveFaultDescriptions, Direction, FaultKind
 from cluster.values.members import EpochAndSeq, NodeId
 from cluster.values.snapshot import DroppedMessageCount
@@ -115,6 +116,10 @@ class HttpError(Exception):
     def to_response(self, **more: object) -> HttpResponse:
         body = {"error": self.error, "detail": self.detail, **more}
         return HttpResponse(self.status, msgspec.json.encode(body), headers=self.headers)
+
+
+class CountedError(HttpError):
+    """An error response to a request that the node has already counted."""
 
 
 class UpgradeToStream(Exception):  # noqa: N818 - used for control flow, not as an error
@@ -251,7 +256,8 @@ async def submit_to_node(
     """
     response = await node.request(request)
     if isinstance(response, Refusal):
-        raise HttpError(response.status, response.error, response.detail)
+        error_type = CountedError if isinstance(request, DataRequest | RoomRequest) else HttpError
+        raise error_type(response.status, response.error, response.detail)
     assert isinstance(response, response_type), (
         f"unexpected response type for {type(request).__name__}"
     )

@@ -35,6 +35,7 @@ from cluster.api.http import (
     NO_SNIFF_HEADERS,
     RAW,
     ApiContext,
+    CountedError,
     HttpError,
     HttpRequest,
     HttpResponse,
@@ -334,7 +335,7 @@ async def _submit_write(
         if error.error not in ("quorum fixed", "quorum too large"):
             raise
         detail = "not written: the master's release doesn't support this condition. Upgrade it."
-        raise HttpError(501, "no conditions", detail) from None
+        raise CountedError(501, "no conditions", detail) from None
 
 
 def _parse_key(node: ServedNode, url_encoded: str) -> bytes:

@@ -19,6 +19,7 @@ from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from ssl import SSLContext
 from typing import Final
+from urllib.parse import unquote_to_bytes
 
 from aiohttp import HttpVersion10, HttpVersion11, WSCloseCode, web
 from aiohttp.http_exceptions import LineTooLong
@@ -29,6 +30,7 @@ from cluster.api.http import (
     JSON_LINES,
     NO_SNIFF_HEADERS,
     ApiContext,
+    CountedError,
     HttpError,
     HttpRequest,
     HttpResponse,
@@ -39,6 +41,8 @@ from cluster.api.http import (
 )
 from cluster.api.token_file import TokenScope
 from cluster.client.heartbeat import HEARTBEAT_HEADER, HEARTBEAT_S
+from cluster.inputs import RequestRefused
+from cluster.values.request_errors import RequestService, error_class
 
 HEAD_BYTES_MAX: Final = 32_768
 HEADERS_MAX: Final = 100
@@ -71,7 +75,13 @@ LOG: Final = logging.getLogger("masterless.http")
 
 
 class HttpServer:
-    def __init__(self, handler: Handler, body_bytes_max: int) -> None:
+    def __init__(
+        self,
+        handler: Handler,
+        body_bytes_max: int,
+        on_error: Callable[[HttpRequest, HttpError], None] = lambda _request, _error: None,
+    ) -> None:
+        self._on_error = on_error
         self._handler = handler
         self._body_bytes_max = body_bytes_max
         self._server = _Server(
@@ -103,11 +113,12 @@ class HttpServer:
         await self._runner.cleanup()
 
     async def _handle_request(self, request: web.BaseRequest) -> web.StreamResponse:
+        parsed: HttpRequest | None = None
         try:
             parsed = _parse_request_head(request)
             return _to_aiohttp_response(await self._handler(await self._read_body(request, parsed)))
         except HttpError as error:
-            return _to_aiohttp_response(error.to_response())
+            failure = error
         except UpgradeToStream as upgrade:
             if upgrade.lines and "upgrade" not in request.headers:
                 return await _serve_line_stream(request, upgrade.feed)
@@ -115,8 +126,11 @@ class HttpServer:
         except Exception:
             # Log the details of a handler's bug, but don't reveal them to the client.
             LOG.exception("internal error while handling an HTTP request:")
-            defect = HttpError(500, "defect", "internal error. See the node's log for details")
-            return _to_aiohttp_response(defect.to_response())
+            failure = HttpError(500, "defect", "internal error. See the node's log for details")
+        self._on_error(
+            parsed or HttpRequest(request.method, request.rel_url.raw_path, "", {}), failure
+        )
+        return _to_aiohttp_response(failure.to_response())
 
     async def _read_body(self, request: web.BaseRequest, head: HttpRequest) -> HttpRequest:
         limit = f"the request body exceeds the limit of {self._body_bytes_max} bytes"
@@ -341,6 +355,8 @@ ROUTES: Final = (
     *routes_admin.ROUTES,
     *routes_monitoring.ROUTES,
 )
+_SERVICES: Final[dict[str, RequestService]] = {"kv": "keys", "rooms": "rooms", "topics": "topics"}
+"""The first path segments of an application's requests. Those of observers aren't counted."""
 
 
 class HttpApi:
@@ -352,12 +368,17 @@ class HttpApi:
     """
 
     def __init__(
-        self, node: ServedNode, tokens: AccessTokens | None = None, tls: SSLContext | None = None
+        self,
+        node: ServedNode,
+        tokens: AccessTokens | None = None,
+        tls: SSLContext | None = None,
+        on_refused: Callable[[RequestRefused], None] = lambda _event: None,
     ) -> None:
+        self._on_refused = on_refused
         self._tokens = tokens
         self._tls = tls
         self._context = ApiContext(node)
-        self._server = HttpServer(self.handle, node.config.data.value_bytes_max)
+        self._server = HttpServer(self.handle, node.config.data.value_bytes_max, self._count_error)
         self._public = False
         self._exact = {
             route.path: route for route in ROUTES if route.split_path_at_parameter() is None
@@ -404,6 +425,24 @@ class HttpApi:
             if tokens is not None:
                 upgrade.feed = tokens.wrap_with_revocation_check(upgrade.feed, request, scope)
             raise
+
+    def _count_error(self, request: HttpRequest, error: HttpError) -> None:
+        """Report an application's request that was refused before the node could count it."""
+        if isinstance(error, CountedError) or error_class(error.error) == "normal":
+            return
+        segment, separator, name = request.path[1:].partition("/")
+        if separator and segment in _SERVICES:
+            key = unquote_to_bytes(name) if self._is_authenticated(request) else b""
+            self._on_refused(RequestRefused(_SERVICES[segment], error.error, key))
+
+    def _is_authenticated(self, request: HttpRequest) -> bool:
+        try:
+            self._check_host_and_origin(request)
+            if self._tokens is not None:
+                self._tokens.require_scope(request, "read")
+        except HttpError:
+            return False
+        return bool(request.headers)  # A request whose head is invalid has none.
 
     def _match_route_and_parameter(self, path: str) -> tuple[Route, str]:
         """Return the route that matches a path, and the value of its path parameter. Raise

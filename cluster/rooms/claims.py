@@ -383,7 +383,9 @@ class RoomAcquirer:
         behaviour = BEHAVIOURS.get(newest.behaviour)
         if behaviour is None:
             reason = unknown_room_kind_message(self._out.name, newest.behaviour)[:256]
-            self.abandon_acquisition(claim, Refusal(400, "unknown behaviour", reason))
+            is_new = not records and not claim.handoffs
+            refusal = Refusal(400, "unknown behaviour", reason, is_new_room=is_new)
+            self.abandon_acquisition(claim, refusal)
             return
         superseded = max(
             [newest.token, *(c.token for c in records), *(h.handoff.token for h in claim.handoffs)]

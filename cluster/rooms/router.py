@@ -113,7 +113,7 @@ class RoomRouter:
     def submit_call(self, request_id: RequestId, request: RoomRequest) -> None:
         refusal = self._check_request(request)
         if refusal is not None:
-            self._out.reply(request_id, refusal)
+            self._reply(request_id, request, refusal)
             return
         if request.write_id is not None and request.write_id.age_us:
             write_id = request.write_id.dated(self._out.earliest_arrival())
@@ -121,6 +121,17 @@ class RoomRouter:
         number = self._runner.ids.next_id()
         call = self._calls[number] = OpenCall(request_id, request, self._out.now)
         self._route_call(number, call)
+
+    def _reply(
+        self, request_id: RequestId, request: RoomRequest, response: RoomResponse | Refusal
+    ) -> None:
+        """Send the final response to a client of this node, and count it."""
+        if isinstance(response, Refusal):
+            room = request.room.encode()
+            self._out.count_error("rooms", response.error, room, is_new_room=response.is_new_room)
+        else:
+            self._out.requests.served["rooms"] += 1
+        self._out.reply(request_id, response)
 
     def _check_request(self, request: RoomRequest) -> Refusal | None:
         if len(request.message) > self._config.message_bytes_max:
@@ -180,7 +191,7 @@ class RoomRouter:
             response = Refusal(504, "unknown", detail[:256])
         if isinstance(response, RoomResponse) and response.token.number:
             self._record_fencing_token(call.request.room, response.token)
-        self._out.reply(call.request_id, response)
+        self._reply(call.request_id, call.request, response)
 
     def _on_redirect(self, call_id: int, call: OpenCall, target: NodeId) -> None:
         """Handle a redirect for a call to a room. The call reached a node that doesn't run the
@@ -212,7 +223,7 @@ class RoomRouter:
             return
         del self._calls[call_id]
         detail = f"the outcome is unknown: {call.sent_to} became unreachable during the call"
-        self._out.reply(call.request_id, Refusal(504, "unknown", detail))
+        self._reply(call.request_id, call.request, Refusal(504, "unknown", detail))
 
     def tick(self) -> HasPendingWork:
         """Retry and expire pending calls and queries. Return whether any are still pending."""
@@ -220,7 +231,7 @@ class RoomRouter:
         for number, call in list(self._calls.items()):
             if now - call.at >= self._config.call_timeout_us:
                 del self._calls[number]
-                self._out.reply(call.request_id, self._timeout_error(call))
+                self._reply(call.request_id, call.request, self._timeout_error(call))
             elif call.retry_at:
                 if call.retry_at <= now:
                     self._route_call(number, call)

@@ -257,6 +257,8 @@ class RoomService:
                 f"the {kind} architecture doesn't support rooms, which require replicas that "
                 "merge their data"
             )
+            if isinstance(request, RoomRequest):
+                self._out.count_error("rooms", "no rooms", request.room.encode())
             self._out.reply(request_id, Refusal(409, "no rooms", detail))
         elif isinstance(request, RoomsQuery):
             self.router.list_cluster_rooms(request_id)

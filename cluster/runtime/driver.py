@@ -348,6 +348,7 @@ class Driver:
                 path_problems=paths,
                 disk_full=self._store.health.is_full,
                 disk_cause=self._store.health.last_error_cause,
+                commit_us=self._store.commit_timer.take_sample_us(),
             )
         )
         self._lag_us = 0

@@ -173,6 +173,8 @@ class Host:
         self.open_requests: set[RequestId] = set()
         self.lag_us = 0
         """Maximum timer delay since the last pulse."""
+        self.commit_us = 0
+        """Duration of the latest disk commit that began since the last pulse."""
         self.bytes_out = 0
 
     @property
@@ -558,9 +560,10 @@ class World:
                 disk_error=disk_error,
                 disk_cause=disk_error,
                 commits=host.disk.commits,
+                commit_us=host.commit_us,
             )
             self._deliver_input(host, measurement)
-            host.lag_us = host.bytes_out = 0
+            host.lag_us = host.commit_us = host.bytes_out = 0
         self._deliver_input(host, TimerFired(timer, due))
 
     def _set_timer(self, host: Host, timer: TimerKey, due: TimeUs) -> None:
@@ -655,6 +658,7 @@ class World:
         if host.boots == boot_id and host.node is not None and host.disk.try_begin_commit():
             fastest, slowest = host.disk.sync_us
             due = self.now + fastest + fast_randrange(self._disk_random, slowest - fastest + 1)
+            host.commit_us = due - self.now
             self._order += 1
             heappush(self._heap, (due, self._order, None, host, boot_id, None, None, 0))
 

@@ -92,6 +92,8 @@ class Coordinator:
                 write_id = request.write_id.dated(self._out.earliest_arrival())
                 request = replace(request, write_id=write_id)
         if refusal is not None:
+            if not (reply_to.internal or reply_to.node):
+                self._out.count_error("keys", refusal.error, request.key)
             self.operations.send_response(reply_to, refusal)
             return
         ring = self._placement.ring

@@ -32,6 +32,7 @@ from cluster.messages import (
 )
 from cluster.outbox import Outbox, format_key
 from cluster.values.members import NOBODY, NodeId
+from cluster.values.request_errors import operation_error
 from cluster.values.snapshot import DurationBuckets, OperationRates, duration_bucket_index
 from cluster.values.versions import EMPTY, Context, Versions
 
@@ -343,7 +344,13 @@ class OpenOperations:
         duration = self._out.now - op.started
         from_client = not op.reply_to.node and not op.reply_to.internal
         if from_client:
-            self.latencies.add(op.kind, duration, succeeded=outcome in ("ok", "absent"))
+            succeeded = outcome in ("ok", "absent")
+            self.latencies.add(op.kind, duration, succeeded=succeeded)
+            if succeeded:
+                self._out.requests.served["keys"] += 1
+            else:
+                code = response.error if isinstance(response, Refusal) else ""
+                self._out.count_error("keys", operation_error(outcome, code), op.request.key)
         if op.traced:
             live_siblings = sum(1 for s in op.versions.siblings if s.value is not None)
             self._out.emit(

@@ -156,6 +156,32 @@ def percentile_us(histogram: DurationBuckets, percent: int) -> float:
     return -1.0
 
 
+class ValidRequests(Struct, frozen=True, array_like=True, gc=False):
+    """Counts of the requests that weren't invalid (`cluster.values.request_errors`), including those
+    that the node refused before it started an operation.
+    """
+
+    tried: int = 0
+    failed: int = 0
+    """Number of requests that the cluster failed to serve."""
+    failed_lately: int = 0
+    """The part of `failed` that is from the last five seconds."""
+
+
+class ErrorCount(Struct, frozen=True, array_like=True, gc=False):
+    """The requests that a node has recently answered with one error code."""
+
+    service: str
+    """A `RequestService`."""
+    code: str
+    is_invalid: bool
+    count: int
+    last_at: int
+    """The time of the latest request, on the node's clock."""
+    last_key: str
+    """Its key, room or topic, shortened for display. Empty if it wasn't authenticated."""
+
+
 class OperationRates(Struct, frozen=True, array_like=True, gc=False):
     """Counts and latencies of the client operations on one node in one metrics interval."""
 
@@ -176,6 +202,13 @@ class OperationRates(Struct, frozen=True, array_like=True, gc=False):
     """Histogram of write latencies. Unlike percentiles, histograms can be combined across nodes."""
     get_times: DurationBuckets = {}
     """Histogram of read latencies."""
+    valid: ValidRequests | None = None
+    """The valid reads and writes. None for external systems and earlier releases."""
+
+    @property
+    def key_requests(self) -> ValidRequests:
+        """The valid reads and writes, or all of them if the node doesn't classify its errors."""
+        return self.valid or ValidRequests(self.puts + self.gets, self.failed, self.failed)
 
 
 RECENT_US: Final = 10_000_000
@@ -183,13 +216,28 @@ RECENT_US: Final = 10_000_000
 
 
 class RecentOperations(Struct, frozen=True, array_like=True, gc=False):
-    """Counts of the client operations that one node finished in the last ten seconds."""
+    """The client requests and the delays of one node in the last ten seconds."""
 
     tried: int = 0
     failed: int = 0
     """Number of operations that didn't reach their quorum."""
     failed_lately: int = 0
     """Number of operations that failed in the last five seconds."""
+    valid: ValidRequests | None = None
+    """The valid reads and writes. None for external systems and earlier releases."""
+    room_calls: ValidRequests = ValidRequests()
+    errors: tuple[ErrorCount, ...] = ()
+    """The most frequent codes of failures, and those of invalid requests."""
+    median_lag_us: int | None = None
+    """Median of each interval's longest timer delay, or None if too few were measured."""
+    longest_lag_us: int = 0
+    median_commit_us: int | None = None
+    """Median duration of a sample of disk commits, or None if too few were measured."""
+
+    @property
+    def key_requests(self) -> ValidRequests:
+        """The valid reads and writes, or all of them if the node doesn't classify its errors."""
+        return self.valid or ValidRequests(self.tried, self.failed, self.failed_lately)
 
 
 NO_OPERATIONS: Final = RecentOperations()

@@ -6,7 +6,7 @@ from typing import Final, Protocol
 
 from cluster.effects import Response
 from cluster.facts import DropReason
-from cluster.inputs import RequestId, RequestReceived
+from cluster.inputs import Input, RequestId, RequestReceived, RequestRefused
 from cluster.messages import (
     ClientAnswer,
     ClientCall,
@@ -14,6 +14,7 @@ from cluster.messages import (
     Packet,
     ReadResponse,
     Refusal,
+    RoomRequest,
     RoomResponse,
     WriteResponse,
 )
@@ -62,6 +63,8 @@ class RequestSink(Protocol):
         """Cancel a request whose client no longer waits for the response."""
         ...
 
+    def handle_inputs(self, *events: Input) -> None: ...
+
     def client_gone(self) -> None: ...
 
     def rejected(self, reason: DropReason, peer: str, detail: str) -> None: ...
@@ -93,7 +96,7 @@ class ClientConnection:
                 if type(call) is not ClientCall:
                     self._node.rejected("unknown", stream.source, "expected a client request")
                 elif len(self._open) >= CALLS_OPEN_MAX:
-                    self._send(call.number, _OVERLOAD)
+                    self._refuse_as_overload(call)
                 else:
                     stream.compound = call.compound
                     request_id = self._node.next_request()
@@ -101,6 +104,14 @@ class ClientConnection:
                     requests.append(RequestReceived(request_id, call.request))
         if requests:
             self._node.ask(requests, self)
+
+    def _refuse_as_overload(self, call: ClientCall) -> None:
+        self._send(call.number, _OVERLOAD)
+        if isinstance(call.request, RoomRequest):
+            refused = RequestRefused("rooms", _OVERLOAD.error, call.request.room.encode())
+        else:
+            refused = RequestRefused("keys", _OVERLOAD.error, call.request.key)
+        self._node.handle_inputs(refused)
 
     def answer(self, request_id: RequestId, response: Response) -> None:
         """Send a response to the client, with the call number that the client chose."""

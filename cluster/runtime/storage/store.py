@@ -34,6 +34,7 @@ from cluster.effects import DiskWrite, DropAll, DropHint, DropRecord, PutHint, P
 from cluster.inputs import CorruptionKind
 from cluster.runtime import clock
 from cluster.runtime.storage.commit_count import CommitCount
+from cluster.runtime.storage.commit_timer import CommitTimer
 from cluster.runtime.storage.crash_trace import CrashTrace, has_crashed
 from cluster.runtime.storage.data_file import (
     classify_lmdb_error,
@@ -156,6 +157,7 @@ class Store:
         self.health = DiskHealth(path, self._call_in_loop)
         self._count = CommitCount(path, self.identity, self._env.info()["last_txnid"])
         self._commits = 0
+        self.commit_timer = CommitTimer()
         self.synced_commits = 0
         """The value of `commit_count` after the latest durable commit, or 0 before the first. The commit thread sets it."""
         self._queued = WriteBatch()
@@ -420,7 +422,10 @@ class Store:
         if any(table for _, table in tables):
             if not batch.is_counted:
                 self._count.fix()
-            self._write_tables(batch, tables)
+            try:
+                self._write_tables(batch, tables)
+            finally:
+                self.commit_timer.stop()
         self.synced_commits = self._count.after(self._env.info()["last_txnid"])
 
     def _write_tables(
@@ -439,6 +444,8 @@ class Store:
                     for key, value in table.items():
                         if value is None:
                             txn.delete(key, db=database)
+            # Only the flush is timed, because the work above waits for the processor and the GIL.
+            self.commit_timer.start()
 
     # --- reading (`cluster.effects.Records`) ---------------------------------------------------
 

@@ -1,0 +1,33 @@
+"""Measures how long the disk takes to commit."""
+
+from __future__ import annotations
+
+from cluster.runtime import clock
+
+
+class CommitTimer:
+    """The duration of the latest commit. The commit thread measures it, and the event loop samples it."""
+
+    def __init__(self) -> None:
+        self._started_at = 0
+        self._took_us = 0
+        self._is_sampled = True
+
+    def start(self) -> None:
+        self._started_at = clock.now()
+
+    def stop(self) -> None:
+        if self._started_at:
+            self._took_us = clock.now() - self._started_at
+            self._is_sampled = False
+            self._started_at = 0
+
+    def take_sample_us(self) -> int:
+        """Return the duration of the latest commit, or 0 if the disk was idle since the last call.
+
+        A running commit counts once it is the longer one, so that a hung disk doesn't look idle.
+        """
+        was_sampled, self._is_sampled = self._is_sampled, True
+        if started_at := self._started_at:
+            return max(self._took_us, clock.now() - started_at)
+        return 0 if was_sampled else self._took_us
