@@ -19,8 +19,8 @@ from tui.keys import Key, footer_label
 from tui.scene import Scene, format_clock, node_colour_index
 from tui.screens.chrome.layout import HEADER_ROWS, body_box
 from tui.screens.panels.parts import TONE_ROLE, filtered_lines, link_for_event_line, matches_filter
-from tui.status.details.incident_stages import incident_stage_names
 from tui.status.state.coverage import most_common_ring
+from tui.status.state.incident_accounts import incident_stage_names
 from tui.status.stories.trace_index import TraceIndex
 from tui.view.format import abbreviate_name, abbreviate_names, joined, log_source_label
 from tui.view.model import LAB, OBSERVER, ClusterSample, ClusterView, EventLine, Sample

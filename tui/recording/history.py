@@ -18,11 +18,10 @@ from cluster.values.members import NodeId
 from cluster.values.observed import NodeRecovery
 from tui.recording.timeline import FactTimeline
 from tui.status.health.findings import assess_health
-from tui.status.health.incidents import detected_before_first_poll
 from tui.status.health.table import rank_of
 from tui.status.state.client_writes import AUDIT_SUBCODES
 from tui.status.state.observed import time_to_display
-from tui.status.state.system import engine_info, has_suspect_state
+from tui.status.state.system import detected_before_first_poll, engine_info, has_suspect_state
 from tui.view.model import ClusterView, EventLine
 
 STEP_US: Final = 250_000

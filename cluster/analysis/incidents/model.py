@@ -258,7 +258,18 @@ class Incident(Struct, frozen=True):
     @property
     def removed(self) -> bool:
         """Whether the failed member has been removed from the ring."""
-        return bool(self.stage("rebuilt").began)
+        return bool(self.removed_at)
+
+    @property
+    def removed_at(self) -> int:
+        """Time at which the failed member was removed from the ring, or 0 if it wasn't."""
+        return self.stage("rebuilt").began
+
+    @property
+    def awaits_operator(self) -> bool:
+        """Whether the failure lasts until an operator undoes the fault."""
+        back = self.stage("back")
+        return not back.began and not back.skipped and back.wait_code in OPERATOR_WAITS
 
     @property
     def returned(self) -> bool:

@@ -18,7 +18,7 @@ from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.chrome.layout import body_box
 from tui.screens.chrome.painter import paint_chrome
-from tui.screens.events.stage_groups import StageGroup, group_by_stage
+from tui.screens.events.stage_groups import StageGroup, group_by_stage, without_other_incidents
 from tui.screens.panels.event_list import (
     can_user_inject_faults,
     merged_event_rows,
@@ -35,10 +35,11 @@ from tui.screens.panels.stages import (
     stage_symbol,
     stage_titles,
 )
-from tui.status.details.incident_stages import incident_stages
-from tui.status.health.incidents import detected_before_first_poll
+from tui.status.state.incident_accounts import incident_accounts
+from tui.status.state.system import detected_before_first_poll
 from tui.status.text.event_rows import EventRow, format_log_line, most_informative_rows
 from tui.status.text.older_failures import missing_history_texts
+from tui.view.episodes.model import episode_id_of
 from tui.view.format import NAME, counted, duration
 from tui.view.memo import IdentityCache
 from tui.view.model import EVENTS_MAX, EventLine
@@ -58,16 +59,20 @@ def paint_events_panel(frame: Frame, scene: Scene, box: Box) -> None:
     """Draw the most informative recent events. During an incident, times are offsets from its start."""
     rows, count, incident = merged_event_rows(scene), box.height - 2, recent_incident(scene)
     origin = incident.began if incident is not None else 0
-    since = origin or last_join_or_drain_at(scene)
+    since = max(origin, last_join_or_drain_at(scene))
     shows_rooms = bool(scene.filter) or uses_rooms(scene)
 
     def select_highlights() -> list[EventRow]:
         notable = rows if shows_rooms else [row for row in rows if not _is_quiz_routine(row)]
+        if incident is not None:
+            notable = without_other_incidents(scene, notable, incident)
         during = [row for row in notable if row.at >= since]
         earlier = most_informative_rows(notable[: len(notable) - len(during)], count - len(during))
         return [*earlier, *most_informative_rows(during, count)]
 
-    shown = _HIGHLIGHTS.get(rows, (count, since, shows_rooms), select_highlights)
+    shown = _HIGHLIGHTS.get(
+        rows, (count, since, shows_rooms, incident and episode_id_of(incident)), select_highlights
+    )
     status: list[str] = []
     if incident is not None and all(row.at >= origin for row in shown):
         # A wiped node might have been killed before the wipe.
@@ -118,10 +123,10 @@ def _lines_under_headings(scene: Scene) -> list[_Line]:
 
     progress = tuple(
         (incident.fault, incident.wiped, incident.ended, *map(_PROGRESS, incident.stages))
-        for incident in scene.view.incidents
+        for incident in incident_accounts(scene.view, scene.now)
         if not rows or not 0 < incident.ended < rows[0].at
     )
-    return _LINES.get(rows, (len(scene.view.incidents), progress), lay_out)
+    return _LINES.get(rows, (len(incident_accounts(scene.view, scene.now)), progress), lay_out)
 
 
 def _single_reports(scene: Scene, known: list[EventLine]) -> list[_Line]:
@@ -185,19 +190,14 @@ def _paint_lines(
     frame: Frame, scene: Scene, box: Box, lines: list[_Line], *, clock_decimals: int
 ) -> None:
     y, previous = box.y, None
-    shown = {line.group.incident for line in lines if line.group.incident is not None}
-    stages = {
-        index: incident_stages(scene.view, scene.now, scene.view.incidents[index])
-        for index in shown
-    }
+    incidents = incident_accounts(scene.view, scene.now)
     for _, run in groupby(lines, key=lambda line: id(line.group)):
         group_lines = list(run)
         group, rows = group_lines[0].group, [line.row for line in group_lines if line.row]
-        incident = None if group.incident is None else scene.view.incidents[group.incident]
+        incident = None if group.incident is None else incidents[group.incident]
         if len(rows) < len(group_lines):
             heading = Box(box.x, y, box.width, 1)
-            own_stages = [] if group.incident is None else stages[group.incident]
-            x = _paint_heading(frame, scene, heading, incident, own_stages, group.stage)
+            x = _paint_heading(frame, scene, heading, incident, group.stage)
             if incident is not None and incident is not previous:
                 label = first_fitting([f" {fault_label(scene, incident)}"], box.right - x - 2)
                 frame.text_right(box.right, y, label, "title", bold=True)
@@ -223,14 +223,13 @@ def _paint_heading(
     scene: Scene,
     box: Box,
     incident: Incident | None,
-    stages: list[IncidentStage],
     name: StageName | None,
 ) -> NextColumn:
     """Draw a rule that starts with a stage's chip and its duration."""
     frame.text(box.x, box.y, SETS[scene.glyphs].line * box.width, "rule")
-    stage = next((stage for stage in stages if stage.name == name), None)
-    if incident is None or stage is None:
+    if incident is None or name is None:
         return frame.text(box.x, box.y, fit("Outside an incident ", box.width), "faint")
+    stage = incident.stage(name)
     role, fill = _CHIP_COLOURS.get(stage_state(stage), ("title", "done.bg"))
     chip = fit(f" {stage_symbol(scene, stage)} {stage_titles(scene, [stage])[0]} ", box.width)
     x = frame.text(box.x, box.y, chip, role, bg=fill, bold=True)

@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 from cluster.analysis.incidents.member_views import CUTTING
 from cluster.analysis.incidents.model import Incident, IncidentStage, StageName
 from tui.scene import Scene
-from tui.status.details.incident_stages import incident_stages
+from tui.status.state.incident_accounts import incident_accounts
 from tui.status.text.event_rows import (
     MERGE_US,
     SUSPICION_KINDS,
@@ -55,7 +55,7 @@ class StageGroup(NamedTuple):
 
 def group_by_stage(scene: Scene, rows: Sequence[EventRow]) -> list[StageGroup]:
     """Return the groups of chronologically ordered rows."""
-    incidents = scene.view.incidents
+    incidents = incident_accounts(scene.view, scene.now)
     oldest = rows[0].at if rows else scene.now
     current = [index for index, each in enumerate(incidents) if not 0 < each.ended < oldest]
     outside: list[EventRow] = []
@@ -79,14 +79,23 @@ def group_by_stage(scene: Scene, rows: Sequence[EventRow]) -> list[StageGroup]:
     return groups
 
 
+def without_other_incidents(
+    scene: Scene, rows: Sequence[EventRow], incident: Incident
+) -> list[EventRow]:
+    """Return the rows that belong to one incident or to none."""
+    incidents = incident_accounts(scene.view, scene.now)
+    indexes, own = list(range(len(incidents))), incidents.index(incident)
+    return [row for row in rows if _incident_of(row, incidents, indexes) in (own, None)]
+
+
 def _latest_fault_time(rows: Sequence[EventRow]) -> int:
     """Return the time of the latest injected fault or repair, or else that of the first row."""
     return max((row.at for row in rows if row.kind.startswith("fault.")), default=rows[0].at)
 
 
 def _groups_of_incident(scene: Scene, index: int, rows: Sequence[EventRow]) -> list[StageGroup]:
-    incident = scene.view.incidents[index]
-    stages = incident_stages(scene.view, scene.now, incident)
+    incident = incident_accounts(scene.view, scene.now)[index]
+    stages = incident.stages
     by_stage: dict[StageName, list[EventRow]] = {stage.name: [] for stage in stages}
     if _has_unreliable_links(incident):
         rows = merge_repeated_suspicions(rows)
@@ -144,7 +153,7 @@ def _can_cause(fault: EventRow, incident: Incident) -> bool:
     return fault.lines[0].subject == incident.subject
 
 
-def _stage_of(row: EventRow, incident: Incident, stages: list[IncidentStage]) -> StageName:
+def _stage_of(row: EventRow, incident: Incident, stages: Sequence[IncidentStage]) -> StageName:
     """Return one of `stages`. Converged has no rows of its own."""
     begun = [stage for stage in stages[:-1] if stage.began and not stage.skipped] or stages[:1]
     kind = row.kind.rpartition(".")[0] if row.kind.startswith(("fault.", "link.")) else row.kind

@@ -8,6 +8,7 @@ from tui.draw.frame import Frame, ScreenLink
 from tui.draw.panel import Box, first_fitting, fit, paint_panel
 from tui.glyphs import SETS
 from tui.scene import Scene, format_clock
+from tui.status.state.incident_accounts import incident_accounts
 from tui.status.state.system import poll_interval_us
 from tui.view.format import counted, duration, latency
 from tui.view.model import ClusterView, Disagreement
@@ -56,7 +57,7 @@ def _relabel_if_split(view: ClusterView, period: Disagreement, now: int) -> Disa
         incident.sides
         and incident.began <= (period.ended or now)
         and period.began <= (incident.stage("back").began or incident.ended or now)
-        for incident in view.incidents
+        for incident in incident_accounts(view, now)
     )
     return replace(period, text="network split") if period.cut_off and is_during_split else period
 

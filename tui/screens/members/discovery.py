@@ -11,6 +11,7 @@ from typing import Final, NamedTuple
 
 from cluster.analysis.incidents.model import Incident
 from cluster.values.members import MemberState, NodeId, natural_sort_key
+from tui.status.state.incident_accounts import incident_accounts
 from tui.view.format import joined
 from tui.view.model import Belief, ClusterView, informant
 
@@ -68,12 +69,14 @@ def _reason(name: NodeId, subject: NodeId, belief: Belief) -> str:
 
 
 def discovery_steps(
-    view: ClusterView, subject: NodeId, holders: Mapping[NodeId, Belief]
+    view: ClusterView, now: int, subject: NodeId, holders: Mapping[NodeId, Belief]
 ) -> list[DiscoveryStep]:
     """Return what led to the opinion of `holders`, oldest first. The last step is that opinion."""
     first = next(iter(holders.values()))
     last = DiscoveryStep(first.since, _TITLES[first.state], describe_sources(subject, holders))
-    incidents = (each for each in reversed(view.incidents) if each.is_failure_of(subject))
+    incidents = (
+        each for each in reversed(incident_accounts(view, now)) if each.is_failure_of(subject)
+    )
     incident = next((each for each in incidents if each.epoch == first.epoch), None)
     if incident is None or first.state in (MemberState.ALIVE, MemberState.LEFT):
         return [last]

@@ -25,6 +25,7 @@ from tui.screens.panels.parts import state_glyph
 from tui.screens.panels.wrapping import wrap
 from tui.status.details.metrics import GossipForecast, gossip_forecast
 from tui.status.state.agreement import MemberViews, member_agreement, suspected_by_majority
+from tui.status.state.incident_accounts import incident_accounts
 from tui.status.state.node_states import node_state
 from tui.status.state.system import (
     engine_info,
@@ -81,7 +82,12 @@ def latest_membership_change(scene: Scene) -> MembershipChange | None:
     membership = member_agreement(scene.view, scene.now)
 
     def find_latest_change() -> MembershipChange | None:
-        failed = {n for each in scene.view.incidents if not each.ended for n in each.subjects}
+        failed = {
+            n
+            for each in incident_accounts(scene.view, scene.now)
+            if not each.ended
+            for n in each.subjects
+        }
         ignored = suspected_by_majority(membership.subjects, membership.observers)
         changes = [
             _membership_change_of(scene, membership, name, ignored) for name in membership.subjects
@@ -176,7 +182,7 @@ def _tree_caption(change: MembershipChange, branches: list[_GossipTreeRow]) -> s
 
 def _paint_discovery(frame: Frame, scene: Scene, box: Box, change: MembershipChange) -> None:
     """Draw the latest steps that fit, each with its time."""
-    steps = discovery_steps(scene.view, change.subject, change.holders)
+    steps = discovery_steps(scene.view, scene.now, change.subject, change.holders)
     blocks = [(step, wrap(step.text, box.width)) for step in steps]
     while len(blocks) > 1 and sum(1 + len(lines) for _, lines in blocks) > box.height:
         del blocks[0]

@@ -5,9 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from tui.scene import Scene, has_stage_pictures
-from tui.screens.panels.stages import fault_label, stage_state, stage_titles
-from tui.status.details.incident_stages import incident_stages
-from tui.status.stories.last_failure import leading_incident
+from tui.screens.panels.stages import fault_label, scene_incident, stage_state, stage_titles
 from tui.status.stories.story_list import TraceListEntry
 
 _ROLES: Final = {"finished": "good", "failed": "bad", "running": "warn"}
@@ -15,14 +13,10 @@ _ROLES: Final = {"finished": "good", "failed": "bad", "running": "warn"}
 
 def picture_entries(scene: Scene) -> list[TraceListEntry]:
     """Return an entry for each stage of the leading incident that has begun."""
-    incident = leading_incident(scene.view)
+    incident = scene_incident(scene)
     if incident is None or not has_stage_pictures(scene.view):
         return []
-    stages = [
-        each
-        for each in incident_stages(scene.view, scene.now, incident)
-        if each.began and not each.skipped
-    ]
+    stages = [each for each in incident.stages if each.began and not each.skipped]
     group = fault_label(scene, incident)
     return [
         TraceListEntry(

@@ -1,4 +1,4 @@
-"""Decides which part of an incident the Overview shows.
+"""Decides which part of its incident the Overview shows.
 
 Most stages take less than a second, so the Overview combines neighbouring stages into a chapter, and
 shows each chapter for at least `HOLD_US`. A chapter that becomes due in that time waits for its turn.
@@ -15,8 +15,10 @@ from typing import Final, Literal, NamedTuple
 from cluster.analysis.incidents.model import Incident, StageName
 from cluster.config import SECOND
 from tui.scene import Scene
-from tui.status.details.incident_stages import incident_stages
+from tui.screens.panels.stages import recent_incident
+from tui.status.state.incident_accounts import incident_accounts
 from tui.status.state.masters import architecture_of
+from tui.status.stories.last_failure import latest_news_at
 from tui.view.episodes.model import EpisodeId
 
 HOLD_US: Final = 4 * SECOND
@@ -60,7 +62,8 @@ def current_chapter(scene: Scene, operation_at: int) -> Chapter | None:
     """Return the latest chapter that has had its turn, or None if something has replaced it.
     `operation_at` is the start of the user's latest operation, or 0.
     """
-    chapters = list(_chapters(scene))
+    incident = recent_incident(scene)
+    chapters = list(_chapters(scene, incident))
     interrupted_at = max(operation_at, _latest_other_fault(scene, chapters))
     shown = _in_turn(scene, [each for each in chapters if each.due > interrupted_at], operation_at)
     return shown[-1] if shown else None
@@ -68,7 +71,13 @@ def current_chapter(scene: Scene, operation_at: int) -> Chapter | None:
 
 def shown_chapters(scene: Scene, since: int) -> list[Chapter]:
     """Return the chapters that have had their turn from a time on, oldest first."""
-    return _in_turn(scene, [each for each in _chapters(scene) if each.due >= since], 0)
+    incident = recent_incident(scene)
+    chapters = list(_chapters(scene, incident))
+    led_since = latest_news_at(incident) if incident is not None else scene.now
+    for other in incident_accounts(scene.view, scene.now)[-_INCIDENTS_MAX:]:
+        if other is not incident:
+            chapters += (each for each in _incident_chapters(scene, other) if each.due < led_since)
+    return _in_turn(scene, [each for each in chapters if each.due >= since], 0)
 
 
 def _in_turn(scene: Scene, chapters: list[Chapter], operation_at: int) -> list[Chapter]:
@@ -112,9 +121,9 @@ def _latest_other_fault(scene: Scene, chapters: list[Chapter]) -> int:
     return 0
 
 
-def _chapters(scene: Scene) -> Iterator[Chapter]:
+def _chapters(scene: Scene, incident: Incident | None) -> Iterator[Chapter]:
     view = scene.view
-    for incident in view.incidents[-_INCIDENTS_MAX:]:
+    if incident is not None:
         yield from _incident_chapters(scene, incident)
     for episode_id in view.episodes.ids:
         if episode_id.kind == "join" or episode_id.kind == "drain":
@@ -131,11 +140,11 @@ def _incident_chapters(scene: Scene, incident: Incident) -> Iterator[Chapter]:
         detected_at = incident.stage("suspected").began
     yield Chapter("detection", incident.began, detected_at, incident)
     architecture = architecture_of(scene.view)
-    if architecture in ("failover", "majority") and incident.stage("suspected").began:
-        for stage in incident_stages(scene.view, scene.now, incident):
-            if stage.name == "promoted" and stage.began and not stage.overtaken:
-                due = stage.ended or dead.began
-                yield from [Chapter("failover", due, stage.ended, incident)] if due else []
+    election = incident.stage("promoted")
+    if architecture != "masterless" and incident.stage("suspected").began:
+        due = election.ended or dead.began
+        if election.began and due and not election.overtaken:
+            yield Chapter("failover", due, election.ended, incident)
     is_written = scene.view.followed.written_at > incident.began
     if hints.began and not is_written:
         due = max(hints.began, incident.began + _HINTS_AFTER_US)

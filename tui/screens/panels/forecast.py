@@ -28,6 +28,7 @@ from tui.status.state.assessment import Assessment, Side, assess
 from tui.status.state.coverage import (
     most_common_ring,
 )
+from tui.status.state.incident_accounts import incident_accounts
 from tui.status.state.masters import architecture_of
 from tui.status.state.placement import partitions_by_node
 from tui.status.state.sides import links_cut_one_way
@@ -241,7 +242,7 @@ def _failover_forecasts(scene: Scene) -> list[TimedForecast]:
             finding.outlook and name in finding.must_start for finding in view.adapter_findings
         )
     ]
-    for incident in view.incidents:
+    for incident in incident_accounts(view, now):
         promoted = incident.stage("promoted")
         is_electing = not incident.ended and promoted.began and promoted.open
         if is_electing and incident.subject not in start:

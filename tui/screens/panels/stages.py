@@ -8,7 +8,6 @@ from typing import Final, Literal, NamedTuple
 from msgspec.structs import replace
 
 from cluster.analysis.incidents.model import (
-    OPERATOR_WAITS,
     Incident,
     IncidentStage,
     StageName,
@@ -21,16 +20,19 @@ from tui.names import Action
 from tui.scene import Scene
 from tui.screens.panels.ring_state import ring_state
 from tui.status.details.incident_stages import is_end_time_unknown
-from tui.status.health.incidents import (
-    FAULT_PARTICIPLES,
-    detected_before_first_poll,
-    down_since_first_poll,
-    reopen_if_diverged,
-)
+from tui.status.health.incidents import FAULT_PARTICIPLES
 from tui.status.health.statements import SHORT_NAMES_MAX, sorted_nodes
 from tui.status.state.agreement import member_agreement
 from tui.status.state.client_writes import read_back_result
-from tui.status.state.system import engine_info, has_suspect_state, poll_interval_us, traits_of
+from tui.status.state.incident_accounts import incident_accounts, unresolved_incidents
+from tui.status.state.system import (
+    detected_before_first_poll,
+    down_since_first_poll,
+    engine_info,
+    has_suspect_state,
+    poll_interval_us,
+    traits_of,
+)
 from tui.status.stories.last_failure import leading_incident
 from tui.status.text import incident_summary
 from tui.status.text.stage_text import TERMS, StageTexts, stage_title
@@ -79,14 +81,23 @@ _NETWORK_EXPLANATIONS: Final[dict[StageName, str]] = {
 # fmt: on
 
 
-def displayed_incident(scene: Scene) -> Incident | None:
-    """Return the incident to display, which depends on the selected node."""
-    latest = leading_incident(scene.view, scene.selected)
+def scene_incident(scene: Scene) -> Incident | None:
+    """Return the leading incident, however long ago it ended."""
+    speed = scene.simulated.speed if scene.simulated is not None else 1.0
+    latest = leading_incident(scene.view, scene.now, speed)
     if latest is None:
         return None
     if latest.ended and any(each.began > latest.ended for each in scene.view.observed.recoveries):
         return None  # A later recovery is shown, whose node was never marked as dead.
-    return reopen_if_diverged(scene.view, latest)
+    return latest
+
+
+def displayed_incident(scene: Scene) -> Incident | None:
+    """Return the incident of the Recovery tab: the selected node's open one, or the leading one."""
+    for incident in reversed(incident_accounts(scene.view, scene.now)):
+        if not incident.ended and scene.selected in incident.subjects:
+            return incident
+    return scene_incident(scene)
 
 
 def is_total_outage(scene: Scene) -> bool:
@@ -100,16 +111,18 @@ def is_total_outage(scene: Scene) -> bool:
 
 
 def recent_incident(scene: Scene) -> Incident | None:
-    """Return the incident to display, but only if it is ongoing, is the cluster's latest recent
-    change, or the writes of a workload haven't been read back. Otherwise, return None.
+    """Return the incident that all panels of the Overview share.
+
+    Once every incident is resolved, the last one stays only while it is the cluster's latest recent
+    change, or until the writes of a workload have been read back.
     """
-    incident = None if is_total_outage(scene) else displayed_incident(scene)
-    if incident is None:
-        return None
+    incident = None if is_total_outage(scene) else scene_incident(scene)
+    if incident is None or unresolved_incidents(scene.view, scene.now):
+        return incident
     is_old = (
         scene.now - incident.ended >= RECENT_US or last_join_or_drain_at(scene) > incident.ended
     )
-    if incident.ended and is_old:
+    if is_old:
         read_back = read_back_result(scene.view)
         if read_back is None or read_back.state == "passed":
             return None
@@ -123,10 +136,10 @@ def last_join_or_drain_at(scene: Scene) -> int:
 
 
 def incident_unless_superseded(scene: Scene, incident: Incident | None) -> Incident | None:
-    """Return the incident, or None if it is over and a later fault is active. The finished stages
+    """Return the incident, or None if all are over and a later fault is active. The finished stages
     would seem to describe that fault.
     """
-    if incident is None or not incident.ended or not incident.stage("back").settled:
+    if incident is None or unresolved_incidents(scene.view, scene.now):
         return incident
     faults = (f for f in scene.view.casebook.lives.faults if FAULTS[f.kind].affects_network)
     return None if any(fault.at > incident.began for fault in faults) else incident
@@ -236,8 +249,8 @@ def suggest_remedy(scene: Scene, incident: Incident) -> Remedy | None:
     """Return the action that the user must take to end an incident, such as restarting a node.
     Return None if no action is needed or the user can't take it now.
     """
-    rejoin, node = incident.stage("back"), incident.subject
-    if rejoin.began or rejoin.skipped or rejoin.wait_code not in OPERATOR_WAITS:
+    node = incident.subject
+    if not incident.awaits_operator or (node and node not in scene.view.nodes):
         return None
     action, key, verb = _REMEDIES.get(incident.fault, ("undo", "u", "heal"))
     if not scene.takes_keys or not is_available(BY_ACTION[action], replace(scene, selected=node)):
@@ -289,7 +302,7 @@ def concurrent_failures(scene: Scene, incident: Incident) -> list[Incident]:
     if incident.sides or incident.is_network_wide:
         return []
     words, concurrent = _failure_words(scene, incident), list[Incident]()
-    for other in scene.view.incidents:
+    for other in incident_accounts(scene.view, scene.now):
         if other.sides or other.is_network_wide or other.subject == incident.subject:
             continue
         overlaps = not other.ended

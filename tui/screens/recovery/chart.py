@@ -49,6 +49,7 @@ from tui.status.details.stage_durations import (
     earlier_incidents_with_same_fault,
     stage_durations,
 )
+from tui.status.state.incident_accounts import incident_accounts
 from tui.status.state.observed import stage_progress_text
 from tui.view.series import max_across_series
 
@@ -145,7 +146,7 @@ def paint_chart(
     """
     if box.height < 2 or box.width <= TITLE_COLUMNS + DURATION_COLUMNS:
         return len(stages)
-    incidents = scene.view.incidents
+    incidents = incident_accounts(scene.view, scene.now)
     earlier = (
         stage_durations(earlier_incidents_with_same_fault(incidents, incident)) if incident else {}
     )

@@ -14,8 +14,8 @@ from tui.screens.panels.stages import (
     fault_label,
 )
 from tui.screens.recovery.chart import paint_chart
-from tui.screens.recovery.outcome import incident_key
 from tui.status.details.stage_durations import earlier_incidents_with_same_fault
+from tui.status.state.incident_accounts import incident_accounts
 from tui.status.state.system import poll_interval_us
 from tui.view.format import counted, duration
 
@@ -56,11 +56,11 @@ def paint_selectable_chart(
 def _status(scene: Scene, incident: Incident | None) -> list[str]:
     if incident is None:
         return ["no incident yet"]
-    incidents = scene.view.incidents
+    incidents = incident_accounts(scene.view, scene.now)
     title = f"{fault_label(scene, incident)} at {format_clock(scene, incident.began, 2)}"
     if len(incidents) == 1:
         return [title]
-    number = [*map(incident_key, incidents)].index(incident_key(incident)) + 1
+    number = incidents.index(incident) + 1
     return [f"incident {number} of {len(incidents)}: {title}", title]
 
 
@@ -76,7 +76,11 @@ def _legend(
     interval_us = max(poll_interval_us(scene.view, end) for end in ends)
     if interval_us:
         notes.append(f"Times are accurate to the poll interval of {duration(interval_us)}")
-    if incident and (runs := earlier_incidents_with_same_fault(scene.view.incidents, incident)):
+    if incident and (
+        runs := earlier_incidents_with_same_fault(
+            incident_accounts(scene.view, scene.now), incident
+        )
+    ):
         notes.append(f"earlier: median of {counted(len(runs), 'similar incident')}")
     if not interval_us and not (incident and incident.is_network_wide):
         notes.append("allowed: the longest time that the settings permit")

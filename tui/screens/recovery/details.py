@@ -11,12 +11,12 @@ from tui.draw.panel import first_fitting, fit
 from tui.scene import Scene
 from tui.screens.panels.ring_state import master_role_name
 from tui.screens.panels.stages import suggest_remedy
-from tui.status.details.incident_stages import REPLACED
 from tui.status.details.stage_durations import (
     StageDurations,
 )
 from tui.status.state.agreement import DEAD, REMOVED, member_agreement
 from tui.status.state.assessment import assess
+from tui.status.state.incident_accounts import REPLACED
 from tui.status.state.masters import architecture_of
 from tui.status.state.system import engine_info, has_suspect_state
 from tui.status.text.incident_summary import stage_count_text_and_verb
@@ -68,7 +68,9 @@ def netsplit_side_note(scene: Scene, incident: Incident, stage: IncidentStage) -
     have marked the node as dead.
     """
     subject = incident.subject
-    if stage.name != "dead" or not stage.open or incident.sides:
+    if stage.name != "dead" or not stage.began or incident.sides:
+        return ""
+    if incident.ended or incident.returned:
         return ""
     membership = member_agreement(scene.view, scene.now)
     side = next((side for side in membership.sides if subject in side), ())
@@ -92,7 +94,7 @@ def describe_stage_status(scene: Scene, incident: Incident, stage: IncidentStage
     """Describe the result of a recovery stage, or what the stage is waiting for. Return the text in
     several lengths, and its colour role.
     """
-    if separated := netsplit_side_note(scene, incident, incident.stage(stage.name)):
+    if separated := netsplit_side_note(scene, incident, stage):
         return [separated], "muted"
     if (
         stage.name == "one view"

@@ -18,6 +18,7 @@ from tui.screens.panels.wrapping import wrap
 from tui.screens.recovery.details import truncate_at_comma
 from tui.screens.recovery.sides import paint_lines
 from tui.status.state.client_writes import read_back_result
+from tui.status.state.incident_accounts import incident_accounts
 from tui.status.state.node_states import node_states
 from tui.status.text.incident_summary import headline, missing_data_text, summary
 from tui.view.format import counted, duration
@@ -105,14 +106,7 @@ def paint_paragraphs(frame: Frame, box: Box, paragraphs: list[StyledSpan]) -> No
 
 
 def other_incidents(scene: Scene, shown: Incident | None) -> list[Incident]:
-    return [
-        i for i in scene.view.incidents if shown is None or incident_key(i) != incident_key(shown)
-    ]
-
-
-def incident_key(incident: Incident) -> tuple[object, ...]:
-    """Return what identifies an incident even in a copy with corrected stages."""
-    return incident.subject, incident.epoch, incident.began, incident.sides, incident.interrupted
+    return [i for i in incident_accounts(scene.view, scene.now) if i != shown]
 
 
 def paint_incidents(frame: Frame, scene: Scene, box: Box, incidents: list[Incident]) -> None:

@@ -47,6 +47,7 @@ from tui.status.health.findings import assess_health
 from tui.status.state.agreement import member_agreement
 from tui.status.state.assessment import assess
 from tui.status.state.client_writes import read_back_result
+from tui.status.state.incident_accounts import unresolved_incidents
 from tui.status.state.system import engine_info, has_suspect_state
 from tui.status.text.incident_summary import (
     missing_data_text,
@@ -200,6 +201,8 @@ def _panel_status_label(scene: Scene, incident: Incident | None) -> StyledVarian
         is_intact = False
     if incident is None and missing_history_texts(scene.view, scene.now):
         is_intact = False
+    if unresolved_incidents(scene.view, scene.now):
+        is_intact = False
     mark = f"{SETS[scene.glyphs].yes} " if is_intact else ""
     role = "good" if is_intact else "muted"
     if incident is None:
@@ -243,7 +246,7 @@ def _outcome_text_variants(scene: Scene, incident: Incident, mark: str) -> list[
             brief = f"{mark}recovered {duration(recovery)} after its return"
             return [f"{fault_label(scene, incident)} · {both}", both, brief, f"{mark}recovered"]
     elif incident.removed:
-        result = f"removed after {duration(incident.stage('rebuilt').began - incident.began)}"
+        result = f"removed after {duration(incident.removed_at - incident.began)}"
     else:
         result = f"ended after {took}"
     return [f"{fault_label(scene, incident)} · {result}", result]

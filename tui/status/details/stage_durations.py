@@ -12,7 +12,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from cluster.analysis.incidents.model import STAGES, Incident, StageName
+from cluster.analysis.incidents.model import ALL_STAGES, Incident, StageName
 
 RUNS_MAX: Final = 8
 """Maximum number of earlier incidents to compare with. A larger number gives steadier statistics
@@ -42,7 +42,7 @@ def earlier_incidents_with_same_fault(
 def stage_durations(incidents: Sequence[Incident]) -> dict[StageName, StageDurations]:
     """Return duration statistics for each stage that completed in the given incidents."""
     statistics: dict[StageName, StageDurations] = {}
-    for name in STAGES:
+    for name in ALL_STAGES:
         stages = [run.stage(name) for run in incidents]
         times = sorted(
             stage.ended - stage.began

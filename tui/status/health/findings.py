@@ -23,10 +23,10 @@ from cluster.values.members import NodeId
 from cluster.values.observed import SkippedCheck
 from tui.status.health.checks.clients import UNKNOWN_EFFECT, ClientEffect, effect_of_sides
 from tui.status.health.evidence import conclusions
-from tui.status.health.incidents import reopen_if_diverged
 from tui.status.health.rule import ClusterState, Rule
 from tui.status.health.table import RANKS, RULES, rank_of, rule_for
 from tui.status.state.assessment import Assessment, assess
+from tui.status.state.incident_accounts import incident_accounts
 from tui.status.state.legacy_findings import upgrade_legacy
 from tui.status.state.requirements import health_evidence
 from tui.status.state.system import is_locally_managed, traits_of
@@ -278,14 +278,14 @@ def _badge(assessment: Assessment, entries: Sequence[Entry]) -> ClusterState:
         return min(states, key=_STATES.index)
     if any(entry.tone != "good" for entry in entries):
         return "DEGRADED"
-    if _has_running_stage(assessment.view):
+    if _has_running_stage(assessment.view, assessment.now):
         return "RECOVERING"
     return "HEALTHY"
 
 
-def _has_running_stage(view: ClusterView) -> bool:
+def _has_running_stage(view: ClusterView, now: int) -> bool:
     """Return whether an external system is still recovering, although its members are back."""
     for recovery in view.observed.recoveries:
         if any(stage.state == "running" for stage in recovery.stages):
             return True
-    return any(reopen_if_diverged(view, last) is not last for last in view.incidents[-1:])
+    return any(each.record.ended and not each.ended for each in incident_accounts(view, now))

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final, Literal
 
+from cluster.analysis.incidents.model import Incident
 from cluster.config import TimeUs
 from cluster.values.members import MemberState, NodeId
 from cluster.values.observed import SystemTraits
@@ -132,6 +133,37 @@ def never_responded(view: ClusterView, name: NodeId) -> bool:
     if node is None or node.reported_at or not node.silent_at:
         return False
     return node.silent_at <= first_poll_at(view) + FIRST_POLLS_US
+
+
+def down_since_first_poll(view: ClusterView, incident: Incident) -> bool:
+    """Return whether the node was already unresponsive at the first poll, so that the time of its
+    failure is unknown.
+    """
+    # An earlier start is known if a peer reports when it last heard from the node.
+    is_undated = abs(incident.began - first_poll_at(view)) <= FIRST_POLLS_US
+    if is_undated and never_responded(view, incident.subject):
+        return True
+    beliefs = [n.beliefs.get(incident.subject) for n in view.nodes.values()]
+    suspicions = [b for b in beliefs if b and MemberState.SUSPECT <= b.state <= MemberState.REMOVED]
+    return (
+        engine_info(view) is not None
+        and bool(suspicions)
+        and all(b.via == "boot" and b.since <= incident.began for b in suspicions)
+    )
+
+
+def detected_before_first_poll(view: ClusterView, incident: Incident) -> bool:
+    """Return whether polling began too late to time the detection of a failure. The time of the
+    failure itself can still be known from the peers' last contact.
+    """
+    if engine_info(view) is not None and 0 < incident.stage("dead").began <= first_poll_at(view):
+        return True
+    # A snapshot shows only when a node was declared dead, which leaves the suspicion no duration.
+    suspicion = incident.stage("suspected")
+    is_unobserved = 0 < suspicion.began == suspicion.ended == incident.stage("dead").began
+    if engine_info(view) is None and is_unobserved:
+        return True
+    return down_since_first_poll(view, incident)
 
 
 def nodes_reported_by_adapter(view: ClusterView, code: str) -> set[NodeId]:

@@ -4,14 +4,17 @@ from __future__ import annotations
 
 from typing import Final
 
+from cluster.analysis.incidents.false_reports import INJECTED
 from cluster.analysis.incidents.model import Incident
-from cluster.config import TimeUs
-from cluster.values.members import NodeId
+from cluster.config import SECOND, TimeUs
+from tui.status.state.incident_accounts import incident_accounts, unresolved_incidents
 from tui.view.model import ClusterView
 
 FAILURE_MARKS: Final = ("fault", "suspect", "dead")
 """The kinds of timeline marks that show a failure."""
 _HARMLESS: Final = ("join", "leave", "drain")
+RESULT_US: Final = 10 * SECOND
+"""Time for which the result of an incident stays before an older, unresolved incident returns."""
 
 
 def last_failure_time(view: ClusterView) -> TimeUs | None:
@@ -21,14 +24,32 @@ def last_failure_time(view: ClusterView) -> TimeUs | None:
     return max(starts, default=None)
 
 
-def leading_incident(view: ClusterView, selected: NodeId | None = None) -> Incident | None:
-    """Return the incident that the tabs describe.
+def leading_incident(view: ClusterView, now: int, speed: float = 1.0) -> Incident | None:
+    """Return the account of the incident that the tabs describe, or None if nothing has failed.
 
-    The first choice is the selected node's ongoing incident. The second is the latest ongoing
-    incident, preferably one about nodes, and the third is the latest finished one.
+    The unresolved incident with the latest fault or return leads, but a mere suspicion displaces no
+    failure. A resolved incident competes for another `RESULT_US`, so that its result can be read.
+    `speed` is the number of cluster seconds per real second.
     """
-    ongoing = [each for each in view.incidents if not each.ended]
-    of_selected = [each for each in ongoing if selected in each.subjects]
-    of_nodes = [each for each in ongoing if each.subjects]
-    candidates = of_selected or of_nodes or ongoing or view.incidents
-    return candidates[-1] if candidates else None
+    candidates = unresolved_incidents(view, now)
+    resolved = [each for each in incident_accounts(view, now) if each not in candidates]
+    if resolved:
+        result_us = RESULT_US * max(1.0, speed)
+        last_end = max(each.ended for each in resolved)
+        latest = max((i for i in reversed(resolved) if last_end < i.ended + result_us), key=_rank)
+        if not candidates or now < latest.ended + result_us:
+            candidates.insert(0, latest)
+    return max(reversed(candidates), key=_rank, default=None)
+
+
+def latest_news_at(incident: Incident) -> TimeUs:
+    """Return the time of the node's return or the heal, or else the time of the failure."""
+    return incident.stage("back").began or incident.began
+
+
+def _rank(incident: Incident) -> tuple[bool, TimeUs]:
+    if incident.sides or incident.is_network_wide:
+        is_injected = bool(incident.fault)
+    else:
+        is_injected = incident.fault in INJECTED  # A faulty link only raises suspicions.
+    return is_injected or bool(incident.stage("dead").began), latest_news_at(incident)

@@ -20,6 +20,7 @@ from cluster.facts import Fact, HintStored, OperationFinished, OperationStarted
 from cluster.outbox import format_key
 from cluster.values.members import MemberState
 from tui.status.state.agreement import is_live
+from tui.status.state.incident_accounts import incident_accounts
 from tui.status.stories.last_failure import leading_incident
 from tui.status.stories.sequence import has_client_request, sequence_diagram_of
 from tui.status.stories.story import (
@@ -131,7 +132,11 @@ def count_played_rows(saved: SavedTraces, now: int) -> int:
 
 def precedes_fault_or_repair(trace: CausalTrace, view: ClusterView, now: int) -> bool:
     """Return whether a fault, a repair or a node's return has happened since a trace began."""
-    returns = (incident.stage("back").began for incident in view.incidents if incident.confirmed)
+    returns = (
+        incident.stage("back").began
+        for incident in incident_accounts(view, now)
+        if incident.confirmed
+    )
     return bool(_fault_label(trace, view, now)) or any(trace.began < at <= now for at in returns)
 
 
@@ -207,7 +212,7 @@ def _find_traces_to_save(saved: SavedTraces, view: ClusterView, now: int, key: s
     if key:
         searched = min(saved.at, now) - RECENT_US if key == saved.key else 0
         yours = _user_operation_traces(yours, TraceIndex(view.trace, searched), now, key)
-    incident = leading_incident(view)
+    incident = leading_incident(view, now, saved.speed)
     incident_id = episode_id_of(incident) if incident is not None else None
     detection = _detection_trace(saved, incident, view, now) if incident is not None else None
     playing, since = _next_trace_and_start_us(

@@ -10,9 +10,6 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-from msgspec.structs import replace
-
-from cluster.analysis.incidents.model import Incident
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from cluster.values.snapshot import ReportedFigure
@@ -85,28 +82,6 @@ def diverged_data_findings(view: ClusterView) -> list[Finding]:
     """Return the findings about diverged databases whose whole explanation is the remedy."""
     diverged = (t for t in view.adapter_findings if t.code == "data-diverges" and t.detail)
     return [finding for finding in diverged if not (finding.cause and finding.next_step)]
-
-
-def with_operator_advice(view: ClusterView, incident: Incident) -> Incident:
-    """Return the incident, with advice added if an operator must act. If no replica can replace the
-    failed node, the result is marked as needing a restart of that node.
-    """
-    findings = [
-        finding for finding in view.adapter_findings if incident.subject in finding.must_start
-    ]
-    if not findings:
-        return incident
-    awaited, code = f"{incident.subject} to be restarted", "restart"
-    if any(finding.outlook for finding in findings):
-        # The process is hung, so it might still recover.
-        awaited, code = f"{incident.subject} or one of its replicas", ""
-    stages = tuple(
-        replace(stage, waiting_on=awaited, wait_code=code)
-        if stage.name == "promoted" and stage.waiting_on
-        else stage
-        for stage in incident.stages
-    )
-    return replace(incident, stages=stages)
 
 
 def unconnected_nodes_text(view: ClusterView, observers: Sequence[NodeId]) -> str:

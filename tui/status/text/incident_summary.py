@@ -18,14 +18,7 @@ _STAGE_LABELS: Final[dict[StageName, str]] = {
     "silent": "silent",
     "suspected": "suspect",
     "dead": "dead",
-    "promoted": "dead",
     "covered": "replaced",
-    "hints": "dead",
-    "rebuilt": "removed",
-    "back": "returning",
-    "returned": "returning",
-    "trees clean": "returning",
-    "one view": "returning",
 }
 
 
@@ -37,7 +30,9 @@ def incident_state_label(incident: Incident, states: NodeStates = NO_STATES) -> 
         return "back" if incident.stage("back").ended else "returning"
     if state := states.get(incident.subject):
         return state.label
-    begun = [s for s in incident.stages if s.began and s.name not in ("hints", "one view")]
+    if incident.removed:
+        return "removed"
+    begun = [s for s in incident.stages if s.began and s.name in _STAGE_LABELS]
     return _STAGE_LABELS[begun[-1].name] if begun else "silent"
 
 
@@ -46,8 +41,12 @@ def _state_start_us(incident: Incident) -> int:
     back = incident.stage("back")
     if back.began:
         return back.ended or back.began
+    if incident.removed:
+        return incident.removed_at
     state = incident_state_label(incident)
-    start_times = [s.began for s in incident.stages if s.began and _STAGE_LABELS[s.name] == state]
+    start_times = [
+        s.began for s in incident.stages if s.began and _STAGE_LABELS.get(s.name) == state
+    ]
     return incident.began if state == "silent" else min(start_times, default=incident.began)
 
 
@@ -191,7 +190,7 @@ def summary(incident: Incident, now: int, states: NodeStates = NO_STATES) -> str
         if not missing:
             parts.append(format_stage_item_count(incident.stage("rebuilt")))
         if incident.removed:
-            removal = duration(incident.stage("rebuilt").began - incident.began)
+            removal = duration(incident.removed_at - incident.began)
             parts.append(f"removed from the ring after {removal}")
         else:
             parts.append(f"ended after {total}")

@@ -26,8 +26,8 @@ from tui.engines.cassandra.adapter import HINT_DELAY_US, CassandraAdapter, open_
 from tui.engines.cassandra.connection import Credentials
 from tui.engines.cassandra.replies import ALLOWED, parse_name_list
 from tui.sources.polled import read_cluster
-from tui.status.health.incidents import down_since_first_poll
 from tui.status.health.restarts import reason_to_wait_for_hints
+from tui.status.state.system import down_since_first_poll
 
 
 @pytest.fixture

@@ -12,7 +12,7 @@ from tui.engines.etcd.client import METRICS
 from tui.screens.observed.picture import is_diagram_worth_showing
 from tui.screens.panels.stages import fault_label
 from tui.screens.registry import paint_screen
-from tui.status.details.incident_stages import incident_stage_names
+from tui.status.state.incident_accounts import incident_stage_names
 from tui.status.text.incident_summary import headline
 
 

@@ -46,6 +46,7 @@ from tui.screens.recovery.screen import paint
 from tui.status.details.incident_stages import incident_stages
 from tui.status.health.verdict import brief_verdict
 from tui.status.state.agreement import member_agreement
+from tui.status.state.incident_accounts import incident_accounts
 from tui.status.text.incident_summary import summary
 from tui.view.format import duration
 from tui.view.model import ClusterView
@@ -204,6 +205,7 @@ def test_shown_incident_prefers_open_incidents_and_the_selected_node() -> None:
     scene = scene_at(split_story()[-1].at, split_story)
     (split,), (kill,) = scene.view.incidents, scene_at(DEAD).view.incidents
     scene = replace(scene, view=replace(scene.view, incidents=(split, kill)), selected=None)
+    split, kill = incident_accounts(scene.view, scene.now)
     assert displayed_incident(scene) == kill
     assert displayed_incident(replace(scene, selected=NodeId("n2"))) == split
 

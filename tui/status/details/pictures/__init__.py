@@ -52,7 +52,8 @@ def stage_picture(
     if snapshot is not None and record.name in _DETECTION:
         # The episode changes with every hint, but only a further report can change these pictures.
         return _CACHE.get(snapshot, (record, len(episode.reports), incident.false_alarm), derive)
-    return _CACHE.get_for_all((episode, incident, view.followed), (record, key), derive)
+    others = view.incidents if record.name == "one view" else ()  # Its caption mentions them.
+    return _CACHE.get_for_all((episode, incident, view.followed, others), (record, key), derive)
 
 
 def join_or_drain_picture(view: ClusterView, episode_id: EpisodeId, key: str) -> StagePicture:

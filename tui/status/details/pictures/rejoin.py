@@ -29,6 +29,7 @@ from tui.status.details.pictures.parts import (
 )
 from tui.status.details.write_steps import Remark, Step
 from tui.status.health.statements import sorted_nodes
+from tui.status.state.incident_accounts import unresolved_incidents
 from tui.view.episodes.model import KeyArrival, Report
 from tui.view.format import counted
 
@@ -176,5 +177,7 @@ def _agreement_caption(stage: Stage, count: int, topic: str) -> Caption:
         second = f"They have converged, but {missing} lack data."
     elif stage.incident is not None and not stage.incident.returned:
         second = f"The cluster has converged without {stage.subject}."
+    elif unresolved_incidents(stage.view, stage.view.at):
+        second = "This incident is over, but another one is still open."
     tone = "bad" if stage.record.missing else "good"
     return caption("converged", tone, (first, second), (short, second))

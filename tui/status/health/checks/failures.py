@@ -16,7 +16,7 @@ from cluster.analysis.incidents.model import Incident
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from tui.status.health.absences import absences_text
-from tui.status.health.incidents import down_since_first_poll, has_failed_again, incident_findings
+from tui.status.health.incidents import has_failed_again, incident_findings
 from tui.status.health.statements import (
     drop_none,
     info_finding,
@@ -24,11 +24,11 @@ from tui.status.health.statements import (
 )
 from tui.status.state.agreement import MemberViews
 from tui.status.state.assessment import Assessment
+from tui.status.state.incident_accounts import incident_accounts, unresolved_incidents
 from tui.status.state.node_states import node_states
-from tui.status.state.system import LINKS_MISSING, nodes_reported_by_adapter
+from tui.status.state.system import LINKS_MISSING, down_since_first_poll, nodes_reported_by_adapter
 from tui.status.text.incident_summary import incident_state_label
 from tui.view.format import counted, duration
-from tui.view.model import ClusterView
 
 RECOVERED_US: Final = 10_000_000
 """Microseconds for which the verdict mentions a finished incident, unless something newer happens.
@@ -42,7 +42,7 @@ def check_failures(assessment: Assessment) -> list[Finding]:
         return [info_finding("nodes-answering", f"{count} reachable")]
     incidents = _incidents_to_report(assessment)
     if not incidents:
-        network = open_network_incident(assessment.view.incidents)
+        network = open_network_incident(incident_accounts(assessment.view, assessment.now))
         if network is None or not network.stage("back").began:
             return []  # `check_links` reports the fault itself.
         return [info_finding("node-returning", "The network is healed", subcode="merging")]
@@ -72,14 +72,16 @@ def _is_explained_by_adapter(assessment: Assessment) -> bool:
 def _incidents_to_report(assessment: Assessment) -> Sequence[Incident]:
     if assessment.is_split:
         return []  # Each side has its own opinion, so only the members' states are reported.
-    if assessment.open_incidents:
+    accounts = incident_accounts(assessment.view, assessment.now)
+    if ongoing := [each for each in accounts if not each.record.ended and each.subjects]:
         # A node's own failure comes before a split that is healed.
-        failures = [incident for incident in assessment.open_incidents if not incident.sides]
-        return failures or assessment.open_incidents[-1:]
-    incidents = sorted(assessment.view.incidents, key=lambda incident: incident.ended)
-    if incidents and incidents[-1].subjects and _has_just_recovered(assessment, incidents[-1]):
-        return [_choose_incident_to_report(assessment.view, incidents[-1])]
-    return []
+        return [incident for incident in ongoing if not incident.sides] or ongoing[-1:]
+    last = max(reversed(accounts), key=lambda each: each.record.ended, default=None)
+    if last is None or not last.subjects or not _has_just_recovered(assessment, last.record):
+        return []
+    if unresolved := unresolved_incidents(assessment.view, assessment.now):
+        return [last] if last in unresolved else []  # The cluster hasn't recovered.
+    return [_choose_incident_to_report(accounts, last)]
 
 
 def _has_just_recovered(assessment: Assessment, incident: Incident) -> bool:
@@ -99,7 +101,7 @@ def _has_just_recovered(assessment: Assessment, incident: Incident) -> bool:
     return True
 
 
-def _choose_incident_to_report(view: ClusterView, last: Incident) -> Incident:
+def _choose_incident_to_report(incidents: Sequence[Incident], last: Incident) -> Incident:
     """Choose which of several overlapping incidents to report. The choice is the injected fault
     whose node returned last or, if there is none, the incident with the most hints.
 
@@ -108,7 +110,7 @@ def _choose_incident_to_report(view: ClusterView, last: Incident) -> Incident:
     """
     at_once = [
         i
-        for i in view.incidents
+        for i in incidents
         if i.subjects and i.returned and i.began <= last.ended and i.ended >= last.began
     ]
     return max(

@@ -20,6 +20,7 @@ from tui.status.health.secrets import find_secret_mismatch
 from tui.status.health.statements import drop_none, info_finding
 from tui.status.state.agreement import is_live
 from tui.status.state.assessment import Assessment
+from tui.status.state.incident_accounts import incident_accounts
 from tui.status.state.legacy_findings import disk_error_cause, has_full_disk
 from tui.view.format import joined, singular_or_plural
 from tui.view.model import ClusterView, NodeView
@@ -62,7 +63,7 @@ def _are_failures_explained(assessment: Assessment, failing: list[NodeView]) -> 
         return True
     if assessment.refusing and lacks_writable_disk_quorum(view, now, assessment.refusing):
         return True
-    for incident in view.incidents:
+    for incident in incident_accounts(view, now):
         is_recent = max(incident.ended, incident.stage("back").began) > now - RECENT_FAILURE_US
         if is_recent or (incident.is_network_wide and incident.fault and not incident.ended):
             return True

@@ -11,12 +11,13 @@ from msgspec.structs import replace
 from cluster.values.findings import Finding
 from cluster.values.members import MemberState, NodeId
 from tui.status.health.checks.masters import term_suffix
-from tui.status.health.incidents import down_since_first_poll, split_sides_text
+from tui.status.health.incidents import split_sides_text
 from tui.status.health.secrets import find_secret_mismatch, lone_node_secret_mismatch
 from tui.status.health.statements import SHORT_NAMES_MAX, info_finding, sorted_nodes
 from tui.status.state.agreement import MemberViews, NodeGroups, member_agreement
 from tui.status.state.assessment import Assessment, Side
-from tui.status.state.system import engine_info
+from tui.status.state.incident_accounts import incident_accounts
+from tui.status.state.system import down_since_first_poll, engine_info
 from tui.status.text.external_systems import (
     JOIN_DATA,
     diverged_data_findings,
@@ -90,12 +91,12 @@ def _split_alarm(sides: NodeGroups) -> Finding:
     return Finding("split", impact, nodes=tuple(chain(*sides)), subcode="even")
 
 
-def _split_began(view: ClusterView, groups: NodeGroups) -> int | None:
+def _split_began(view: ClusterView, now: int, groups: NodeGroups) -> int | None:
     """Return the time of the earliest unresolved failure among the nodes of a split, if known."""
     members = set(chain(*groups))
     failures = [
         each
-        for each in view.incidents
+        for each in incident_accounts(view, now)
         if not each.ended and (each.sides or each.subject in members)
     ]
     if not failures:
@@ -109,7 +110,7 @@ def _split_began(view: ClusterView, groups: NodeGroups) -> int | None:
 
 def _undetected_split_finding(view: ClusterView, now: int, groups: NodeGroups) -> Finding:
     text = short = split_sides_text(groups)
-    if began := _split_began(view, groups):
+    if began := _split_began(view, now, groups):
         text += f" ({duration(now - began)})"
     subcode = "split"
     if member_agreement(view, now).split.is_injected:
@@ -119,7 +120,7 @@ def _undetected_split_finding(view: ClusterView, now: int, groups: NodeGroups) -
 
 def split_sides_finding(view: ClusterView, now: int, groups: NodeGroups) -> Finding:
     state = "is split"
-    if began := _split_began(view, groups):
+    if began := _split_began(view, now, groups):
         state = f"has been split for {duration(now - began)}"
     sides = " | ".join(join_spaced(group, 8) for group in groups)
     if len(sides) > NAMED_MAX:  # Long names are counted, not abbreviated.
