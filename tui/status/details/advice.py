@@ -184,6 +184,8 @@ def _restart_advice(view: ClusterView, lost: Sequence[NodeId]) -> AdviceStep:
     match view.launcher:
         case "demo":
             step = "press s in the demo's own terminal"
+        case "talk":
+            step = "press D and then s in the talk's own terminal"
         case "plain-demo":
             step = "restart the demo, which deletes all its data"
         case "up":
