@@ -79,7 +79,8 @@ def footer_actions(scene: Scene, screen: ScreenName) -> list[FooterAction]:
                 label = footer_label(key, scene, screen)
                 labels = (label, _SHORT_LABELS.get(action, label))
                 actions = (action, _PAIRS[action]) if action in _PAIRS else (action,)
-                found.append(FooterAction(key.key_label, labels, actions, rank, trailing))
+                cap = "D q" if action == "quit" and scene.returns_to else key.key_label
+                found.append(FooterAction(cap, labels, actions, rank, trailing))
         return found
 
     if scene.stepping is not None and screen == "flow" and not scene.frozen:

@@ -41,7 +41,8 @@ from talk.learn.state import LessonState
 from talk.pictures.animations import AnimationPlayer
 from tui.commands import PutKey, parse_quorums
 from tui.dashboard.actions import FaultInjector
-from tui.dashboard.app import SMALLEST, MasterlessApp
+from tui.dashboard.app import MasterlessApp
+from tui.dashboard.dashboard import SMALLEST
 from tui.dashboard.feed import FactSink, FactSource
 from tui.dashboard.frame_widget import FrameView
 from tui.dashboard.options import DashboardOptions

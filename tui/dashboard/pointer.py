@@ -89,6 +89,12 @@ class LinkNavigator:
         """Whether a link highlight or a term's explanation must be drawn over the frame."""
         return self._explaining or self._focus is not None
 
+    @property
+    def uses_page_keys(self) -> bool:
+        """Whether Page Up and Page Down scroll the open tab or sheet."""
+        selection = self._state.selection
+        return selection.help or selection.log or selection.screen in (*_PAGED, "flow")
+
     def paint_overlay(self, frame: Frame, scene: Scene | None = None) -> Frame:
         """Draw the link highlights and any open explanation over a frame, and remember the frame's
         links for keyboard navigation.

@@ -36,6 +36,8 @@ def playback_indicator(scene: Scene, *, is_brief: bool = False) -> PlaybackIndic
         label, role = f" {slow}REPLAY{pace} ", "frozen"
     elif scene.frozen:
         label, role = " FROZEN ", "frozen"
+    elif scene.is_recorded:
+        label, role = "RECORDED", "warn"
     elif scene.simulated is not None and not is_brief:
         label, role = scene.simulated.label, "notice"
     elif scene.simulated is not None or scene.simulated_nodes:
