@@ -41,7 +41,7 @@ IGNORED_COMMANDS: Final = (
     "no_footer",
 )
 """presenterm commands that are accepted but ignored, because the stage chooses its own layout."""
-DECK_SETTINGS: Final = ("duration", "fallback", "intro", "code_url")
+DECK_SETTINGS: Final = ("duration", "fallback", "intro", "code_url", "node_choice")
 """Settings that apply to the whole deck."""
 TALK_SETTINGS: Final = (*DECK_SETTINGS, "stage", "part", "question", "appendix", "plan")
 """All keys that a `talk:` comment accepts."""

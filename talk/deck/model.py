@@ -281,6 +281,8 @@ class ClusterSpec(Struct, frozen=True):
     """Whether each player writes through one node, and never retries on another."""
     partitions: int = 0
     """Number of partitions, or 0 for the default."""
+    has_demo_key: bool = False
+    """Whether a client writes the demo's key every few seconds, and the dashboard follows that key."""
 
     def matches(self, other: ClusterSpec) -> bool:
         return replace(self, fresh=other.fresh, line=other.line) == other
@@ -415,6 +417,8 @@ class Deck(Struct, frozen=True):
     warnings: tuple[DeckWarning, ...] = ()
     files: tuple[str, ...] = ()
     """Paths of the files that the deck includes or takes code excerpts from."""
+    node_choice: str = ""
+    """Name of the only cues whose node the audience can choose. If it is empty, every cue allows that."""
 
     @property
     def parts(self) -> tuple[str, ...]:

@@ -420,6 +420,7 @@ class _DeckParser:
             raise source.error(1, "the deck is empty; add at least one slide")
         seconds = self._setting_in_seconds("duration")
         fallback = self._settings["fallback"].text if "fallback" in self._settings else ""
+        node_choice = self._settings.get("node_choice")
         front = {key: self._front[key].text for key in self._front if key != "options"}
         intro = (self._build_title_slide(front),) if self._has_title_slide else ()
         title = front.get("title", "") or next((s.title for s in self._slides if s.title), "")
@@ -434,6 +435,7 @@ class _DeckParser:
             path,
             tuple(dict.fromkeys(source.warnings)),
             tuple(dict.fromkeys(self._files)),
+            node_choice=node_choice.text if node_choice else "",
         )
 
     def _with_code_url(self, slides: list[Slide]) -> tuple[Slide, ...]:

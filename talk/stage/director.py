@@ -281,6 +281,16 @@ class DeckRunner:
         )
 
     @property
+    def key_presses(self) -> int:
+        """The number of key presses on this slide that have led to the current step."""
+        presses = self.step
+        for run in self.runs:
+            if run.state != "pending":
+                presses += run.cue.trigger.kind == "key"
+                presses += sum(isinstance(step, Hold) for step in run.cue.steps[: run.at])
+        return presses
+
+    @property
     def skips_on_key(self) -> bool:
         """Whether a key press has already asked to skip the running cue."""
         return self._skip_warned_at is not None

@@ -51,10 +51,11 @@ CONTROL_STEPS: Final = ("wait", "say", "show", "hide", "freeze", "unfreeze", "sl
 """Keywords of the cue steps that don't act on the cluster."""
 TRIGGERS: Final = ("enter", "key", "after", "at")
 START_OPTIONS: Final = (
-    "nodes", "architecture", "rooms", "answers", "players", "profile", "partitions",
+    "nodes", "architecture", "rooms", "answers", "players", "profile", "partitions", "key",
 )  # fmt: skip
 PARTITION_COUNTS: Final = ("8", "16", "32", "64")
 PLAYERS: Final = ("roaming", "pinned")
+FOLLOWED_KEYS: Final = ("none", "demo")
 NODES_MAX: Final = 30
 """Maximum number of nodes on a slide, which is the limit for a local cluster."""
 COUNT_MAX: Final = 100_000
@@ -181,6 +182,7 @@ def _parse_cluster_spec(source: DeckSource, words: list[str], line: int) -> Clus
     players = source.parse_keyword(
         fields.get("players", PLAYERS[0]), PLAYERS, line, "kind of players"
     )
+    followed_key = source.parse_keyword(fields.get("key", "none"), FOLLOWED_KEYS, line, "key")
     profile = None
     if "profile" in fields:
         profile = source.parse_keyword(fields["profile"], tuple(PROFILES), line, "profile")
@@ -199,6 +201,7 @@ def _parse_cluster_spec(source: DeckSource, words: list[str], line: int) -> Clus
         profile=profile,
         pinned_players=players == "pinned",
         partitions=partitions,
+        has_demo_key=followed_key == "demo",
     )
 
 
