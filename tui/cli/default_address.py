@@ -1,4 +1,4 @@
-"""Lets a read-only command run without an address, on the cluster of this user's `demo` or `up`."""
+"""Lets a read-only command run without an address, on the user's `demo`, `up` or `talk`."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from tui.cli.parser import CommandHandler, Parser
 if TYPE_CHECKING:
     from tui.sources.own_clusters import OwnCluster
 
-DEFAULT_ADDRESS_HELP: Final = "(default: the cluster that your demo or up command is running)"
+DEFAULT_ADDRESS_HELP: Final = "(default: the cluster that your demo, up or talk command is running)"
 _SCRIPTS_ACT: Final = "scripts act on its result"
 _ROUTE: Final = "a route leads to another machine"
 _OPTIONS_THAT_NEED_ADDRESS: Final = {
@@ -75,6 +75,12 @@ def _find_own_cluster(prog: str, command: str) -> tuple[OwnCluster, str]:
             EXIT_USAGE,
         ) from None
     clusters = [cluster for cluster in listed if not cluster.showing]
+    clusters = [cluster for cluster in clusters if cluster.command != "talk"] or clusters
+    if not clusters and any(cluster.command == "talk" for cluster in listed):
+        raise CommandError(
+            "no ADDRESS was given, and your talk is between two clusters. Try again in a moment.",
+            EXIT_USAGE,
+        )
     if listed and not clusters:
         raise CommandError(
             f"no ADDRESS was given, and your demo (process {listed[0].pid}) is showing the "

@@ -1,4 +1,4 @@
-"""Follows the demo that `inspect` has found by itself, which starts a new cluster after the talk.
+"""Follows the demo or the talk that `inspect` has found by itself to each of its later clusters.
 
 A stopped cluster's ports can be reused by any process, so they are not contacted again. Only the
 demo's own entry in the list of clusters supplies new addresses.
@@ -13,17 +13,21 @@ from typing import Final
 from cluster.runtime.tasks import cancel_and_wait
 from cluster.values.members import Address
 from tui.sources.live import FactSink
-from tui.sources.own_clusters import OwnCluster, running_clusters
+from tui.sources.own_clusters import LaunchCommand, OwnCluster, running_clusters
 
 POLL_S: Final = 0.1
 
 ClusterWatcher = Callable[[list[Address], FactSink], Coroutine[object, None, None]]
 
 
-def demo_news(demo: OwnCluster | None) -> str:
-    """Describe the phase that a demo has entered. None stands for a demo that has ended."""
+def demo_news(command: LaunchCommand, demo: OwnCluster | None) -> str:
+    """Describe the phase that a demo or a talk has entered. None stands for its end."""
     if demo is None:
-        return "The demo has ended."
+        return f"The {command} has ended."
+    if command == "talk" and demo.showing:
+        return "The talk has stopped its cluster. Waiting for the next one…"
+    if command == "talk":
+        return "The talk has started a new cluster, without the earlier data."
     if demo.showing:
         return f"The demo is showing the {demo.showing}. Waiting for it to return…"
     return "The demo has returned. This is a new cluster, without the earlier data."

@@ -1,4 +1,4 @@
-"""The list of the clusters that this user's `demo` and `up` commands are running.
+"""The list of the clusters that this user's `demo`, `up` and `talk` commands are running.
 
 Each command keeps one file in the user's state directory, which only that user can read. The
 command holds a lock on its file, and the kernel releases the lock however the command ends. A file
@@ -24,7 +24,7 @@ from cluster.undecodable import UNDECODABLE
 from cluster.values.members import NodeId, natural_sort_key
 from tui.view.model import ClusterView, Launcher
 
-LaunchCommand = Literal["demo", "up"]
+LaunchCommand = Literal["demo", "up", "talk"]
 Interlude = Literal["", "talk", "tutorial"]
 _SUFFIX: Final = ".json"
 _BYTES_MAX: Final = 65_536
@@ -45,9 +45,9 @@ class OwnCluster(Struct, frozen=True):
     id: str = ""
     """The name of the command's file. Unlike a process ID, it is never reused."""
     showing: Interlude = ""
-    """What a demo shows while it has no cluster."""
+    """What a demo shows while it has no cluster. A talk shows "talk" between two clusters."""
     phase: int = 0
-    """Number of times that a demo has stopped its cluster or started another one."""
+    """Number of times that the command has stopped its cluster or started another one."""
     has_dashboard: bool = False
 
     @property
@@ -92,7 +92,7 @@ class ClusterListing:
         self._update("")
 
     def show_interlude(self, interlude: Interlude) -> None:
-        """Keep a demo in the list after it has stopped its cluster to show something else."""
+        """Keep a command in the list after it has stopped its cluster to show something else."""
         self._nodes.clear()
         self._update(interlude)
 

@@ -195,7 +195,7 @@ def inspect_command(args: argparse.Namespace) -> ExitStatus:
     log = open_log(args)
     found = getattr(args, "own_cluster", None)
     # A demo of an earlier release has no ID.
-    demo = found if found is not None and found.command == "demo" and found.id else None
+    demo = found if found is not None and found.command != "up" and found.id else None
     if page is None and (args.plain or not is_ansi_terminal()):
         from tui.cli.commands.plain import print_cluster_events
 

@@ -56,7 +56,8 @@ async def print_cluster_events(
             await source.close()
 
     def print_news(entry: OwnCluster | None) -> None:
-        print_line(f"{format_time(now_us())}  --  {demo_news(entry)}")
+        assert demo is not None
+        print_line(f"{format_time(now_us())}  --  {demo_news(demo.command, entry)}")
 
     async def watch(addresses: list[Address], _sink: FactSink) -> None:
         await print_events_of(LiveSource(addresses, probe_http=True))
