@@ -51,6 +51,8 @@ class BeamSlideController:
         self.is_restarting = False
         """Whether the next slide is being restarted, so that its comparison must run again."""
         self._compared = False
+        self._compared_on = 0
+        """The index of the slide that last showed the comparison."""
         self._is_comparison_prepared = False
         self._tasks: dict[BeamCluster, asyncio.Task[None]] = {}
         """The latest task of each cluster, which runs after that cluster's previous task."""
@@ -94,7 +96,7 @@ class BeamSlideController:
             self.cluster, self._compared = self._earlier, False
             self._enqueue_task(self._earlier, self._earlier.reset_nodes)
         elif self._timing[slide_index]:
-            self.cluster = self._timed
+            self.cluster, self._compared_on = self._timed, slide_index
             if not self._compared or is_restart:
                 self._prepare_failure_detection_demo()
                 self._compared, self._is_comparison_prepared = True, False
@@ -145,10 +147,11 @@ class BeamSlideController:
         if not self._place >= 0 or self._comparing[self._place]:
             return ""
         result = self.cluster.status
+        awaits_result = self._compared_on < self._place < self._last
         text = ""
         if self._acting[self._place]:
             text = STARTING_TEXT if result.state in STARTING else self.cluster.last_command_status
-        elif self._compared and self._place < self._last and result.stop is not None:
+        elif self._compared and awaits_result and result.stop is not None:
             text = STILL_FROZEN
         return f"{text} (recorded)" if text and result.recorded else text
 
