@@ -362,6 +362,12 @@ class Slide(Struct, frozen=True):
         """Whether the slide has only static content and so doesn't need a cluster."""
         return not (self.diagrams or self.cues or self.claims)
 
+    @property
+    def is_playground(self) -> bool:
+        """Whether the slide only starts a cluster for the dashboard, and shows no result itself."""
+        has_results = self.claims or diagrams_of(self) or slide_actions(self)
+        return self.need is not None and not has_results
+
 
 def slide_actions(slide: Slide) -> list[Act]:
     """Return the actions of all cues on a slide."""

@@ -12,49 +12,34 @@ from typing import Final, Protocol
 from msgspec.structs import replace
 
 from cluster.config import MS, ProfileName
-from cluster.lab.lab_facts import LabError
 from cluster.sim.interactive.commands import UserAction
-from cluster.sim.interactive.manual_requests import ReplicaQuery, stored_versions
 from cluster.sim.interactive.session import InteractiveSim
 from cluster.sim.stepping.gate import ActionSummary
-from cluster.values.fault_actions import FaultRequest
 from cluster.values.members import NodeId
 from cluster.values.steps import StepCommand, StepState
 from talk.deck.model import Act
 from talk.learn.lesson import KEY_VERBS
-from talk.stage.backend import ActionResult, ProgressSink, TalkBackend, TalkBackendError
+from talk.stage.backend import (
+    NO_CLUSTER,
+    ActionResult,
+    ManualBackend,
+    ProgressSink,
+    TalkBackend,
+)
 from talk.stage.simulated import CATCH_UP_MAX_US, SimulatedBackend
 from tui.commands import parse_quorums
-from tui.sources.simulated_keys import build_key_replicas, to_request, with_result
-from tui.view.key_inspection import KeyCopy
+from tui.sources.simulated_keys import to_request, with_result
 from tui.view.key_operation import KeyOperation, Quorums, describe_operation
 from tui.view.stepping import Steppable
 
 _POLL_S: Final = 0.02
-NO_CLUSTER: Final = "The lesson's cluster is not running."
 
 
-class LessonBackend(TalkBackend, Steppable, Protocol):
+class LessonBackend(TalkBackend, ManualBackend, Steppable, Protocol):
     operations: list[KeyOperation]
     """The finished reads and writes, oldest first. The session clears the list for a new cluster."""
     quorums: Quorums
     """The quorums of a cue's reads and writes."""
-
-    async def send_operation(self, operation: KeyOperation) -> KeyOperation:
-        """Send a read or a write to its node, and return the operation with its result."""
-        ...
-
-    async def apply_fault(self, request: FaultRequest) -> ActionSummary:
-        """Inject a fault that is not part of a cue. Raise `LabError` if it is rejected."""
-        ...
-
-    def observe_key(self, key: str) -> None:
-        """Report what each node stores for a key as facts, instead of any earlier key."""
-        ...
-
-    async def read_replicas(self, key: str) -> tuple[KeyCopy, ...]:
-        """Return the data that each node stores for a key. This method is read-only."""
-        ...
 
     def exited_nodes(self) -> frozenset[NodeId]:
         """Return the nodes whose operating system process has exited."""
@@ -100,14 +85,6 @@ class SimulatedLessonBackend(SimulatedBackend):
     async def step_and_describe(self, command: StepCommand) -> ActionSummary:
         return self._apply_user_action(command)
 
-    def _apply_user_action(self, action: UserAction) -> ActionSummary:
-        if self._watched is None:
-            raise LabError(NO_CLUSTER)
-        try:
-            return self._apply_action(self._watched, action)
-        except TalkBackendError as error:
-            raise LabError(str(error)) from None
-
     async def perform(self, act: Act, progress: ProgressSink) -> ActionResult:
         if act.verb not in KEY_VERBS:
             return await super().perform(act, progress)
@@ -149,20 +126,6 @@ class SimulatedLessonBackend(SimulatedBackend):
             self._sent[result.number] = with_result(request, result)
             self._finished_after[len(self.operations)] = len(world.done)
             self.operations.append(self._sent[result.number])
-
-    async def apply_fault(self, request: FaultRequest) -> ActionSummary:
-        return self._apply_user_action(request)
-
-    def observe_key(self, key: str) -> None:
-        if self._watched is not None:
-            self._watched.copies.follow(key)
-
-    async def read_replicas(self, key: str) -> tuple[KeyCopy, ...]:
-        if (watched := self._watched) is None:
-            return ()
-        names = tuple(map(NodeId, watched.faults.expected))
-        stored = stored_versions(watched.world, ReplicaQuery(key.encode(), names))
-        return build_key_replicas(names, stored, self.now)
 
     def exited_nodes(self) -> frozenset[NodeId]:
         return frozenset()  # A simulated node has no process.

@@ -8,14 +8,18 @@ cluster's clock. Real processes use wall-clock time, whereas simulated time adva
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Final, Protocol
+from typing import Final, Protocol, runtime_checkable
 
 from msgspec import Struct
 
 from cluster.config import SECOND, TimeUs
 from cluster.experiments.pairs.model import ExperimentRecord
 from cluster.facts import Fact
+from cluster.sim.stepping.gate import ActionSummary
+from cluster.values.fault_actions import FaultRequest
 from talk.deck.model import Act, ClusterSpec
+from tui.view.key_inspection import KeyCopy
+from tui.view.key_operation import KeyOperation
 from tui.view.model import ClusterView
 
 ProgressSink = Callable[[str], None]
@@ -24,6 +28,7 @@ AwaitedActionText = str
 IsNewCluster = bool
 SlowdownFactor = float
 
+NO_CLUSTER: Final = "The cluster is not running."
 SIMULATED_PREFIX: Final = "simulated"
 """The start of a simulated backend's label. Rehearsal recordings store the label, so this prefix is
 part of their format."""
@@ -109,6 +114,27 @@ class TalkBackend(Protocol):
 
     async def stop(self) -> None:
         """Stop all processes. This method is idempotent."""
+        ...
+
+
+@runtime_checkable
+class ManualBackend(Protocol):
+    """A backend whose cluster the user can act on from a dashboard."""
+
+    async def send_operation(self, operation: KeyOperation) -> KeyOperation:
+        """Send a read or a write to its node, and return the operation with its result."""
+        ...
+
+    async def apply_fault(self, request: FaultRequest) -> ActionSummary:
+        """Inject a fault that is not part of a cue. Raise `LabError` if it is rejected."""
+        ...
+
+    def observe_key(self, key: str) -> None:
+        """Report what each node stores for a key as facts, instead of any earlier key."""
+        ...
+
+    async def read_replicas(self, key: str) -> tuple[KeyCopy, ...]:
+        """Return the data that each node stores for a key. This method is read-only."""
         ...
 
 

@@ -231,6 +231,10 @@ class DeckRunner:
         """
         self.every = False
         """Whether to issue `PrepareCluster` for every slide, which a recording needs in order to seek."""
+        self.manual_changes = 0
+        """Number of faults and requests that the user has sent to the cluster on this slide."""
+        self._is_cluster_spoiled = False
+        """Whether the user changed the running cluster on an earlier slide, which rules out its reuse."""
         self._revisited = False
         self._return_index: int | None = None
         """Index of the main-sequence slide to return to after a question or the appendix."""
@@ -281,6 +285,22 @@ class DeckRunner:
         )
 
     @property
+    def is_finished(self) -> bool:
+        """Whether the slide has reached the end of its last step."""
+        is_waiting = any(map(self._is_under_way, self.runs)) and not self.skips_on_key
+        return not (self.has_more_steps or self.preparing or is_waiting)
+
+    @property
+    def is_off_script(self) -> bool:
+        """Whether the user has changed the cluster. The slide's cues and claims then stand still."""
+        return self.manual_changes > 0
+
+    @property
+    def restarts_on_key(self) -> bool:
+        """Whether the next key press restarts the slide, because its script can't continue."""
+        return self.is_off_script and not self.is_finished
+
+    @property
     def key_presses(self) -> int:
         """The number of key presses on this slide that have led to the current step."""
         presses = self.step
@@ -311,8 +331,7 @@ class DeckRunner:
     @property
     def returns_to_talk_on_key(self) -> bool:
         """Whether the next key press ends the answer to a question, or the appendix."""
-        is_ready = self.skips_on_key or self.wait_reason() == "key"
-        return is_ready and not self.has_more_steps and self._next_slide_index() == self.main_index
+        return self.is_finished and self._next_slide_index() == self.main_index
 
     def preview(self, slide_index: int) -> DeckRunner:
         """Return a separate director that shows all the text of a slide, and has no cues to run."""
@@ -328,7 +347,7 @@ class DeckRunner:
         empty if no step is overdue.
         """
         for run in self.runs:
-            if run.state == "late" and isinstance(run.step, Wait):
+            if run.state == "late" and isinstance(run.step, Wait) and not self.is_off_script:
                 timeout_s = run.step.within_us / 1e6
                 condition = describe_predicate(run.step.predicate)
                 return f"Still waiting after the {timeout_s:g} s limit ({condition})."
@@ -349,7 +368,7 @@ class DeckRunner:
         if self.preparing:
             return "cluster"
         if any(map(self._is_under_way, self.runs)):
-            return "cue"
+            return "key" if self.is_off_script else "cue"
         if any(run.state == "holding" for run in self.runs) or self.step < self.slide.steps:
             return "key"
         if any(run.state == "pending" and run.cue.trigger.kind == "key" for run in self.runs):
@@ -453,7 +472,9 @@ class DeckRunner:
             self.notice = TOO_SOON
             return
         holding = self._first_cue_index_with_state("holding")
-        if holding is not None:
+        if self.restarts_on_key:
+            self._open_slide(self.place, moment, new_cluster=True)
+        elif holding is not None:
             self._advance_cue(holding, moment)
         elif self.step < self.slide.steps:
             self.step += 1
@@ -509,16 +530,18 @@ class DeckRunner:
 
     @property
     def next_action_node(self) -> str:
-        """The node that the next key press will act on, or an empty string."""
+        """The node that the next key press will act on, if the audience may choose another one."""
         if (
             self.preparing
+            or self.is_off_script
             or self.step < self.slide.steps
             or self._first_cue_index_with_state("holding") is not None
         ):
             return ""
         number = self._next_keypress_cue_index()
-        steps = self.runs[number].cue.steps if number is not None else ()
-        acts = (step for step in steps if isinstance(step, Act))
+        if number is None or self.deck.node_choice not in ("", self.runs[number].cue.alias):
+            return ""
+        acts = (step for step in self.runs[number].cue.steps if isinstance(step, Act))
         return next(
             (act.args[0] for act in acts if act.args and parse_node_number(act.args[0])), ""
         )
@@ -563,7 +586,7 @@ class DeckRunner:
 
     def on_cluster_prepared(self, moment: TimeAndState, error: str = "") -> list[StageCommand]:
         """Handle the end of cluster preparation. `error` is the error message if it failed."""
-        self.preparing = False
+        self.preparing = self._is_cluster_spoiled = False
         self.prepare_error = self.notice = error
         if error:
             self.need = None
@@ -594,7 +617,7 @@ class DeckRunner:
         self.runs = [replace(run, step_began=run.step_began + suspended_us) for run in self.runs]
 
     def tick(self, moment: TimeAndState) -> list[StageCommand]:
-        if not self.preparing:
+        if not (self.preparing or self.is_off_script):
             for number, run in enumerate(self.runs):
                 if run.state == "pending" and self._is_triggered(run.cue, moment):
                     self._start_cue(number, moment)
@@ -675,6 +698,8 @@ class DeckRunner:
         self.live = slide.diagrams[0] if slide.diagrams else None
         self._skip_warned_at = None
         self.visit += 1
+        if self.is_off_script:
+            self.manual_changes, self.need, self._is_cluster_spoiled = 0, None, True
         need = self.deck.cluster_spec(self.place)
         if need is not None and slide.need is None and not new_cluster and slide.is_static:
             # A static slide keeps the running cluster. If there is none, prepare the next one in
@@ -690,7 +715,8 @@ class DeckRunner:
             if not matches or needs_reset or restart or self.every:
                 self.preparing = True
                 self.need, self.dirty = need, False
-                self._orders.append(PrepareCluster(need, restart, slide.number))
+                fresh = restart or self._is_cluster_spoiled
+                self._orders.append(PrepareCluster(need, fresh, slide.number))
         # If a cluster is being prepared, the slide is entered when that finishes.
         if not self.preparing:
             self._enter_slide(moment)

@@ -21,12 +21,14 @@ from cluster.lab.demo import Demo, DemoOptions
 from cluster.lab.lab_facts import LabError
 from cluster.lab.quiz_load import WorkloadOptions
 from cluster.runtime import clock
+from cluster.runtime.tasks import cancel_and_wait
 from cluster.sim.stepping.gate import ActionSummary
-from cluster.values.fault_actions import FaultAction
+from cluster.values.fault_actions import FaultAction, FaultRequest
 from cluster.values.members import NodeId
 from talk.deck.model import Act, ClusterSpec
 from talk.deck.vocabulary import KEEPS, MASTER
 from talk.stage.backend import (
+    NO_CLUSTER,
     SUSPENSION_MIN_US,
     ActionResult,
     IsNewCluster,
@@ -35,10 +37,14 @@ from talk.stage.backend import (
     TalkBackendError,
 )
 from talk.stage.pair_worker import ExperimentWorkers
+from tui.dashboard.key_inspector import read_replica
 from tui.sources.copy_poller import LOCAL_INTERVAL_S
+from tui.sources.demo import DemoSource
 from tui.sources.http_keys import HttpKeyStore
 from tui.sources.live import LiveSource
+from tui.sources.own_clusters import ClusterListing
 from tui.view.format import counted
+from tui.view.key_inspection import KeyCopy
 from tui.view.key_operation import KeyOperation, describe_operation
 from tui.view.model import ClusterView, NodeView
 
@@ -66,7 +72,10 @@ SERVED_WITHIN_S: Final = 20.0
 
 
 class LiveBackend:
-    """A talk backend that runs one cluster of real processes at a time."""
+    """A talk backend that runs one cluster of real processes at a time.
+
+    With a `listing`, `inspect` and `status` find the current cluster. `stop` closes the listing.
+    """
 
     simulated = False
     profile: ProfileName = "demo"
@@ -74,8 +83,14 @@ class LiveBackend:
     missing: frozenset[int] = frozenset()
     stands: str | None = None
 
-    def __init__(self, seed: int, workers: ExperimentWorkers | None = None) -> None:
+    def __init__(
+        self,
+        seed: int,
+        workers: ExperimentWorkers | None = None,
+        listing: ClusterListing | None = None,
+    ) -> None:
         self.seed = seed
+        self._listing = listing
         self.players = workers or ExperimentWorkers(seed)
         self._demo: Demo | None = None
         self._live: LiveSource | None = None
@@ -83,7 +98,8 @@ class LiveBackend:
         self._master: NodeId | None = None
         """The node that was the master when the slide first referred to `master`."""
         self._facts: deque[Fact] = deque(maxlen=FACTS_MAX)
-        self._follow_task: asyncio.Task[None] | None = None
+        self._key_writer: DemoSource | None = None
+        self._cluster_tasks: list[asyncio.Task[None]] = []
         self._lag_us = 0.0
         self._lag_task: asyncio.Task[None] | None = None
 
@@ -160,6 +176,8 @@ class LiveBackend:
         def on_fact(fact: Fact) -> None:
             self._observe_fact(fact)
             live.learn_address_from(fact)
+            if self._listing is not None:
+                self._listing.on_fact(fact)
 
         options = DemoOptions(
             nodes=spec.nodes,
@@ -173,7 +191,7 @@ class LiveBackend:
         )
         self._demo = demo = Demo(options, on_fact)
         self._need = spec
-        self._follow_task = asyncio.create_task(live.run(self._observe_fact), name="follow")
+        self._cluster_tasks = [asyncio.create_task(live.run(self._observe_fact), name="follow")]
         try:
             await demo.start()
         except LabError as error:
@@ -183,6 +201,10 @@ class LiveBackend:
             raise TalkBackendError(
                 "the nodes started but do not agree on the ring; press N to try again"
             )
+        if spec.has_demo_key:
+            self._key_writer = DemoSource(demo, live)
+            writing = asyncio.create_task(self._key_writer.write_repeatedly(), name="demo key")
+            self._cluster_tasks.append(writing)
         if spec.architecture == "majority":
             await self._wait_for_writes(demo, round(options.answers_per_s * SERVED_S))
 
@@ -241,6 +263,23 @@ class LiveBackend:
             raise LabError("No node is currently the master. Specify a node, such as n1.")
         return master
 
+    async def apply_fault(self, request: FaultRequest) -> ActionSummary:
+        if self._demo is None:
+            raise LabError(NO_CLUSTER)
+        return await (self._key_writer or self._demo).apply_fault(request)
+
+    async def read_replicas(self, key: str) -> tuple[KeyCopy, ...]:
+        if (demo := self._demo) is None:
+            return ()
+        addresses = demo.http_addresses_by_node()
+
+        async def query(name: NodeId) -> KeyCopy:
+            if not demo.lab.is_running(name) or name not in addresses:
+                return KeyCopy(name, 0, error="not running")
+            return await read_replica(name, addresses[name], key)
+
+        return tuple(await asyncio.gather(*map(query, demo.node_names())))
+
     def observe_key(self, key: str) -> None:
         """Report what each node stores for a key as facts, instead of any earlier key."""
         if self._live is not None:
@@ -254,7 +293,7 @@ class LiveBackend:
         if address is None:
             return replace(operation, outcome="failed", detail=f"{name} is not running")
         view = ClusterView(nodes={name: NodeView(name, window=address)})
-        return await HttpKeyStore().perform(operation, view)
+        return await (self._key_writer or HttpKeyStore()).perform(operation, view)
 
     async def _perform_cluster_action(self, demo: Demo, action: Act) -> ActionSummary:
         match action.verb, action.args:
@@ -289,11 +328,11 @@ class LiveBackend:
     # --- shutdown --------------------------------------------------------------------------------
 
     async def _stop_cluster(self) -> None:
-        self._live = None
-        follow_task, self._follow_task = self._follow_task, None
-        if follow_task is not None:
-            follow_task.cancel()
-            await asyncio.wait([follow_task])
+        self._live = self._key_writer = None
+        if self._listing is not None:
+            self._listing.show_interlude("talk")
+        tasks, self._cluster_tasks = self._cluster_tasks, []
+        await cancel_and_wait(*tasks)
         demo, self._demo = self._demo, None
         self._need = None
         if demo is not None:
@@ -305,4 +344,6 @@ class LiveBackend:
         if lag_task is not None:
             lag_task.cancel()
         await self._stop_cluster()
+        if self._listing is not None:
+            self._listing.close()
         await self.players.stop()

@@ -23,6 +23,7 @@ from talk.stage.layout.scene import SlideScene
 from talk.stage.performance import ForwardMove, PastSlide, RunningTalk
 
 SHOWN_EARLIER: Final = "as shown earlier"
+UNFINISHED: Final = "this slide was interrupted; Space restarts it"
 NOT_RUN: Final = "not run yet; press N to run it"
 
 
@@ -166,9 +167,7 @@ class Navigator:
         director = self._talk.director
         place, has_started = director.place, director.place >= 0 and not director.preparing
         visit, position, steps = director.visit, _position(director), self._earlier_steps(place)
-        picture = _Picture(
-            self._capture(), is_complete=not director.has_more_steps, earlier_steps=steps
-        )
+        picture = _Picture(self._capture(), is_complete=director.is_finished, earlier_steps=steps)
         self._talk.past_slide, self._steps_back = None, 0
         self._way_back.clear()
         yield
@@ -195,8 +194,10 @@ class Navigator:
         director.live, director.caption = scene.live, scene.caption
         if not picture.is_complete:
             director.step = min(scene.step, director.step)
-        notice = ""
-        if director.slide.cues or not all(map(_is_drawing, director.slide.diagrams)):
+        notice, forward_move = "", self._forward_move(director, picture)
+        if forward_move == "run again" and slide_index in self._pictures:
+            notice = UNFINISHED
+        elif director.slide.cues or not all(map(_is_drawing, director.slide.diagrams)):
             notice = SHOWN_EARLIER if steps_back or slide_index in self._pictures else NOT_RUN
         scene = replace(
             scene,
@@ -206,8 +207,9 @@ class Navigator:
             part=director.section_number,
             next_title=following.title if following is not None else "",
             notice=notice,
+            is_busy=False,
         )
-        talk.past_slide = PastSlide(director, scene, self._forward_move(director, picture))
+        talk.past_slide = PastSlide(director, scene, forward_move)
 
     def _forward_move(self, past: DeckRunner, picture: _Picture) -> ForwardMove:
         """Decide what the next key press does, so that the presenter view can announce it."""

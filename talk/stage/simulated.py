@@ -16,18 +16,22 @@ from msgspec.structs import replace
 
 from cluster.config import MS, SECOND, ProfileName, TimeUs
 from cluster.facts import Fact
+from cluster.lab.lab_facts import LabError
 from cluster.sim.interactive.commands import RequestResult, Setup, UserAction
 from cluster.sim.interactive.manual_faults import FaultRefusedError
+from cluster.sim.interactive.manual_requests import ReplicaQuery, stored_versions
 from cluster.sim.interactive.session import WORKLOAD_START_US, InteractiveSim
 from cluster.sim.simulator import START
 from cluster.sim.stepping.gate import ActionSummary
 from cluster.store.ring import build_architecture_ring
+from cluster.values.fault_actions import FaultRequest
 from cluster.values.members import NodeId
 from cluster.values.rooms import Durability
 from cluster.values.steps import STEP_SYNTAX, parse_step
 from talk.deck.model import Act, ClusterSpec
 from talk.deck.vocabulary import KEEPS, MASTER
 from talk.stage.backend import (
+    NO_CLUSTER,
     SIMULATED_PREFIX,
     ActionResult,
     IsNewCluster,
@@ -37,7 +41,8 @@ from talk.stage.backend import (
 )
 from talk.stage.pair_worker import ExperimentWorkers
 from talk.stage.simulated_audit import AuditedSimulation
-from tui.sources.simulated_keys import to_request, with_result
+from tui.sources.simulated_keys import build_key_replicas, to_request, with_result
+from tui.view.key_inspection import KeyCopy
 from tui.view.key_operation import KeyOperation, describe_operation
 from tui.view.model import ClusterView
 
@@ -112,6 +117,7 @@ class SimulatedBackend:
             answers_per_s=spec.answers_per_s,
             profile=spec.profile or self.profile,
             partitions=spec.partitions,
+            background_writes=spec.has_demo_key,
         )
         self._watched = watched = AuditedSimulation(setup)
         watched.players.is_pinned = spec.pinned_players
@@ -150,6 +156,37 @@ class SimulatedBackend:
             return ActionResult(self._apply_action(watched, fault))
         act = replace(act, args=tuple(self._resolve_node_name(watched, arg) for arg in act.args))
         return ActionResult(self._perform_action(watched, act))
+
+    async def apply_fault(self, request: FaultRequest) -> ActionSummary:
+        return self._apply_user_action(request)
+
+    def observe_key(self, key: str) -> None:
+        if self._watched is not None:
+            self._watched.background.is_followed = False
+            self._watched.copies.follow(key)
+
+    async def read_replicas(self, key: str) -> tuple[KeyCopy, ...]:
+        if (watched := self._watched) is None:
+            return ()
+        names = tuple(map(NodeId, watched.faults.expected))
+        stored = stored_versions(watched.world, ReplicaQuery(key.encode(), names))
+        return build_key_replicas(names, stored, self.now)
+
+    async def send_operation(self, operation: KeyOperation) -> KeyOperation:
+        if self._watched is None:
+            return replace(operation, outcome="failed", detail=NO_CLUSTER)
+        try:
+            return self._run_operation(self._watched, operation)
+        except TalkBackendError as error:
+            return replace(operation, outcome="failed", detail=str(error))
+
+    def _apply_user_action(self, action: UserAction) -> ActionSummary:
+        if self._watched is None:
+            raise LabError(NO_CLUSTER)
+        try:
+            return self._apply_action(self._watched, action)
+        except TalkBackendError as error:
+            raise LabError(str(error)) from None
 
     def _perform_action(self, world: AuditedSimulation, action: Act) -> ActionSummary:
         args = action.args
@@ -209,16 +246,19 @@ class SimulatedBackend:
         self, world: InteractiveSim, key: str, value: str, node: str
     ) -> ActionSummary:
         operation = KeyOperation("put", key, value, NodeId(node), self.now)
+        self.observe_key(key)
+        return describe_operation(self._run_operation(world, operation))
+
+    def _run_operation(self, world: InteractiveSim, operation: KeyOperation) -> KeyOperation:
         results: list[RequestResult] = []
 
         def has_finished() -> bool:
             results.extend(world.requests.take_results())
             return bool(results)
 
-        world.copies.follow(key)
         self._apply_action(world, to_request(len(world.done), operation))
-        self._run_until(has_finished, PUTS_WITHIN_US, f"the write of {key}")
-        return describe_operation(with_result(operation, results[0]))
+        self._run_until(has_finished, PUTS_WITHIN_US, f"the request for {operation.key}")
+        return with_result(operation, results[0])
 
     def _open_room_with_answers(
         self, world: InteractiveSim, room: str, storage_mode: str
@@ -304,6 +344,8 @@ class RealTimeSimBackend:
 
     def __init__(self, backend: SimulatedBackend) -> None:
         self._world = backend
+        self.apply_fault, self.send_operation = backend.apply_fault, backend.send_operation
+        self.observe_key, self.read_replicas = backend.observe_key, backend.read_replicas
         self._last_ns = monotonic_ns()
 
     def label(self) -> str:

@@ -141,7 +141,9 @@ class FramePacer:
     def _frame_interval_us(self) -> int:
         """Return how long a frame may stay on the screen if the user does nothing."""
         feed, appearance, screen = self._feed, self._state.appearance, self._state.selection.screen
-        has_new_facts, large = self._facts_since_paint or bool(feed.facts), bool(feed.view.sample)
+        has_new_view = feed.view is not self._painted  # The talk folds the facts itself.
+        has_new_facts = self._facts_since_paint or bool(feed.facts) or has_new_view
+        large = bool(feed.view.sample)
         may_wait = screen in FIGURES and feed.playback.is_following_live
         figures = may_wait and self._only_metrics_changed()
         interval = appearance.frame_interval_us(

@@ -54,12 +54,20 @@ class DemoSource:
         tasks = [asyncio.create_task(self._live.run(sink), name="follow")]
         try:
             await self._demo.start()
-            tasks.append(asyncio.create_task(self._write_repeatedly(), name="demo key"))
+            tasks.append(asyncio.create_task(self.write_repeatedly(), name="demo key"))
             finished, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_EXCEPTION)
             for task in finished:
                 task.result()
         finally:
-            await cancel_and_wait(*tasks, *self._writes)
+            await cancel_and_wait(*tasks)
+
+    async def write_repeatedly(self) -> None:
+        """Write the demo key on nodes that have been started, until the task is cancelled."""
+        try:
+            await self._write_until_stopped()
+            await asyncio.Event().wait()  # A fault still reads the copies through the clients.
+        finally:
+            await cancel_and_wait(*self._writes)
             await asyncio.gather(*(client.close() for client in self._clients.values()))
 
     def observe_key(self, key: str) -> None:
@@ -90,7 +98,7 @@ class DemoSource:
     async def stop(self) -> None:
         await self._demo.stop()
 
-    async def _write_repeatedly(self) -> None:
+    async def _write_until_stopped(self) -> None:
         writer = self.writer
         self._live.copies.follow_demo_key(writer.key)
         await self._demo.lab.wait_until_serving()

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from talk.deck.model import Deck, Slide
-from talk.stage.app import SlideNumberInput
+from talk.stage.number_input import SlideNumberInput
 
 DECK = Deck("t", (Slide(1), Slide(2), Slide(3, question=4), Slide(4, question=4), Slide(5)))
 
