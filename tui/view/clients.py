@@ -24,6 +24,16 @@ class WritePeriod(Struct, frozen=True, array_like=True, gc=False):
     """Number of writes that were refused or timed out. Both counts are 0 if writes only waited."""
 
 
+class WriteSample(Struct, frozen=True, array_like=True, gc=False):
+    """The built-in workload's writes that ended in one interval, after all retries."""
+
+    at: int
+    interval_us: int
+    saved: int
+    failed: int
+    """Number of writes that failed or had an unknown outcome."""
+
+
 class ClientLane(Struct, frozen=True, gc=False):
     totals: NodeWrites
     periods: tuple[WritePeriod, ...] = ()
@@ -41,3 +51,5 @@ class ClientsView(Struct, frozen=True, gc=False):
     """The result of the latest audit."""
     audited_at: int = 0
     awaits_audit: bool = False
+    samples: tuple[WriteSample, ...] = ()
+    """The last `HISTORY_MAX` intervals, oldest first."""

@@ -54,6 +54,7 @@ def take_snapshot(view: ClusterView, scope: Scope) -> ClusterSnapshot:
             partitions=len(owned),
             is_replica=name in owners,
             sees=_count_opinions(node, scope) if is_reporting else (),
+            hints=node.hint_count if is_reporting else 0,
         )
         nodes.append(_with_accused(snapshot, node, scope))
     nodes.sort(key=lambda node: natural_sort_key(node.name))  # A view is unsorted during a fold.

@@ -21,7 +21,6 @@ from tui.screens.panels.claims import check_read_write_guarantees
 from tui.screens.panels.members_table import (
     MemberRows,
     current_master_cell,
-    hint_count,
     paint_history_column,
     paint_node_name,
     paint_row_background,
@@ -152,7 +151,7 @@ def _node_status_note(members: MemberRows, name: NodeId, width: int) -> StyledSp
         others = [members.labels[other] for side in sides if name not in side for other in side]
         texts = f"cut off from {' '.join(others)}", f"cut off from {len(others)}", "cut off"
         return first_fitting(texts, width), "bad"
-    if is_live(node, members.scene.now) and (hints := hint_count(node)):
+    if is_live(node, members.scene.now) and (hints := node.hint_count):
         return counted(hints, "hint"), "warn"
     return "", ""
 

@@ -143,6 +143,8 @@ class NodeSnapshot(Struct, frozen=True, array_like=True, gc=False):
     """
     accused: tuple[NodeId, ...] = ()
     """The peers that this node had in `worst_state`, unless they are alive or too many to name."""
+    hints: int = 0
+    """Number of hints that the node reported. Always 0 in recordings of earlier releases."""
 
     @property
     def worst_state(self) -> MemberState | None:

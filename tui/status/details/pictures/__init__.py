@@ -53,7 +53,10 @@ def stage_picture(
         # The episode changes with every hint, but only a further report can change these pictures.
         return _CACHE.get(snapshot, (record, len(episode.reports), incident.false_alarm), derive)
     others = view.incidents if record.name == "one view" else ()  # Its caption mentions them.
-    return _CACHE.get_for_all((episode, incident, view.followed, others), (record, key), derive)
+    shows_live_hints = record.name == "hints" and not record.ended
+    hinted = [node.hints for node in view.nodes.values()] if shows_live_hints else []
+    sources = episode, incident, view.followed, others
+    return _CACHE.get_for_all(sources, (record, key, *hinted), derive)
 
 
 def join_or_drain_picture(view: ClusterView, episode_id: EpisodeId, key: str) -> StagePicture:

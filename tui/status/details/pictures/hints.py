@@ -41,6 +41,7 @@ from tui.status.details.pictures.parts import (
 from tui.status.details.short_values import shortened
 from tui.status.details.write_steps import Step, steps_of
 from tui.status.health.statements import sorted_nodes
+from tui.status.state.agreement import is_live
 from tui.status.stories.message_wording import KnownValues
 from tui.status.stories.sequence import sequence_diagram_of
 from tui.status.stories.story import LATE_US, CausalTrace, build_trace, operation_result
@@ -56,21 +57,32 @@ _TRACES: Final = IdentityCache[CausalTrace | None](8)
 
 def hinted_handoff(stage: Stage) -> StagePicture:
     """Draw the followed key's latest write that left a hint, or one write for each side of a split."""
-    held = _hints_by_holder(stage)
-    cells = {
-        name: Cell((f"{n:,}",), HINT, Meaning("hints kept", count=n)) for name, n in held.items()
-    }
-    figure = Figure("hints", cells)
     examples = [each for each in stage.episode.writes if each.key == stage.key]
     writes = [(each, trace) for each in examples if (trace := _trace_of(each)) is not None]
     if not writes:
-        return _hint_counts(stage, held, figure)
+        return _hint_counts(stage)
     steps: list[Step] = []
     for example, trace in writes:
         diagram = sequence_diagram_of(trace, stage.view, KnownValues(example.value))
         first, *rest = steps_of(trace, diagram, can_respond=True)
         steps += [first._replace(at=example.began), *rest]
-    return picture(steps, steps, _write_caption(writes), figure, shows_key=True)
+    return picture(steps, steps, _write_caption(writes), _hints_figure(stage), shows_key=True)
+
+
+def _hints_figure(stage: Stage) -> Figure:
+    """Return the hints on each node at the time of the cards."""
+    if stage.is_running:
+        nodes = stage.view.nodes.values()
+        held = {node.name: node.hint_count for node in nodes if is_live(node, stage.view.at)}
+    else:
+        snapshot = stage.episode.snapshots.get("hints")
+        held = {node.name: node.hints for node in snapshot.nodes} if snapshot else {}
+    cells = {
+        name: Cell((f"{count:,}",), HINT, Meaning("hints kept", count=count))
+        for name, count in held.items()
+        if count
+    }
+    return Figure("hints", cells)
 
 
 def _hints_by_holder(stage: Stage) -> dict[NodeId, int]:
@@ -138,7 +150,8 @@ def _value(example: WriteExample) -> str:
     return example.value or "a write"
 
 
-def _hint_counts(stage: Stage, held: dict[NodeId, int], figure: Figure) -> StagePicture:
+def _hint_counts(stage: Stage) -> StagePicture:
+    held = _hints_by_holder(stage)
     counted_at = max((each.last_at for each in stage.reports("hints stored")), default=0)
     at = max(counted_at, stage.record.began)
     reports = [Report("hints stored", name, at, count=n) for name, n in held.items()]
@@ -153,7 +166,7 @@ def _hint_counts(stage: Stage, held: dict[NodeId, int], figure: Figure) -> Stage
     absent = stage.subject or "the other side"
     first = f"{who(nodes_of(reports))} kept the writes that {absent} missed, as hints."
     text = caption("hint", "warn", (first, "A hint waits for its replica to return."))
-    return picture(steps, steps, text.stating(Meaning("hints kept", nodes_of(reports))), figure)
+    return picture(steps, steps, text.stating(Meaning("hints kept", nodes_of(reports))))
 
 
 def catch_up(stage: Stage) -> StagePicture:
