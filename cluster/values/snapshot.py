@@ -148,7 +148,7 @@ def bucket_midpoint_us(bucket: int) -> float:
 
 def percentile_us(histogram: DurationBuckets, percent: int) -> float:
     """Return a percentile of a duration histogram in microseconds, or -1 if the histogram is empty."""
-    rank = (sum(histogram.values()) - 1) * percent // 100
+    rank = (sum(histogram.values()) * percent - 1) // 100
     for bucket in sorted(histogram):
         rank -= histogram[bucket]
         if rank < 0:
