@@ -15,14 +15,17 @@ from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Final, Protocol
 
+from msgspec.structs import replace
+
 from cluster.lab.lab_facts import LabError
 from cluster.runtime.tasks import TaskSet
 from cluster.values.fault_actions import FaultAction, FaultRequest, toggle_if_repeated
 from cluster.values.faults import BY_ORDER, describe_link
+from cluster.values.members import NodeId
 from tui.dashboard.feed import FactFeed
 from tui.dashboard.options import DashboardOptions
 from tui.dashboard.state import DashboardState
-from tui.keys import is_isolated
+from tui.keys import is_isolated, node_to_restart
 from tui.recording.playback import Notice
 from tui.status.health.formation import is_forming
 from tui.view.format import capitalized
@@ -96,6 +99,8 @@ class FaultQueue:
         self._has_injected = False
         self._viewer_faults = 0
         """Number of faults in progress that browser viewers requested."""
+        self._started: dict[NodeId, int] = {}
+        """For each node that the user has started, the time at which it had stopped."""
 
     @property
     def is_injecting(self) -> bool:
@@ -136,6 +141,15 @@ class FaultQueue:
             return self.injector
         return None
 
+    def next_node_to_start(self, view: ClusterView, selected: NodeId | None) -> NodeId | None:
+        """Return the target of the start shortcut. The view shows a node as down until its new
+        process exists, so a node whose start was already requested comes last.
+        """
+        nodes = view.nodes.items()
+        others = {n: node for n, node in nodes if self._started.get(n) != node.process_since}
+        unstarted = node_to_restart(replace(view, nodes=others), selected)
+        return unstarted or node_to_restart(view, selected)
+
     def submit_fault(self, fault: FaultAction, view: ClusterView) -> None:
         """Inject a fault that the user entered. Repeating `pause` or `isolate` ends that fault."""
         injector = self._available_injector()
@@ -153,6 +167,8 @@ class FaultQueue:
         elif fault.takes == "node" and not fault.nodes:
             self._show_notice(f"Select a node with ↑ ↓ or a click, and then press {order[0]}.")
         else:
+            if order == "start" and (node := view.nodes.get(fault.nodes[0])):
+                self._started[node.name] = node.process_since
             self._confirm_or_inject(_progress_notice(fault, view), inject)
 
     def replace_cuts(self, faults: tuple[FaultAction, ...]) -> None:

@@ -29,7 +29,6 @@ from tui.keys import (
     PROGRAM,
     DashboardHost,
     is_available,
-    node_to_restart,
     undo_fault_command,
 )
 from tui.names import SCREEN_TITLES, Action
@@ -86,7 +85,7 @@ class Shortcuts:
         if selected not in self.feed.view.nodes:
             selected = None
         if action == "start":
-            selected = node_to_restart(self.feed.view, selected) or selected
+            selected = self.faults.next_node_to_start(self.feed.view, selected) or selected
         elif (
             selected is None
             and action in ("kill", "pause", "isolate")
