@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from cluster.analysis.incidents.model import Incident
+from cluster.analysis.incidents.model import Incident, one_incident_per_node
 from cluster.values.findings import Finding
 from tui.cli.text.json_text import to_json
 from tui.cli.text.status import status_text, summary_lines
 from tui.cli.text.status_report import PredictionStatus, build_status, predict_outage
 from tui.status.health.findings import assess_health, health_findings
+from tui.status.state.incident_accounts import incident_accounts
 from tui.status.state.observed import skipped_text
 from tui.view.model import ClusterView
 
@@ -75,6 +76,11 @@ class Status:
     def incidents(self) -> tuple[Incident, ...]:
         """The known node failures, each with the stages of its recovery."""
         return tuple(self._report.incidents)
+
+    @property
+    def incident_accounts(self) -> tuple[Incident, ...]:
+        """The same incidents with the stages that the dashboard shows, including an election."""
+        return tuple(one_incident_per_node(incident_accounts(self.view, self.at)))
 
     def to_json(self) -> str:
         """Return the document that `status --json` prints."""

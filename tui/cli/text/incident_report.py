@@ -28,8 +28,8 @@ from tui.recording.history import (
     notable_impacts,
     observed_stages,
 )
-from tui.status.details.incident_stages import incident_stages
 from tui.status.health.table import RANKS
+from tui.status.state.incident_accounts import account_of
 from tui.status.state.node_states import node_states
 from tui.status.state.system import engine_info, traits_of
 from tui.status.text.finding_text import uncapitalize
@@ -95,7 +95,8 @@ def incident_report(history: RecordedHistory, notes: Sequence[str]) -> list[str]
 def _episodes(history: RecordedHistory) -> list[_Episode]:
     episodes: list[_Episode] = []
     impacts = notable_impacts(history.problems)
-    for item in sorted([*impacts, *history.incidents], key=lambda each: each.began):
+    accounts = [account_of(history.view, history.end_us, each) for each in history.incidents]
+    for item in sorted([*impacts, *accounts], key=lambda each: each.began):
         related_since, ended = item.began - GAP_US, item.ended or history.end_us
         if isinstance(item, Impact) and item.audit_since is not None:
             # A loss belongs to the fault that was audited, and not to the faults that it outlasts.
@@ -266,13 +267,11 @@ def _failure_text(incident: Incident) -> str:
     return f"{incident.subject} stopped responding"
 
 
-def displayed_stages(history: RecordedHistory, incident: Incident) -> list[IncidentStage]:
-    """Return the stages for text output. For masterless nodes, these are the stages of the Recovery
-    tab, which depend on the cluster's architecture.
-    """
+def displayed_stages(history: RecordedHistory, account: Incident) -> list[IncidentStage]:
+    """Return the stages for text output. An external system has only those that were measured."""
     if engine_info(history.view) is not None:
-        return observed_stages(history, incident)
-    return incident_stages(history.view, history.end_us, incident)
+        return observed_stages(history, account)
+    return list(account.stages)
 
 
 def _stage_rows(history: RecordedHistory, episode: _Episode) -> Iterator[Row]:

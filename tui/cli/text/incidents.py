@@ -46,6 +46,7 @@ from tui.sources.history import history_start, with_former_masters
 from tui.status.details.discards import discard_findings
 from tui.status.health.secrets import find_secret_mismatch
 from tui.status.state.agreement import member_agreement
+from tui.status.state.incident_accounts import IncidentAccount, account_of
 from tui.status.state.node_states import node_states
 from tui.status.state.system import engine_info
 from tui.status.text.incident_summary import format_stage_item_count, headline
@@ -96,6 +97,14 @@ class MilestoneDocument(Struct, frozen=True):
     count: int
 
 
+class AccountDocument(Struct, frozen=True):
+    """An incident as the dashboard shows it, with the stages that the cluster's architecture has."""
+
+    open: bool
+    ended: int
+    stages: list[RecoveryStageDocument]
+
+
 class IncidentDocument(Struct, frozen=True):
     """One failure of a node process, with the stages of its recovery."""
 
@@ -122,6 +131,7 @@ class IncidentDocument(Struct, frozen=True):
     """
     discarded: int = 0
     """Number of keys whose acknowledged writes former masters discarded because of the incident."""
+    account: AccountDocument | None = None
 
 
 class IncidentsDocument(Struct, frozen=True):
@@ -172,10 +182,12 @@ def recorded_incidents_document(history: RecordedHistory, damage: str) -> Incide
     """Build the document for `incidents FILE.rec --json`."""
     now = history.end_us
     documents: list[IncidentDocument] = []
-    for incident in sorted(one_incident_per_node(history.incidents), key=lambda i: i.began):
+    for incident in _listed_accounts(history):
         document = _incident_document(incident, history.view, now)
         if engine_info(history.view) is not None:
-            stages = [_stage_document(each, now) for each in observed_stages(history, incident)]
+            stages = [
+                _stage_document(each, now) for each in observed_stages(history, incident.record)
+            ]
             document = replace(document, stages=stages)
         documents.append(document)
     return IncidentsDocument(
@@ -194,7 +206,8 @@ def build_incidents_document(history: FailureHistory, now: int) -> IncidentsDocu
     """Build the document for `incidents --json` from the nodes' event history."""
     view = fold(ClusterView(), [f for f in history.facts if isinstance(f.payload, SnapshotTaken)])
     secret = find_secret_mismatch(view, member_agreement(view, now), now)
-    incidents = sorted(one_incident_per_node(_incidents_of(history)), key=lambda i: i.began)
+    recorded = history_of_running_nodes(history, now)
+    incidents = _listed_accounts(recorded)
     documents = [_incident_document(incident, view, now) for incident in incidents]
     return IncidentsDocument(
         at=now,
@@ -210,13 +223,20 @@ def build_incidents_document(history: FailureHistory, now: int) -> IncidentsDocu
     )
 
 
-def _incident_document(incident: Incident, view: ClusterView, now: int) -> IncidentDocument:
+def _listed_accounts(history: RecordedHistory) -> list[IncidentAccount]:
+    incidents = sorted(one_incident_per_node(history.incidents), key=lambda each: each.began)
+    return [account_of(history.view, history.end_us, each) for each in incidents]
+
+
+def _incident_document(account: IncidentAccount, view: ClusterView, now: int) -> IncidentDocument:
+    incident = account.record
+    stages = [_stage_document(stage, now) for stage in account.stages]
     return IncidentDocument(
         subject=incident.subject,
         epoch=incident.epoch,
         fault=incident.fault,
         open=not incident.ended,
-        summary=headline(incident, now, node_states(view, now)),
+        summary=headline(account, now, node_states(view, now)),
         began=incident.began,
         ended=incident.ended,
         took_us=(incident.ended or max(now, incident.began)) - incident.began,
@@ -230,6 +250,7 @@ def _incident_document(incident: Incident, view: ClusterView, now: int) -> Incid
         ],
         sides=incident.sides,
         discarded=incident.discarded,
+        account=AccountDocument(not account.ended, account.ended, stages),
     )
 
 
@@ -262,17 +283,18 @@ def _stage_state(stage: IncidentStage) -> State:
 
 def document_for_text(document: IncidentsDocument, history: RecordedHistory) -> IncidentsDocument:
     """Return the document with the stages and the problems that the dashboard shows. The JSON output
-    has the same stages for every architecture, because scripts look them up by name.
+    has the same `stages` for every architecture, because scripts look them up by name.
     """
-    incidents = sorted(one_incident_per_node(history.incidents), key=lambda i: i.began)
+    incidents = _listed_accounts(history)
     documents: list[IncidentDocument] = []
     for each, incident in zip(document.incidents, incidents, strict=True):
         stages: list[RecoveryStageDocument] = []
         for stage in displayed_stages(history, incident):
-            waiting_on = stage.waiting_on or describe_stage_blocker(stage, incident)
+            waiting_on = describe_stage_blocker(stage, incident)
             stages.append(_stage_document(replace(stage, waiting_on=waiting_on), history.end_us))
-        documents.append(replace(each, stages=stages))
-    return replace(document, incidents=documents, impacts=history.problems)
+        documents.append(replace(each, open=not incident.ended, stages=stages))
+    still_open = sum(each.open for each in documents)
+    return replace(document, open=still_open, incidents=documents, impacts=history.problems)
 
 
 def incidents_text(document: IncidentsDocument, stage_titles: DeclaredTitles = ()) -> list[str]:
@@ -383,6 +405,8 @@ def _stage_details(stage: RecoveryStageDocument) -> str:
     """Describe the events that caused a stage, or what the stage is waiting for."""
     if stage.state in ("open", "pending"):
         waiting = f"waiting for {stage.waiting_on}" if stage.waiting_on else "waiting"
+        if amount := format_stage_item_count(IncidentStage(stage.name, count=stage.count)):
+            return f"{amount}, {waiting}"
         return waiting if stage.state == "open" or stage.waiting_on else ""
     parts = [_format_causes(stage.causes)]
     counts = IncidentStage(stage.name, count=stage.count, missing=stage.missing)
