@@ -72,6 +72,8 @@ class Rule(Struct, frozen=True):
     """
     shortest: str = ""
     """A sentence that replaces the finding's own if that doesn't fit."""
+    keeps_summary: bool = False
+    """Whether the verdict needs the summary, because the short text of an alarm omits its cause."""
     explains_suspicions: bool = False
     """Whether the finding is the cause of those that concern only running nodes."""
     repeats_step_of: str = ""

@@ -233,6 +233,7 @@ RULES: Final[tuple[Rule, ...]] = (
             "founded it again. Another node still has the earlier data.",
         },
         state="DATA AT RISK",
+        keeps_summary=True,
     ),
     Rule(
         "data-lost/empty-side",
@@ -1110,6 +1111,15 @@ RULES: Final[tuple[Rule, ...]] = (
         "No node has reported recently.",
         state="NO DATA",
         needs_reports=False,
+    ),
+    Rule(
+        "nobody-reports/none-running",
+        startup.check_reports,
+        "info",
+        "Every node of the demo or the simulation is stopped or paused.",
+        supersedes=("nobody-reports/no-reports",),
+        state="UNAVAILABLE",
+        tone="bad",
     ),
     Rule(
         "nodes-starting/unreported",

@@ -48,6 +48,7 @@ def check_reports(assessment: Assessment) -> Iterator[Finding]:
         if is_stopped and not assessment.is_external and not alarm.cause:
             alarm = replace(alarm, impact="All reads and writes fail", cause="no node is running")
             text = short = f"{alarm.impact}: {alarm.cause}"
+            yield info_finding("nobody-reports", text, subcode="none-running")
         yield replace(alarm, summary=text, short=short)
         return
     yield alarm
