@@ -162,7 +162,9 @@ def _paint_log(frame: Frame, scene: Scene, box: Box) -> None:
     has_stages = any(line.group.stage for line in lines)
     subtitle = "in the order of the recovery stages" if has_stages else "newest last"
     if len(scene.view.events) >= EVENTS_MAX:  # A full log has dropped its oldest lines.
-        subtitle = f"of the last {duration(scene.now - scene.view.events[0].at)}, {subtitle}"
+        span = duration(scene.now - scene.view.events[-EVENTS_MAX].at)
+        scope = "complete for" if len(scene.view.events) > EVENTS_MAX else "of"
+        subtitle = f"{scope} the last {span}, {subtitle}"
     inner = paint_panel(
         frame,
         box,
