@@ -27,7 +27,7 @@ from tui.status.health.verdict import SHORT_MAX, TEXT_MAX
 from tui.status.state.agreement import MemberViews, NodeGroups
 from tui.status.state.assessment import assess
 from tui.status.state.masters import architecture_of
-from tui.status.text.finding_text import fitted_text
+from tui.status.text.finding_text import fitted_wording
 from tui.view.format import Tone, duration
 from tui.view.model import ClusterView
 
@@ -183,6 +183,6 @@ def secrets_clause(view: ClusterView, judged: MemberViews, now: int) -> Clause |
 
 def trouble_clause(view: ClusterView, now: int, trouble: Finding) -> Clause:  # noqa: ARG001
     age = duration(now - trouble.since) if 0 < trouble.since < now - 1_000_000 else ""
-    text = fitted_text(trouble, TEXT_MAX - 1, age)
-    short = fitted_text(trouble, SHORT_MAX, brief=True)
+    text = fitted_wording(trouble, TEXT_MAX - 1, age).text
+    short = fitted_wording(trouble, SHORT_MAX, brief=True).text
     return Clause(f"{text}.", short)

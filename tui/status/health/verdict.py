@@ -11,15 +11,21 @@ clients. There are two forms, and both show the worst alarm or the finding that 
 from __future__ import annotations
 
 import re
-from collections.abc import Container, Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import product
 from typing import Final, NamedTuple
 
 from cluster.values.findings import Finding
-from cluster.values.members import NodeId
 from tui.status.health.absences import absences_text
 from tui.status.health.findings import Entry, HealthReport, assess_health, entry_of
 from tui.status.health.rule import ClusterState
+from tui.status.health.sentences import (
+    Sentence,
+    is_said,
+    named_nodes,
+    sentence_of,
+    without_repeated_lists,
+)
 from tui.status.health.statements import (
     info_finding,
     long_text,
@@ -30,15 +36,19 @@ from tui.status.state.assessment import assess
 from tui.status.state.legacy_findings import has_legacy_format
 from tui.status.state.node_states import node_state
 from tui.status.state.system import FIRST_POLLS_US, first_poll_at, traits_of
-from tui.status.text.finding_text import as_listed, fitted_text, texts_with_cause, uncapitalize
+from tui.status.text.finding_text import (
+    Wording,
+    as_listed,
+    fitted_wording,
+    uncapitalize,
+    wordings_with_cause,
+)
 from tui.view.format import (
-    NAME,
     FindingSpan,
     StatusLine,
     counted,
     duration,
     join_spaced,
-    joined,
     singular_or_plural,
 )
 from tui.view.memo import IdentityCache
@@ -60,13 +70,6 @@ FIGURE: Final = re.compile(
 """Matches a number with its unit. A ratio such as "2 of 3" counts as one number, and an IP
 address doesn't count.
 """
-
-
-class _Sentence(NamedTuple):
-    """A finding and the text that represents it in the status line."""
-
-    entry: Entry
-    text: str
 
 
 _SHORTEST: Final[dict[ClusterState | None, str]] = {
@@ -93,13 +96,13 @@ def _build_status_line(view: ClusterView, now: int) -> StatusLine:
         sentences = layout.with_details([first], report.entries)
     fitting = len(sentences)
     for entry in report.entries:
-        is_named = entry.rule.per_node and _words(sentences).issuperset(entry.finding.nodes)
+        is_named = entry.rule.per_node and named_nodes(sentences).issuperset(entry.finding.nodes)
         if is_named and report.alarms and entry != report.headlines[0]:
             continue
-        if _belongs_in_full_verdict(report, entry) and not _is_said(entry, sentences):
+        if _belongs_in_full_verdict(report, entry) and not is_said(entry, sentences):
             sentences.append(layout.sentence(entry))
     if assess(view, now).is_external:
-        sentences = _without_repeated_lists(sentences, view.nodes)
+        sentences = without_repeated_lists(sentences, view.nodes)
     else:
         sentences += layout.reminder_of_failed_nodes(sentences)
     return StatusLine(
@@ -111,49 +114,14 @@ def _build_status_line(view: ClusterView, now: int) -> StatusLine:
     )
 
 
-def _without_repeated_lists(sentences: list[_Sentence], members: Container[str]) -> list[_Sentence]:
-    """Refer to a finding's nodes instead of listing them again, because names can be addresses."""
-    result: list[_Sentence] = []
-    context = ""
-    for sentence in sentences:
-        finding, text = sentence.entry.finding, sentence.text
-        # `status` prints such a finding on its own lines, where it can name further nodes.
-        stands_alone = finding.alarm or bool(finding.next_step)
-        if len(finding.nodes) > 1:
-            text = _with_references(text, finding.nodes, "" if stands_alone else context, members)
-        context = "" if stands_alone else f"{context} {text} "
-        result.append(sentence._replace(text=text))
-    return result
-
-
-def _with_references(
-    text: str, nodes: tuple[NodeId, ...], context: str, members: Container[str]
-) -> str:
-    """Replace the list of `nodes` with "those 2 nodes" wherever the same list, and no other member,
-    was named last. `context` precedes the text.
-    """
-    names = joined(nodes, len(nodes))
-    if names not in text:
-        return text
-    # The lookarounds exclude the end of a longer list, and a part of a longer name.
-    whole_list = re.compile(rf"(?<!, )(?<!\S){re.escape(names)}(?![.:@-]?\w)")
-
-    def refer(match: re.Match[str]) -> str:
-        *earlier, between = whole_list.split(context + text[: match.start()])
-        if not earlier or any(word in members for word in NAME.findall(between)):
-            return names
-        return f"{'those' if match.start() else 'Those'} {len(nodes)} nodes"
-
-    return whole_list.sub(refer, text)
-
-
-def _labelled(view: ClusterView, report: HealthReport, first: _Sentence) -> _Sentence:
+def _labelled(view: ClusterView, report: HealthReport, first: Sentence) -> Sentence:
     """Start the verdict of a cluster without alarms with "Healthy" or "Unverified"."""
     is_healthy = report.tone == "good" and _is_serving(report)
     if report.alarms or not (is_healthy or report.unverified):
         return first
     label = "Unverified" if report.unverified else "Healthy"
-    return first._replace(text=f"{label}: {uncapitalize(first.text, view.nodes)}")
+    text = f"{label}: {uncapitalize(first.text, view.nodes)}"
+    return sentence_of(first.entry, text, view.nodes, first.step)
 
 
 def _is_serving(report: HealthReport) -> bool:
@@ -239,10 +207,10 @@ class _Layout(NamedTuple):
     is_dashboard: bool
     """Whether the line has short sentences and few numbers."""
 
-    def _has_room_for(self, sentences: Sequence[_Sentence]) -> bool:
+    def _has_room_for(self, sentences: Sequence[Sentence]) -> bool:
         return text_width(_join(sentences)) <= self.width
 
-    def _fits(self, sentences: Sequence[_Sentence]) -> bool:
+    def _fits(self, sentences: Sequence[Sentence]) -> bool:
         """Return whether the sentences are within the limits on both the width and the numbers."""
         if not self._has_room_for(sentences):
             return False
@@ -250,7 +218,7 @@ class _Layout(NamedTuple):
 
     # --- A line that starts with the causes -------------------------------------------------------
 
-    def cause_and_effect(self, entries: Sequence[Entry]) -> list[_Sentence]:
+    def cause_and_effect(self, entries: Sequence[Entry]) -> list[Sentence]:
         """Return the causes, their effect on clients, and then the other findings that fit.
 
         Shorter wordings are preferred to omitting a cause. The result is empty if the findings have
@@ -300,12 +268,12 @@ class _Layout(NamedTuple):
 
     def _unnamed_failures(self, causes: Sequence[Entry]) -> list[Entry]:
         """Return a finding about the stopped and paused nodes that these causes don't name."""
-        sentences = [_Sentence(entry, short_text(entry.finding)) for entry in causes]
+        sentences = [self._worded(entry, Wording(short_text(entry.finding))) for entry in causes]
         return [sentence.entry for sentence in self.reminder_of_failed_nodes(sentences)]
 
     def _with_rejecting_nodes(
-        self, lines: Sequence[list[_Sentence]], shown: Entry
-    ) -> Iterator[list[_Sentence]]:
+        self, lines: Sequence[list[Sentence]], shown: Entry
+    ) -> Iterator[list[Sentence]]:
         """Add the nodes through which every request fails to each line, unless the shown effect is
         about those nodes. An alarm, such as two masters, is about something else.
         """
@@ -318,13 +286,13 @@ class _Layout(NamedTuple):
         )
         ending = self.sentence(entry_of(finding))
         for sentences in lines:
-            if any(sentence.text == ending.text for sentence in sentences):
+            if any(sentence.locates_effect for sentence in sentences):
                 return  # The further lines have shortened the shown effect to this sentence.
             yield [*sentences, ending]
 
     # --- A line that starts with the worst finding ------------------------------------------------
 
-    def lead_and_details(self, entries: Sequence[Entry]) -> list[_Sentence]:
+    def lead_and_details(self, entries: Sequence[Entry]) -> list[Sentence]:
         """Return the first finding, the worst alarm, and the further findings that fit.
 
         The line ends with the failed nodes that it hasn't named, and with the count of the alarms
@@ -347,7 +315,7 @@ class _Layout(NamedTuple):
                     return line
         return leads[0]
 
-    def _leads(self, entries: Sequence[Entry]) -> list[list[_Sentence]]:
+    def _leads(self, entries: Sequence[Entry]) -> list[list[Sentence]]:
         """Return the possible starts of the line, the longest first."""
         worst = self.report.headlines[0] if self.report.headlines else entries[0]
         selections = [[worst]] if worst == entries[0] else [[entries[0], worst], [worst]]
@@ -357,10 +325,10 @@ class _Layout(NamedTuple):
                 return sorted(leads, key=lambda lead: not self._fits(lead))
         return [self._wordings(worst)[-1:]]
 
-    def _reminder_and_count(self, sentences: list[_Sentence]) -> list[_Sentence]:
+    def _reminder_and_count(self, sentences: list[Sentence]) -> list[Sentence]:
         return self.reminder_of_failed_nodes(sentences) + self._count_of_omitted_alarms(sentences)
 
-    def reminder_of_failed_nodes(self, sentences: list[_Sentence]) -> list[_Sentence]:
+    def reminder_of_failed_nodes(self, sentences: list[Sentence]) -> list[Sentence]:
         """Return a sentence about the failed nodes that the line doesn't name, or []."""
         assessment = assess(self.view, self.now)
         nodes, first = self.view.nodes, self.report.entries[0]
@@ -371,7 +339,7 @@ class _Layout(NamedTuple):
         failed.difference_update(assessment.membership.observers)
         if not assessment.is_external:
             failed.update(name for name, node in nodes.items() if node.process == "paused")
-        names = sorted_nodes(failed - _words(sentences))
+        names = sorted_nodes(failed - named_nodes(sentences))
         if not names or len(names) > NAMES_MAX:
             return []
         states = dict.fromkeys(names, "down")
@@ -380,18 +348,18 @@ class _Layout(NamedTuple):
         reminder = info_finding("still-gone", absences_text(self.view, states), nodes=names)
         return [self.sentence(entry_of(reminder))]
 
-    def _count_of_omitted_alarms(self, sentences: list[_Sentence]) -> list[_Sentence]:
+    def _count_of_omitted_alarms(self, sentences: list[Sentence]) -> list[Sentence]:
         """Return a sentence that counts the adapter's other alarms, or [] if there are none."""
         reported = [entry for entry in self.report.entries if entry.is_reported]
         alarms = [entry for entry in reported if entry.finding.alarm]
-        omitted = [entry for entry in alarms if not _is_said(entry, sentences)]
+        omitted = [entry for entry in alarms if not is_said(entry, sentences)]
         if not omitted:
             return []
-        return [_Sentence(omitted[0], f"{counted(len(omitted), 'more problem')}.")]
+        return [Sentence(omitted[0], f"{counted(len(omitted), 'more problem')}.")]
 
     # --- Wordings ---------------------------------------------------------------------------------
 
-    def _ever_shorter(self, entries: Sequence[Entry]) -> Iterator[list[_Sentence]]:
+    def _ever_shorter(self, entries: Sequence[Entry]) -> Iterator[list[Sentence]]:
         """Yield the findings in ever shorter wordings. The last finding is shortened first."""
         choices = [self._wordings(entry) for entry in entries]
         sentences = [wordings[0] for wordings in choices]
@@ -402,7 +370,7 @@ class _Layout(NamedTuple):
                     sentences[index] = choices[index][step]
                     yield list(sentences)
 
-    def _wordings(self, entry: Entry) -> list[_Sentence]:
+    def _wordings(self, entry: Entry) -> list[Sentence]:
         """Return the wordings of a finding, the longest first. An alarm loses its cause only if the
         cause doesn't fit in the whole line.
         """
@@ -416,14 +384,14 @@ class _Layout(NamedTuple):
         if rule.part == "effect":
             texts += [self.report.effect.where, self.report.effect.shortest]
         texts.append(_SHORTEST.get(rule.state, rule.shortest))
-        wordings = [_Sentence(entry, f"{text}.") for text in texts if text]
+        wordings = [self._worded(entry, Wording(text)) for text in texts if text]
         if entry.is_reported:
             wordings[0] = self.sentence(entry)
         if not self.is_dashboard or rule.dashboard == "long":
             wordings.insert(0, self._replace(is_dashboard=False).sentence(entry))
         return wordings
 
-    def wordings_with_cause(self, entry: Entry) -> list[_Sentence]:
+    def wordings_with_cause(self, entry: Entry) -> list[Sentence]:
         """Return the wordings of an alarm that gives its own cause, or [] for any other finding."""
         finding = as_listed(entry.finding, self.report.alarms)
         if not finding.alarm or has_legacy_format(finding):
@@ -432,13 +400,14 @@ class _Layout(NamedTuple):
             has_other_cause = any(each.rule.part == "cause" for each in self.report.entries)
             if not finding.cause or (entry.rule.part and has_other_cause):
                 return []
-            if finding.summary:  # A summary that words the cause differently has it in `short` too.
-                is_quoted = finding.cause in finding.summary
-                return [_Sentence(entry, f"{finding.summary}.")] if is_quoted else []
-        texts = texts_with_cause(finding, finding_age_text(self.view, self.now, finding))
+            if finding.summary and finding.short_step and not entry.rule.keeps_summary:
+                return []  # `build_alarm` has put the cause in `short`, so every wording has it.
+            if finding.summary:
+                return [self._worded(entry, Wording(finding.summary))]
+        wordings = wordings_with_cause(finding, finding_age_text(self.view, self.now, finding))
         return [
-            _without_repeated_lists([_Sentence(entry, f"{text}.")], self.view.nodes)[0]
-            for text in texts
+            without_repeated_lists([self._worded(entry, wording)], self.view.nodes)[0]
+            for wording in wordings
         ]
 
     def _shortest_cause(self, entry: Entry) -> str:
@@ -462,11 +431,11 @@ class _Layout(NamedTuple):
         smaller = min((side.nodes for side in assessment.sides), key=len)
         return f"{join_spaced(smaller)} {singular_or_plural(smaller, 'is', 'are')} cut off"
 
-    def with_details(self, lead: list[_Sentence], entries: Sequence[Entry]) -> list[_Sentence]:
+    def with_details(self, lead: list[Sentence], entries: Sequence[Entry]) -> list[Sentence]:
         """Add each further finding that fits. One that continues a finding follows it directly."""
         sentences = list(lead)
         for entry in entries:
-            if _is_said(entry, sentences):
+            if is_said(entry, sentences):
                 continue
             position = len(sentences)
             if entry.rule.shown == "after-subject":
@@ -485,45 +454,31 @@ class _Layout(NamedTuple):
                     break
         return sentences
 
-    def sentence(self, entry: Entry) -> _Sentence:
+    def sentence(self, entry: Entry) -> Sentence:
         """Format one finding. That of an adapter is shortened to fit."""
         finding, width = as_listed(entry.finding, self.report.alarms), self.width - len(".")
         if not entry.is_reported:
-            text = short_text(finding) if self.is_dashboard else long_text(finding)
+            wording = Wording(short_text(finding) if self.is_dashboard else long_text(finding))
         elif self.is_dashboard:
-            text = fitted_text(finding, width, brief=True)
+            wording = fitted_wording(finding, width, brief=True)
         else:
             age = finding_age_text(self.view, self.now, finding)
-            text = fitted_text(finding, width, age=age)
-        return _Sentence(entry, f"{text}.")
+            wording = fitted_wording(finding, width, age=age)
+        return self._worded(entry, wording)
+
+    def _worded(self, entry: Entry, wording: Wording) -> Sentence:
+        sentence = sentence_of(entry, f"{wording.text}.", self.view.nodes, wording.step)
+        return sentence._replace(locates_effect=wording.text == self.report.effect.where)
 
 
-def _join(sentences: Iterable[_Sentence]) -> str:
+def _join(sentences: Iterable[Sentence]) -> str:
     return " ".join(sentence.text for sentence in sentences)
 
 
-def _spans(sentences: Iterable[_Sentence]) -> tuple[FindingSpan, ...]:
+def _spans(sentences: Iterable[Sentence]) -> tuple[FindingSpan, ...]:
     spans: list[FindingSpan] = []
     start = 0
-    for entry, text in sentences:
+    for entry, text, *_ in sentences:
         spans.append(FindingSpan(start, start + len(text), entry.finding))
         start += len(text) + len(" ")
     return tuple(spans)
-
-
-def _words(sentences: list[_Sentence]) -> set[str]:
-    """Return the words that can be node names. A long list of nodes appears only as a count."""
-    return set(NAME.findall(_join(sentences)))
-
-
-def _is_said(entry: Entry, sentences: list[_Sentence]) -> bool:
-    """Return whether the sentences already contain a finding, or the step that it repeats."""
-    finding = entry.finding
-    for sentence in sentences:
-        earlier = sentence.entry.finding
-        if earlier == finding:
-            return True
-        is_remedy = entry.rule.repeats_step_of == earlier.code and earlier.nodes == finding.nodes
-        if is_remedy and earlier.detail in sentence.text:
-            return True
-    return False

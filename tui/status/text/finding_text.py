@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Container, Iterator, Sequence
-from typing import Final
+from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
@@ -17,6 +17,15 @@ from tui.view.text_width import text_width
 
 ANSWERED_BRIEF: Final = "Serving; "
 """The short form of `ANSWERED`."""
+
+
+class Wording(NamedTuple):
+    """A text about a finding, and the parts of the finding that it includes."""
+
+    text: str
+    has_cause: bool = False
+    step: str = ""
+    """The form of the next step that the text has, or an empty string."""
 
 
 def uncapitalize(text: str, proper_names: Container[str]) -> str:
@@ -56,51 +65,59 @@ def headline(finding: Finding, age: str = "", *, brief: bool = False) -> str:
 
 def describe_finding(finding: Finding, age: str = "") -> str:
     """Return the impact, the cause and the next step, without a final period."""
-    return _append_detail(headline(finding, age), finding.detail)
+    return _after_head(headline(finding, age), Wording(finding.detail)).text
 
 
-def fitted_text(finding: Finding, width: int, age: str = "", *, brief: bool = False) -> str:
+def fitted_wording(finding: Finding, width: int, age: str = "", *, brief: bool = False) -> Wording:
     """Describe a problem in at most `width` columns.
 
     To make the text fit, the age is dropped first, and then the explanation is shortened. If nothing
     fits, only the impact is returned. Node names are never abbreviated.
     """
     heads = [headline(finding, age_text, brief=brief) for age_text in (age, "")]
-    texts = [
-        _append_detail(h, detail) for detail in _shortened_detail_texts(finding) for h in heads
-    ]
+    details = list(_shortened_details(finding))
+    wordings = [_after_head(head, detail) for detail in details for head in heads]
     if finding.next_step and not finding.cause:  # The step matters more than the longer impact.
-        texts.insert(len(heads), _append_detail(headline(finding, brief=True), finding.detail))
-    return next((text for text in texts if text_width(text) <= width), heads[-1])
+        wordings.insert(len(heads), _after_head(headline(finding, brief=True), details[0]))
+    return next((each for each in wordings if text_width(each.text) <= width), Wording(heads[-1]))
 
 
-def texts_with_cause(finding: Finding, age: str) -> list[str]:
+def wordings_with_cause(finding: Finding, age: str) -> list[Wording]:
     """Return ever shorter descriptions of a problem that all keep its cause. The impact of a problem
     without a separate cause is never shortened, because the cause is a part of it.
     """
     heads = [headline(finding, age), headline(finding)]
-    details = list(_shortened_detail_texts(finding))
+    details = list(_shortened_details(finding))
     if finding.cause:
         heads.append(headline(finding, brief=True))
-        causes = finding.cause, finding.short_cause or finding.cause
-        details = [detail for detail in details if detail.startswith(causes)]
-    return list(dict.fromkeys(_append_detail(head, each) for each in details for head in heads))
+        details = [detail for detail in details if detail.has_cause]
+    distinct: dict[str, Wording] = {}
+    for wording in (_after_head(head, detail) for detail in details for head in heads):
+        distinct.setdefault(wording.text, wording)
+    return list(distinct.values())
 
 
-def _append_detail(head: str, detail: str) -> str:
-    return f"{head}: {detail}" if detail else head
+def _after_head(head: str, detail: Wording) -> Wording:
+    return detail._replace(text=f"{head}: {detail.text}" if detail.text else head)
 
 
-def _shortened_detail_texts(finding: Finding) -> Iterator[str]:
+def complete_step(finding: Finding) -> str:
+    """Return the unabridged next step. Without a separate step, the explanation is the remedy."""
+    return finding.next_step or finding.cause
+
+
+def _shortened_details(finding: Finding) -> Iterator[Wording]:
     """Yield progressively shorter versions of a problem's explanation."""
+    yield Wording(finding.detail, bool(finding.cause), complete_step(finding))
     if has_legacy_format(finding):
-        yield from legacy_detail_variants(finding)
+        yield from map(Wording, legacy_detail_variants(finding))
         return
-    yield finding.detail
     if finding.must_start or not finding.cause:
         cause = finding.short_cause or finding.cause
         for step in filter(None, (finding.next_step, finding.first_step, finding.short_step)):
-            yield f"{cause}; {step}" if cause else step
-            yield step
-    yield from filter(None, (finding.cause, finding.short_cause))
-    yield ""
+            if cause:
+                yield Wording(f"{cause}; {step}", has_cause=True, step=step)
+            yield Wording(step, step=step)
+    for cause in filter(None, (finding.cause, finding.short_cause)):
+        yield Wording(cause, has_cause=True)
+    yield Wording("")

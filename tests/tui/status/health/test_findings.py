@@ -20,7 +20,7 @@ from tui.status.health.alarms import alarms
 from tui.status.health.findings import assess_health, entry_of, health_findings
 from tui.status.health.statements import long_text
 from tui.status.health.verdict import SHORT_MAX, TEXT_MAX, brief_verdict, verdict
-from tui.status.text.finding_text import describe_finding, fitted_text, headline
+from tui.status.text.finding_text import describe_finding, fitted_wording, headline
 from tui.view.format import Tone
 
 EXPECTED: dict[str, tuple[Tone, list[str], list[str]]] = {
@@ -399,7 +399,7 @@ def forms(finding: Finding) -> list[str]:
     """Return each distinct text that describes a problem as the available width shrinks from 99
     columns to 1.
     """
-    return list(dict.fromkeys(fitted_text(finding, width) for width in range(99, 0, -1)))
+    return list(dict.fromkeys(fitted_wording(finding, width).text for width in range(99, 0, -1)))
 
 
 def test_a_narrow_line_keeps_the_step_only_where_a_node_must_be_started() -> None:
@@ -427,8 +427,8 @@ def test_a_narrow_line_keeps_the_step_only_where_a_node_must_be_started() -> Non
 def test_the_cause_is_dropped_instead_of_abbreviating_names() -> None:
     names = (NodeId("a@example.org"), NodeId("b@example.org"))
     finding = Finding("split", "a@example.org waits", "b@example.org hangs", names, subcode="s")
-    assert fitted_text(finding, 40) == describe_finding(finding)
-    assert fitted_text(finding, 20) == "a@example.org waits"
+    assert fitted_wording(finding, 40).text == describe_finding(finding)
+    assert fitted_wording(finding, 20).text == "a@example.org waits"
 
 
 def test_a_finding_from_an_old_recording_is_shortened_and_classified() -> None:

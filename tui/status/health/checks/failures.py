@@ -145,7 +145,8 @@ def _several_failures_finding(assessment: Assessment, incidents: Sequence[Incide
         sentences.insert(0, _downtimes_text(assessment, away))
     text = "; ".join(sentences)
     impact = _down_count_text(assessment, away) if len(away) > 1 else text
-    short = absences_text(view, states)
+    away_first = (incident.subject for incident in (*away, *incidents))
+    short = absences_text(view, {name: states[name] for name in away_first})
     subjects = [incident.subject for incident in incidents]
     return replace(
         info_finding("several-failed", impact, short, subcode=subcode, nodes=subjects), summary=text
