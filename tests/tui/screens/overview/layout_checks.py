@@ -146,7 +146,7 @@ def _is_on_arrow(drawing: Drawing, label: Label, step: Step) -> bool:
     lifelines = [x for x in ends if x is not None]
     row = drawing.frame.chars[label.y]
     neighbours = row[label.cells.start - 1] + row[label.cells.stop]
-    if not lifelines or set(neighbours).isdisjoint("─╌▶◀✕●┼"):
+    if not lifelines or set(neighbours).isdisjoint("─╌▶◀✕●?┼"):
         return False
     covered = [column.centre for column in drawing.layout.columns if column.centre in label.cells]
     if covered == [drawing.lifeline(step.links[0].source)]:
@@ -165,7 +165,7 @@ def uncounted_copies(drawing: Drawing, steps: Sequence[Step]) -> Iterator[str]:
         return
     places = "|".join(ordinal(number) for number in range(1, 10))
     texts = [label.text for label in drawing.labels if not COUNT.fullmatch(label.text)]
-    shown = sum(bool(re.match(places, text)) for text in texts)
+    shown = sum(bool(re.match(rf"({places}) \w|copy \d|stored$|read$", text)) for text in texts)
     for label in drawing.labels:
         if count := COUNT.fullmatch(label.text):
             shown += int(count["times"] or count["nodes"])

@@ -75,6 +75,8 @@ def test_column_has_the_state_value_view_and_figures_of_its_node(size) -> None:
     assert figures(frame, "hints")["n2"] == "1"
     ring = scene.view.nodes[NodeId("n1")].ring
     owned = {n: sum(i in owners for owners in ring.owners) for i, n in enumerate(ring.members)}
+    if size == (80, 24):  # The hints have taken the row of the partitions.
+        frame = paint(after(1), *size)
     assert figures(frame, "partitions") == {name: str(count) for name, count in owned.items()}
 
 
@@ -129,7 +131,14 @@ def test_each_card_names_the_role_under_an_architecture_with_a_master(architectu
 @pytest.mark.parametrize("size", SIZES)
 def test_arrows_name_the_operation_the_value_and_the_result(size) -> None:
     shown = messages(paint(after("kill n4", 4), *size))
-    for label in ("put (cart = )?tea", "write tea", "hint( tea)?[ ─]*▶", "2nd", "saved", "quorum"):
+    for label in (
+        "put (cart = )?tea",
+        "write tea",
+        "hint( tea)?[ ─]*▶",
+        "2nd copy|copy 2",
+        "saved",
+        "quorum",
+    ):
         assert re.search(label, shown), label
 
 
