@@ -91,6 +91,8 @@ def footer_actions(scene: Scene, screen: ScreenName) -> list[FooterAction]:
             *available(_TRAILING | {"explain": 5, "tutorial": 5}, trailing=True),
         ]
     urgent: dict[Action, int] = {"live": 0, "freeze": 0} if scene.frozen else {}
+    if screen == "home":
+        urgent["diagnosis"] = 0
     if has_cut_links(scene.view):
         urgent["undo"] = 0
     if controls_simulation(scene) and scene.simulated is not None and scene.simulated.paused:

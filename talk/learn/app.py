@@ -324,7 +324,9 @@ class TutorialApp(MasterlessApp):
 
     def _is_popup_open(self) -> bool:
         return (
-            self.state.selection.help or bool(self.state.selection.term) or self.pointer.has_overlay
+            self.state.selection.has_text_sheet
+            or bool(self.state.selection.term)
+            or self.pointer.has_overlay
         )
 
     def _is_lesson_visible(self) -> bool:
@@ -454,7 +456,11 @@ class TutorialApp(MasterlessApp):
             return paint_startup_screen(
                 blank, width, height, message, need.nodes if need else 1, show_count=False
             )
-        if self.state.selection.screen != "home" or self.state.selection.help or scene.term:
+        if (
+            self.state.selection.screen != "home"
+            or self.state.selection.has_text_sheet
+            or scene.term
+        ):
             frame = super().frame(scene, width, height)
             if scene.typing is None and not scene.notice and not self._is_popup_open():
                 paint_back_to_lesson_shortcut(frame)

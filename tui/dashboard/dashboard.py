@@ -51,6 +51,7 @@ from tui.offers.available import available_offers
 from tui.offers.model import CANCEL, OFFER_TARGET, LessonCommand, Offer
 from tui.recording.timeline import has_state_to_draw
 from tui.scene import Scene
+from tui.screens.overview.diagnosis_panel import paint_diagnosis_sheet
 from tui.screens.panels.wrapping import wrap
 from tui.screens.registry import paint_screen
 from tui.screens.sheets.action_menu import MENU_PAGE_TARGET
@@ -247,6 +248,8 @@ class Dashboard:
             )
 
             paint_glossary_popup(frame, scene)
+        elif self.state.selection.diagnosis:
+            paint_diagnosis_sheet(frame, scene)
         elif self.state.selection.log and self.options.read_log and scene.selected:
             paint_node_log(frame, scene, scene.selected, self.options.read_log(scene.selected))
         return frame
@@ -326,7 +329,7 @@ class Dashboard:
         """Whether a sheet, a menu or an explanation covers the tab."""
         selection = self.state.selection
         has_popup = self.action_menu.is_open or self.pointer.has_overlay
-        return has_popup or selection.help or selection.log or bool(selection.term)
+        return has_popup or selection.has_text_sheet or selection.log or bool(selection.term)
 
     def _is_prompt_open(self) -> bool:
         return self.command_line.input_line is not None or self.keys.inspector.is_prompt_open

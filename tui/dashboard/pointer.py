@@ -93,7 +93,7 @@ class LinkNavigator:
     def uses_page_keys(self) -> bool:
         """Whether Page Up and Page Down scroll the open tab or sheet."""
         selection = self._state.selection
-        return selection.help or selection.log or selection.screen in (*_PAGED, "flow")
+        return selection.has_text_sheet or selection.log or selection.screen in (*_PAGED, "flow")
 
     def paint_overlay(self, frame: Frame, scene: Scene | None = None) -> Frame:
         """Draw the link highlights and any open explanation over a frame, and remember the frame's
@@ -108,7 +108,7 @@ class LinkNavigator:
         for hit in frame.link_regions() if self._focus is not None else ():
             focused = hit if hit.target == self._focus else focused
             frame.decorate_region(hit, "focus" if hit is focused else "link")
-        if (self._explaining or focused is not None) and not self._state.selection.help:
+        if (self._explaining or focused is not None) and not self._state.selection.has_text_sheet:
             self._paint_explanation(frame, focused)
         return frame
 
@@ -185,7 +185,9 @@ class LinkNavigator:
                 self._focus = None
             case "back" if self._should_escape_go_back():
                 self._go_back()
-            case "next_node" | "previous_node" | "older" | "newer" if self._state.selection.help:
+            case "next_node" | "previous_node" | "older" | "newer" if (
+                self._state.selection.has_text_sheet
+            ):
                 rows = PAGE_ROWS if action in ("older", "newer") else 1
                 self._scroll(-rows if action in ("older", "previous_node") else rows)
             case "older" | "newer" if (
@@ -207,7 +209,7 @@ class LinkNavigator:
         This requires that the link's target screen is still displayed, with no help or filter open.
         """
         selection = self._state.selection
-        closed = not (selection.help or selection.filter or selection.log)
+        closed = not (selection.has_text_sheet or selection.filter or selection.log)
         return closed and bool(self._trail) and self._trail[-1].destination == selection.screen
 
     def follow_link(self, jump: ScreenLink) -> None:
@@ -263,7 +265,7 @@ class LinkNavigator:
             self._seek(here + step * max(1, (line.end - line.begin) // WHEEL_SHARE))
         elif self._frame.scroll_max or self._state.selection.scroll:
             self._scroll(step * WHEEL_ROWS)
-        elif not self._state.selection.help:
+        elif not self._state.selection.has_text_sheet:
             self._perform("next_node" if step > 0 else "previous_node")
 
     def _seek(self, time_us: int) -> None:
@@ -282,7 +284,7 @@ class LinkNavigator:
         """
         selection = self._state.selection
         is_log = selection.log or selection.screen not in _PAGED[1:]
-        by = -rows if is_log and not selection.help else rows
+        by = -rows if is_log and not selection.has_text_sheet else rows
         scroll = min(max(0, selection.scroll + by), self._frame.scroll_max)
         self._state.selection = replace(selection, scroll=scroll)
 

@@ -83,6 +83,13 @@ class Selection(Struct, frozen=True):
     """The selected row of an application's traffic table."""
     stage: StageSelection | None = None
     """The stage that is selected on the Recovery tab."""
+    diagnosis: bool = False
+    """Whether the sheet with the whole diagnosis is open."""
+
+    @property
+    def has_text_sheet(self) -> bool:
+        """Whether a sheet is open that the arrow keys scroll."""
+        return self.help or self.diagnosis
 
 
 def apply_shortcut(selection: Selection, action: Action, view: ClusterView, now: int) -> Selection:
@@ -99,7 +106,7 @@ def _apply_general_shortcut(
 ) -> Selection:
     is_external = bool(view.observed.links) or view.application.has_traffic
     has_stories = selection.screen == "flow" and not (is_external or selection.log)
-    closes_overlay = action == "back" and (selection.help or selection.filter)
+    closes_overlay = action == "back" and (selection.has_text_sheet or selection.filter)
     is_for_trace = has_stories and not closes_overlay
     pictures = picture_entries(Scene(view, now)) if is_for_trace else ()
     if is_for_trace and (
@@ -107,7 +114,7 @@ def _apply_general_shortcut(
     ):
         return replace(selection, look=trace)
     if action in SCREENS:
-        return replace(selection, screen=action, help=False, log=False, scroll=0)
+        return replace(selection, screen=action, help=False, diagnosis=False, log=False, scroll=0)
     match action:
         case "next_screen" | "previous_screen":
             step = 1 if action == "next_screen" else -1
@@ -128,8 +135,8 @@ def _apply_general_shortcut(
             return open_screen(selection, "key")
         case "applications":
             return _open_applications_screen(selection, view)
-        case "help" | "log":
-            return _toggle_help_or_log(selection, action, view)
+        case "help" | "log" | "diagnosis":
+            return _toggle_sheet(selection, action, view)
         case "back":
             return _selection_after_escape(selection)
         case _:
@@ -150,7 +157,7 @@ def _apply_application_shortcut(
     selection: Selection, action: Action, view: ClusterView, now: int
 ) -> Selection | None:
     """Follow another process or select other traffic. Return None for unrelated shortcuts."""
-    if selection.log or selection.help:
+    if selection.log or selection.has_text_sheet:
         return None
     on_messages = selection.screen == "flow" and view.application.has_traffic
     on_processes = selection.screen == "rooms" and bool(view.observed.processes)
@@ -171,11 +178,15 @@ def _apply_application_shortcut(
     return None
 
 
-def _toggle_help_or_log(selection: Selection, action: Action, view: ClusterView) -> Selection:
+def _toggle_sheet(selection: Selection, action: Action, view: ClusterView) -> Selection:
+    if action == "diagnosis":
+        return replace(selection, diagnosis=not selection.diagnosis, help=False, scroll=0)
     if action == "help":
         return replace(selection, help=not selection.help, scroll=0)
     node = selection.selected or next(iter(view.nodes), None)
-    return replace(selection, log=not selection.log, selected=node, help=False, scroll=0)
+    return replace(
+        selection, log=not selection.log, selected=node, help=False, diagnosis=False, scroll=0
+    )
 
 
 def _select_adjacent_ring(
@@ -278,7 +289,9 @@ def open_screen(selection: Selection, screen: ScreenName) -> Selection:
     """Open a screen, and remember the current tab so that Escape can return to it."""
     is_detail = selection.screen in ("node", "key", "applications")
     parent_tab = selection.parent_tab if is_detail else selection.screen
-    return replace(selection, screen=screen, parent_tab=parent_tab, help=False, log=False)
+    return replace(
+        selection, screen=screen, parent_tab=parent_tab, help=False, diagnosis=False, log=False
+    )
 
 
 def _open_node_screen(selection: Selection, view: ClusterView) -> Selection:
@@ -303,8 +316,8 @@ def _selection_after_escape(selection: Selection) -> Selection:
     """Handle the Escape key. Each press closes the first of these that is open: the help, the
     filter, a detail screen, the selection.
     """
-    if selection.help:
-        return replace(selection, help=False, scroll=0)
+    if selection.has_text_sheet:
+        return replace(selection, help=False, diagnosis=False, scroll=0)
     if selection.filter:
         return replace(selection, filter="")
     if selection.log:

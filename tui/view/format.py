@@ -241,6 +241,12 @@ def _strip_common_affixes(names: list[str]) -> list[str]:
     return rests if all(rests) else names
 
 
+def _initials(name: str) -> str:
+    """Return the numbers of a name and the first letters of its words, such as "ew1a" for "eu-west-1a"."""
+    words = filter(str.isalnum, _WORD.findall(name))
+    return "".join(word if word.isdigit() else word[0] for word in words) or name
+
+
 def abbreviate_names(names: Iterable[str], max_width: int) -> dict[str, str]:
     """Shorten names such as NAME@HOST, HOST:PORT or HOST.DOMAIN to at most `max_width` columns.
 
@@ -264,6 +270,8 @@ def abbreviate_names(names: Iterable[str], max_width: int) -> dict[str, str]:
         [abbreviate_name(name.partition("@")[0], max_width, max_width - 2) for name in full_names],
         [abbreviate_name(name.partition("@")[0], max_width, 0) for name in full_names],
         [abbreviate_name(name, max_width, max_width - 2) for name in full_names],
+        [abbreviate_name(name, max_width) for name in _strip_common_affixes(full_names)],
+        [_initials(name) for name in _strip_common_affixes(full_names)],
     )
     for shorter in candidates:
         if max(map(text_width, shorter)) <= max_width and len({*shorter}) == len(full_names):

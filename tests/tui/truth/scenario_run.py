@@ -77,6 +77,7 @@ class ScenarioRun(Run):
             replicas=scenario.replicas,
             partitions=scenario.partitions,
             background_writes=True,
+            rotate_writes=True,
         )
         super().__init__(setup)
         self.cards_checked = 0

@@ -95,7 +95,7 @@ class StepModeControls:
             self.run(StepCommand("run"))
         elif action in ("step_on", "step_event", "live"):
             self._state.show_notice(STANDS_STILL)
-        elif not self._state.is_step_tab_open or selection.help or selection.term:
+        elif not self._state.is_step_tab_open or selection.has_text_sheet or selection.term:
             return action in ("drop", "hold")
         elif action in (*_MESSAGE_VERBS, *_MOVES, "return", "gossip"):
             self._enqueue(lambda: self._handle_key(action))

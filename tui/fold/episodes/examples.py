@@ -16,7 +16,13 @@ from tui.fold.episodes.scope import Scope
 from tui.status.details.key_copies import known_values
 from tui.status.details.key_writes import key_writes
 from tui.status.details.short_values import shortened
-from tui.status.stories.story import LATE_US, TraceFilter, build_trace, trace_roots
+from tui.status.stories.story import (
+    LATE_US,
+    TraceFilter,
+    build_trace,
+    trace_roots,
+    unreported_message,
+)
 from tui.status.stories.trace_index import TraceIndex
 from tui.view.episodes.model import Episode, Report, WriteExample
 from tui.view.followed_key import FollowedKey
@@ -103,7 +109,8 @@ def _facts_of_write(index: TraceIndex, key: str, began: int, now: int) -> list[F
     only_key = TraceFilter("operation", format_key(key.encode(errors="replace")))
     for root in trace_roots(index, began, 1, only_key):
         if root.at == began:
-            return [step.fact for step in build_trace(index, root, now).steps]
+            facts = [step.fact for step in build_trace(index, root, now).steps]
+            return [*facts, *filter(None, (unreported_message(index, fact) for fact in facts))]
     return []
 
 

@@ -66,6 +66,7 @@ ENTRIES: Final = (
       "A large simulation reports figures only for a sample of its nodes.", screens=_TABLE),
     E(("more nodes", "more node"), "The nodes that don't fit here. The Members tab lists them.",
       screens=_TABLE),
+    E(("What to do",), "The steps that apply now, in order. Press A for every problem and step."),
     E(("Diagnosis",),
       "Each problem that makes the status command exit with 1, with its cause and, after an arrow, the next step."),
 )  # fmt: skip

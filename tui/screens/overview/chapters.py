@@ -146,8 +146,8 @@ def _incident_chapters(scene: Scene, incident: Incident) -> Iterator[Chapter]:
         if election.began and due and not election.overtaken:
             yield Chapter("failover", due, election.ended, incident)
     is_written = scene.view.followed.written_at > incident.began
-    if hints.began and not is_written:
-        due = max(hints.began, incident.began + _HINTS_AFTER_US)
+    if hints.began and detected_at and not is_written:
+        due = max(hints.began, incident.began + _HINTS_AFTER_US, detected_at + _RESULT_US)
         if due < (hints.ended or due + 1):
             yield Chapter("hints", due, hints.ended, incident)
     if rebuilt.began and architecture == "masterless":

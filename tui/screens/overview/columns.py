@@ -11,6 +11,7 @@ from tui.scene import Scene
 from tui.screens.overview.pictured_nodes import PicturedNodes, present_nodes
 from tui.screens.panels.parts import filtered_nodes
 from tui.screens.panels.ring_state import ring_state, short_node_labels
+from tui.view.text_width import clip, text_width
 
 PITCH_MIN: Final = 8
 """Cells of the narrowest column, including the gap before its card."""
@@ -93,7 +94,7 @@ def lay_out_columns(
     gutter, pitch = _gutter_and_pitch(width - _OTHERS_PITCH * counters, len(shown))
     others_pitch = min(pitch, (width - gutter - pitch * len(shown)) // max(1, counters))
     gap = 1 if pitch < 16 else 2
-    labels = short_node_labels(scene, max(2, pitch - gap - 2))
+    labels = _column_labels(scene, max(2, pitch - gap - 2))
     columns: list[Column] = []
     walls: list[int] = []
     x = box.x + gutter
@@ -110,6 +111,17 @@ def lay_out_columns(
     margin = int(gutter > _GUTTER_MIN + 1)
     gutter_box = Box(box.x + margin, 0, gutter - margin, 0)
     return ColumnLayout(gutter_box, tuple(columns), tuple(walls), nodes)
+
+
+def _column_labels(scene: Scene, width: int) -> dict[str, str]:
+    """Return distinct labels. Names without distinct abbreviations are numbered in their order."""
+    labels = short_node_labels(scene, width)
+    if all(text_width(label) <= width + 1 for label in labels.values()):
+        return labels
+    return {
+        name: f"{clip(name, width - len(str(number)) - 1)}#{number}"
+        for number, name in enumerate(labels, 1)
+    }
 
 
 def _gutter_and_pitch(width: int, count: int) -> tuple[int, int]:

@@ -13,10 +13,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from cluster.values.members import NodeId
-from tui.draw.frame import CellStyle, Frame, intern_style
+from tui.draw.frame import CONTROL_REPLACEMENTS, CellStyle, Frame, StyledText, intern_style
 from tui.draw.panel import Box, paint_panel, paint_section, paste_with_click_targets
 from tui.glyphs import SETS
 from tui.scene import Scene
@@ -24,7 +25,7 @@ from tui.screens.messages.sequence_panel import message_rate_labels
 from tui.screens.overview.caption import CAPTION_ROWS, caption_lines, paint_caption
 from tui.screens.overview.cards import card_labels, paint_cards
 from tui.screens.overview.columns import ColumnLayout, lay_out_columns, width_for_all_nodes
-from tui.screens.overview.diagnosis_panel import needs_operator
+from tui.screens.overview.diagnosis_panel import reports_loss
 from tui.screens.overview.figures import figure_rows, paint_figures
 from tui.screens.overview.lifelines import (
     highlight_step,
@@ -38,10 +39,12 @@ from tui.screens.overview.pictured_story import (
     PicturedStory,
     earlier_nodes,
     highlighted_step,
+    offers_rewrite,
     pictured_story,
 )
+from tui.screens.overview.step_rows import OPERATION_ROWS
 from tui.screens.panels.followed import followed_copies
-from tui.screens.panels.ring_state import ring_state
+from tui.screens.panels.ring_state import ring_state, shorten
 from tui.status.details.caption import explain_moment
 from tui.status.details.key_copies import KeyCopies
 from tui.view.memo import IdentityCache
@@ -50,6 +53,9 @@ _WIDTH_MIN: Final = 20
 _MESSAGES_FRAME_ROWS: Final = 2
 """The rows of the divider and of the lifelines' names."""
 _STORY_ROWS: Final = _MESSAGES_FRAME_ROWS + ROWS_MIN + CAPTION_ROWS
+_FORWARDED_ROWS: Final = 8
+"""Rows of a condensed write that is forwarded and leaves a hint."""
+_FIGURES_MIN: Final = 2
 _RATES_FROM: Final = 20
 _LARGE_CARDS_FROM: Final = 32
 """Heights from which the panel shows the message rates, and larger cards."""
@@ -84,7 +90,7 @@ def _paint_columns(frame: Frame, scene: Scene, box: Box) -> None:
         scene.view, scene.now, copies, story.stale_read, story.drawn
     )
     lines = caption_lines(caption, inner.width - 2)
-    if not has_room and needs_operator(scene):
+    if not has_room and reports_loss(scene):
         lines = ()  # The Diagnosis panel describes the moment instead.
     figures = figure_rows(scene, layout)
     card_rows = len(card_labels(scene, copies, layout.gutter.width))
@@ -117,8 +123,15 @@ def _paint_border(frame: Frame, scene: Scene, copies: KeyCopies, box: Box) -> No
         subtitle=f"({SETS[scene.glyphs].yes} = saved)" if has_tick else "",
         status=status,
         status_role=role,
-        legend=message_rate_labels(scene) if box.height >= _RATES_FROM else (),
+        legend=_legend(scene, box),
     )
+
+
+def _legend(scene: Scene, box: Box) -> Sequence[StyledText]:
+    if offers_rewrite(scene):
+        key = shorten(scene.followed_key.translate(CONTROL_REPLACEMENTS), box.width // 3)
+        return [[("Press ", ""), ("w", "key"), (f" to write {key} again.", "")]]
+    return message_rate_labels(scene) if box.height >= _RATES_FROM else ()
 
 
 def _lay_out(scene: Scene, box: Box, copies: KeyCopies, story: PicturedStory) -> ColumnLayout:
@@ -145,16 +158,20 @@ def involved_nodes(copies: KeyCopies, story: PicturedStory) -> list[NodeId]:
 def _divide_height(
     height: int, card_rows: int, figure_count: int, caption_rows: int, needed: int
 ) -> _Heights:
-    """Give rows to the cards, the caption and the write, and the remaining ones to the figures."""
+    """Give rows to the cards, the caption and the write, and the remaining ones to the figures.
+
+    The figures give way to a long story only in a low panel. Elsewhere, the divider never moves.
+    """
     cards = card_rows + 2 * (height >= _LARGE_CARDS_FROM and card_rows > 2)
     caption = max(CAPTION_ROWS, caption_rows)
-    free = height - cards - caption - _MESSAGES_FRAME_ROWS
+    free = height - cards - CAPTION_ROWS - _MESSAGES_FRAME_ROWS
     if height < cards + _STORY_ROWS:
         caption = caption_rows if height - cards > caption_rows + 1 else 0
         return _Heights(cards, max(0, min(figure_count, height - cards - caption)), 0, caption)
-    figures = min(figure_count, max(1, free - needed))
-    spare = free - figures - ROWS_MIN
-    caption += spare > ROWS_MIN - 1 and caption == CAPTION_ROWS
+    figures = min(figure_count, max(_FIGURES_MIN, free - _FORWARDED_ROWS))
+    if free < _FORWARDED_ROWS:
+        figures = min(figure_count, max(1, free - needed - (caption - CAPTION_ROWS)))
+    caption += free - figures > OPERATION_ROWS and caption == CAPTION_ROWS
     return _Heights(cards, figures, height - cards - figures - caption - _MESSAGES_FRAME_ROWS, caption)  # fmt: skip
 
 

@@ -1,7 +1,7 @@
 """The Diagnosis panel: the full text of each problem, with its cause and the next step.
 
 On the Overview it takes the place of the Messages panel if the source traces no messages, or if an
-inspected cluster needs an operator. The remaining rows list groups, rings and each node's details.
+inspected cluster has lost data. The remaining rows list groups, rings and each node's details.
 """
 
 from __future__ import annotations
@@ -22,11 +22,13 @@ from tui.screens.observed.picture import (
     is_diagram_worth_showing,
     ring_status_label,
 )
+from tui.screens.panels.forecast import upcoming_events
 from tui.screens.panels.links import link_for_finding
 from tui.screens.panels.members_table import node_details
 from tui.screens.panels.parts import filtered_nodes
 from tui.screens.panels.ring_state import short_node_labels
 from tui.screens.panels.wrapping import wrap
+from tui.screens.sheets.sheet import paint_scrolling_popup, wrap_styled
 from tui.status.details.advice import operator_advice
 from tui.status.details.discards import discard_findings
 from tui.status.health.alarms import is_member_state
@@ -40,11 +42,12 @@ from tui.status.state.observed import (
     ring_to_display,
     skipped_text,
 )
-from tui.status.state.system import engine_info, is_inspected, is_locally_managed
+from tui.status.state.system import engine_info, is_inspected
 from tui.status.text.external_systems import repair_conditions_and_actions
 from tui.view.format import abbreviate_name, capitalized, counted
 from tui.view.text_width import text_width
 
+_SHEET_WIDTH: Final = 100
 _STEP_MARK: Final = ("  → ", "accent")
 _OPENING: Final = re.compile(r"(?<=\w)\((?!\))")
 """The parenthesis that starts the arguments of a function call."""
@@ -65,6 +68,14 @@ def needs_operator(scene: Scene) -> bool:
     return any(alarm.next_step for alarm in alarms) or _has_inspected_alarm(scene)
 
 
+def reports_loss(scene: Scene) -> bool:
+    """Return whether an operator must read about lost data, which matters more than any picture."""
+    if not needs_operator(scene):
+        return False
+    view, now = scene.view, scene.now
+    return cluster_state(view, now) == "DATA LOSS" or bool(discard_findings(view, now))
+
+
 def _has_inspected_alarm(scene: Scene) -> bool:
     """Return whether inspected masterless nodes have an alarm, or have discarded writes."""
     view = scene.view
@@ -82,12 +93,29 @@ def _problems(scene: Scene) -> list[Finding]:
 
 
 def _advice(scene: Scene) -> list[str]:
-    return operator_advice(scene.view, scene.now) if _has_inspected_alarm(scene) else []
+    return operator_advice(scene.view, scene.now) if is_inspected(scene.view) else []
 
 
 def _advice_rows(advice: list[str], width: int) -> list[_DiagnosisRow]:
     target = ScreenLink("recovery")
     return [row for s in advice for row in _wrap_paragraph(_STEP_MARK, s, "accent", width, target)]
+
+
+def paint_diagnosis_sheet(frame: Frame, scene: Scene) -> None:
+    """Draw every problem, step, notice and forecast in full, over a screen."""
+    width = max(10, min(frame.width, _SHEET_WIDTH) - 4)
+    view, problems = scene.view, _problems(scene)
+    rows = [*_problem_rows(scene, problems, width), *_advice_rows(_advice(scene), width)]
+    listed = (*view.adapter_findings, *discard_findings(view, scene.now))
+    for finding in assess_health(view, scene.now).findings:
+        if not finding.alarm and finding not in listed:
+            rows += _finding_rows(scene, finding, width)
+    lines = [row.text for row in rows] or wrap_styled("No problem was found.", width)
+    if forecasts := upcoming_events(scene):
+        lines.append([])
+    for forecast in forecasts:
+        lines += wrap_styled(f"{capitalized(forecast.text)}.", width, "muted")
+    paint_scrolling_popup(frame, scene, "Diagnosis", lines, width=width + 4)
 
 
 def diagnosis_panel_height(scene: Scene, width: int) -> int:
@@ -138,8 +166,8 @@ def paint_diagnosis_panel(frame: Frame, scene: Scene, box: Box) -> None:
         rows = _fit_whole_paragraphs(list(_problem_rows(scene, shortened, width)), height)
     rows += steps
     hints = ("The status command prints the rest.", "more: status")
-    if is_locally_managed(scene.view):
-        hints = ("A larger terminal shows the rest.", "more: enlarge")
+    if scene.takes_keys:
+        hints = ("Press A for the rest.", "more: A")
     more = first_fitting(hints, box.width - 5)
     legend = [[(more, "faint")]] if hidden > 0 and more else []
     content = paint_panel(frame, box, "Diagnosis", status=[status], status_role=role, legend=legend)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Final
 
 from tui.draw.frame import CellStyle, Frame, intern_style
 from tui.draw.panel import Box, first_fitting, fit
@@ -22,9 +21,8 @@ from tui.screens.overview.step_labels import (
 from tui.screens.overview.step_rows import BLANK
 from tui.status.details.write_steps import Step, has_client
 from tui.status.stories.sequence import CLIENT
+from tui.status.stories.sequence_row import UNFINISHED_HEADS
 from tui.view.text_width import text_width
-
-_UNFINISHED_HEADS: Final = {"lost": "✕", "in flight": "●"}
 
 
 def paint_lifelines(
@@ -133,7 +131,7 @@ def _paint_arrows(frame: Frame, scene: Scene, layout: ColumnLayout, y: int, step
     for x in set(range(left + 1, right)).difference(layout.walls, receivers):
         frame.set_cell(x, y, "┼" if x in ends else shaft, ink)
     for span in spans:
-        head = _UNFINISHED_HEADS.get(span.link.ending, "▶" if span.end > span.start else "◀")
+        head = UNFINISHED_HEADS.get(span.link.ending, "▶" if span.end > span.start else "◀")
         frame.text(
             span.head, y, head, "bad" if span.link.ending == "lost" else step.role, bold=True
         )

@@ -5,22 +5,29 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
+from cluster.analysis.incidents.model import Incident
 from cluster.values.members import NodeId
 from tui.scene import Scene
 from tui.screens.overview.chapter_story import Section, chapter_story, section_rows
 from tui.screens.overview.chapters import Chapter, current_chapter, held_until, shown_chapters
 from tui.screens.overview.columns import ColumnLayout
-from tui.screens.overview.step_rows import condensed, fitted, spread
+from tui.screens.overview.step_rows import condensed, evenly_spaced
 from tui.screens.panels.followed import (
     diagram_with_values,
     find_stale_read,
+    followed_copies,
+    highlighted_key,
     is_trace_of_key,
     retained_traces,
 )
+from tui.screens.panels.forecast import reported_config
+from tui.screens.panels.ring_state import ring_state
 from tui.status.details.caption.drawn import DrawnOperation, drawn_operation
 from tui.status.details.caption.moment import Caption
 from tui.status.details.key_copies import KeyCopies
 from tui.status.details.write_steps import Step, has_client, most_important, steps_of
+from tui.status.state.incident_accounts import unresolved_incidents
+from tui.status.state.placement import PartitionLocation, locate_partition
 from tui.status.stories.sequence import CLIENT
 from tui.status.stories.story import CausalTrace, operation_kind, operation_result
 from tui.status.stories.story_playback import PLAY_US, ROW_US, precedes_fault_or_repair
@@ -82,7 +89,7 @@ class PicturedStory(NamedTuple):
         def arrange() -> tuple[Step, ...]:
             if self.sections:
                 return section_rows(layout, self.sections, rows)
-            return spread(fitted(layout, self.steps, rows), rows)
+            return evenly_spaced(layout, self.steps, rows)
 
         return _ROWS.get(self.sections or self.steps, (layout[:3], rows), arrange)
 
@@ -164,6 +171,29 @@ def pictured_story(scene: Scene, copies: KeyCopies) -> PicturedStory:
     return _trace_story(scene, trace, since, copies)
 
 
+def drawn_location(scene: Scene) -> PartitionLocation | None:
+    """Return the place of the drawn request on the ring, unless a followed key has the ring's mark.
+    The partition is the one that the node reported, because a trace cuts a long key.
+    """
+    drawn = None if highlighted_key(scene) else pictured_story(scene, followed_copies(scene)).drawn
+    table = ring_state(scene).table
+    if drawn is None or table is None or drawn.partition >= table.partitions:
+        return None
+    return locate_partition(table, drawn.partition)._replace(key=drawn.key)
+
+
+def offers_rewrite(scene: Scene) -> bool:
+    """Return whether the user's key hasn't been written since a fault that is still active."""
+    if not (scene.followed_key and scene.writable and scene.takes_keys) or scene.frozen:
+        return False
+    view, config = scene.view, reported_config(scene)
+    if config is not None and config.profile == "lesson":
+        return False  # A lesson says what to do next.
+    has_fault = view.casebook.lives.faults or unresolved_incidents(view, scene.now)
+    injected_at = max((mark.at for mark in view.marks if mark.kind == "fault"), default=0)
+    return bool(has_fault) and view.followed.written_at < injected_at
+
+
 def _chapter_story(scene: Scene, chapter: Chapter) -> PicturedStory | None:
     story = chapter_story(scene, chapter)
     if story is None:
@@ -181,10 +211,17 @@ def _is_replaced(scene: Scene, chapter: Chapter, traces: list[CausalTrace]) -> b
     """Return whether a chapter has had its time, and an operation has followed it. The chapter stays
     replaced when a repair outdates that operation.
     """
+    requests = [trace for trace in traces if trace.subject == "operation"]
+    incident = chapter.source if isinstance(chapter.source, Incident) else None
+    meets_fault = incident is not None and any(each.began > incident.began for each in requests)
+    if chapter.kind == "hints" and meets_fault:
+        return True  # This chapter has only counts, which stand in for a request.
     if scene.now < held_until(scene, chapter):
         return False
-    if any(trace.subject == "operation" and trace.began > chapter.due for trace in traces):
+    if any(trace.began > chapter.due for trace in requests):
         return True
+    if incident in unresolved_incidents(scene.view, scene.now):
+        return False
     has_writer = bool(scene.view.followed.writes)
     return not has_writer and 0 < chapter.ended < scene.now - _CHAPTER_US
 

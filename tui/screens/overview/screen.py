@@ -13,6 +13,7 @@ have no values to follow, so they have a picture of the cluster beside a table o
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 from typing import Final
 
 from tui.draw.frame import Frame
@@ -27,14 +28,22 @@ from tui.screens.messages.sequence_panel import paint_messages_panel
 from tui.screens.observed.ended import ended_panel_height, paint_ended_panel
 from tui.screens.observed.picture import is_diagram_worth_showing, paint_cluster_panel
 from tui.screens.observed.traffic import paint_links_panel
+from tui.screens.overview.advice_panel import (
+    advice_panel_height,
+    current_steps,
+    first_step_lines,
+    paint_advice_panel,
+)
 from tui.screens.overview.columns import width_for_all_nodes
 from tui.screens.overview.columns_panel import paint_columns_panel
 from tui.screens.overview.diagnosis_panel import (
     diagnosis_panel_height,
     needs_operator,
     paint_diagnosis_panel,
+    reports_loss,
 )
 from tui.screens.overview.membership_panel import membership_panel_height, paint_membership_panel
+from tui.screens.overview.pictured_story import drawn_location
 from tui.screens.panels.clients import clients_panel_height, paint_clients_panel
 from tui.screens.panels.ownership import ownership_panel_size, paint_ownership_panel
 from tui.screens.panels.ring_state import ring_state
@@ -71,6 +80,7 @@ _EVENTS_MIN_WIDTH: Final = 34
 _SIDE_SHRINK_MAX: Final = 4
 _BAND_FRAME_ROWS: Final = 5
 """Rows of the Ring panel's border and legend."""
+_ADVICE_AREA_MIN: Final = Box(0, 0, 100, 23)
 _COLUMNS_ROOMY_ROWS: Final = 34
 _FIGURES_ROWS: Final = range(6, 10)
 """The heights of the columns when a diagnosis takes the place of their messages."""
@@ -88,9 +98,8 @@ def arrange_panels(scene: Scene, body: Box) -> list[PlacedPanel]:
     """Return the panels that fit into `body`. Their boxes cover it without overlapping."""
     panels: list[PlacedPanel] = []
     if body.height >= _MEMBERSHIP_MIN_ROWS + 4:
-        rows = recovery_panel_height(scene, body.width, 5 if body.height >= 26 else 4)
-        body, recovery = body.split_bottom(rows)
-        panels.append((paint_recovery_panel, recovery))
+        panels.append(_place_recovery(scene, body))
+        body = body.split_bottom(panels[0][1].height)[0]
     clients_rows = min(clients_panel_height(scene), body.height - _MEMBERSHIP_MIN_ROWS)
     if scene.view.clients.source and clients_rows >= _CLIENTS_MIN_ROWS:
         body, clients = body.split_bottom(clients_rows)
@@ -111,6 +120,27 @@ def arrange_panels(scene: Scene, body: Box) -> list[PlacedPanel]:
     return panels + _stack_panels_in_column(scene, body)
 
 
+def _place_recovery(scene: Scene, body: Box) -> PlacedPanel:
+    """Place the Recovery panel. It has an operator's first step, unless the steps have a panel."""
+    rows = 5 if body.height >= 26 else 4
+    steps = current_steps(scene) if _has_columns(scene, body) and not reports_loss(scene) else []
+    if not steps:
+        rows = recovery_panel_height(scene, body.width, rows)
+        return paint_recovery_panel, body.split_bottom(rows)[1]
+    has_panel = _fits_advice(body.split_bottom(rows)[0])
+    lines = [] if has_panel else first_step_lines(scene, steps, body.width - 4)
+    return partial(paint_recovery_panel, step=lines), body.split_bottom(rows + len(lines[1:]))[1]
+
+
+def _fits_advice(area: Box) -> bool:
+    """Return whether the area above Recovery has room for the steps below a whole picture."""
+    return area.width >= _ADVICE_AREA_MIN.width and area.height >= _ADVICE_AREA_MIN.height
+
+
+def _paint_ring(frame: Frame, scene: Scene, box: Box) -> None:
+    paint_band_panel(frame, scene, box, location=drawn_location(scene))
+
+
 def _has_columns(scene: Scene, body: Box) -> bool:
     """Return whether the nodes are masterless's own. A narrow web page shows only their picture."""
     view = scene.view
@@ -123,6 +153,7 @@ def _arrange_columns(scene: Scene, body: Box) -> list[PlacedPanel]:
     """Lay out a cluster of masterless nodes, in any architecture."""
     has_ring = architecture_of(scene.view) == "masterless"
     width = _side_width(scene, body)
+    steps = current_steps(scene) if _fits_advice(body) and not reports_loss(scene) else []
     panels: list[PlacedPanel] = []
     fits_beside = body.width >= _BAND_MIN.width + _COLUMNS_MIN.width
     if has_ring and fits_beside and body.height >= _BAND_MIN.height:
@@ -130,14 +161,17 @@ def _arrange_columns(scene: Scene, body: Box) -> list[PlacedPanel]:
         spare = side.height - (width - 4) // 2 - _BAND_FRAME_ROWS
         has_events = width >= _EVENTS_MIN_WIDTH and spare >= _EVENTS_ROWS
         ring, events = side.split_bottom(spare if has_events else 0)
-        panels.append((paint_band_panel, ring))
+        panels.append((_paint_ring, ring))
         panels += [(paint_events_panel, events)] if has_events else []
     elif has_ring and body.height >= _BAND_MIN.height + _COLUMNS_MIN.height:
         ring, body = body.split_top(min(body.height - _COLUMNS_MIN.height, body.width // 2))
-        panels.append((paint_band_panel, ring))
+        panels.append((_paint_ring, ring))
     elif not has_ring and body.height >= _COLUMNS_ROOMY_ROWS + _EVENTS_ROWS:
         body, events = body.split_top(_COLUMNS_ROOMY_ROWS)
         panels.append((paint_events_panel, events))
+    if steps:
+        body, advice = body.split_bottom(advice_panel_height(steps, body.width))
+        panels.append((paint_advice_panel, advice))
     return panels + _stack_columns(scene, body)
 
 
@@ -152,7 +186,7 @@ def _side_width(scene: Scene, body: Box) -> int:
 
 
 def _stack_columns(scene: Scene, box: Box) -> list[PlacedPanel]:
-    if needs_operator(scene) and box.height >= _FIGURES_ROWS[0] + _EVENTS_ROWS:
+    if reports_loss(scene) and box.height >= _FIGURES_ROWS[0] + _EVENTS_ROWS:
         spare = box.height - diagnosis_panel_height(scene, box.width)
         columns, diagnosis = box.split_top(max(_FIGURES_ROWS[0], min(spare, _FIGURES_ROWS[-1])))
         return [(paint_columns_panel, columns), (paint_diagnosis_panel, diagnosis)]

@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Sequence
 from typing import Final
 
+from cluster.values.members import NodeId
 from tui.screens.overview.columns import ColumnLayout
 from tui.screens.overview.step_labels import remark_label, spans_of
 from tui.status.details.write_steps import (
     Remark,
     Step,
+    has_client,
     is_counted_copy,
     most_important,
     shorter_forms,
@@ -18,6 +21,8 @@ from tui.status.details.write_steps import (
 BLANK: Final = Step()
 _TALL_FROM: Final = 18
 """Rows from which the steps are three rows apart, instead of at most two."""
+OPERATION_ROWS: Final = 10
+"""Rows of a forwarded write in full detail."""
 
 
 def condensed(layout: ColumnLayout, steps: tuple[Step, ...], rows: int) -> tuple[Step, ...]:
@@ -44,6 +49,33 @@ def spread(steps: Sequence[Step], rows: int) -> tuple[Step, ...]:
     return (BLANK, *spaced) if len(spaced) < rows else tuple(spaced)
 
 
+def evenly_spaced(layout: ColumnLayout, steps: tuple[Step, ...], rows: int) -> tuple[Step, ...]:
+    """Return at most `rows` rows, with a spacing that is the same for every operation."""
+    spacing, top = max(1, rows // OPERATION_ROWS), int(rows > OPERATION_ROWS)
+    drawn = [BLANK] * top
+    for step in fitted(layout, steps, (rows - top + spacing - 1) // spacing):
+        drawn += [step, *[BLANK] * (spacing - 1)]
+    return tuple(drawn[:rows])
+
+
+def _with_column_labels(layout: ColumnLayout, step: Step) -> Step:
+    """Return a step that names the nodes as their columns do. A client's arrow names a key instead."""
+    labels = {each.nodes[0]: each.label for each in layout.columns if not each.counts_others}
+    if has_client([step]) or all(name == label for name, label in labels.items()):
+        return step
+    names = re.compile(rf"(?<!\S)({'|'.join(map(re.escape, labels))})(?![\w.-])")
+
+    def shorten(texts: tuple[str, ...]) -> tuple[str, ...]:
+        return tuple(names.sub(lambda name: labels[NodeId(name[0])], text) for text in texts)
+
+    return step._replace(
+        labels=shorten(step.labels),
+        note=shorten(step.note),
+        remark=step.remark and step.remark._replace(labels=shorten(step.remark.labels)),
+        marks=tuple(mark._replace(labels=shorten(mark.labels)) for mark in step.marks),
+    )
+
+
 def with_own_rows(layout: ColumnLayout, steps: Sequence[Step]) -> tuple[Step, ...]:
     """Return the rows that the columns can show. The values that arrows changed become one row of
     badges below those arrows.
@@ -61,7 +93,7 @@ def with_own_rows(layout: ColumnLayout, steps: Sequence[Step]) -> tuple[Step, ..
         if change is not None:
             changes[change.node] = change._replace(is_decision=True)
             step = step._replace(remark=None)
-        rows += _rows_of(layout, step)
+        rows += _rows_of(layout, _with_column_labels(layout, step))
     return (*rows, Step(marks=tuple(changes.values()))) if changes else tuple(rows)
 
 

@@ -68,9 +68,11 @@ def recovery_panel_height(scene: Scene, width: int, usual_height: int) -> int:
     return max(usual_height, len(next_step_lines(scene, width - 4)) + 2)
 
 
-def paint_recovery_panel(frame: Frame, scene: Scene, box: Box) -> None:
+def paint_recovery_panel(
+    frame: Frame, scene: Scene, box: Box, *, step: list[str] | None = None
+) -> None:
     """Draw the stages of the current incident and the next event. The panel needs 4 or 5 rows."""
-    paint_incident_panel(frame, scene, box, recent_incident(scene), tab="recovery")
+    paint_incident_panel(frame, scene, box, recent_incident(scene), tab="recovery", step=step)
 
 
 def paint_incident_panel(
@@ -81,13 +83,17 @@ def paint_incident_panel(
     *,
     tab: ScreenName | None,
     drawn: int | None = None,
+    step: list[str] | None = None,
 ) -> None:
     """Draw the Recovery panel for a given incident. If the panel is more than five rows high, each
     extra row shows one more expected event. `drawn` is the index of the stage whose picture is shown.
+    `step` has the lines that replace the diagnosed next step.
     """
     stages, due = incident_stages(scene.view, scene.now, incident), upcoming_events(scene)
     strip_rows = 2 if box.height >= 5 else 1 if box.height >= 4 else 0
-    step, split = next_step_lines(scene, box.width - 4), ""
+    if step is None:
+        step = next_step_lines(scene, box.width - 4)
+    split = ""
     if (tab or drawn is not None) and not step and not _has_countdown(scene):
         split = netsplit_summary_line(scene, incident, box.width - 4)
     strip_rows = max(0, min(strip_rows, box.height - 2 - len(step)))
@@ -126,16 +132,22 @@ def paint_incident_panel(
         elif running and running[0].detail and not due and not _diagnosed_step_texts(scene):
             frame.text(rest.x, rest.y, fit(running[0].detail, rest.width))
         else:
-            paint_forecasts(frame, scene, rest, incident, stages)
+            paint_forecasts(frame, scene, rest, incident, stages, step=step)
 
 
 def paint_forecasts(
-    frame: Frame, scene: Scene, box: Box, incident: Incident | None, stages: list[IncidentStage]
+    frame: Frame,
+    scene: Scene,
+    box: Box,
+    incident: Incident | None,
+    stages: list[IncidentStage],
+    *,
+    step: list[str] | None = None,
 ) -> None:
     """Draw the operator's next step, and the expected events, one per row. If there are none, draw
     a suggestion instead.
     """
-    step = next_step_lines(scene, box.width)[: box.height]
+    step = (next_step_lines(scene, box.width) if step is None else step)[: box.height]
     for y, line in enumerate(step, start=box.y):
         frame.text(box.x, y, line, "warn")
     _, box = box.split_top(len(step))
@@ -183,9 +195,13 @@ def _summarize_hidden_forecasts(forecasts: list[EventForecast], width: int) -> s
     if not forecasts:
         return ""
     more = f" (+{len(forecasts) - 1} more)" if len(forecasts) > 1 else ""
-    texts = [
-        f"{capitalized(forecasts[0].when)}: {text}{more}" for text in forecasts[0].descriptions
-    ]
+    descriptions = list(forecasts[0].descriptions)
+    if forecasts[0].stage == "rebuilt":  # Long names must not hide the deadline.
+        descriptions += [
+            f"{with_verb(forecasts[0].nodes, 'leaves', 'leave')} the ring",
+            "the ring changes",
+        ]
+    texts = [f"{capitalized(forecasts[0].when)}: {text}{more}" for text in descriptions]
     return first_fitting([*texts, more.strip(" ()")], width)
 
 

@@ -16,9 +16,12 @@ from tui.scene import Scene, has_stage_pictures
 from tui.screens.chrome.footer import format_key_label
 from tui.screens.chrome.layout import body_box
 from tui.screens.chrome.tabs import screen_titles
-from tui.screens.sheets.sheet import centered_box, labelled_lines, paint_popup, wrap_styled
+from tui.screens.sheets.sheet import (
+    labelled_lines,
+    paint_scrolling_popup,
+    wrap_styled,
+)
 from tui.status.state.system import engine_info, has_suspect_state
-from tui.view.format import counted
 
 _ABOUT: Final[dict[ScreenName, str]] = {
     "home": "The ring, membership, messages and recovery at a glance. The digit in a panel's title opens "
@@ -89,20 +92,8 @@ def paint_help(frame: Frame, scene: Scene, screen: ScreenName) -> None:
     area = body_box(frame.width, frame.height)
     width = min(area.width, _WIDTH_MAX)
     lines = _help_lines(scene, screen, width - 4)
-    box = centered_box(area, width, len(lines) + 2)
-    rows = max(0, box.height - 2)
-    frame.scroll_max = max(0, len(lines) - rows)
-    start = min(scene.scroll, frame.scroll_max)
-    below = frame.scroll_max - start
-    legend: list[StyledText] = [[("esc", "accent"), (" close", "muted")]]
-    if frame.scroll_max:
-        legend.append([(format_key_label("↑↓", scene), "accent"), (" scroll", "muted")])
-    if below:
-        legend.append([(f"{counted(below, 'more line')} below", "notice")])
-    frame.remove_click_targets(0, area.bottom)
-    paint_popup(
-        frame, box, "Help", lines[start:], subtitle=screen_titles(scene.view)[screen], legend=legend
-    )
+    subtitle = screen_titles(scene.view)[screen]
+    paint_scrolling_popup(frame, scene, "Help", lines, width=width, subtitle=subtitle)
 
 
 def _is_shortcut_available(key: Key, scene: Scene, screen: ScreenName) -> bool:

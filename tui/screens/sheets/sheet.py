@@ -6,7 +6,11 @@ from collections.abc import Sequence
 
 from tui.draw.frame import ColourRole, Frame, StyledText, intern_style, style_by_id
 from tui.draw.panel import Box, paint_panel
+from tui.scene import Scene
+from tui.screens.chrome.footer import format_key_label
+from tui.screens.chrome.layout import body_box
 from tui.screens.panels.wrapping import wrap
+from tui.view.format import counted
 
 
 def wrap_styled(text: str, width: int, role: ColourRole = "") -> list[StyledText]:
@@ -54,6 +58,31 @@ def paint_popup(
     sheet.inks = [[tinted[index] for index in row] for row in sheet.inks]
     frame.remove_click_targets(box.y, box.height)
     frame.paste(sheet, box.x, box.y)
+
+
+def paint_scrolling_popup(
+    frame: Frame,
+    scene: Scene,
+    title: str,
+    lines: Sequence[StyledText],
+    *,
+    width: int,
+    subtitle: str = "",
+) -> None:
+    """Draw a popup in the middle of a screen. The user can scroll to lines that don't fit."""
+    area = body_box(frame.width, frame.height)
+    box = centered_box(area, width, len(lines) + 2)
+    rows = max(0, box.height - 2)
+    frame.scroll_max = max(0, len(lines) - rows)
+    start = min(scene.scroll, frame.scroll_max)
+    below = frame.scroll_max - start
+    legend: list[StyledText] = [[("esc", "accent"), (" close", "muted")]]
+    if frame.scroll_max:
+        legend.append([(format_key_label("↑↓", scene), "accent"), (" scroll", "muted")])
+    if below:
+        legend.append([(f"{counted(below, 'more line')} below", "notice")])
+    frame.remove_click_targets(0, area.bottom)
+    paint_popup(frame, box, title, lines[start:], subtitle=subtitle, legend=legend)
 
 
 def centered_box(area: Box, width: int, height: int) -> Box:

@@ -8,7 +8,7 @@ copies that its quorum counted.
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from typing import Final, Literal, NamedTuple
+from typing import Final, NamedTuple
 
 from cluster.facts import (
     CopyStored,
@@ -24,7 +24,7 @@ from cluster.values.members import NodeId
 from tui.status.details.meaning import MarkKind, Meaning
 from tui.status.stories.message_wording import ordinal
 from tui.status.stories.sequence import CLIENT, SequenceDiagram
-from tui.status.stories.sequence_row import SequenceRow
+from tui.status.stories.sequence_row import Ending, SequenceRow
 from tui.status.stories.story import CausalTrace, operation_kind, operation_result
 
 _DECISIONS: Final[dict[str, MarkKind]] = {"good": "quorum", "warn": "sloppy quorum"}
@@ -44,7 +44,7 @@ class Remark(NamedTuple):
 class Link(NamedTuple):
     source: NodeId
     target: NodeId
-    ending: Literal["arrived", "lost", "in flight"] = "arrived"
+    ending: Ending = "arrived"
 
 
 class Step(NamedTuple):
@@ -90,36 +90,35 @@ def steps_of(
 
 
 def _arrow_step(row: SequenceRow, diagram: SequenceDiagram) -> Step:
-    ending = "lost" if row.lost else "in flight" if row.in_flight else "arrived"
     named = tuple(label for label in row.labels if label.endswith(f" {diagram.written}"))
     # A short arrow names only the value, or else only the operation.
     labels = (*named, diagram.written, row.labels[-1]) if named else _labels_of(row)
+    sent = row.fact.payload
+    if named and isinstance(sent, MessageSent) and sent.kind == "forward":
+        labels = (*row.labels, diagram.written)  # The value alone would look like a copy.
     step = Step(
-        (Link(row.source, row.target, ending),),
+        (Link(row.source, row.target, row.ending),),
         labels,
         row.role,
         is_reply=row.shape == "reply",
         meaning=_meaning_of(row, (diagram.written,) if named else ()),
     )
-    sent = row.fact.payload
-    if (
-        isinstance(sent, MessageSent)
-        and sent.kind == "replicawrite"
-        and row.target in diagram.hints
-    ):
+    if isinstance(sent, MessageSent) and sent.kind == "replicawrite" and row.role == "warn":
         # The remark names the absent replica, in place of the longest label.
-        absent = diagram.hints[row.target]
-        texts = f"instead of {absent}", f"for {absent}"
-        remark = Remark(row.target, texts, step.role, meaning=Meaning("fallback", about=absent))
-        return step._replace(labels=row.labels[1:], remark=remark)
+        step = step._replace(labels=row.labels[1:])
+        if absent := diagram.hints.get(row.target):
+            texts = f"instead of {absent}", f"for {absent}"
+            meaning = Meaning("fallback", about=absent)
+            return step._replace(remark=Remark(row.target, texts, step.role, meaning=meaning))
     return step
 
 
 def _labels_of(row: SequenceRow) -> tuple[str, ...]:
-    """Return a row's labels. Each label of a counted copy has the copy's number."""
+    """Return a row's labels. Each label of a counted copy has the copy's number and a noun."""
     if not row.copy_number:
         return row.labels
-    return tuple(label for label in row.labels if label.startswith(ordinal(row.copy_number)))
+    numbered = (label for label in row.labels if label.startswith(f"{ordinal(row.copy_number)} "))
+    return (*numbered, f"copy {row.copy_number}")
 
 
 def _meaning_of(row: SequenceRow, values: tuple[str, ...] = ()) -> Meaning | None:
@@ -226,14 +225,14 @@ def _merge_copies(steps: tuple[Step, ...]) -> Iterator[Step]:
     """Replace the copies that a quorum counted by one row, with a mark on each of their nodes."""
     rows: list[Step] = []
     uncounted: list[Step] = []  # The rows since the last decision, without their copies.
-    start, noun = 0, "copy"
+    start, verb = 0, "stored"
     for step in steps:
         if step.meaning is not None and step.meaning.kind == "request":
-            noun = "reply" if step.meaning.code == "get" else "copy"
+            verb = "read" if step.meaning.code == "get" else "stored"
         decision = step.remark.meaning if step.remark is not None else None
         if decision is not None and decision.kind in _DECISIONS.values():
             if uncounted != rows[start:]:
-                rows[start:] = [*uncounted, _copies_row(decision.nodes, noun)]
+                rows[start:] = [*uncounted, _copies_row(decision.nodes, verb)]
             start, uncounted = len(rows) + 1, []
         elif not is_counted_copy(step.remark):
             uncounted += [] if is_counted_copy(step) else [step]
@@ -243,9 +242,10 @@ def _merge_copies(steps: tuple[Step, ...]) -> Iterator[Step]:
     return iter(rows)
 
 
-def _copies_row(nodes: Sequence[NodeId], noun: str) -> Step:
+def _copies_row(nodes: Sequence[NodeId], verb: str) -> Step:
+    """Return marks without numbers, because the order of the columns isn't that of the count."""
     marks = (
-        Remark(node, (f"{ordinal(n)} {noun}", ordinal(n)), "good", meaning=Meaning("copy", count=n))
+        Remark(node, (verb,), "good", meaning=Meaning("copy", count=n))
         for n, node in enumerate(nodes, 1)
     )
     return Step(marks=tuple(marks))
@@ -256,15 +256,18 @@ def most_important(steps: tuple[Step, ...], rows: int) -> tuple[Step, ...]:
     if len(steps) <= rows:
         return steps
     first_arrow = next((step for step in steps if step.links), None)
+    is_operation = has_client(steps)
 
     def importance(step: Step) -> tuple[bool, ...]:
         remarks = (*step.marks, *filter(None, [step.remark]))
         is_result = has_client([step]) or any(map(is_counted_copy, (step, *remarks)))
         is_decision = any(remark.is_decision for remark in remarks)
         is_hint = bool(step.links) and step.role == "warn"
+        # Without its request, a node would seem to get its copy from nowhere.
+        is_request = is_operation and bool(step.links) and not step.is_reply
         return (
             is_result,
-            step is first_arrow,
+            step is first_arrow or is_request,
             is_decision,
             bool(step.note),
             is_hint,

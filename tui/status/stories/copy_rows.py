@@ -32,9 +32,11 @@ class CopyRows:
         """Return the row of a confirmation, with its effect on the coordinator's count."""
         if number := self._count.numbers.get(row.fact.id):
             return self._numbered(row, number, *self._details_of(row))
-        coordinator, label = row.fact.node, row.labels[0]
+        coordinator = row.fact.node
         if row.fact.id in self._count.late:
-            labels = ("late reply", "late") if row.is_arrow else (f"{label} later", "later")
+            labels = (
+                ("late reply", "late") if row.is_arrow else ("own copy, late", "late copy", "late")
+            )
             text = f"{coordinator} has already reported the result, so the client didn't wait."
         elif row.fact.id in self._count.ignored:
             labels = ("reply, not counted", "not counted", "extra")

@@ -164,6 +164,11 @@ def _message_row(fact: Fact, arrow: MessageArrow) -> SequenceRow:
     if arrow.lost:
         lost = f"{arrow.to} never reported its arrival, so it is presumed lost."
         explanation = explanation[0], lost
+    elif arrow.is_unobserved:
+        explanation = (
+            explanation[0],
+            f"The reports of {arrow.to} are missing, so its part is unknown.",
+        )
     role = FAMILY_ROLES[message_family_of(arrow.kind)]
     if terms.reply and role == "accent":
         role = "good"
@@ -173,9 +178,8 @@ def _message_row(fact: Fact, arrow: MessageArrow) -> SequenceRow:
         labels = indirect_probe_labels(sent.about)
     elif arrow.kind == "ping" and arrow.lost:
         labels = unanswered_ping_labels(arrow.to)
-    return SequenceRow(
-        fact, shape, source, arrow.to, labels, role, terms.topic, explanation, arrow.lost
-    )
+    row = SequenceRow(fact, shape, source, arrow.to, labels, role, terms.topic, explanation)
+    return replace(row, lost=arrow.lost, is_unobserved=arrow.is_unobserved)
 
 
 class _OperationRowBuilder:
@@ -310,12 +314,14 @@ class _OperationRowBuilder:
             row = replace(row, in_flight=True)  # A truncated trace might only omit the arrival.
         if arrow.kind in (*_REPLICATION, *FORWARDS):
             row = replace(row, labels=with_value(row.labels, value))
-        if arrow.kind == "replicawrite" and arrow.to in self.hints:
-            absent = self.hints[arrow.to]
+        if arrow.kind == "replicawrite" and self._is_fallback(arrow.to):
+            absent = self.hints.get(arrow.to, "a replica")
             text = (
-                f"Replica {absent} is unavailable, so {fact.node} writes to the fallback {arrow.to}.",
+                f"{fact.node} can't reach {absent}, so it writes to the fallback {arrow.to}.",
                 f"{arrow.to} stores the write as a hint and delivers it when {absent} returns.",
             )
+            if row.ending != "arrived":
+                text = (text[0], *row.explanation[1:])
             hint = with_value(("hint",), value)
             labels = (f"{hint[0]} for {absent}", *hint)
             return replace(
@@ -334,6 +340,13 @@ class _OperationRowBuilder:
         if arrow.kind in REPLICA_RESPONSES and not arrow.lost:
             return replace(row, role="muted", in_flight=True)
         return row
+
+    def _is_fallback(self, node: NodeId) -> bool:
+        """Return whether a node gets the write as a hint. Its own report of that can be missing."""
+        is_write = self._story.subject == "operation" and operation_kind(self._story) != "get"
+        if is_write and self._architecture == "masterless" and self._owners:
+            return node not in self._owners
+        return node in self.hints
 
     def _outcome_row(self, fact: Fact, result: OperationFinished) -> SequenceRow:
         count, nodes = len(result.replicas), joined(result.replicas)
@@ -363,7 +376,7 @@ class _OperationRowBuilder:
             )
             # A read can query more nodes than its quorum, in case they store a hint for the key.
             size = "" if result.kind == "get" else f": {count}"
-            labels = (f"◇ sloppy quorum{size}", "◇ sloppy")
+            labels = (f"◇ sloppy quorum{size}", "sloppy quorum", "◇ sloppy")
             return annotation_row(fact, "decision", labels, "warn", "Sloppy quorum", *text)
         if count < len(self._owners):
             text += (f"{fact.node} doesn't wait for the remaining replicas.",)
@@ -418,7 +431,7 @@ class _OperationRowBuilder:
                 text = (
                     f"{fact.node} stores a hint for {target} and delivers it when {target} returns.",
                 )
-                labels = (f"hint kept for {target}", "hint kept")
+                labels = (f"hint kept for {target}", f"hint for {target}", "hint kept")
                 yield annotation_row(fact, "note", labels, "warn", "Hinted handoff", *text)
             case SiblingsKept(count=count):
                 text = (

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Literal
+from typing import Final, Literal
 
 from msgspec import Struct
 
@@ -10,6 +10,8 @@ from cluster.facts import Fact
 from cluster.values.members import NodeId
 
 RowShape = Literal["request", "reply", "decision", "note"]
+Ending = Literal["arrived", "lost", "in flight", "unknown"]
+UNFINISHED_HEADS: Final[dict[Ending, str]] = {"lost": "✕", "in flight": "●", "unknown": "?"}
 
 
 class SequenceRow(Struct, frozen=True):
@@ -32,10 +34,20 @@ class SequenceRow(Struct, frozen=True):
     """The number of the copy that the coordinator counted in this step, or 0."""
     is_timed: bool = True
     """Whether the step happened at the time of `fact`. If not, it preceded `fact`."""
+    is_unobserved: bool = False
+    """Whether the observer lacks the reports of the arrow's receiver."""
 
     @property
     def is_arrow(self) -> bool:
         return self.shape in ("request", "reply")
+
+    @property
+    def ending(self) -> Ending:
+        if self.lost:
+            return "lost"
+        if self.is_unobserved:
+            return "unknown"
+        return "in flight" if self.in_flight else "arrived"
 
 
 def annotation_row(

@@ -5,8 +5,8 @@ that the nodes reported. An accusation consists of the reports that one member i
 dead, within a short period. Facts are ordered by their hybrid logical clocks, not by wall clocks.
 
 Two things are inferred, and are labelled so. A message is presumed lost if no node reports its
-arrival within `LATE_US`. A gossip message is presumed to be caused by its sender's latest
-membership change.
+arrival within `LATE_US`, unless the receiver's reports are missing. A gossip message is presumed to
+be caused by its sender's latest membership change.
 """
 
 from __future__ import annotations
@@ -107,7 +107,9 @@ class MessageArrow(Struct, frozen=True):
     kind: str
     received: FactId | None = None
     lost: bool = False
-    """Whether the message is presumed lost. A message that is neither received nor lost is in flight."""
+    """Whether the message is presumed lost."""
+    is_unobserved: bool = False
+    """Whether the receiver's reports are missing. Any other message without an arrival is in flight."""
 
 
 class CausalTrace(Struct, frozen=True):
@@ -204,6 +206,9 @@ def build_trace(index: TraceIndex, root: Fact, now: int) -> CausalTrace:
     facts.sort(key=lambda fact: (fact.hlc, fact.node, fact.seq))
     kept = facts[:STEPS_MAX]
     names = {fact.id for fact in kept}
+    results = (fact.payload for fact in kept if isinstance(fact.payload, OperationFinished))
+    confirmed = {name for result in results for name in result.replicas}
+    confirmed_silently = confirmed.difference(fact.node for fact in kept)
     steps: list[TraceStep] = []
     arrows: list[MessageArrow] = []
     learned: dict[tuple[NodeId, NodeId, MemberState], Fact] = {}
@@ -215,8 +220,14 @@ def build_trace(index: TraceIndex, root: Fact, now: int) -> CausalTrace:
         elif isinstance(payload, MessageSent):
             arrival = _find_message_arrival(index, fact)
             received = arrival.id if arrival is not None and arrival.id in names else None
-            lost = arrival is None and now - fact.at > LATE_US
-            arrows.append(MessageArrow(fact.id, payload.to, payload.kind, received, lost))
+            is_overdue = arrival is None and now - fact.at > LATE_US
+            is_unobserved = is_overdue and (
+                payload.to in confirmed_silently or unreported_message(index, fact) is not None
+            )
+            lost = is_overdue and not is_unobserved
+            arrows.append(
+                MessageArrow(fact.id, payload.to, payload.kind, received, lost, is_unobserved)
+            )
             if not causes and subject == "accusation":
                 known = [f for (node, _, _), f in learned.items() if node == fact.node]
                 causes, inferred = tuple(f.id for f in known[-1:]), bool(known)
@@ -228,6 +239,18 @@ def build_trace(index: TraceIndex, root: Fact, now: int) -> CausalTrace:
 
 def _find_message_arrival(index: TraceIndex, sent: Fact) -> Fact | None:
     return next((e for e in index.effects(sent) if isinstance(e.payload, MessageReceived)), None)
+
+
+def unreported_message(index: TraceIndex, sent: Fact) -> Fact | None:
+    """Return evidence that the receiver of a message was running although the observer lacks its
+    reports: the arrival of its next message, if that message has no reported departure.
+    """
+    if not isinstance(sent.payload, MessageSent):
+        return None
+    for fact in index.facts_between(sent.at, sent.at + LULL_US):
+        if isinstance(fact.payload, MessageReceived) and fact.payload.sender == sent.payload.to:
+            return None if index.causes(fact) else fact
+    return None
 
 
 _MESSAGE_FACTS: Final = (MessageSent, MessageReceived)
@@ -404,7 +427,8 @@ def concurrent_gossip(index: TraceIndex, story: CausalTrace, now: int) -> list[C
         sent = fact.payload
         if isinstance(sent, MessageSent) and sent.kind in GOSSIP and sent.to in story.participants:
             arrival = _find_message_arrival(index, fact)
-            lost = arrival is None and now - fact.at > LATE_US
+            is_overdue = arrival is None and now - fact.at > LATE_US
+            lost = is_overdue and unreported_message(index, fact) is None
             messages.append(ConcurrentGossip(fact, sent.to, arrival, lost))
     return messages
 

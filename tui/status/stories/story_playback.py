@@ -21,6 +21,11 @@ from cluster.outbox import format_key
 from cluster.values.members import MemberState
 from tui.status.state.agreement import is_live
 from tui.status.state.incident_accounts import incident_accounts
+from tui.status.stories.affected_requests import (
+    failed_requests,
+    impaired_requests,
+    is_cluster_failure,
+)
 from tui.status.stories.last_failure import leading_incident
 from tui.status.stories.sequence import has_client_request, sequence_diagram_of
 from tui.status.stories.story import (
@@ -317,13 +322,30 @@ def _next_trace_and_start_us(
     if running and not outdated:
         return playing, since
     since = now if saved.at else max(now // PLAY_US * PLAY_US, changed_at + _AFTER_CHANGE_US)
-    earliest, latest = max(changed_at, since - RECENT_US), since - SETTLED_US
-    index = TraceIndex(view.trace, earliest)
-    recent = (fact for fact in index.operation_starts() if earliest <= fact.at <= latest)
-    story = best_example_trace(index, recent, now)
+    has_failure = any(not incident.ended for incident in view.incidents)
+    earliest = max(changed_at, since - (FRESH_US if has_failure else RECENT_US))
+    story = _example_request(view, now, range(earliest, since - SETTLED_US + 1), playing)
     return story or _fallback_trace(
         TraceIndex(view.trace), saved.detection, since, changed_at, now
     ), since
+
+
+def _example_request(
+    view: ClusterView, now: int, period: range, previous: CausalTrace | None
+) -> CausalTrace | None:
+    """Return a request that began in a period, preferably one that a failure affects. Failed requests
+    alternate with others, so that a few failures don't look like an outage.
+    """
+    index = TraceIndex(view.trace, period.start)
+    starts = [fact for fact in index.operation_starts() if fact.at in period and not fact.causes]
+    failed = list(failed_requests(index, starts))
+    follows_failure = previous is not None and is_cluster_failure(operation_result(previous))
+    others = [start for start in starts if start not in failed]
+    for group in ([] if follows_failure else failed, *impaired_requests(view, now, others), others):
+        story = best_example_trace(index, group, now)
+        if story is not None and has_client_request(story) and operation_result(story):
+            return story
+    return best_example_trace(index, starts, now)
 
 
 def _demo_write_trace(saved: SavedTraces, view: ClusterView, now: int) -> CausalTrace | None:

@@ -149,6 +149,8 @@ def describe_step(step: TraceStep, story: CausalTrace) -> str:
 
 def _message_delivery_text(step: TraceStep, trace: CausalTrace) -> str:
     arrow = next((a for a in trace.arrows if a.sent == step.id), None)
+    if arrow is not None and arrow.is_unobserved:
+        return "arrival unknown"
     if arrow is None or (not arrow.lost and arrow.received is None):
         return "in flight"
     if arrow.lost:

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final
 
-from tui.status.details.caption import faults, masters, values
+from tui.status.details.caption import faults, masters, requests, values
 from tui.status.details.caption.drawn import DrawnOperation
 from tui.status.details.caption.moment import Caption, Moment, observe_moment
 from tui.status.details.key_copies import KeyCopies
@@ -29,6 +29,8 @@ _RULES: Final[tuple[Callable[[Moment], Caption | None], ...]] = (
     masters.no_master,
     masters.split,
     values.refused_write,
+    requests.failed,
+    requests.hinted,
     values.waiting_write,
     values.mergeable_versions,
     values.conflict,
@@ -42,6 +44,8 @@ _RULES: Final[tuple[Callable[[Moment], Caption | None], ...]] = (
     faults.failing_disk,
     faults.drained_node,
     faults.moving_partitions,
+    requests.unobserved,
+    requests.forwarded,
     masters.failed_follower,
     faults.failed_node,
     faults.cut_link,

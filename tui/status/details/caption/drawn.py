@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from cluster.facts import OperationStarted
+from cluster.facts import HintStored, OperationFinished, OperationStarted
 from cluster.values.members import NodeId
 from tui.status.details.meaning import Meaning
 from tui.status.details.write_steps import Step
-from tui.status.stories.story import CausalTrace, operation_kind
+from tui.status.stories.story import CausalTrace, operation_kind, operation_result
 
 
 class DrawnOperation(NamedTuple):
@@ -20,6 +20,14 @@ class DrawnOperation(NamedTuple):
     """The key's replicas according to the coordinator. Empty if they weren't traced."""
     quorum: Meaning | None
     """The decision of a successful operation."""
+    partition: int
+    entry: NodeId
+    """The node that the client called."""
+    forwarded_to: tuple[NodeId, ...]
+    hints: tuple[Meaning, ...]
+    unobserved: tuple[NodeId, ...]
+    """The receivers whose reports are missing."""
+    result: OperationFinished | None
 
     @property
     def is_sloppy(self) -> bool:
@@ -31,12 +39,28 @@ def drawn_operation(trace: CausalTrace, steps: Sequence[Step]) -> DrawnOperation
     if trace.subject != "operation":
         return None
     replicas: tuple[NodeId, ...] = ()
+    partition = 0
+    hints: list[Meaning] = []
     for each in trace.steps:
-        if isinstance(each.fact.payload, OperationStarted):
-            replicas = each.fact.payload.owners
+        payload = each.fact.payload
+        if isinstance(payload, OperationStarted):
+            replicas, partition = payload.owners, payload.partition
+        elif isinstance(payload, HintStored):
+            hints.append(Meaning("fallback", (each.fact.node,), about=payload.target))
     quorum: Meaning | None = None
     for step in steps:
         meaning = step.remark.meaning if step.remark is not None else None
         if meaning is not None and meaning.kind in ("quorum", "sloppy quorum"):
             quorum = meaning
-    return DrawnOperation(trace.key, operation_kind(trace) == "get", replicas, quorum)
+    return DrawnOperation(
+        key=trace.key,
+        is_read=operation_kind(trace) == "get",
+        replicas=replicas,
+        quorum=quorum,
+        partition=partition,
+        entry=trace.about,
+        forwarded_to=tuple(arrow.to for arrow in trace.arrows if arrow.kind == "forward"),
+        hints=tuple(hints),
+        unobserved=tuple(dict.fromkeys(arrow.to for arrow in trace.arrows if arrow.is_unobserved)),
+        result=operation_result(trace),
+    )

@@ -25,7 +25,7 @@ from tui.view.key_operation import STALE_CAUSES
 _NOTICEABLE_US: Final = 300_000
 _ABANDONED_US: Final = 10_000_000
 """The ages between which a write without a result is worth a caption."""
-_REFUSALS: Final = {
+REFUSALS: Final = {
     "no quorum": "too few nodes could store it",
     "no master": "no master was reachable",
     "no worker": "its worker was unreachable",
@@ -127,7 +127,7 @@ def refused_write(moment: Moment) -> Caption | None:
         return None
     if assessment.accepts_every_write and write.result.error in ("no master", "no quorum"):  # fmt: skip
         return None  # The cause of the refusal is over.
-    reason = _REFUSALS.get(write.result.error)
+    reason = REFUSALS.get(write.result.error)
     first = f"{write.node} refused the latest write{f': {reason}' if reason else ''}."
     refusal = Meaning("response", (write.node,), code="refused")
     if moment.is_masterless and write.result.error == "no quorum":
@@ -221,8 +221,15 @@ def hint(moment: Moment) -> Caption | None:
     until = singular_or_plural(targets, f"{targets[0]} returns", "they return")
     if not any(moment.copies.nodes[name].last_known for name in targets):
         until = "it is delivered"
-    second = "Such a copy is called a hint."
-    text = caption("hint", "warn", (f"{missed}, so {keeps} it until {until}.", second))
+    first = f"{missed}, so {keeps} it until {until}."
+    text = caption("hint", "warn", (first, "Such a copy is called a hint."))
+    if moment.drawn is not None and moment.drawn.is_sloppy:
+        text = caption(
+            "hint",
+            "warn",
+            (first, "Such a copy is called a hint, and counting it makes a sloppy quorum."),
+            (first, "That is a hint. Counting it makes a sloppy quorum."),
+        )
     stored = stored_on(keepers)
     return text.stating(stored, Meaning("lacks", tuple(targets), values=stored.values))
 
@@ -277,7 +284,7 @@ def quorum(moment: Moment) -> Caption:
         _, _, replicas = key_hash_partition_and_owners(key, assessment.ring)
     count = len(replicas) or (assessment.ring.replicas if assessment.ring is not None else 1)
     needed = min(count, drawn.quorum.count if drawn and drawn.quorum else assessment.write_quorum)
-    first = f"The ring assigns each key to {count} of the nodes."
+    first = unnamed = f"The ring assigns each key to {count} of the nodes."
     if replicas:
         first = f"The ring assigns {shortened(key)} to {names(replicas)}."
     have = "has" if needed == 1 else "have"
@@ -289,5 +296,5 @@ def quorum(moment: Moment) -> Caption:
         long = short = "A read waits for enough of them to reply, a quorum."
         if drawn.quorum is not None:
             long = f"This read waited until {needed} of the {count} had replied, which is called a quorum."
-    text = caption("quorum", "plain", (first, long), (first, short))
+    text = caption("quorum", "plain", (first, long), (first, short), (unnamed, short))
     return text.stating(Meaning("replicas", tuple(replicas), count=needed, part=count, code=key))

@@ -1,0 +1,99 @@
+"""The steps that an operator can take now, below the Overview's picture.
+
+A step is never cut, because its end can be a warning. A warning can also be a step of its own, so a
+step is shown only if all earlier steps are.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+from cluster.values.findings import Finding
+from tui.draw.frame import Frame, StyledText
+from tui.draw.panel import Box, paint_panel
+from tui.scene import Scene
+from tui.screens.panels.forecast import upcoming_events
+from tui.screens.panels.wrapping import wrap
+from tui.status.details.advice import advice_steps
+from tui.status.details.discards import discard_advice
+from tui.status.health.findings import assess_health
+from tui.status.state.system import is_inspected
+from tui.view.format import capitalized, counted, with_verb
+
+_ROWS_MAX: Final = 4
+_MARK: Final = "→ "
+Wordings = Sequence[str]
+"""The forms of one step, longest first."""
+
+
+def current_steps(scene: Scene) -> list[Wordings]:
+    """Return the steps that apply now to an inspected masterless cluster, in order."""
+    view, now = scene.view, scene.now
+    if not is_inspected(view):
+        return []
+    health = assess_health(view, now)
+    advice = [step.shorter or (step.text,) for step in advice_steps(view, now) if step.applies_now]
+    warnings = len(list(discard_advice(view, now)))
+    urgent = [_wordings_of(scene, each) for each in health.problems if each.next_step]
+    return list(dict.fromkeys((*advice[:warnings], *urgent, *advice[warnings:])))
+
+
+def _wordings_of(scene: Scene, finding: Finding) -> tuple[str, ...]:
+    """Return only a finding's whole step, because its short step can lack a condition."""
+    step = finding.next_step
+    return (f"{step if step.startswith(tuple(scene.view.nodes)) else capitalized(step)}.",)
+
+
+def _lines(steps: Sequence[Wordings], width: int, rows: int) -> list[str]:
+    """Return the leading steps that fit, each in its longest form that does."""
+    lines: list[str] = []
+    for wordings in steps:
+        forms = (
+            wrap(text, max(1, width - len(_MARK)), break_on_hyphens=False) for text in wordings
+        )
+        fitting = next((form for form in forms if len(lines) + len(form) <= rows), None)
+        if fitting is None:
+            break
+        lines += [_MARK + fitting[0], *(" " * len(_MARK) + line for line in fitting[1:])]
+    return lines
+
+
+def first_step_lines(scene: Scene, steps: Sequence[Wordings], width: int) -> list[str]:
+    """Return the first step for a small screen. It gets a third row only if two aren't enough."""
+    for rows in (2, 3):
+        if lines := _lines(steps[:1], width, rows):
+            return lines
+    return [_reference(scene)]
+
+
+def _reference(scene: Scene) -> str:
+    return f"{_MARK}{'Press A' if scene.takes_keys else 'Run status'} to read the steps before you act."
+
+
+def advice_panel_height(steps: Sequence[Wordings], width: int) -> int:
+    return max(1, len(_lines(steps, width - 4, _ROWS_MAX))) + 2
+
+
+def paint_advice_panel(frame: Frame, scene: Scene, box: Box) -> None:
+    steps = current_steps(scene)
+    lines = _lines(steps, box.width - 4, _ROWS_MAX)
+    legend: list[StyledText] = []
+    if hidden := len(steps) - sum(line.startswith(_MARK) for line in lines):
+        legend.append([(counted(hidden, "more step"), "warn")])
+    if scene.takes_keys:
+        legend.append([("A", "key"), (" whole diagnosis", "muted")])
+    inner = paint_panel(
+        frame, box, "What to do", status=_deadline_texts(scene), status_role="warn", legend=legend
+    )
+    for y, line in enumerate(lines or [_reference(scene)], inner.y):
+        frame.text(inner.x, y, line, "accent")
+
+
+def _deadline_texts(scene: Scene) -> list[str]:
+    """Say when the cluster stops waiting for its absent nodes."""
+    for forecast in upcoming_events(scene):
+        if forecast.stage == "rebuilt":
+            leave = with_verb(forecast.nodes, "leaves", "leave")
+            return [f"{leave} the ring {forecast.when}", f"the ring changes {forecast.when}"]
+    return []

@@ -1,0 +1,90 @@
+"""The captions about the drawn request, which need no stored values. The last wording of each names
+no node, because real nodes can have long names.
+"""
+
+from __future__ import annotations
+
+from tui.status.details.caption.moment import Caption, Moment, caption, names, subject
+from tui.status.details.caption.values import REFUSALS, sloppy_quorum
+from tui.status.details.meaning import Meaning
+from tui.status.details.short_values import shortened
+from tui.status.health.statements import sorted_nodes
+
+
+def failed(moment: Moment) -> Caption | None:
+    drawn = moment.drawn
+    if drawn is None or drawn.result is None or not moment.draws_other_key:
+        return None
+    result = drawn.result
+    if result.outcome in ("ok", "absent"):
+        return None
+    response = Meaning("response", (drawn.entry,), code=result.outcome)
+    if result.outcome == "maybe written":
+        sentences = (
+            "This write is unconfirmed: too few nodes replied.",
+            "It might still take effect.",
+        )
+        return caption("unconfirmed", "warn", sentences).stating(response)
+    kind, reason = "write", REFUSALS.get(result.error, result.error)
+    second = "A refused write changes nothing."
+    if drawn.is_read:
+        kind, reason, second = "read", result.error, "The client got an error instead of a value."
+    cause = f": {reason}" if reason else ""
+    return caption(
+        "refused",
+        "bad",
+        (f"{drawn.entry} refused this {kind}{cause}.", second),
+        (f"This {kind} was refused{cause}.", second),
+    ).stating(response)
+
+
+def hinted(moment: Moment) -> Caption | None:
+    drawn = moment.drawn
+    if drawn is None or not moment.draws_other_key:
+        return None
+    if not drawn.hints:
+        return sloppy_quorum(drawn) if drawn.is_sloppy else None
+    missed = names(sorted_nodes(each.about for each in drawn.hints))
+    holders = sorted_nodes(each.nodes[0] for each in drawn.hints)
+    term, second = "hint", "A hint is delivered when its replica is reachable."
+    if drawn.is_sloppy:
+        term, second = "sloppy quorum", "Counting a hint as a copy makes a sloppy quorum."
+    return caption(
+        term,
+        "warn",
+        (f"{missed} missed this write, so {subject(holders, 'keeps', 'keep')} a hint.", second),
+        (f"{missed} missed this write.", second),
+        ("This write left a hint for each replica that missed it.", second),
+    ).stating(*drawn.hints)
+
+
+def unobserved(moment: Moment) -> Caption | None:
+    if moment.drawn is None or not moment.drawn.unobserved:
+        return None
+    second = "A ? means that a node's part is unknown."
+    return caption(
+        "node",
+        "muted",
+        (f"The dashboard has no report from {names(moment.drawn.unobserved)}.", second),
+        ("The dashboard lacks some reports.", second),
+    )
+
+
+def forwarded(moment: Moment) -> Caption | None:
+    drawn = moment.drawn
+    if drawn is None or not moment.is_masterless or drawn.is_sloppy or drawn.quorum is None:
+        return None
+    if not drawn.forwarded_to or drawn.entry in drawn.replicas:
+        return None
+    entry, target, key = drawn.entry, drawn.forwarded_to[-1], shortened(drawn.key)
+    first = "Any node takes a write."
+    return caption(
+        "replica",
+        "plain",
+        (f"{first} The ring assigns {key} to {names(drawn.replicas)}.", f"{entry} stores no replica of that key, so it forwards the write to {target}."),
+        (first, f"{entry} stores no replica, so it forwards this one to {target}."),
+        (first, "A node without a replica of the key forwards it."),
+    ).stating(
+        Meaning("replicas", drawn.replicas, count=drawn.quorum.count, part=len(drawn.replicas), code=drawn.key),
+        Meaning("message", (entry,), (target,), code="forward"),
+    )  # fmt: skip
