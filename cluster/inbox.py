@@ -90,17 +90,6 @@ _PolicyMessage = Relay | PolicyMessage
 _FlowMessage = FlowDemand | FlowItems | FlowAnnouncement
 
 
-def _sender_has_new_disk(packet: Packet, sender_record: Claim) -> bool:
-    """Return whether the sender now runs with a new data directory. This lets a member return after
-    an operator has declared it permanently lost.
-    """
-    view = packet.body.claims if isinstance(packet.body, PushPull) else ()
-    return any(
-        claim.name == sender_record.name and claim.disk >= sender_record.disk
-        for claim in (*view, *packet.claims)
-    )
-
-
 def _may_be_elsewhere(event: PacketReceived, address: Address) -> bool:
     """Return whether the sender of a packet might not own an address. The source of a TCP packet is
     only what the sender advertises, so a push/pull also reports whether the sender has bound it.
@@ -167,7 +156,7 @@ class Inbox:
             sender_claim is not None
             and not alive
             and sender_claim.is_forcibly_removed
-            and not _sender_has_new_disk(packet, sender_claim)
+            and not self._sender_has_new_disk(packet, sender_claim)
         ):
             self._report_drop("foreign", sender, f"{sender} was forgotten", "forgotten")
             self.view_exchange.notify_permanently_removed(packet, sender_claim, event.source)
@@ -183,6 +172,17 @@ class Inbox:
                 self.view_exchange.notify_suspected(sender, packet.epoch)
         if not is_new_process or not self._try_postpone(event):
             self._dispatch_messages(event)
+
+    def _sender_has_new_disk(self, packet: Packet, sender_record: Claim) -> bool:
+        """Return whether the sender now runs with a new data directory. This lets a member return
+        after an operator has declared it permanently lost.
+        """
+        claims = packet.claims
+        if isinstance(packet.body, PushPull):
+            claims += packet.body.claims
+        if move := self.members.moves.find_check(packet.sender, packet.epoch):
+            claims += (move.claim,)  # The ack that the check waits for carries no claim.
+        return any(c.name == sender_record.name and c.disk >= sender_record.disk for c in claims)
 
     def _try_postpone(self, event: PacketReceived) -> bool:
         """Postpone a packet until its sender is admitted, unless the check of the sender needs it.
