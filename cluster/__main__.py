@@ -237,7 +237,6 @@ async def _run_until_shutdown(
         await driver.start(node, udp, tcp, gossip, http_address)
         await api.open(listener)
         cleanup.pop_all()
-    _log_start(options, gossip, http_address)
     tasks = [
         asyncio.create_task(item)
         for item in (
@@ -252,11 +251,12 @@ async def _run_until_shutdown(
         os.getpid(),
         boot_id,
         last_epoch,
-        joins=bool(options.join),
+        joins=names.has_named_seeds,
         commits=store.commit_count,
         restored=options.restored,
         is_address_indirect=gossip != bound[0],
     )
+    _log_start(options, gossip, http_address, joins=booted.has_other_seeds(gossip))
     driver.handle_inputs(booted)
     ready = StartedNode(name, os.getpid(), gossip, http_address, options.data)
     warn_if_unauthenticated(options)
@@ -291,12 +291,14 @@ def _print_ready_message(ready: StartedNode) -> None:
     sys.stdout.flush()
 
 
-def _log_start(options: NodeOptions, gossip_address: str, http_address: str) -> None:
+def _log_start(
+    options: NodeOptions, gossip_address: str, http_address: str, *, joins: bool
+) -> None:
     from cluster.runtime.node_log import LOG
 
     details = f"gossip address {gossip_address}, HTTP address {http_address}, data directory {options.data}"
     LOG.info("started with PID %d in cluster %s: %s", os.getpid(), options.cluster, details)
-    if options.join:
+    if joins:
         LOG.info("joining the cluster through %s", ", ".join(options.join))
 
 

@@ -41,7 +41,7 @@ class Booted(Struct, frozen=True):
     last_epoch: int = 0
     """Epoch of the previous boot with this data directory, or 0 if the directory is new."""
     joins: bool = False
-    """Whether the node has seeds to join, even if their names aren't resolved yet (see
+    """Whether a seed is a host name, which can later resolve to other nodes than `seeds` (see
     `DnsChanged`).
     """
     commits: int = 0
@@ -50,6 +50,10 @@ class Booted(Struct, frozen=True):
     """Whether the operator declared that the disk was restored from a backup."""
     is_address_indirect: bool = False
     """Whether the node advertises another gossip address than the one that it has bound."""
+
+    def has_other_seeds(self, own_address: Address) -> bool:
+        """Return whether the seeds might include another node than the one at this address."""
+        return self.joins or any(seed != own_address for seed in self.seeds)
 
 
 class DnsChanged(Struct, frozen=True):

@@ -95,7 +95,7 @@ from cluster.store.transfer import Transfers
 from cluster.streams.runner import Pipelines
 from cluster.streams.topics import Topics
 from cluster.undecodable import decode_or_none
-from cluster.values.losses import Loss
+from cluster.values.losses import Loss, awaited_members
 from cluster.values.members import Address, Claim, NodeId
 from cluster.values.receipts import ReceiptArchive
 from cluster.values.room_jobs import WorkerReport
@@ -338,6 +338,8 @@ class Node:
         disks.restored = event.restored
         self.view_exchange.is_address_indirect = event.is_address_indirect
         self.members.since[self.name] = out.now
+        self.members.started_to_join = event.has_other_seeds(self.members.own_claim.gossip)
+        out.counts_commits = False
         drained = bool(self._records.meta("left"))
         keys = 0
         if drained:
@@ -354,7 +356,7 @@ class Node:
         # gets a new identity, so that peers don't compare its commit count with the old one.
         new_disk = drained or event.restored or not (keys or state or self._is_empty_disk_in_use())
         disks.may_be_older_copy = not new_disk
-        out.counts_commits = new_disk
+        out.counts_commits = not drained and self._has_always_been_alone(state)
         self.members.set_disk_creation_epoch(self._load_disk_creation_epoch(is_new_disk=new_disk))
         if state is not None:
             self.members.restore_members(state.claims)
@@ -369,7 +371,7 @@ class Node:
             if state.drained:
                 self.drain.begin(leaving=False)
         if drained or (
-            state is None and (event.seeds or event.joins or self._report.corrupt_entries)
+            state is None and (self.members.started_to_join or self._report.corrupt_entries)
         ):
             self._mark_partitions_incomplete()
         self.view_exchange.update_seeds(event.seeds, adopt_identity=self.identity.knows_no_peers)
@@ -383,6 +385,14 @@ class Node:
         if self._may_join_any_cluster() and not self.identity.knows_no_peers:
             self.view_exchange.join(event.seeds, adopt_identity=True)
         self.rooms.boot()
+
+    def _has_always_been_alone(self, state: SavedState | None) -> bool:
+        """Return whether neither the options nor the disk suggest a peer that could admit this node."""
+        if self.members.started_to_join or len(self.config.architecture.founders) > 1:
+            return False
+        if state is None:
+            return not self._report.corrupt_entries  # A corrupt state might have listed members.
+        return not state.claims
 
     def _start_background_repair(self) -> None:
         if self.policy.merges:
@@ -442,8 +452,11 @@ class Node:
 
     def _save_state(self) -> None:
         claim_to_persist = self.members.replaced.member_record_to_persist
+        awaited = awaited_members(self.transfers.losses.records)
         claims = tuple(
-            claim_to_persist(c) for n, c in sorted(self.members.claims.items()) if n != self.name
+            claim_to_persist(c, awaited)
+            for n, c in sorted(self.members.claims.items())
+            if n != self.name
         )
         complete = tuple(sorted(self.transfers.source.complete))
         drain_status = self.drain.progress()

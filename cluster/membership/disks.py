@@ -5,7 +5,8 @@ disk was first used. One new disk is harmless, because the other owners refill i
 is then outdated. If W members lose their disks at once, some writes may have no remaining copy, and
 a refilled node reports that its data may be incomplete (`PushPull.whole`). The old disks may only
 have been unmounted, so this node remembers them and accepts them if the whole cluster restarts with
-them.
+them. A replacement that leaves hands over only what it has received, so its old disk is remembered
+for as long as a loss awaits that member's data.
 
 `DiskCommitCounts` detects a disk that was restored from a backup. Such a disk would bring back deleted
 keys and respond to reads without the writes that it lacks. Every node reports its commit count in
@@ -16,12 +17,13 @@ cluster can be restored from backups that were taken at different times.
 
 A process commits before any peer has admitted it, for example its election state, or the writes of
 its clients while it is isolated. Repeated starts would let a rejected copy overtake its original, so
-those commits count only once a peer has admitted their process (`Persist.is_counted`).
+those commits count only once a peer has admitted their process (`Persist.is_counted`). A node that has
+always been alone needs no admission.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from typing import Final
 
 from msgspec import Struct
@@ -56,34 +58,40 @@ class ReplacedDisks:
         name = claim.name
         if claim.is_forcibly_removed:
             self._previous_disks.pop(name, None)
-        elif _has_left_after_drain(claim):
-            self._recovered.add(name)
-        elif claim.disk > (old.disk or old.epoch) and not _has_left_after_drain(old):
+            return
+        if claim.disk > (old.disk or old.epoch) and not _has_left_after_drain(old):
             self._previous_disks.setdefault(name, old.disk)
             self._recovered.discard(name)
+        if _has_left_after_drain(claim):
+            self._recovered.add(name)
 
-    def mark_recovered(self, name: NodeId) -> AllRecovered:
+    def mark_recovered(self, name: NodeId, awaited: Collection[NodeId] = ()) -> AllRecovered:
         """Record that a member has recovered all of its data.
 
-        If every tracked member has now recovered, stop tracking them and return True.
+        If every tracked member has now recovered, stop tracking them and return True. `awaited`
+        has the members whose data an open loss awaits, which haven't recovered even if they have left.
         """
         if not self._previous_disks:
             return False
         self._recovered.add(name)
-        if not self._recovered.issuperset(self._previous_disks):
+        if not self._recovered.difference(awaited).issuperset(self._previous_disks):
             return False
         self._previous_disks.clear()
         self._recovered.clear()
         return True
 
-    def member_record_to_persist(self, claim: Claim) -> Claim:
+    def member_record_to_persist(self, claim: Claim, awaited: Collection[NodeId] = ()) -> Claim:
         """Return the version of a membership record that should be saved to disk.
 
         If the member is still tracked as having a new disk, the saved record refers to its old
-        disk.
+        disk. If a loss awaits that disk, the record must not claim that the disk was drained.
         """
         previous_disk = self._previous_disks.get(claim.name)
-        return claim if previous_disk is None else replace(claim, disk=previous_disk)
+        if previous_disk is None:
+            return claim
+        if claim.has_left_drained and claim.name in awaited:
+            claim = replace(claim, draining=False)
+        return replace(claim, disk=previous_disk)
 
 
 class _ReportedCommits(Struct, gc=False):

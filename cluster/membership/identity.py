@@ -95,7 +95,6 @@ class ClusterIdentity:
         """
         self.has_data = False
         """Whether this node's disk has ever stored a key."""
-        self._started_to_join = False
         self._booted_at = 0
         self._pending_return: _PendingReturn | None = None
         self.on_returned: Callable[[], None] = lambda: None
@@ -119,8 +118,7 @@ class ClusterIdentity:
             self.record_stored_key()
         self._members.other_clusters.load(records)
         self._booted_at = self._out.now
-        self._started_to_join = bool(event.seeds or event.joins)
-        if self._started_to_join:
+        if self._members.is_joining:
             self.allow_adopting_cluster_id()
 
     def record_stored_key(self) -> None:
@@ -188,7 +186,7 @@ class ClusterIdentity:
         view, partitions = packet.body, self._out.config.ring.partitions
         if not isinstance(view, PushPull) or view.partitions in (0, partitions):
             return False
-        if view.answer and self.knows_no_peers and self._started_to_join:
+        if view.answer and self._members.is_joining:
             self._out.halt(
                 f"cannot join: the cluster has {view.partitions} partitions, but "
                 f"{self._out.name} was started with {partitions}. Start it with --partitions "

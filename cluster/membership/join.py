@@ -23,7 +23,7 @@ from cluster.membership.membership import Membership
 from cluster.membership.moves import is_running_original, move_token
 from cluster.messages import NOWHERE, Gossip, Packet, PushPull
 from cluster.outbox import Outbox
-from cluster.values.losses import Loss
+from cluster.values.losses import Loss, awaited_members
 from cluster.values.members import NOBODY, Address, Claim, MemberState, NodeId
 from cluster.values.snapshot import OtherClusterRelation
 
@@ -261,8 +261,11 @@ class MemberListSync:
             )
         is_join_request = body.joins and not body.answer
         # A node that asks to join has only the data of its own cluster.
-        if body.whole and not is_join_request and self._members.replaced.mark_recovered(sender):
-            self.on_all_whole()
+        if body.whole and not is_join_request:
+            # The sender's records of losses haven't been merged yet.
+            awaited = awaited_members((*self.losses(), *(body.losses or ())))
+            if self._members.replaced.mark_recovered(sender, awaited):
+                self.on_all_whole()
 
     def _is_unadmitted(self, sender: Claim, commit_count: int) -> bool:
         """Return whether the sender might be a copy of a running node, so that its commit count and

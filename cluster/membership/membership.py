@@ -79,6 +79,8 @@ class Membership:
         self._config = config
         self.me = out.name
         self.leaving = False
+        self.started_to_join = False
+        """Whether this node's seeds might include another node."""
         self.rumours = GossipQueue(config.retransmit_mult)
         own = Claim(out.name, out.epoch, 0, MemberState.ALIVE, gossip_address, http_address)
         self.roster = MemberTable(own)
@@ -134,6 +136,11 @@ class Membership:
     def version(self) -> int:
         """A counter that increases with every membership change, for invalidating cached results."""
         return self.roster.version
+
+    @property
+    def is_joining(self) -> bool:
+        """Whether this node was started to join a cluster, and hasn't found another member yet."""
+        return self.started_to_join and len(self.claims) == 1
 
     def state(self, name: NodeId) -> MemberState | None:
         """Return the state of a member, or None if the member is unknown."""

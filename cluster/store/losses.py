@@ -27,7 +27,7 @@ from cluster.config import MS
 from cluster.membership.membership import Membership
 from cluster.outbox import Outbox
 from cluster.store.placement import Placement
-from cluster.values.losses import LOSSES_MAX, DiskId, DiskIds, Loss, merge_losses
+from cluster.values.losses import LOSSES_MAX, DiskId, DiskIds, Loss, awaited_members, merge_losses
 from cluster.values.members import NodeId, natural_sort_key
 from cluster.values.snapshot import LossState, LostPartitions
 
@@ -70,7 +70,7 @@ class Losses:
 
     def awaits_data_of(self, name: NodeId) -> bool:
         """Return whether missing data might be on a current or an earlier disk of a member."""
-        return any(holder == name for loss in self._open_losses() for holder, _ in loss.outstanding)
+        return name in awaited_members(self.records)
 
     def status_rows(self) -> tuple[LostPartitions, ...]:
         """Return the open losses, grouped by their holders and state."""

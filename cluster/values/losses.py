@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Annotated, Final
 
 from msgspec import Meta, Struct
 from msgspec.structs import replace
 
-from cluster.values.members import Count, Name
+from cluster.values.members import Count, Name, NodeId
 
 LOSSES_MAX: Final = 65_536
 """Maximum number of loss records in a message or on a node."""
@@ -44,6 +45,11 @@ class Loss(Struct, frozen=True, array_like=True):
 
 
 LossRecords = Annotated[tuple[Loss, ...], Meta(max_length=LOSSES_MAX)]
+
+
+def awaited_members(losses: Iterable[Loss]) -> set[NodeId]:
+    """Return the members whose current or earlier disk might have the data of an open loss."""
+    return {name for loss in losses if loss.is_open for name, _ in loss.outstanding}
 
 
 def merge_losses(first: Loss, second: Loss) -> Loss:

@@ -57,6 +57,11 @@ class ConfiguredAddresses(Struct, frozen=True):
             parse_address(address) for address in (self.gossip, self.http_address, *self.seeds)
         )
 
+    @property
+    def has_named_seeds(self) -> bool:
+        """Whether a seed has a host name."""
+        return not all(map(parse_address, self.seeds))
+
     def resolve(self, previous: DnsChanged | None = None) -> DnsChanged | None:
         """Resolve all names, or return None if the node's own name doesn't resolve. This call
         blocks.
@@ -118,8 +123,9 @@ def build_advertised_addresses(
 
     An advertised port of 0 is replaced by the bound port. By default, the HTTP API is advertised
     with the same host as the gossip address. This doesn't apply if `advertise_http` is set or the
-    API listens on loopback.
+    API listens on loopback. The bound address is no seed, because it leads to the node itself.
     """
+    seeds = tuple(seed for seed in seeds if seed != bound_gossip)
     bound_host, gossip_port = split_host_port(bound_gossip) or ("", 0)
     http_host, http_port = split_host_port(bound_http) or ("", 0)
     advertised = (
