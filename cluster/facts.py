@@ -179,6 +179,8 @@ class SnapshotTaken(Struct, frozen=True, array_like=True, tag="snapshot"):
     """Time at which an injected loss or delay began, if it affects the traffic to every peer."""
     repeated_restarts: tuple[RepeatedRestarts, ...] = ()
     """The peers that keep restarting (`cluster.membership.restarts`)."""
+    is_joining: bool = False
+    """Whether the node was started to join a cluster, and hasn't found another member yet."""
 
 
 class PulseReported(Struct, frozen=True, array_like=True, gc=False, tag="pulse"):

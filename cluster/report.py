@@ -198,6 +198,7 @@ class NodeStatusReporter(Struct):
             other_clusters=sources.members.other_clusters.status_rows(),
             discarded_writes=sources.coordinator.policy.discarded_writes(),
             repeated_restarts=sources.members.restarts.status_rows(self.out.now),
+            is_joining=sources.members.is_joining,
         )
 
     def _take_operation_rates(self) -> OperationRates:

@@ -139,6 +139,7 @@ def apply_snapshot(node: NodeView, fact: Fact, payload: SnapshotTaken) -> NodeVi
         gossip=payload.gossip,
         window=payload.http_address,
         started_at=payload.started_at,
+        is_joining=payload.is_joining,
         beliefs=beliefs,
         heard=heard,
         ring=None if ringless else payload.ring,

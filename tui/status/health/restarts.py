@@ -20,7 +20,7 @@ from tui.status.health.findings import assess_health
 from tui.status.health.statements import drop_none
 from tui.status.health.table import rule_for
 from tui.status.health.verdict import verdict
-from tui.status.state.agreement import member_agreement
+from tui.status.state.agreement import is_live, member_agreement
 from tui.status.state.coverage import most_common_ring
 from tui.status.state.masters import architecture_of
 from tui.status.state.observed import skipped_text
@@ -139,6 +139,8 @@ def reason_to_delay_restart(view: ClusterView, now: int) -> str:
     Differing rooms files and quarantined rooms are ignored, because a rolling restart is the way to
     fix them.
     """
+    if engine_info(view) is None and (reason := _reason_to_wait_for_join(view, now)):
+        return reason
     if not all(rule_for(alarm.code, alarm.subcode).fixed_by_restart for alarm in alarms(view, now)):
         return verdict(view, now).full_text
     if reason := reason_to_wait_for_pods(view):
@@ -163,6 +165,18 @@ def reason_to_delay_restart(view: ClusterView, now: int) -> str:
     ring_members = () if ring is None else ring.members
     if outside := [n.name for n in members if n.drain is None and n.name not in ring_members]:
         return f"{with_verb(outside, 'has', 'have')} not joined the ring yet."
+    return ""
+
+
+def _reason_to_wait_for_join(view: ClusterView, now: int) -> str:
+    """Describe a running node that no other member has admitted, or return an empty string."""
+    live = [node for node in view.nodes.values() if is_live(node, now)]
+    for node in live:
+        if node.is_joining and not node.beliefs:
+            return f"{node.name} is waiting to join, because no other node of its --join list has responded."
+        beliefs = [peer.beliefs.get(node.name) for peer in live if peer.name in node.beliefs]
+        if beliefs and all(belief is None or belief.epoch < node.epoch for belief in beliefs):
+            return f"{node.name} is waiting to join, because no member has admitted it yet."
     return ""
 
 
