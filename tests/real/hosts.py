@@ -10,8 +10,9 @@ import ctypes
 import os
 import subprocess
 import sys
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Coroutine, Generator
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
 from pathlib import Path
 from shutil import rmtree, which
 from time import monotonic
@@ -36,6 +37,11 @@ def run(*command: str) -> None:
     """Run a command, which must succeed."""
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     assert done.returncode == 0, f"{' '.join(command)}: {done.stderr}"
+
+
+def _enter_namespace(descriptor: int) -> None:
+    if ctypes.CDLL(None, use_errno=True).setns(descriptor, CLONE_NEWNET) != 0:
+        raise OSError(ctypes.get_errno(), "setns")
 
 
 class Hosts:
@@ -170,9 +176,17 @@ class Hosts:
     def enter_hub(self) -> None:
         """Move this thread to the bridge's namespace, from which it can reach every host."""
         with Path("/run/netns", self.hub).open() as namespace:
-            libc = ctypes.CDLL(None, use_errno=True)
-            if libc.setns(namespace.fileno(), CLONE_NEWNET) != 0:
-                raise OSError(ctypes.get_errno(), "setns")
+            _enter_namespace(namespace.fileno())
+
+    @contextmanager
+    def in_hub(self) -> Generator[None]:
+        """Keep this thread in the bridge's namespace until the block ends."""
+        with Path("/proc/thread-self/ns/net").open() as original:
+            self.enter_hub()
+            try:
+                yield
+            finally:
+                _enter_namespace(original.fileno())
 
     def from_hub(self, work: Callable[[], Coroutine[Any, Any, T]]) -> T:
         """Run a coroutine whose sockets are in the bridge's namespace."""

@@ -1,0 +1,287 @@
+"""The procedures of `docs/operations/maintenance.md`, in the order of that page."""
+
+from __future__ import annotations
+
+import pytest
+
+from cluster.config import PROFILES, SECOND
+from tests.procedures.cases import MAJORITY, MASTERLESS, ONE_NODE, ONE_REPLICA, THREE_NODES, runs_on
+from tests.procedures.deployment import Deployment
+from tests.procedures.real import RealDeployment
+
+
+def await_push_pulls(nodes: Deployment) -> None:
+    """Let every node exchange its member list, which is when it can discard the memory of a disk."""
+    nodes.sleep(1.25 * PROFILES[nodes.setup.profile].membership.push_pull_period_us / SECOND)
+
+
+@runs_on(*THREE_NODES, *ONE_NODE)
+def test_stop_a_node_in_each_way(nodes: Deployment) -> None:
+    last = nodes.names[-1]
+    for stop in (nodes.leave, nodes.stop, nodes.kill):
+        stop(last)
+        if nodes.running():
+            nodes.write()
+        nodes.start(last)
+        nodes.wait(last)
+        nodes.write()
+        nodes.check()
+
+
+@runs_on(*THREE_NODES)
+def test_all_nodes_leave_and_start_again(nodes: Deployment) -> None:
+    for name in nodes.names:
+        nodes.leave(name)
+    nodes.start(*nodes.names)
+    nodes.wait("n3")
+    nodes.check()
+
+
+@runs_on(MASTERLESS, MAJORITY)
+def test_check_what_depends_on_a_node(nodes: Deployment) -> None:
+    assert nodes.status("n1", "--without", "n2,n3") == 1
+    nodes.until(lambda: nodes.status("n1", "--without", "n2") == 0)
+    nodes.kill("n2")
+    nodes.write()
+    nodes.check("n1", "n3")
+
+
+@runs_on(*THREE_NODES, *ONE_NODE)
+def test_restart_nodes_without_downtime(nodes: Deployment) -> None:
+    for name in nodes.names:
+        nodes.wait()
+        nodes.stop(name)
+        nodes.start(name)
+        nodes.wait(name)
+        nodes.write(name)
+    nodes.check()
+
+
+@runs_on(*THREE_NODES, *ONE_NODE)
+def test_add_a_node(nodes: Deployment) -> None:
+    nodes.isolate("n4")
+    nodes.start("n4")
+    assert nodes.status("n4", "--wait", "8") == 1
+    nodes.heal()
+    nodes.wait("n4")
+    nodes.write("n4")
+    nodes.check(*nodes.names, "n4")
+
+
+@runs_on(MASTERLESS)
+def test_drain_a_node_and_undo_it(nodes: Deployment) -> None:
+    plan = ("plan", nodes.address("n1"), "--drain", "n3")
+    assert (nodes.command(*plan), nodes.command(*plan, "--join", "n4")) == (1, 0)
+    for options, owners in (((), 2), (("--undo",), 3)):
+        assert nodes.command("drain", nodes.address("n3"), *options) == 0
+        nodes.wait()
+        assert len(nodes.snapshot("n1")["ring"]["members"]) == owners
+        nodes.write()
+        nodes.check()
+
+
+@runs_on(MASTERLESS)
+def test_cancel_and_resume_a_transfer(nodes: Deployment) -> None:
+    nodes.kill("n3")
+    nodes.wipe("n3")
+    nodes.isolate("n3")  # The transfer would otherwise finish before the command.
+    nodes.start("n3")
+    assert nodes.command("transfers", nodes.address("n3"), "cancel", "7") == 0
+    nodes.heal()
+    nodes.until(lambda: nodes.snapshot("n3")["filling"] == [7])
+    nodes.stop("n3")
+    nodes.start("n3")
+    assert nodes.status("n3", "--wait", "5") == 1
+    assert nodes.command("transfers", nodes.address("n3"), "resume", "7") == 0
+    nodes.wait("n3")
+    nodes.check()
+
+
+@runs_on(MASTERLESS)
+def test_forget_a_node_and_reuse_its_name(nodes: Deployment) -> None:
+    nodes.kill("n3")
+    nodes.forget("n3")
+    nodes.wait()
+    nodes.write()
+    nodes.start("n3")
+    assert nodes.wait_for_exit("n3") == "forgotten"
+    nodes.check("n1", "n2")
+    nodes.wipe("n3")
+    nodes.start("n3")
+    nodes.wait("n3")
+    assert "n3" in nodes.snapshot("n1")["ring"]["members"]
+    nodes.check()
+
+
+@runs_on(MASTERLESS)
+def test_minority_that_forgot_the_majority_restarts_empty(nodes: Deployment) -> None:
+    nodes.isolate("n3")
+    with nodes.client("n3") as client:  # `forget` would refuse, because it reaches both sides.
+        body = b'{"command": "forget", "nodes": ["n1", "n2"]}'
+        nodes.until(lambda: client.request("POST", "/command", body, accept=(200, 409))[0] == 200)
+    nodes.write("n1")
+    nodes.heal()
+    nodes.sleep(10)  # The majority reconnects, and receives the minority's decision.
+    nodes.kill("n3")
+    nodes.wipe("n3")
+    nodes.start("n3")
+    nodes.wait("n3")
+    nodes.check()
+
+
+@runs_on(*THREE_NODES)
+def test_replace_each_disk(nodes: Deployment) -> None:
+    for name in nodes.names:
+        nodes.wait()
+        nodes.kill(name)
+        nodes.wipe(name)
+        nodes.start(name)
+        nodes.wait(name)
+        nodes.write(name)
+    nodes.check()
+
+
+@runs_on(*THREE_NODES)
+def test_replace_a_running_node_from_another_host(nodes: Deployment) -> None:
+    nodes.start("n4", options="--name n3")
+    assert nodes.wait_for_exit("n3") == "name-taken"
+    nodes.wait("n4")
+    nodes.check("n1", "n2", "n4")
+
+
+def replace_the_only_replica(nodes: Deployment) -> None:
+    nodes.kill("n2")
+    nodes.back_up("n2")
+    nodes.wipe("n2")
+    nodes.start("n2")
+    nodes.until(lambda: nodes.snapshot("n1")["lost_partitions"])
+    nodes.until(lambda: not nodes.snapshot("n2")["filling"])
+
+
+def restart_all_with_the_old_disk(nodes: Deployment) -> None:
+    nodes.kill(*nodes.running())
+    nodes.restore("n2")
+    nodes.start(*nodes.names)
+
+
+def give_up_keys_that_are_only_on(nodes: Deployment, host: str) -> None:
+    with nodes.client(host) as client:
+        for key in list(nodes.expected):
+            status, _, _ = client.request("GET", f"/kv/{key}?here=1", accept=(200, 404))
+            if status == 200:
+                del nodes.expected[key]
+
+
+@pytest.mark.parametrize("peers_restart", [False, True])
+@runs_on(ONE_REPLICA)
+def test_old_disk_returns_after_its_replacement_has_left(
+    nodes: Deployment, peers_restart: bool
+) -> None:
+    replace_the_only_replica(nodes)
+    nodes.leave("n2")
+    if peers_restart:
+        for names in (("n1",), ("n3",), ("n1", "n3")):
+            nodes.stop(*names)
+            nodes.start(*names)
+            assert nodes.status("n1", "--wait", "4") == 1
+    await_push_pulls(nodes)
+    assert nodes.snapshot("n1")["lost_partitions"]
+    restart_all_with_the_old_disk(nodes)
+    nodes.wait("n2")
+    nodes.check()
+
+
+@runs_on(ONE_REPLICA)
+def test_accept_the_loss_of_a_replaced_disk(nodes: Deployment) -> None:
+    give_up_keys_that_are_only_on(nodes, "n2")
+    replace_the_only_replica(nodes)
+    assert nodes.status("n1", "--wait", "2") == 1
+    nodes.forget("--accept-loss")
+    nodes.wait()
+    nodes.write()
+    nodes.check()
+    nodes.until(lambda: not any(nodes.snapshot(name)["new_disks"] for name in nodes.names))
+    nodes.wait()
+    restart_all_with_the_old_disk(nodes)
+    assert nodes.wait_for_exit("n2") == "newer-disk"
+
+
+@runs_on(ONE_REPLICA._replace(profile="demo"))
+def test_node_returns_after_the_loss_of_its_partitions_was_accepted(nodes: Deployment) -> None:
+    nodes.kill("n2")
+    nodes.sleep(PROFILES[nodes.setup.profile].membership.evict_after_us / SECOND)
+    nodes.until(lambda: nodes.snapshot("n1")["lost_partitions"])
+    nodes.until(lambda: not any(nodes.snapshot(name)["filling"] for name in ("n1", "n3")))
+    nodes.forget("--accept-loss")
+    nodes.until(lambda: not nodes.snapshot("n1")["lost_partitions"])
+    nodes.start("n2")
+    nodes.wait("n2")
+    nodes.check()
+
+
+def restore_the_backup(nodes: Deployment) -> None:
+    is_majority = nodes.setup.architecture == "majority"
+    nodes.stop(*nodes.names)
+    for name in nodes.names:
+        nodes.restore(name)
+    nodes.start(*nodes.names, options="--restored" if is_majority else "")
+    nodes.wait()
+
+
+@runs_on(*THREE_NODES, *ONE_NODE)
+def test_restore_a_rolling_backup(nodes: Deployment) -> None:
+    nodes.wait()
+    before = dict(nodes.expected)
+    for name in nodes.names:
+        nodes.stop(name)
+        nodes.back_up(name)
+        nodes.start(name)
+        nodes.wait()
+        nodes.write()
+    restore_the_backup(nodes)
+    nodes.expected = dict(sorted(before.items() & nodes.expected.items()))
+    nodes.write()
+    nodes.check()
+
+
+@runs_on(*reversed(THREE_NODES), *ONE_NODE)
+def test_restore_a_backup_of_a_stopped_cluster(nodes: Deployment) -> None:
+    nodes.wait()
+    before = dict(nodes.expected)
+    nodes.stop(*nodes.names)
+    for name in nodes.names:
+        nodes.back_up(name)
+    nodes.start(*nodes.names)
+    nodes.wait()
+    nodes.write()
+    restore_the_backup(nodes)
+    nodes.expected = dict.fromkeys(nodes.expected) | before
+    nodes.check()
+
+
+@runs_on(*THREE_NODES)
+def test_single_restored_node_exits_and_restarts_empty(nodes: Deployment) -> None:
+    nodes.make_outdated_backup("n3")
+    nodes.restore("n3")
+    nodes.start("n3")
+    assert nodes.wait_for_exit("n3") == "older-copy"
+    nodes.wipe("n3")
+    nodes.start("n3")
+    nodes.wait("n3")
+    nodes.check()
+
+
+@runs_on(*ONE_NODE, *THREE_NODES)
+def test_keep_a_marked_data_directory(nodes: Deployment) -> None:
+    last = nodes.names[-1]
+    commits_of_backup = nodes.make_outdated_backup(last)
+    if isinstance(nodes, RealDeployment):  # A simulated disk has no marker.
+        marker = nodes.data(last) / "older-copy"
+        marker.touch()
+        nodes.start(last)
+        assert nodes.wait_for_exit(last) == "older-copy"
+        marker.unlink()
+    assert nodes.commit_count(last) > commits_of_backup
+    nodes.start(last)
+    nodes.wait(last)
+    nodes.check()

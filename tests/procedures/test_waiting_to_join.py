@@ -1,0 +1,31 @@
+"""`status --wait`, on which the procedures rely, must not succeed before a node has been admitted."""
+
+from __future__ import annotations
+
+import pytest
+
+from cluster.membership.moves import MovedMembers
+from tests.procedures.deployment import Setup
+from tests.procedures.simulated import SimulatedDeployment
+
+
+@pytest.mark.parametrize(
+    ("architecture", "was_forgotten"),
+    [("masterless", True), ("masterless", False), ("failover", False)],
+)
+def test_wait_fails_until_a_former_member_is_admitted(architecture: str, was_forgotten: bool):
+    nodes = SimulatedDeployment(Setup(architecture, partitions=8))
+    nodes.start(*nodes.names)
+    nodes.wait()
+    if was_forgotten:
+        nodes.kill("n3")
+        nodes.forget("n3")
+        nodes.wipe("n3")
+    else:
+        nodes.leave("n3")
+    nodes.wait()
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(MovedMembers, "on_ack", lambda *_: None)
+        nodes.start("n3")
+        assert nodes.status("n3", "--wait", "10") == 1
+    nodes.wait("n3")
