@@ -246,7 +246,7 @@ class LiveBackend:
         try:
             if act.fault is not None:
                 fault = await self._resolve_master(self._demo, act.fault)
-                return ActionResult(await self._demo.apply_fault(fault))
+                return ActionResult(await self.apply_fault(fault))
             return ActionResult(await self._perform_cluster_action(self._demo, act))
         except LabError as error:
             raise TalkBackendError(str(error)) from None

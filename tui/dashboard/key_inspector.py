@@ -201,7 +201,7 @@ class KeyInspector:
             scene.simulated is not None and self._can_query and self._read_replicas is None
         )
         reason = unavailable_reason(scene.view, "copies") or query_unavailable_reason(
-            scene.live, not scene.frozen, lacks_simulation
+            scene.live, not (scene.frozen or scene.is_recorded), lacks_simulation
         )
         if not reason and not self._can_query and self.seen.key != scene.view.followed.key:
             return NOT_SHARED

@@ -36,9 +36,9 @@ NORMAL_SPEED_INDEX: Final = 3
 _SPEED_LABELS: Final = ("⅛×", "¼×", "½×", "1×", "2×", "4×", "8×", "16×")
 EARLIEST_MOMENT: Final = "This is the start of the history."
 EARLIEST_FACT: Final = "This is the earliest fact in the history."
-LATEST_FACT: Final = "This is the latest fact. Press L to return to live."
+LATEST_FACT: Final = "This is the latest fact. Press L to return."
 NO_EARLIER_MARK: Final = "No earlier mark. Marks are faults, suspicions, deaths and rejoins."
-NO_LATER_MARK_LIVE: Final = "No later mark. Press L to return to live."
+NO_LATER_MARK_LIVE: Final = "No later mark. Press L to return."
 MARKED_LIVE: Final = "Mark added. Press [ to return to it, or R to save it."
 LAST: Final = "This is the last fact of the recording."
 BEFORE_US: Final = 500_000
@@ -132,7 +132,7 @@ def play_at_speed(
     distances = [abs(numerator / denominator - speed) for numerator, denominator in PLAYBACK_SPEEDS]
     index = distances.index(min(distances))
     if player.position is None and index >= NORMAL_SPEED_INDEX:
-        return player, "The live view cannot play faster than real time."
+        return player, "The present cannot play faster than real time."
     position = _current_position(player, timeline, now)
     player = replace(player, position=position, speed_index=index, playing=True, carry=0)
     return player, f"Playing at {player.speed_label}."
@@ -217,7 +217,7 @@ def _change_speed(
     player: Player, direction: int, timeline: FactTimeline, now: int
 ) -> tuple[Player, Notice]:
     if player.position is None and direction > 0:
-        return player, "The live view cannot play faster than real time."
+        return player, "The present cannot play faster than real time."
     index = min(max(player.speed_index + direction, 0), len(PLAYBACK_SPEEDS) - 1)
     position = _current_position(player, timeline, now)
     # Slowing down the live view starts slow-motion playback from the current position.
