@@ -104,7 +104,7 @@ def compare_modulo_and_ring(run: ExperimentRun, key_count: int = KEYS) -> Experi
                 of=(ring.copies, "replicas"),
             ),
             check_bound(
-                "ring: every replica that moves goes to the new node",
+                f"ring: with {PARTITIONS:,} partitions, this join moves replicas only to the new node",
                 (ring.between, "==", 0, "moved to old nodes"),
                 of=(ring.moved, "replicas moved"),
             ),
@@ -196,7 +196,7 @@ MODULO: Final = ExperimentDefinition(
     "modulo",
     7,
     "Don't place keys by hash modulo N.",
-    "Do use consistent hashing, so that only the new node's share moves.",
+    "Do use consistent hashing, so that most keys stay in place.",
     compare_modulo_and_ring,
 )
 
