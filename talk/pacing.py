@@ -13,7 +13,8 @@ from msgspec import Struct
 
 from cluster.config import MS, SECOND
 from talk.deck.lint import speaking_time_s, speaking_times_by_step_s
-from talk.deck.model import Hold, Slide
+from talk.deck.model import Slide
+from talk.deck.notes import step_count
 
 
 class Pace(Struct, frozen=True):
@@ -46,12 +47,6 @@ speaker's clock doesn't tick at the same moments as the check's clock did.
 """
 DISPLAY_STEP_US: Final = 50 * MS
 """Time within which a step ends if it only changes the display."""
-
-
-def step_count(slide: Slide) -> int:
-    """Return the number of key presses on a slide, including the one that leaves it."""
-    key_cues = sum(cue.trigger.kind == "key" for cue in slide.cues)
-    return 1 + slide.steps + len(slide.cue_steps(Hold)) + key_cues
 
 
 def _passage_times_s(slide: Slide) -> list[float]:

@@ -189,6 +189,8 @@ class PresenterSnapshot(Struct, frozen=True, tag="desk"):
     """The slide's number as the stage displays it, such as "12 / 27" or "question 3"."""
     note_parts: tuple[tuple[str, ...], ...] = ()
     """Each paragraph of the notes, split into spoken text and, at odd indexes, key presses."""
+    passage: tuple[tuple[int, int], ...] = ()
+    """The positions in `note_parts` of the displayed step's notes."""
 
 
 StageMessage = DeckOutline | PresenterSnapshot

@@ -73,10 +73,7 @@ function show() {
   setText("number", snapshot.position);
   setText("title", snapshot.title || "(no title)");
   showClocks(clocks);
-  const notesChanged = setChildren("notes", snapshot.note_parts, (notes) => notes.length
-    ? notes.map(noteParagraph)
-    : [element("p", "no notes for this slide", "none")]);
-  if (notesChanged) $("notes-part").scrollTop = 0;
+  showNotes(snapshot.note_parts, snapshot.passage);
   setText("step", snapshot.steps ? `, step ${snapshot.step} of ${snapshot.steps}` : "");
   setChildren("words", snapshot.words, (words) => words.map((w) => element("li", w.text, w.shown ? "" : "hidden")));
   setText("caption", snapshot.caption ? `“${snapshot.caption}”` : "");
@@ -127,9 +124,26 @@ function showNextSlide(slide) {
 }
 
 // The parts at odd indexes are key presses.
-function noteParagraph(parts) {
+function showNotes(paragraphs, passage) {
+  const changed = setChildren("notes", [paragraphs, passage], () => paragraphs.length
+    ? paragraphs.map((parts, number) => noteParagraph(parts, number, passage))
+    : [element("p", "no notes for this slide", "none")]);
+  if (!changed) return;
+  $("notes-part").scrollTop = 0;
+  // The start of a passage that is taller than the panel stays visible.
+  const current = [...$("notes").querySelectorAll(".current")];
+  for (const part of current.reverse()) part.scrollIntoView({block: "nearest"});
+}
+
+function noteParagraph(parts, number, passage) {
   const paragraph = element("p");
-  paragraph.append(...parts.flatMap((text, index) => (index % 2 ? element("kbd", text) : withCode(text))));
+  parts.forEach((text, index) => {
+    if (!text) return;
+    const isCurrent = passage.some((position) => position[0] === number && position[1] === index);
+    const part = element(index % 2 ? "kbd" : "span", "", isCurrent ? "current" : "");
+    part.append(...(index % 2 ? [text] : withCode(text)));
+    paragraph.append(part);
+  });
   return paragraph;
 }
 

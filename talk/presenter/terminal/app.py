@@ -84,7 +84,8 @@ class PresenterApp(FullScreenApp):
         if isinstance(message, DeckOutline):
             self._programme = message
             return
-        if self._moment is None or message.number != self._moment.number:
+        shown = self._moment
+        if shown is None or (message.number, message.passage) != (shown.number, shown.passage):
             self._scroll = 0
         self._moment = message
         self.repaint()

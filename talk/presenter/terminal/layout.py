@@ -56,7 +56,7 @@ def _paint_wide_layout(painter: PresenterPainter) -> None:
     painter.draw_horizontal_rule(1)
     frame.text(1, 2, "NOTES", "muted")
     painter.draw_lines(
-        left, 3, bottom, painter.note_rows(column), overflow_label=painter.scroll_hint
+        left, 3, bottom, painter.note_rows(column, bottom - 3), overflow_label=painter.scroll_hint
     )
     placeholder: list[Runs] = [[("none on this slide", "muted")]]
     step = f", step {moment.step} of {moment.steps}" if moment.steps else ""
@@ -114,6 +114,7 @@ def _paint_narrow_layout(painter: PresenterPainter) -> None:
     )
     claims_at = height - below - shown - 1
     cues_at = claims_at - cues - 1
+    notes = painter.note_rows(width - 6, cues_at - 1)
     painter.draw_lines(3, 1, cues_at, notes, overflow_label=painter.scroll_hint)
     painter.draw_horizontal_rule(cues_at)
     placeholder: list[Runs] = [[("no cues on this slide", "muted")]]

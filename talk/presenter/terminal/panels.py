@@ -7,6 +7,7 @@ from typing import Final
 
 from msgspec import Struct
 
+from talk.deck.notes import split_speech_and_key_presses
 from talk.pictures.tiles import TextAndStyle
 from talk.presenter.key_presses import KEY_ROLE, wrap_note
 from talk.presenter.model import (
@@ -211,15 +212,26 @@ class PresenterPainter:
         for text, role in parts:
             x = self.frame.text(x, 0, text, role) + 3
 
-    def note_rows(self, width: int) -> list[StyledText]:
+    def note_rows(self, width: int, max_rows: int | None = None) -> list[StyledText]:
+        """Return the notes, in which the other steps' passages are dim. The rows before the current
+        passage are skipped if that passage would otherwise not fit in `max_rows`.
+        """
         if not self.moment.notes:
             return [[("no notes for this slide", "muted")]]
         rows: list[StyledText] = []
-        for paragraph in self.moment.notes:
+        passage = self.moment.passage
+        for number, paragraph in enumerate(self.moment.notes):
             if rows:
                 rows.append([])
-            rows += wrap_note(paragraph, width)
-        return rows[min(self.state.scroll, max(0, len(rows) - 1)) :]
+            indexes = range(len(split_speech_and_key_presses(paragraph)) if passage else 0)
+            rows += wrap_note(paragraph, width, [i for i in indexes if (number, i) not in passage])
+        current = [
+            y for y, row in enumerate(rows) if any(role in ("title", KEY_ROLE) for _, role in row)
+        ]
+        first = self.state.scroll
+        if current and max_rows is not None and len(rows) > max_rows <= current[-1] + 1:
+            first += current[0]
+        return rows[min(first, max(0, len(rows) - 1)) :]
 
     def cue_rows(self, width: int, max_rows: int) -> list[StyledText]:
         cues = self.moment.cues

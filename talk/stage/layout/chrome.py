@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+from textwrap import shorten
 from typing import Final
+
+from msgspec.structs import replace
 
 from talk.deck.model import Slide
 from talk.pictures.slide import BEAM_LABEL, MODEL_LABEL
 from talk.pictures.tiles import paint_centred, supports_half_blocks
 from talk.stage.layout.scene import SlideScene
-from tui.draw.frame import Frame, NextColumn, NextRow
-from tui.draw.panel import Box, fit
+from tui.draw.frame import Frame, NextColumn, NextRow, StyledText
+from tui.draw.panel import Box, first_fitting, fit
 from tui.view.format import format_stopwatch
 from tui.view.text_width import text_width
 
@@ -19,6 +22,7 @@ FOOT: Final = 2
 """Height of the footer, in rows."""
 ROOMY: Final = 28
 """Terminal height from which a blank row surrounds the body of a slide."""
+_PART_WIDTH_MIN: Final = 36
 _SOURCE_FILLS: Final = {MODEL_LABEL: "accent", BEAM_LABEL: "gossip"}
 
 
@@ -50,14 +54,17 @@ def format_slide_position(slide: Slide, slide_count: int) -> str:
     return "appendix" if slide.appendix else f"{slide.number} / {slide_count}"
 
 
-def paint_footer(frame: Frame, stage: SlideScene) -> None:
+def paint_footer(frame: Frame, stage: SlideScene, keys: StyledText | None = None) -> None:
     """Draw the footer. It shows the source of the diagram's data, the slide number and the elapsed
-    time. Its middle shows a notice if there is one, and otherwise the progress of the talk.
+    time. Its middle shows a notice if there is one, and otherwise the progress of the talk. `keys` are
+    drawn on the rule above it.
     """
     y, right = frame.height - 1, frame.width - LEFT
     rule = Box(LEFT, y - 1, right - LEFT, 1)
     frame.text(rule.x, rule.y, "─" * rule.width, "rule")
-    if stage.beam_status:
+    if keys:
+        frame.write_spans(rule.x, rule.y, keys)
+    elif stage.beam_status:
         note = f" {fit(stage.beam_status, rule.width - 4)} "
         paint_centred(frame, rule, rule.y, note, "gossip", bold=True)
     position = (
@@ -65,8 +72,14 @@ def paint_footer(frame: Frame, stage: SlideScene) -> None:
     )
     urgent = stage.typed or stage.notice or stage.preparing
     label_box = Box(LEFT, y, right - len(position) - 2 - LEFT, 1)
+    if stage.part and text_width(stage.label) + _PART_WIDTH_MIN > label_box.width:
+        stage = replace(stage, label=stage.label.partition(", ")[0])  # Omit the number of nodes.
     source_end = _paint_data_source_label(frame, stage, label_box, brief=bool(urgent))
     middle = Box(source_end + 2, y, right - len(position) - source_end - 4, 1)
+    if text_width(urgent) > right - middle.x:  # The rule has room for a longer notice.
+        frame.text(rule.x, rule.y, "─" * rule.width, "rule")
+        paint_centred(frame, rule, rule.y, f" {urgent} ", "accent")
+        urgent = ""
     if urgent and text_width(urgent) > middle.width:  # A long notice replaces the position.
         middle = middle._replace(width=right - middle.x)
     else:
@@ -102,13 +115,16 @@ def _paint_data_source_label(
 def _progress_dots(stage: SlideScene, width: int) -> str:
     """Return a progress indicator that has one dot for each part of the talk.
 
-    The dots up to the current part are filled, and the name of the current part follows them if it
-    fits. If the deck has no parts, return the next slide's title instead.
+    The dots up to the current part are filled, and the name of the current part follows them. If both
+    don't fit, the part's number replaces the dots. If the deck has no parts, return the next slide's title instead.
     """
     is_ascii = stage.scene.glyphs == "ascii"
     if not stage.parts:
         return f"{'>' if is_ascii else '▶'} next: {stage.next_title}" if stage.next_title else ""
     reached, ahead, link = "*o-" if is_ascii else "●○─"
     dots = link.join(reached if n < stage.part else ahead for n in range(len(stage.parts)))
-    labelled = f"{dots}  {stage.parts[stage.part - 1]}" if stage.part else dots
-    return labelled if text_width(labelled) <= width else dots
+    if not stage.part:
+        return dots
+    name = stage.parts[stage.part - 1]
+    numbered = shorten(f"Part {stage.part}: {name}", max(1, width), placeholder="…")
+    return first_fitting([f"{dots}  {name}"], width) or numbered

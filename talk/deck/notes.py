@@ -1,0 +1,80 @@
+"""Divides a slide's speaker notes into one passage for each step.
+
+A key press is written as `[Space]` or, with a reminder of its effect, as `[Space: kill n3]`. Decks
+of earlier releases use a stage direction such as `(Space.)` instead. If the notes don't mark every
+key press, each step has all of the notes.
+"""
+
+from __future__ import annotations
+
+import re
+from typing import Final, NamedTuple
+
+from talk.deck.lint import strip_stage_directions
+from talk.deck.model import Hold, Slide
+
+_KEY_PRESS: Final = re.compile(
+    r"(?<!\S)(?:\[((?:Space|Enter|Esc|Tab|\w|\?)(?::[^][]*)?)\]|\((Space\b[^()]*)\))"
+)
+
+
+class Passage(NamedTuple):
+    """The notes of one step."""
+
+    text: str
+    """The spoken words, without stage directions."""
+    parts: tuple[tuple[int, int], ...]
+    """The paragraph and the index in `split_speech_and_key_presses` of each part of the passage."""
+    next_action: str = ""
+    """The reminder in the key press that ends the passage."""
+
+
+def step_count(slide: Slide) -> int:
+    """Return the number of key presses on a slide, including the one that leaves it."""
+    key_cues = sum(cue.trigger.kind == "key" for cue in slide.cues)
+    return 1 + slide.steps + len(slide.cue_steps(Hold)) + key_cues
+
+
+def note_paragraphs(slide: Slide) -> tuple[str, ...]:
+    paragraphs = (" ".join(each.split()) for each in slide.notes.split("\n\n"))
+    return tuple(filter(None, paragraphs))
+
+
+def split_speech_and_key_presses(paragraph: str) -> tuple[str, ...]:
+    """Split a paragraph into alternating spoken text and key presses. In the result, the spoken
+    text is at even indexes and the key presses are at odd indexes.
+    """
+    parts: list[str] = []
+    position = 0
+    for match in _KEY_PRESS.finditer(paragraph):
+        parts += [paragraph[position : match.start()], match[1] or match[2].rstrip(".")]
+        position = match.end()
+    return (*parts, paragraph[position:])
+
+
+def passages(slide: Slide) -> list[Passage]:
+    """Return the passage of each step. A passage includes the key press that ends it."""
+    found: list[Passage] = []
+    text, parts = "", list[tuple[int, int]]()
+    for number, paragraph in enumerate(note_paragraphs(slide)):
+        for index, part in enumerate(split_speech_and_key_presses(paragraph)):
+            parts.append((number, index))
+            if index % 2 and part.startswith("Space"):
+                found.append(Passage(_spoken(text), tuple(parts), part.partition(":")[2].strip()))
+                text, parts = "", []
+            else:
+                text += f"[{part}]" if index % 2 else part
+        text += "\n\n"
+    found.append(Passage(_spoken(text), tuple(parts)))
+    if len(found) == step_count(slide):
+        return found
+    all_parts = tuple(part for passage in found for part in passage.parts)
+    return [Passage(_spoken(slide.notes), all_parts)] * step_count(slide)
+
+
+def passage_after(slide: Slide, key_presses: int) -> Passage:
+    return passages(slide)[: key_presses + 1][-1]
+
+
+def _spoken(notes: str) -> str:
+    return re.sub(r"`([^`]+)`", r"\1", " ".join(strip_stage_directions(notes).split()))

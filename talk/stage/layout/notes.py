@@ -1,0 +1,63 @@
+"""The notes of the current step, between the slide and its footer, for someone who reads alone."""
+
+from __future__ import annotations
+
+from math import ceil
+from typing import Final
+
+from talk.deck.notes import passage_after, passages, step_count
+from talk.stage.layout.chrome import FOOT, LEFT, ROOMY
+from talk.stage.layout.scene import SlideScene
+from tui.draw.frame import Frame, StyledText
+from tui.draw.panel import fit
+from tui.screens.panels.wrapping import wrap
+from tui.view.text_width import text_width
+
+_ROWS_MIN: Final = 3
+_LINE_WIDTH_MAX: Final = 114
+_NO_NOTES: Final = "This step has no notes. Press Space to continue."
+
+
+def notes_height(stage: SlideScene, width: int, height: int) -> int:
+    """Return the rows of the notes. All steps of a slide get the same number, so its picture stays still."""
+    if stage.notes_page is None or stage.questions:
+        return 0
+    longest = max(len(wrap(each.text, _line_width(width))) for each in passages(stage.slide))
+    return max(_ROWS_MIN, min(longest, height - ROOMY - FOOT))
+
+
+def paint_notes(frame: Frame, stage: SlideScene, rows: int) -> StyledText:
+    """Draw one page of the notes, and return their keys for the footer's rule."""
+    width = _line_width(frame.width)
+    lines = wrap(passage_after(stage.slide, stage.key_presses).text or _NO_NOTES, width)
+    pages = ceil(len(lines) / rows)
+    page = (stage.notes_page or 0) % pages
+    left, rule_y = (frame.width - width) // 2, frame.height - FOOT
+    for y in range(rule_y - rows, rule_y):
+        frame.text(0, y, " " * frame.width, bg="bar.bg")
+        frame.text(left - 2, y, "│", "accent", bg="bar.bg")
+    for y, line in enumerate(lines[page * rows :][:rows], rule_y - rows):
+        frame.text(left, y, line, "plain", bg="bar.bg")
+
+    keys: StyledText = [(" e", "accent"), (" hide", "muted")]
+    if page + 1 < pages:
+        keys = [(" ↓ more  ", "notice"), *keys]
+    elif page:
+        keys = [(" ↓", "accent"), (" top  ", "muted"), *keys]
+    space = [("Running… then " if stage.is_busy else "", "notice"), ("Space: ", "accent")]
+    room = frame.width - 2 * LEFT - sum(text_width(text) for text, _ in (*space, *keys))
+    action = fit(_next_action(stage), room - 1) + " "
+    return [*space, (action, "title"), ("─" * (room - text_width(action)), "rule"), *keys]
+
+
+def _line_width(width: int) -> int:
+    return min(_LINE_WIDTH_MAX, width - 2 * LEFT)
+
+
+def _next_action(stage: SlideScene) -> str:
+    if stage.space_action:
+        return stage.space_action
+    if stage.key_presses + 1 < step_count(stage.slide):
+        return passage_after(stage.slide, stage.key_presses).next_action or "the next step"
+    is_last = stage.slide.number >= stage.total and not stage.next_title
+    return "no further slide" if is_last else "the next slide"

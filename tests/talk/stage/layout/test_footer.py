@@ -1,0 +1,35 @@
+"""Tests of a slide's footer at the smallest recommended size."""
+
+from __future__ import annotations
+
+import pytest
+from msgspec.structs import replace
+
+from talk.deck.model import Slide
+from talk.stage.painting import SlideScene, paint_slide
+from tui.scene import Scene
+from tui.view.model import ClusterView
+
+SCENE = SlideScene(
+    Slide(18),
+    0,
+    31,
+    Scene(view=ClusterView(), now=0),
+    label="Python model · live cluster, 5 processes",
+    parts=("How the architecture evolved in light of the lessons learnt",) * 7,
+    part=4,
+)
+
+
+def test_long_part_is_named() -> None:
+    footer = paint_slide(SCENE, 80, 24).lines()[-1]
+    assert "Part 4: How the architecture" in footer
+    assert "live cluster" in footer
+
+
+@pytest.mark.parametrize("notes_page", [None, 0])
+def test_long_notice_is_whole_beside_the_label_of_a_recording(notes_page: int | None) -> None:
+    scene = replace(SCENE, label="Python model · recorded", recorded=True, notice="x" * 62)
+    footer = "".join(paint_slide(replace(scene, notes_page=notes_page), 80, 24).lines()[-2:])
+    assert scene.notice in footer
+    assert "recorded" in footer

@@ -1,0 +1,57 @@
+"""Tests of the notes below a slide."""
+
+from __future__ import annotations
+
+import re
+
+from msgspec.structs import replace
+
+from talk.stage.painting import SlideScene, paint_slide
+from tests.talk.deck.writing import read
+from tui.scene import Scene
+from tui.view.model import ClusterView
+
+NOTES = "One `word` [1] first. (Smile.) [Space: the reveal] Then another."
+
+
+def scene_with(notes: str) -> SlideScene:
+    text = f"Title\n===\n\nA\n<!-- pause -->\nB\n<!--\nspeaker_note: |\n  {notes}\n-->\n"
+    return SlideScene(read(text).slides[0], 0, 2, Scene(view=ClusterView(), now=0), notes_page=0)
+
+
+def notes_and_keys(scene: SlideScene, width: int = 80, height: int = 24) -> tuple[list[str], str]:
+    lines = paint_slide(scene, width, height).lines()
+    return [line[2:].strip() for line in lines if line.startswith(" │")], lines[-2]
+
+
+def test_hidden_notes_take_no_rows() -> None:
+    assert notes_and_keys(replace(scene_with(NOTES), notes_page=None))[0] == []
+
+
+def test_each_step_has_its_own_passage_and_announces_the_next() -> None:
+    notes, keys = notes_and_keys(scene_with(NOTES))
+    assert notes == ["One word [1] first.", "", ""]
+    assert "Space: the reveal" in keys
+    notes, keys = notes_and_keys(replace(scene_with(NOTES), key_presses=1))
+    assert notes == ["Then another.", "", ""]
+    assert "Space: the next slide" in keys
+
+
+def test_action_outside_the_script_replaces_the_announcement() -> None:
+    assert "Space: restart" in notes_and_keys(replace(scene_with(NOTES), space_action="restart"))[1]
+
+
+def test_notes_whose_marks_do_not_match_the_steps_stay_whole() -> None:
+    scene = replace(scene_with("One. [Space] Two. [Space] Three."), key_presses=1)
+    assert notes_and_keys(scene)[0][0] == "One. Two. Three."
+
+
+def test_pages_show_every_word_once_and_then_start_again() -> None:
+    words = [f"word{number}" for number in range(70)]
+    scene = scene_with(" ".join(words))
+    pages = [notes_and_keys(replace(scene, notes_page=page)) for page in range(4)]
+    assert [len(notes) for notes, _ in pages] == [3] * 4
+    assert re.findall(r"word\d+", str(pages[:3])) == words
+    assert ["↓ more" in keys for _, keys in pages[:3]] == [True, True, False]
+    assert pages[3] == pages[0]
+    assert " ".join(notes_and_keys(scene, 120, 36)[0]).split() == words
