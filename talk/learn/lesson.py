@@ -54,7 +54,7 @@ SOLUTION: Final = "solution"
 _SIMULATOR_VERBS: Final = (*STEP_SYNTAX, "increment")
 _CHECKBOXES: Final = {"[ ] ": False, "[x] ": True, "[X] ": True}
 _SUFFIXES: Final = (".md", ".markdown")
-_REPLICA_MEASURES: Final = ("copies", "stores")
+_REPLICA_MEASURES: Final = ("copies", "stores", "stores-value")
 """The measures that need the replicas of a key, which is their last argument."""
 
 

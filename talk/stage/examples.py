@@ -27,10 +27,18 @@ from cluster.facts import (
 from cluster.outbox import format_key
 from cluster.values.members import NodeId
 from talk.deck.model import Act, Slide, diagrams_of, slide_actions
-from tui.status.details.write_steps import Step
+from talk.deck.vocabulary import MASTER
+from talk.pictures.story.steps import ScriptedWrite
+from tui.status.details.write_steps import steps_of
 from tui.status.stories.message_wording import KnownValues
 from tui.status.stories.sequence import CLIENT, SequenceDiagram, SequenceRow, sequence_diagram_of
-from tui.status.stories.story import SETTLED_US, CausalTrace, build_trace
+from tui.status.stories.story import (
+    SETTLED_US,
+    CausalTrace,
+    build_trace,
+    operation_kind,
+    operation_result,
+)
 from tui.status.stories.trace_index import TraceIndex
 from tui.view.message_rates import message_family_of
 from tui.view.model import ClusterView
@@ -50,10 +58,14 @@ class SequenceExamples:
 
     def __init__(self, slide: Slide, since: int) -> None:
         self.found: dict[str, SequenceDiagram] = {}
-        self.writes: tuple[tuple[Step, ...], ...] = ()
+        self.writes: tuple[ScriptedWrite, ...] = ()
         """The traced messages of the slide's `write` actions so far, for the `story` diagram."""
+        acts = [act for act in slide_actions(slide) if act.verb == "write"]
+        has_story = any(diagram.kind == "story" for diagram in diagrams_of(slide))
+        self._untraced_writes = acts if has_story else []
+        self._written_until = since
         self._wanted = {d.subject for d in diagrams_of(slide) if d.kind == "sequence" and d.subject}
-        self._own_write = next((act for act in slide_actions(slide) if act.verb == "write"), None)
+        self._own_write = next(iter(acts), None)
         self._since = since
         self._searched_at = self._called_at = 0
 
@@ -66,10 +78,11 @@ class SequenceExamples:
         has_just_stopped = self._searched_at < self._called_at == now
         self._called_at = now
         is_due = has_just_stopped or now - self._searched_at >= SEARCH_EVERY_US
-        if not missing or not is_due:
+        if not (missing or self._untraced_writes) or not is_due:
             return
         self._searched_at = now
         search = _Search(view, self._since, now)
+        self._keep_writes(search, view)
         candidates = {
             "write": search.writes(self._own_write, with_hint=False),
             "hint": search.writes(self._own_write, with_hint=True),
@@ -81,6 +94,19 @@ class SequenceExamples:
             if (diagram := next(candidates[subject], None)) is not None:
                 self.found = {**self.found, subject: diagram}
 
+    def _keep_writes(self, search: _Search, view: ClusterView) -> None:
+        """Keep the steps of each `write` action that has finished. An action that reached no node
+        has no trace, and is skipped.
+        """
+        for act in list(self._untraced_writes):
+            key, value, _ = act.args
+            if (trace := search.first_finished_write(act, self._written_until)) is not None:
+                diagram = sequence_diagram_of(trace, view, KnownValues(value))
+                steps = steps_of(trace, diagram, can_respond=True)
+                self.writes = (*self.writes, ScriptedWrite(key, value, steps))
+                self._written_until = trace.began + 1
+                del self._untraced_writes[: self._untraced_writes.index(act) + 1]
+
 
 class _Search:
     def __init__(self, view: ClusterView, since: int, now: int) -> None:
@@ -91,6 +117,20 @@ class _Search:
         for root in roots:
             if self._since <= root.at <= self._now - SETTLED_US:
                 yield build_trace(self._index, root, self._now)
+
+    def first_finished_write(self, act: Act, since: int) -> CausalTrace | None:
+        key, _, node = act.args
+        roots = [
+            root
+            for root in self._index.operation_starts()
+            if _operation_key(root) == format_key(key.encode())
+            and node in (root.node, MASTER)
+            and root.at >= since
+        ]
+        for trace in self._traces(sorted(roots, key=lambda root: root.at)):
+            if operation_kind(trace) == "put":
+                return trace if operation_result(trace) is not None else None
+        return None
 
     def writes(self, own_write: Act | None, *, with_hint: bool) -> Iterator[SequenceDiagram]:
         """Yield writes to three replicas, or to two replicas and a fallback node.

@@ -119,6 +119,14 @@ def _count_key_values_on_node(evidence: ClusterStats, args: MeasureArgs) -> Meas
     return UNKNOWN
 
 
+def _count_matching_values_on_node(evidence: ClusterStats, args: MeasureArgs) -> MeasuredValue:
+    node, value, key = args
+    for copy in _responding_copies(evidence, key):
+        if copy.node == node:
+            return MeasuredValue(int(value in copy.values), 1)
+    return UNKNOWN
+
+
 def traced_arrow_count(evidence: ClusterStats, args: MeasureArgs) -> MeasuredValue:
     diagram = evidence.examples.get(args[0])
     if diagram is None:
@@ -590,6 +598,7 @@ MEASURES: Final = _index_by_name(
     _parameterized_measure("outage-on", NODE, "s", "time for which the writes through {} have been failing", current_outage_of_node, noun="of outage"),
     Measure("copies", ("KEY",), "", "nodes that store the newest version of the key", _count_up_to_date_replicas, noun="node(s)", preposition="among"),
     Measure("stores", ("NODE", "KEY"), "", "values of the key that the node stores", _count_key_values_on_node, noun="value(s)", preposition="in"),
+    Measure("stores-value", ("NODE", "VALUE", "KEY"), "", "1 if the node stores this value for the key", _count_matching_values_on_node, noun="value(s)", preposition="in"),
     _parameterized_measure("traced", ("EXAMPLE",), "", "arrows in the slide's sequence diagram of {}", traced_arrow_count, noun="arrow(s)"),
     _parameterized_measure("finished", ("STAGE",), "", "1 if {} has finished in the latest recovery", finished_stage_count, noun="finished"),
     Measure("hints", (), "", "hints stored for unreachable nodes", pending_hint_count, noun="hint(s)", preposition="at"),

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 
 from cluster.experiments.pairs.model import PAIRS
 from talk.check import check_deck
@@ -14,6 +16,7 @@ from talk.export import capture_slide_scene
 from talk.report import failure_lines
 from talk.stage.measures import MEASURES
 from talk.stage.painting import SlideScene, paint_slide
+from talk.stage.performance import RunningTalk
 from talk.stage.recorded import open_recording
 from tests.talk.speaker_clock import play_as_speaker
 
@@ -72,6 +75,23 @@ async def test_final_demonstration_labels_the_kill_and_the_gap_in_its_lane(deck:
         lane, legend = (line for line in lines if "···" in line)
         assert lane.split()[0] == "n3"
         assert "node down" in legend
+
+
+@pytest.mark.slow
+async def test_notes_leave_room_for_every_step_of_the_main_talk(deck: Deck) -> None:
+    crowded: list[tuple[int, int]] = []
+
+    def draw(talk: RunningTalk) -> None:
+        scene = replace(capture_slide_scene(talk), notes_page=0)
+        for size in ((80, 24), (120, 36)):
+            frame = paint_slide(scene, *size)
+            if frame.too_small or re.search(r"… \d+ more line", "".join(frame.lines())):
+                crowded.append((scene.slide.number, scene.key_presses))
+
+    deck = replace(deck, slides=tuple(filter(is_in_main_sequence, deck.slides)))
+    recorded = open_recording(RECORDING, deck, real_time=False)
+    await check_deck(deck, recorded, lambda _slide: None, on_step=draw)
+    assert crowded == []
 
 
 def test_bundled_recording_is_compact() -> None:

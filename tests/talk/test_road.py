@@ -6,6 +6,7 @@ The check runs the whole talk on simulated nodes, as `./demo.sh talk --check` do
 from __future__ import annotations
 
 import asyncio
+import re
 from functools import cache
 from pathlib import Path
 
@@ -18,7 +19,9 @@ from talk.cli import BUNDLED_DECK
 from talk.cli_files import lint_warnings
 from talk.deck.lint import speaking_time_s
 from talk.deck.model import Deck, Hold, Show, Slide, diagrams_of, is_in_main_sequence, line_text
+from talk.deck.notes import passages
 from talk.deck.parser import open_deck
+from talk.deck.vocabulary import STORY_STAGES
 from talk.stage.app import StageOptions
 from talk.stage.claims import format_claim
 from talk.stage.measures import MEASURES
@@ -83,7 +86,7 @@ def test_no_slide_needs_many_key_presses() -> None:
 def test_membership_ring_messages_recovery_and_comparison_have_a_main_slide() -> None:
     diagrams = [diagram for slide in main_slides() for diagram in diagrams_of(slide)]
     assert {"matrix", "owners", "sequence", "outcomes"} <= {diagram.kind for diagram in diagrams}
-    assert any("stage" in diagram.options for diagram in diagrams)
+    assert set(STORY_STAGES) <= {diagram.subject for diagram in diagrams if diagram.kind == "story"}
 
 
 def test_no_main_slide_ends_on_a_bar_chart() -> None:
@@ -114,6 +117,14 @@ def test_summary_starts_with_the_design_and_ends_on_its_six_points() -> None:
 
 def test_every_slide_has_notes() -> None:
     assert [s.title for s in road().slides if s.number > 1 and not s.notes] == []
+
+
+def test_every_step_has_whole_sentences_and_names_the_next_step() -> None:
+    for slide in road().slides[1:]:
+        steps = passages(slide)
+        for passage in steps:
+            assert re.fullmatch(r'"?([A-Z:]|n\d).*[.!?]"?', passage.text), slide.title
+        assert all(passage.next_action for passage in steps[:-1]), slide.title
 
 
 def test_each_question_has_a_table_or_a_demonstration_on_a_fresh_cluster() -> None:

@@ -59,7 +59,7 @@ def paint_cards(
     x = (width + 1 - walls_width - count * (card_width + 1)) // 2
     for index, side in enumerate(_coloured_by_value(sides)):
         if index:
-            _paint_wall(frame, scene, Box(x, top, 1, rows))
+            paint_wall(frame, scene, Box(x, top, 1, rows))
             x += WALL_WIDTH
         for node in side:
             _paint_large_card(frame, scene, node, Box(x, top, card_width, rows))
@@ -93,7 +93,7 @@ def _coloured_by_value(sides: Sequence[Sequence[NodeBox]]) -> list[list[NodeBox]
     return [[coloured(node) for node in side] for side in sides]
 
 
-def _paint_wall(frame: Frame, scene: Scene, box: Box) -> None:
+def paint_wall(frame: Frame, scene: Scene, box: Box) -> None:
     for y in range(box.y, box.bottom):
         frame.text(box.x, y, "#" if scene.glyphs == "ascii" else "█", "bad")
     frame.text(box.x - len(SPLIT_LABEL) // 2, box.y - 1, SPLIT_LABEL, "badge", bg="bad", bold=True)

@@ -2,72 +2,36 @@
 
 from __future__ import annotations
 
-import asyncio
 import re
-from functools import cache
-from pathlib import Path
 
 import pytest
 from msgspec.structs import replace
 
-from cluster.experiments.pairs.model import PAIRS
 from cluster.facts import MessageReceived, MessageSent
-from talk.check import check_deck
-from talk.cli import BUNDLED_DECK
-from talk.deck.model import Deck, Diagram, Slide
-from talk.deck.parser import open_deck
-from talk.export import capture_slide_scene
+from talk.deck.model import Diagram, Slide
 from talk.pictures.views.owners import paint_owners
 from talk.stage.beam.cluster import BeamRecording, TimedLine
 from talk.stage.claims import format_measurement
 from talk.stage.examples import SequenceExamples
-from talk.stage.measures import MEASURES
 from talk.stage.painting import SlideScene, paint_slide
-from talk.stage.simulated import SimulatedBackend
+from tests.talk.pictures.slide_steps import RECOVERY, body_text, steps_of
 from tests.tui.narrator import names, table
 from tests.tui.screens.ring_scenes import cluster_of
 from tui.screens.panels.cluster_picture.description import describe_cluster
 from tui.status.stories.trace_index import TraceIndex
 from tui.view.trace import Trace
 
-SEED = 7
-WRITE, PROBE, RECOVERY = "Don't say", "No reply?", "A recovery, arrow by arrow"
+WRITE, PROBE = "Don't say", "No reply?"
 STANDBY, MAJORITY, MASTERLESS = "Two masters", "In a netsplit, the minority", "CP or AP?"
 RING, MERGE = "A new node takes", "What if I answer B"
 CATCH_UP = "A node that was down"
 KEY = "your-answer"
-RECOVERY_DECK = Path(__file__).with_name("recovery_arrows.md")
-
-
-@cache
-def deck_at(path: Path) -> Deck:
-    return open_deck(str(path), measures=MEASURES, experiment_names=frozenset(PAIRS))
-
-
-@cache
-def steps_of(title: str) -> list[SlideScene]:
-    """Run the slide whose title starts with `title`, and return the picture before each key press."""
-    deck, scenes = deck_at(RECOVERY_DECK if title == RECOVERY else Path(BUNDLED_DECK)), []
-    index = next(i for i, slide in enumerate(deck.slides) if slide.title.startswith(title))
-    check = check_deck(
-        deck,
-        SimulatedBackend(SEED),
-        lambda _report: None,
-        only_slide_index=index,
-        on_step=lambda talk: scenes.append(capture_slide_scene(talk)),
-    )
-    assert asyncio.run(check).exit_status == 0
-    return scenes
 
 
 def sequence_steps(title: str) -> list[SlideScene]:
     """Return the steps that reveal at least one arrow of a sequence diagram."""
     steps = steps_of(title)
     return [step for step in steps if step.live and step.live.options.get("arrows", "0") != "0"]
-
-
-def body_text(scene: SlideScene, width: int = 100, height: int = 30) -> str:
-    return "\n".join(paint_slide(scene, width, height).lines()[3:-2])
 
 
 def lane_figures(scene: SlideScene, noun: str) -> dict[str, int]:
@@ -117,9 +81,9 @@ def test_replayed_delivery_comes_from_the_node_that_showed_the_hint(size: tuple[
         for node in describe_cluster(hinted.scene).sides[0]
         if node.stored is not None and node.stored.kind == "hint"
     )
-    text = body_text(replay, *size)
+    text = body_text(replace(replay, live=Diagram("stage", "catch-up"), caption=""), *size)
     assert set(re.findall(r"\bn\d\b", text)) == {holder, "n2"}
-    assert re.search(r"─ .*\bB ─+▶", text)
+    assert re.search(r"◀─+ .*\bB ─", text)
 
 
 def test_supervisor_slide_shows_a_single_node() -> None:
@@ -151,7 +115,6 @@ def test_ring_shows_three_owners_of_each_partition_and_the_replicas_that_moved()
         arrived = {mark[1:] for mark in new} - {mark[1:] for mark in old}
         assert {mark[1:] for mark in new if mark[0] == "+"} == arrived
         moved += len(arrived)
-    # The talk has said that everything that moves goes to the new node.
     assert 0 < moved == sum(marks.count("+n5") for marks in after)
     assert "+ marks a new replica" in body_text(last)
     for size in ((100, 30), (80, 24)):
@@ -180,8 +143,8 @@ def large_values(scene: SlideScene) -> dict[str, set[str]]:
         (RING, 0, "n2 n3 n4", {"B"}),
         (RING, 1, "n5", {"B"}),
         (MERGE, -1, "n2 n4 n5", {"B", "C"}),
-        (CATCH_UP, 2, "n1 n4 n5", {"B"}),
-        (CATCH_UP, 3, "n2 n4 n5", {"B"}),
+        (CATCH_UP, 3, "n3 n4 n5", {"B"}),
+        (CATCH_UP, 5, "n2 n4 n5", {"B"}),
     ],
 )
 def test_nodes_show_the_answer(title: str, step: int, nodes: str, values: set[str]) -> None:

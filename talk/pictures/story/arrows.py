@@ -1,0 +1,68 @@
+"""Draws the steps of a story on the Overview's lifelines, and widens the steps in focus."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+from talk.pictures.story.steps import DIM
+from talk.pictures.tiles import paint_centred, paint_tile, supports_half_blocks
+from tui.draw.frame import Frame
+from tui.draw.panel import Box, first_fitting
+from tui.scene import Scene
+from tui.screens.overview.columns import ColumnLayout
+from tui.screens.overview.lifelines import paint_steps
+from tui.screens.overview.step_labels import Span, spans_of
+from tui.status.details.write_steps import Step, most_important
+
+_HEAD: Final = ("█▄ ", "███", "█▀ ")
+_CROSS: Final = ("▀▄ ▄▀", "  █  ", "▄▀ ▀▄")
+_WIDE_ROWS: Final = 3
+_WIDE_LENGTH_MIN: Final = 9
+
+
+def paint_arrows(
+    frame: Frame, scene: Scene, layout: ColumnLayout, box: Box, steps: Sequence[Step]
+) -> None:
+    steps = most_important(tuple(steps), box.height)
+    wide = [step for step in steps if step.role != DIM and supports_half_blocks(scene)]
+    if len(wide) > 1 and box.height < len(steps) * (_WIDE_ROWS + 1):
+        wide = wide[-1:]  # Wide steps would touch, so only the result is wide.
+    if box.height < len(steps) + _WIDE_ROWS - 1:
+        wide = []
+    heights = [_WIDE_ROWS if step in wide else 1 for step in steps]
+    spare_rows = box.height - sum(heights)
+    gap = int(spare_rows >= len(steps))
+    y = box.y + (spare_rows > 0)
+    for step, height in zip(steps, heights, strict=True):
+        spans, middle = spans_of(layout, step), y + height // 2
+        if step.note and step.role != DIM:
+            left, right = layout.columns[0].centre, layout.columns[-1].centre
+            band = Box(left - 1, y, right - left + 3, height)
+            text = first_fitting(step.note, band.width) or step.note[-1]
+            paint_tile(frame, band, [text], step.role, half_blocks=True)
+        elif height > 1 and spans and abs(spans[0].end - spans[0].start) >= _WIDE_LENGTH_MIN:
+            _paint_wide_arrow(frame, middle, step, spans)
+        else:
+            paint_steps(frame, scene, layout, Box(box.x, middle, box.width, 1), (step,), None)
+        y += height + gap
+
+
+def _paint_wide_arrow(frame: Frame, y: int, step: Step, spans: Sequence[Span]) -> None:
+    """Draw one message, or an exchange between two nodes, as a bar with a large head."""
+    left, right = sorted((spans[0].start, spans[0].end))
+    for span in spans:
+        is_lost = span.link.ending == "lost"
+        head, role = (_CROSS, "bad") if is_lost else (_HEAD, step.role)
+        # A cross lies on the lifeline, and a head ends before it.
+        length = len(head[0]) // 2 + 1 if is_lost else len(head[0]) + 1
+        if span.end > span.start:
+            right -= length
+            frame.write_lines(right + 1, y - 1, head, role)
+        else:
+            left += length
+            frame.write_lines(left - len(head[0]), y - 1, (row[::-1] for row in head), role)
+    shaft = Box(left, y, right - left + 1, 1)
+    frame.text(left, y, " " * shaft.width, bg=step.role)
+    label = first_fitting(step.labels, shaft.width)
+    paint_centred(frame, shaft, y, label, "badge", bg=step.role, bold=True)

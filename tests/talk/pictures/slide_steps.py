@@ -1,0 +1,48 @@
+"""Runs a slide on simulated nodes, and keeps the scene of each step."""
+
+from __future__ import annotations
+
+import asyncio
+from functools import cache
+from pathlib import Path
+
+from cluster.experiments.pairs.model import PAIRS
+from talk.check import check_deck
+from talk.cli import BUNDLED_DECK
+from talk.deck.model import Deck
+from talk.deck.parser import open_deck
+from talk.export import capture_slide_scene
+from talk.pacing import NO_PAUSES, Pace
+from talk.stage.measures import MEASURES
+from talk.stage.painting import SlideScene, paint_slide
+from talk.stage.simulated import SimulatedBackend
+
+SEED = 7
+RECOVERY = "A recovery, arrow by arrow"
+RECOVERY_DECK = Path(__file__).with_name("recovery_arrows.md")
+
+
+@cache
+def deck_at(path: Path) -> Deck:
+    return open_deck(str(path), measures=MEASURES, experiment_names=frozenset(PAIRS))
+
+
+@cache
+def steps_of(title: str, pace: Pace = NO_PAUSES) -> list[SlideScene]:
+    """Run the slide whose title starts with `title`, and return the picture before each key press."""
+    deck, scenes = deck_at(RECOVERY_DECK if title == RECOVERY else Path(BUNDLED_DECK)), []
+    index = next(i for i, slide in enumerate(deck.slides) if slide.title.startswith(title))
+    check = check_deck(
+        deck,
+        SimulatedBackend(SEED),
+        lambda _report: None,
+        only_slide_index=index,
+        pace=pace,
+        on_step=lambda talk: scenes.append(capture_slide_scene(talk)),
+    )
+    assert asyncio.run(check).exit_status == 0
+    return scenes
+
+
+def body_text(scene: SlideScene, width: int = 100, height: int = 30) -> str:
+    return "\n".join(paint_slide(scene, width, height).lines()[3:-2])

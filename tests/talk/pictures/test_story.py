@@ -1,0 +1,128 @@
+"""Tests of the `story` diagram, on the bundled slides that use it and on simulated nodes."""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+from msgspec.structs import replace
+
+from cluster.config import SECOND
+from talk.pacing import Pace
+from talk.picture_check import describe_missing_picture
+from talk.stage.painting import SlideScene, paint_slide
+from tests.talk.pictures.slide_steps import body_text, steps_of
+from tests.tui.picture import assert_known_roles
+from tui.draw.frame import style_by_id
+
+MASTER, SPLIT, RECOVERY = "Put one node in charge", "Two masters", "A node that was down"
+BOTH_SIZES = pytest.mark.parametrize("size", [(120, 36), (80, 24)])
+Size = tuple[int, int]
+
+
+def text_on_fill(step: SlideScene, size: Size, fill: str) -> list[str]:
+    """Return the texts in the slide's body that have a background colour."""
+    frame = paint_slide(step, *size)
+    rows = [
+        "".join(c if style_by_id(ink).bg == fill else "|" for c, ink in zip(*row, strict=True))
+        for row in zip(frame.chars[:-2], frame.inks[:-2], strict=True)
+    ]
+    return [text.strip() for row in rows for text in row.split("|") if re.search(r"\w", text)]
+
+
+def wide_arrow(step: SlideScene, size: Size, label: str) -> tuple[str, str]:
+    """Return the names above the start and the head of a wide arrow that points left."""
+    frame = paint_slide(step, *size)
+    lines = frame.lines()
+    header = next(line for line in lines if re.search(r"n1 .* n3 +n4", line))
+    names = {found.start(): found[0] for found in re.finditer(r"n\d", header)}
+    y = next(y for y, line in enumerate(lines) if label in line)
+    ink = frame.inks[y][lines[y].index(label)]
+    fills = [style_by_id(each).bg for each in frame.inks[y]]
+    start = max(x for x, fill in enumerate(fills) if fill == style_by_id(ink).bg)
+    source, target = (
+        min(names, key=lambda x: abs(x - end)) for end in (start, lines[y].index("█"))
+    )
+    return names[source], names[target]
+
+
+@BOTH_SIZES
+def test_worker_refuses_the_write_before_the_lanes_appear(size: Size) -> None:
+    _, refused, lanes = steps_of(MASTER)
+    assert wide_arrow(refused, size, "refused")[0] == "n3"
+    assert "no master" in text_on_fill(refused, size, "bad")[-1]
+    assert lanes.live.kind == "clients"
+
+
+@BOTH_SIZES
+def test_both_masters_acknowledge_a_write_on_their_side_of_the_wall(size: Size) -> None:
+    text = body_text(steps_of(SPLIT)[2], *size)
+    assert re.search(r"MASTER.* █ .*MASTER", text)
+    assert re.search(r"Got it.* █ .*Got it", text)
+    assert re.search(r"no B +no B +█", text)
+    assert "replica" not in text
+
+
+def test_heal_marks_the_nodes_that_lost_the_answer() -> None:
+    assert text_on_fill(steps_of(SPLIT)[3], (80, 24), "bad") == ["B is lost"] * 3
+
+
+@BOTH_SIZES
+def test_recovery_highlights_one_stage_for_each_key_press(size: Size) -> None:
+    stages = ["".join(text_on_fill(step, size, "selection")) for step in steps_of(RECOVERY)]
+    assert stages == ["", "1 Detection", "", "2 Hinted handoff", "3 Catch-up", "4 Anti-entropy"]
+
+
+@BOTH_SIZES
+def test_amber_means_only_the_hint(size: Size) -> None:
+    amber = [text_on_fill(step, size, "warn") for step in steps_of(RECOVERY)]
+    assert amber == [[], [], [], ["hint for n2", "hint B"], ["hint B"], []]
+
+
+@BOTH_SIZES
+def test_hint_travels_through_the_node_that_stored_it(size: Size) -> None:
+    *_, hinted, delivered, _ = steps_of(RECOVERY)
+    copies = hinted.scene.view.followed.copies
+    holders = {name for name, copy in copies.items() if copy.held and copy.held.siblings}
+    (fallback,) = holders - {"n4", "n5"}
+    assert wide_arrow(hinted, size, "hint B") == ("n5", fallback)
+    assert wide_arrow(delivered, size, "hint B") == (fallback, "n2")
+
+
+@pytest.mark.parametrize("notes_page", [None, 0])
+def test_small_slide_gives_the_ring_with_the_dead_node_its_own_step(notes_page: int | None) -> None:
+    step = replace(steps_of(RECOVERY)[2], notes_page=notes_page)
+    ring = step.scene.view.nodes["n1"].ring
+    owned = sum(ring.members.index("n2") in owners for owners in ring.owners)
+    assert text_on_fill(step, (80, 24), "bad") == ["✕n2"] * owned
+    assert text_on_fill(step, (80, 24), "node.bg") == []
+
+
+def test_check_notices_a_write_without_arrows() -> None:
+    step = steps_of(SPLIT)[2]
+    assert not describe_missing_picture(step)
+    assert describe_missing_picture(replace(step, playing=replace(step.playing, writes=())))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("title", "labels"),
+    [
+        (SPLIT, ["", "", "answer B", "B is lost", ""]),
+        (RECOVERY, ["", "4 nodes declared n2", "✕n2", "answer B", "hint B", "needed a repair"]),
+    ],
+)
+def test_pictures_wait_for_a_slow_speaker(title: str, labels: list[str]) -> None:
+    for step, label in zip(steps_of(title, Pace(interruption_us=60 * SECOND)), labels, strict=True):
+        assert label in body_text(step)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("title", [MASTER, SPLIT, RECOVERY])
+def test_story_stays_inside_any_terminal(title: str) -> None:
+    for step in steps_of(title):
+        plain = replace(step, scene=replace(step.scene, glyphs="ascii", colour=False), notes_page=0)
+        for width, height in [(50, 12), (50, 40), (64, 16), (120, 20), (200, 13), (200, 60)]:
+            for frame in (paint_slide(each, width, height) for each in (step, plain)):
+                assert [len(row) for row in frame.chars] == [width] * height
+                assert_known_roles(frame)
