@@ -82,7 +82,7 @@ def fetch_cluster_view(
         for snapshot in snapshots
         if snapshot.ahead_us
     ]
-    route = _diagnose_route(snapshots, failing.values())
+    route = _diagnose_route(address, snapshots, failing.values())
     at = now()
     facts = [snapshot.fact for snapshot in snapshots] + [
         Fact(OBSERVER, 1, number, at, at, payload, (), "inferred")
@@ -94,7 +94,7 @@ def fetch_cluster_view(
 
 
 def _diagnose_route(
-    snapshots: Sequence[_NodeSnapshot], failed_probes: Iterable[WindowTried]
+    address: str, snapshots: Sequence[_NodeSnapshot], failed_probes: Iterable[WindowTried]
 ) -> list[ServiceObserved | EvidenceObserved]:
     """Return the findings about the route to the cluster, or about the need for one."""
     reports = [s.fact.payload for s in snapshots if isinstance(s.fact.payload, SnapshotTaken)]
@@ -104,7 +104,10 @@ def _diagnose_route(
     tunnel, read = current_tunnel(), {report.name for report in reports}
     if tunnel is None:  # A node that refuses connections or hangs doesn't need a route.
         read |= {tried.subject for tried in failed_probes}
-    findings = check_route_to_members(tunnel, members, read)
+    read_directly = [report.http_address for report in reports]
+    if address != read_directly[0]:  # The first node might be behind a forwarded port.
+        del read_directly[0]
+    findings = check_route_to_members(tunnel, members, read, read_directly)
     payloads: list[ServiceObserved | EvidenceObserved] = []
     if findings:
         payloads.append(ServiceObserved(findings, 0))

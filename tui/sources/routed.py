@@ -233,20 +233,34 @@ def with_tunnel_advice(poll: Poll, adapter: object) -> Poll:
         ]
     if not names:
         return poll
-    advice = suggest_route_finding(addresses or [name.rpartition("@")[2] for name in names])
-    return replace(poll, findings=(*poll.findings, advice))
+    announced = {each.address for row in poll.rows.values() for each in row.opinions.values()}
+    read_directly = [e.address for e in endpoints if not e.error and e.address in announced]
+    unreachable = addresses or [name.rpartition("@")[2] for name in names]
+    return replace(poll, findings=(*poll.findings, *_route_suggestion(unreachable, read_directly)))
+
+
+def _route_suggestion(
+    unreachable: Collection[str], read_directly: Collection[str]
+) -> tuple[Finding, ...]:
+    """Suggest a tunnel to the unreachable addresses, except on hosts that evidently have a route."""
+    hosts = {address.rpartition(":")[0] for address in read_directly}
+    remote = [address for address in unreachable if address.rpartition(":")[0] not in hosts]
+    return (suggest_route_finding(remote),) if remote else ()
 
 
 def check_route_to_members(
-    tunnel: Tunnel | None, members: Collection[Claim], reachable: Collection[NodeId]
+    tunnel: Tunnel | None,
+    members: Collection[Claim],
+    reachable: Collection[NodeId],
+    read_directly: Collection[str] = (),
 ) -> tuple[Finding, ...]:
     """Return the findings about the route to a masterless cluster. `reachable` has the members that
-    this machine can reach.
+    this machine can reach, and `read_directly` has the announced addresses that have responded.
     """
     alive = (member for member in members if member.state is MemberState.ALIVE)
     unreachable = [m.http_address for m in alive if m.http_address and m.name not in reachable]
     if tunnel is None:
-        return (suggest_route_finding(unreachable),) if unreachable else ()
+        return _route_suggestion(unreachable, read_directly)
     doubts = tunnel_warning_findings(tunnel) if unreachable else ()
     if not isinstance(tunnel, KubernetesTunnel):
         return doubts
