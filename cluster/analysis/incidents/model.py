@@ -199,6 +199,8 @@ class Incident(Struct, frozen=True):
     """Whether a member of an external system answered every poll, so that it was only cut off from
     peers. None if that isn't known yet, and for masterless nodes.
     """
+    restarted: bool = False
+    """Whether a masterless node returned as a new process. The restart might have been planned."""
 
     @property
     def subjects(self) -> tuple[NodeId, ...]:

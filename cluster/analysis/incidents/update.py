@@ -187,7 +187,22 @@ class IncidentUpdate:
             ended=self.ended,
             false_alarm=self.false_alarm,
             confirmed=self.confirmed,
+            restarted=old.restarted or self._returns_as_new_process(),
         )
+
+    def _returns_as_new_process(self) -> bool:
+        old, node = self.incident, self.cluster.node(self.subject)
+        if (
+            old.sides
+            or old.is_network_wide
+            or node.external
+            or old.returned
+            or not self["back"].began
+        ):
+            return False
+        # A process that has exited again is known only to its peers.
+        epochs = (node.epoch, *(opinion.epoch for opinion in self.views.values()))
+        return max(epochs) > old.epoch
 
     def _causing_fact_ids(self, observer: NodeId) -> tuple[FactId, ...]:
         if observer != self.fact.node:

@@ -120,3 +120,15 @@ def test_failures_that_have_ended_are_not_reported_as_present() -> None:
     report = build_status(observer.status(), observer.now)
     assert report.fine
     assert [n.subcode for n in report.notices if n.word == "client-effect"] == ["some-failed"]
+
+
+@pytest.mark.wording
+def test_only_a_node_that_returned_as_a_new_process_has_restarted() -> None:
+    observer = LateObserver(Schedule([("pause", "n2"), 6, ("resume", "n2"), 5], nodes=3))
+    for name in ("n2", "n3", "n3"):
+        observer.play([("kill", name), 3, ("start", name), 5])
+    document = build_incidents_document(observer.failure_history(), observer.now)
+    assert [each.restarted for each in document.incidents] == [False, True, True, True]
+    assert {each.fault for each in document.incidents} == {""}
+    assert "1 node failure and 3 restarts" in incidents_text(document)[0]
+    assert "n3 restarted" in screen_text(observer, "recovery")

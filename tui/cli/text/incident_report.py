@@ -122,6 +122,8 @@ def _kind_of(episode: _Episode) -> str:
         return ""
     if any(each.sides for each in episode.failures):
         return "network splits"
+    if episode.failures and all(each.restarted for each in episode.failures):
+        return "restarts"
     if episode.failures or any(each.code in _OUTAGE_CODES for each in episode.impacts):
         return "node failures or outages"
     return f"incidents with the code {min(episode.impacts, key=lambda each: each.rank).code}"
@@ -264,6 +266,8 @@ def _failure_text(incident: Incident) -> str:
         return f"{with_verb(incident.subjects, 'was', 'were')} cut off from the other nodes"
     if incident.kept_responding:
         return f"At least one peer lost its connection to {incident.subject}, which kept responding"
+    if incident.restarted:
+        return f"{incident.subject} restarted"
     return f"{incident.subject} stopped responding"
 
 

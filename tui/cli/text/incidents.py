@@ -131,6 +131,8 @@ class IncidentDocument(Struct, frozen=True):
     """
     discarded: int = 0
     """Number of keys whose acknowledged writes former masters discarded because of the incident."""
+    restarted: bool = False
+    """Whether a masterless node returned as a new process."""
     account: AccountDocument | None = None
 
 
@@ -250,6 +252,7 @@ def _incident_document(account: IncidentAccount, view: ClusterView, now: int) ->
         ],
         sides=incident.sides,
         discarded=incident.discarded,
+        restarted=incident.restarted,
         account=AccountDocument(not account.ended, account.ended, stages),
     )
 
@@ -336,7 +339,9 @@ def _repeated_failure_lines(incidents: Sequence[IncidentDocument]) -> list[str]:
     span = duration(max(each.began + each.took_us for each in failures) - failures[0].began)
     counts = Counter(each.subject for each in failures).most_common()
     by_node = ", ".join(f"{count} of {name}" for name, count in counts)
-    return [f"Summary: {len(failures)} node failures in {span} ({by_node}).", ""]
+    nouns = Counter("restart" if each.restarted else "node failure" for each in failures)
+    totals = " and ".join(counted(count, noun) for noun, count in nouns.items())
+    return [f"Summary: {totals} in {span} ({by_node}).", ""]
 
 
 def missing_history_lines(document: IncidentsDocument) -> list[str]:

@@ -77,6 +77,8 @@ def paint_events_panel(frame: Frame, scene: Scene, box: Box) -> None:
     if incident is not None and all(row.at >= origin for row in shown):
         # A wiped node might have been killed before the wipe.
         noun = "failure" if incident.wiped else _FAULT_NOUNS.get(incident.fault, "failure")
+        if incident.restarted and not incident.fault:
+            noun = "node stopped"
         status = [f"since the {noun}"]
     inner = paint_panel(frame, box, "Events", tab="events", status=status)
     paint_event_rows(frame, scene, inner, shown, origin_us=origin)

@@ -289,6 +289,8 @@ def fault_label(scene: Scene, incident: Incident, others: Sequence[Incident] = (
 def _failure_words(scene: Scene, incident: Incident) -> str:
     if words := _FAULT_LABELS.get("wipe" if incident.wiped else incident.fault):
         return words
+    if incident.restarted:
+        return "restarted"
     is_undated = down_since_first_poll(scene.view, incident)
     if incident.kept_responding:
         return "found cut off" if is_undated else "cut off"

@@ -100,6 +100,8 @@ def fault_label(incident: Incident) -> str:
         return fault.done
     if incident.sides:
         return "split off"
+    if incident.restarted:
+        return "restarted"
     return "cut off" if incident.kept_responding else "went silent"
 
 
