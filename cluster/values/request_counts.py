@@ -29,7 +29,6 @@ SAMPLES_MIN: Final = 5
 """Minimum number of intervals for a median, so that a single delay doesn't decide it."""
 
 _Reason = tuple[str, str, bool]
-"""The service, the code and the validity of an `ErrorCount`."""
 
 
 class RequestCounter:
@@ -61,11 +60,10 @@ class RequestCounter:
 
 
 def _add_count(totals: dict[_Reason, ErrorCount], error: ErrorCount) -> None:
-    reason = error.service, error.code, error.is_invalid
-    if earlier := totals.get(reason):
+    if earlier := totals.get(error.reason):
         latest = error if error.last_at >= earlier.last_at else earlier
         error = replace(latest, count=earlier.count + error.count)
-    totals[reason] = error
+    totals[error.reason] = error
 
 
 def sum_by_reason(errors: Iterable[ErrorCount]) -> list[ErrorCount]:

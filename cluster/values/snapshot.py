@@ -181,6 +181,11 @@ class ErrorCount(Struct, frozen=True, array_like=True, gc=False):
     last_key: str
     """Its key, room or topic, shortened for display. Empty if it wasn't authenticated."""
 
+    @property
+    def reason(self) -> tuple[str, str, bool]:
+        """The fields that must be equal in counts that are added up."""
+        return self.service, self.code, self.is_invalid
+
 
 class OperationRates(Struct, frozen=True, array_like=True, gc=False):
     """Counts and latencies of the client operations on one node in one metrics interval."""

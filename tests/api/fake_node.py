@@ -16,7 +16,7 @@ from cluster.api.server import HttpApi
 from cluster.config import DEMO, Config
 from cluster.effects import Response
 from cluster.facts import Fact, NodeStopped
-from cluster.inputs import Request
+from cluster.inputs import Request, RequestRefused
 from cluster.messages import Refusal
 from cluster.runtime.feeds import FactLog, FactLogReader, TopicListener, TopicListeners
 from cluster.runtime.network import addresses
@@ -43,6 +43,7 @@ class FakeNode:
         self.totals = NodeTotals()
         self.seq = 0
         self.asked: list[Request] = []
+        self.refused: list[RequestRefused] = []
         self.cancelled = 0
         self.faults: list[tuple[FaultKind, tuple[NodeId, ...], Direction, float, int]] = []
         self.answer: Callable[[Request], Response] = lambda _: Refusal(418, "teapot", "short")
@@ -104,7 +105,7 @@ async def window(
     """Serve the node's HTTP API on a free port."""
     listener = addresses.bind_listener("127.0.0.1:0")
     address = addresses.bound_address(listener)
-    opened = HttpApi(node, tokens, tls)
+    opened = HttpApi(node, tokens, tls, node.refused.append)
     await opened.open(listener)
     try:
         yield address

@@ -189,3 +189,26 @@ async def test_renewed_certificate_is_used_without_a_restart(
         files[1].write_bytes(new[1].read_bytes())
         assert held.reload_and_check_expiry(first) == ""
         assert await ends(address) == later
+
+
+@pytest.mark.parametrize(
+    ("path", "token", "headers", "counted"),
+    [
+        ("/kv/a%20b?w=x", WRITE, {}, [("keys", "bad number", b"a b")]),
+        ("/kv/k", READ, {}, [("keys", "not allowed", b"k")]),
+        ("/kv/k", WRITE, {"Content_Length": "9999999"}, [("keys", "body too long", b"k")]),
+        ("/kv/k", "wrong", {"Content_Length": "9999999"}, [("keys", "body too long", b"")]),
+        ("/kv/k", "wrong", {"X_Name": "é"}, [("keys", "bad header", b"")]),
+        ("/kv/k", WRITE, {"Origin": "http://site.example"}, [("keys", "wrong origin", b"")]),
+        ("/rooms/r", "wrong", {}, [("rooms", "no token", b"")]),
+        ("/facts", "wrong", {}, []),
+        ("/kv/counted-by-the-node", WRITE, {}, []),
+    ],
+)
+async def test_early_refusal_is_counted_with_only_an_authenticated_key(
+    tmp_path: Path, path: str, token: str, headers: dict[str, str], counted: list[object]
+) -> None:
+    node = FakeNode()
+    async with window(node, tokens(tmp_path / "tokens")) as address:
+        await exchange(address, http("PUT", path, Authorization=f"Bearer {token}", **headers))
+    assert [(each.service, each.code, each.key) for each in node.refused] == counted

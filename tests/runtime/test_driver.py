@@ -30,6 +30,7 @@ from cluster.inputs import (
     RequestAbandoned,
     RequestId,
     RequestReceived,
+    RequestRefused,
     SnapshotQuery,
     TimerFired,
 )
@@ -363,6 +364,7 @@ async def test_too_many_open_calls_on_one_connection_are_refused(
             3: "overload",
             4: "overload",
         }
+        assert [event.code for event in driver.machine.of(RequestRefused)] == ["overload"] * 2
         writer.close()
 
 

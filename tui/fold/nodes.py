@@ -7,7 +7,9 @@ This module also records when each node was last seen.
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from itertools import dropwhile
+from statistics import mode
 from typing import Final
 
 from msgspec.structs import replace
@@ -147,6 +149,7 @@ def apply_snapshot(node: NodeView, fact: Fact, payload: SnapshotTaken) -> NodeVi
         filling=len(payload.receiving),
         filling_partitions=payload.receiving,
         transfers={item.partition: item for item in payload.transfers},
+        waiting_on=_leading_wait(payload.transfers),
         drain=payload.drain,
         stock=payload.keys_by_partition,
         faults=payload.faults,
@@ -160,6 +163,12 @@ def apply_snapshot(node: NodeView, fact: Fact, payload: SnapshotTaken) -> NodeVi
         told_from=fact.at,
         other_secrets=payload.other_secrets,
     )
+
+
+def _leading_wait(transfers: Iterable[TransferRow]) -> str:
+    """Return what most of the blocked transfers wait for, or an empty string if none is blocked."""
+    reasons = [row.waiting_on for row in transfers if row.waiting_on and row.state != "cancelled"]
+    return mode(reasons) if reasons else ""
 
 
 def apply_dropped_message(node: NodeView, fact: Fact, payload: MessageDropped) -> NodeView:

@@ -13,6 +13,7 @@ from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from tui.status.details.discards import discard_advice
 from tui.status.health.checks.members import member_state_text
+from tui.status.health.checks.slow_nodes import STALL_CAUSES, reports_stalls
 from tui.status.health.findings import assess_health
 from tui.status.health.statements import ACCEPT_LOSS, sorted_nodes
 from tui.status.state.agreement import member_agreement
@@ -22,7 +23,7 @@ from tui.status.state.legacy_findings import disk_error_cause
 from tui.status.state.masters import architecture_of
 from tui.status.state.node_states import node_states
 from tui.status.state.system import engine_info
-from tui.view.format import format_ring_share, joined
+from tui.view.format import capitalized, duration, format_ring_share, joined
 from tui.view.model import ClusterView, NodeView
 
 
@@ -67,7 +68,20 @@ def advice_steps(view: ClusterView, now: int) -> list[AdviceStep]:
         check = f"If {next(iter(view.nodes))} should have joined other nodes, check --join"
         ports = "that their gossip ports are open for both TCP and UDP"
         advice.append(AdviceStep(f"{check}, and {ports}.", (f"{check}.",)))
-    return advice
+    return [*advice, *_notice_advice(assess_health(view, now).findings)]
+
+
+def _notice_advice(findings: Sequence[Finding]) -> Iterator[AdviceStep]:
+    """Yield the remedies for slow nodes, failed requests and invalid requests."""
+    for finding in findings:
+        step = f"{capitalized(finding.next_step)}."
+        if finding.code == "node-slow":
+            yield AdviceStep(step)
+        elif finding.code == "requests-failed":
+            shorter = (f"Requests failed with {finding.cause}. {step}", f"{finding.short}. {step}")
+            yield AdviceStep(f"{finding.impact} with {finding.cause}. {step}", shorter)
+        elif finding.code == "requests-invalid":
+            yield AdviceStep(f"For {finding.cause}, {finding.next_step}.", (step,))
 
 
 def describe_disk_failure(node: NodeView) -> str:
@@ -154,7 +168,12 @@ def _split_advice(
                 f"{symptom}. Injected faults are the likely cause. To end them, run {command}.",
                 (f"To end the injected faults, run {command}.", f"Run {command}."),
             )
-    addresses = ", ".join(view.nodes[name].gossip for name in cut_off)
+    steady = [name for name in cut_off if not reports_stalls(view.nodes[name])]
+    if not steady:
+        longest = duration(max(view.nodes[name].recent.longest_lag_us for name in cut_off))
+        step = f"{joined(cut_off)} stalled for up to {longest}: check for {STALL_CAUSES}."
+        return AdviceStep(f"{symptom}. {step}", (step,))
+    addresses = ", ".join(view.nodes[name].gossip for name in steady)
     test = f"TCP and UDP to {addresses} from another node"
     return AdviceStep(
         f"{symptom}. The likely causes are a firewall or a broken route (test {test}), a wrong "

@@ -64,7 +64,8 @@ def measured_failures(view: ClusterView, now: int) -> MeasuredFailures | None:
         return MeasuredFailures(1 - rate.answered / rate.tried, SPAN_US, is_frequent, names)
     if not nodes:
         return None
-    share = sum(node.recent.failed for node in nodes) / sum(node.recent.tried for node in nodes)
+    counts = [node.recent.key_requests for node in nodes]
+    share = sum(each.failed for each in counts) / sum(each.tried for each in counts)
     return MeasuredFailures(share, RECENT_US, is_frequent=True, nodes=names)
 
 

@@ -10,6 +10,7 @@ from cluster.values.evidence import Caveat, Evidence, Requirement
 from cluster.values.members import MemberState, NodeId
 from cluster.values.observed import SkippedCheck
 from tui.status.health.alarms import alarms, is_member_state
+from tui.status.health.checks.slow_nodes import check_slow_nodes
 from tui.status.health.checks.voters import voters_blocking_restart
 from tui.status.health.evidence import (
     format_first_and_n_more,
@@ -17,10 +18,11 @@ from tui.status.health.evidence import (
     unknown_replica_checks,
 )
 from tui.status.health.findings import assess_health
-from tui.status.health.statements import drop_none
+from tui.status.health.statements import drop_none, sorted_nodes
 from tui.status.health.table import rule_for
 from tui.status.health.verdict import verdict
 from tui.status.state.agreement import is_live, member_agreement
+from tui.status.state.assessment import assess
 from tui.status.state.coverage import most_common_ring
 from tui.status.state.masters import architecture_of
 from tui.status.state.observed import skipped_text
@@ -124,6 +126,7 @@ def restart_warnings(view: ClusterView, now: int) -> list[str]:
     """Return the reasons why stopping a node might be unsafe, although waiting wouldn't help."""
     assessment = assess_health(view, now)
     fragile = drop_none(single_point_of_failure_finding(assessment.evidence))
+    fragile += check_slow_nodes(assess(view, now))
     texts = (*(finding.impact for finding in fragile), *map(skipped_text, assessment.unverified))
     return [f"{text}." for text in texts]
 
@@ -165,6 +168,10 @@ def reason_to_delay_restart(view: ClusterView, now: int) -> str:
     ring_members = () if ring is None else ring.members
     if outside := [n.name for n in members if n.drain is None and n.name not in ring_members]:
         return f"{with_verb(outside, 'has', 'have')} not joined the ring yet."
+    # The backlog of a slow node lasts for as long as clients write.
+    slow = {name for each in check_slow_nodes(assess(view, now)) for name in each.nodes}
+    if backlogged := sorted_nodes(assess(view, now).missing_writes - slow):
+        return f"Hints for {joined(backlogged)} are still pending."
     return ""
 
 

@@ -15,10 +15,11 @@ from tui.status.stories.story import (
     CausalTrace,
     build_trace,
     operation_kind,
+    operation_result,
 )
 from tui.status.stories.story_playback import SavedTraces, best_example_trace
 from tui.status.stories.story_text import trace_title
-from tui.status.stories.trace_index import TraceIndex
+from tui.status.stories.trace_index import TraceIndex, has_failed
 
 YOURS: Final = "YOURS"
 BACKGROUND: Final = "BACKGROUND"
@@ -70,6 +71,9 @@ def trace_list_entries(
         entries.append(TraceListEntry("detection", group, ("Detection",), "gossip", detection))
     entries += listed_pictures(pictures, saved)
     current_id = list_entry_id(current, saved) if current is not None else ""
+    if saved.failed is not None and list_entry_id(saved.failed, saved) == "failed":
+        labels = ("a failed request", "failed request")
+        entries.append(TraceListEntry("failed", BACKGROUND, labels, "bad", saved.failed))
     background = {"write": ("a write", "accent"), "read": ("a read", "accent"), **_EXCHANGES}
     for name, (label, role) in background.items():
         if name == current_id or any(_background_trace_roots(index, saved, name, now)):
@@ -97,6 +101,9 @@ def list_entry_id(trace: CausalTrace, saved: SavedTraces) -> str:
         case "operation":
             if any(_trace_id(own) == _trace_id(trace) for own in saved.user_operations):
                 return _trace_id(trace)
+            result = operation_result(trace)
+            if saved.failed is not None and result is not None and has_failed(result):
+                return "failed"
             return "read" if operation_kind(trace) == "get" else "write"
 
 

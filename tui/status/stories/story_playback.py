@@ -90,6 +90,8 @@ class SavedTraces(Struct, frozen=True):
     """The number of facts in the view that was last searched."""
     incident: EpisodeId | None = None
     """The leading incident at that time."""
+    failed: CausalTrace | None = None
+    """The latest traced request that failed or was invalid."""
 
 
 NO_STORIES: Final = SavedTraces()
@@ -224,8 +226,31 @@ def _find_traces_to_save(saved: SavedTraces, view: ClusterView, now: int, key: s
         replace(saved, detection=detection), yours, view, now, key
     )
     return SavedTraces(
-        now, key, yours, detection, playing, since, saved.speed, view.facts, incident_id
+        now,
+        key,
+        yours,
+        detection,
+        playing,
+        since,
+        saved.speed,
+        view.facts,
+        incident_id,
+        failed=_latest_failed_request(saved, view, now),
     )
+
+
+def _latest_failed_request(saved: SavedTraces, view: ClusterView, now: int) -> CausalTrace | None:
+    known = saved.failed if saved.at <= now else None
+    if not any(node.recent.errors or node.recent.failed for node in view.nodes.values()):
+        return known  # Unpacking the trace would delay the frames of a healthy cluster.
+    index = TraceIndex(view.trace, known.began if known else 0)
+    for root in islice(index.failed_request_starts(), CANDIDATES_MAX):
+        if known is not None and root.at < known.began:
+            break
+        story = build_trace(index, root, now)
+        if root.at <= now and has_client_request(story) and operation_result(story):
+            return _more_complete_trace(known, story)
+    return known
 
 
 def _more_complete_trace(old: CausalTrace | None, new: CausalTrace) -> CausalTrace:

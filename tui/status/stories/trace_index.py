@@ -27,6 +27,7 @@ from cluster.facts import (
     SuspicionRaised,
 )
 from cluster.values.members import MemberState, NodeId
+from cluster.values.request_errors import error_class, operation_error
 from tui.view.memo import IdentityCache
 from tui.view.model import MessageId
 from tui.view.trace import CHUNKS_MAX, Trace
@@ -53,6 +54,8 @@ class _ChunkIndex(Struct, frozen=True):
     """The earliest and the latest time of its facts."""
     openers: dict[str, list[Fact]] = {}
     """Sent messages that have no traced cause, by message kind."""
+    failed: list[MessageId] = []
+    """The operations that didn't end with a normal response."""
 
 
 _INDEXES: Final = IdentityCache[_ChunkIndex](CHUNKS_MAX + 8)
@@ -82,12 +85,19 @@ def _build_chunk_index(facts: tuple[Fact, ...]) -> _ChunkIndex:
             index.keyed.setdefault(payload.key, []).append(fact)
             if isinstance(payload, OperationFinished):
                 index.ends[fact.node, fact.epoch, payload.number] = fact
+                if has_failed(payload):
+                    index.failed.append((fact.node, fact.epoch, payload.number))
         elif suspected_member(payload) is not None:
             index.accusing.append(fact)
     return index
 
 
 _KEYED: Final = (OperationFinished, SiblingsKept, ReadRepaired, HintStored)
+
+
+def has_failed(result: OperationFinished) -> bool:
+    """Return whether a request was invalid, or the cluster failed to serve it."""
+    return error_class(operation_error(result.outcome, result.error)) != "normal"
 
 
 def suspected_member(payload: Payload) -> NodeId | None:
@@ -133,6 +143,14 @@ class TraceIndex:
         """Yield the starts of operations, newest first."""
         for part in reversed(self._parts):
             yield from reversed(part.begins.values())
+
+    def failed_request_starts(self) -> Iterator[Fact]:
+        """Yield the starts of the failed and the invalid requests of clients, newest first."""
+        for part in reversed(self._parts):
+            for operation in reversed(part.failed):
+                start = _lookup_first((p.begins for p in reversed(self._parts)), operation)
+                if start is not None and not start.causes:
+                    yield start
 
     def exchange_starting_messages(self, kind: str) -> Iterator[Fact]:
         """Yield the messages of one kind that start an exchange between nodes, newest first. These

@@ -284,6 +284,9 @@ def _unreadable_partitions(assessment: Assessment, ring: RingTable) -> list[Find
         subcode, cause = "owners-cannot-copy", ""  # The alarm about the disks reports the cause.
     else:
         subcode, cause = "owners-copying", "too many replicas are being transferred"
+        owners = {ring.members[index] for each in unreadable for index in ring.owners[each]}
+        if awaited := [name for name in assessment.down if name in owners]:
+            cause = f"their transfers wait for {joined(awaited)} to return"
     short = failing_reads_text(assessment, len(unreadable))
     summary = ": ".join(filter(None, (short, cause)))
     return [Finding("too-few-owners", impact, cause, subcode=subcode, short=short, summary=summary)]

@@ -11,6 +11,7 @@ from typing import Final, NamedTuple
 from cluster.values.findings import Finding
 from cluster.values.members import MemberState, NodeId
 from cluster.values.snapshot import PathProblem
+from tui.status.health.checks.slow_nodes import reports_stalls
 from tui.status.health.statements import SHORT_NAMES_MAX, build_alarm, sorted_nodes
 from tui.status.state.agreement import MemberViews
 from tui.status.state.assessment import Assessment
@@ -55,13 +56,16 @@ def check_network(assessment: Assessment) -> list[Finding]:
 def _is_due_to_fault_or_outage(
     view: ClusterView, membership: MemberViews, node: NodeView, problem: PathProblem
 ) -> bool:
-    """Return whether a connectivity problem is explained by an injected fault or by the peer being
-    down.
+    """Return whether a connectivity problem is explained by an injected fault, a stalling process,
+    or the peer being down.
     """
     peer = view.nodes.get(problem.peer)
     if peer is None or peer.departed or peer.process in ("gone", "paused"):
         return True
     if node.faults or peer.faults:
+        return True
+    is_timeout = problem.kind == "udp-blocked" or problem.error in ("timeout", "closed")
+    if is_timeout and (reports_stalls(node) or reports_stalls(peer)):
         return True
     state = membership.majority_state(peer.name)
     if problem.kind == "udp-blocked":  # Blocked UDP makes a running peer look dead.

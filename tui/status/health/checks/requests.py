@@ -12,14 +12,18 @@ from typing import Final
 
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
+from cluster.values.request_errors import RequestService
 from tui.status.health.checks.data import COPYING_US, check_availability
 from tui.status.health.checks.members import member_state_text, unhealthy_nodes_by_state
+from tui.status.health.checks.request_errors import error_reasons
+from tui.status.health.checks.room_code import check_room_code
 from tui.status.health.incidents import request_rate_finding
 from tui.status.health.refusals import SPAN_US, measured_failures
 from tui.status.health.secrets import find_secret_mismatch
 from tui.status.health.statements import drop_none, info_finding
 from tui.status.state.agreement import is_live
 from tui.status.state.assessment import Assessment
+from tui.status.state.coverage import nodes_failing_operations
 from tui.status.state.incident_accounts import incident_accounts
 from tui.status.state.legacy_findings import disk_error_cause, has_full_disk
 from tui.view.format import joined, singular_or_plural
@@ -38,13 +42,15 @@ def check_operations(assessment: Assessment) -> Iterator[Finding]:
     failures = measured_failures(assessment.view, assessment.now)
     if failures is None or not (failures.is_frequent and failures.nodes):
         return
-    if _are_failures_explained(assessment, [assessment.view.nodes[n] for n in failures.nodes]):
+    failing = [assessment.view.nodes[name] for name in failures.nodes]
+    if _are_failures_explained(assessment, failing):
         return
     # The nodes' own counts don't show whether the failures continue.
     verb = "fail" if failures.span_us == SPAN_US else "failed"
     impact = f"Reads or writes {verb} at {joined(failures.nodes)}"
     if assessment.view.casebook.network_fault:
         impact = f"Reads or writes {verb} on an unreliable network"
+    impact += _leading_code(failing, "keys")
     yield Finding(
         "queries-refused",
         impact,
@@ -52,6 +58,26 @@ def check_operations(assessment: Assessment) -> Iterator[Finding]:
         subcode="operations-fail",
         summary=f"{impact}: {failures}",
     )
+
+
+def check_room_calls(assessment: Assessment) -> Iterator[Finding]:
+    """Report the nodes on which many room calls fail, unless another finding explains that."""
+    failing = nodes_failing_operations(assessment.view.nodes, assessment.now, of_rooms=True)
+    if not failing or not assessment.is_calm or assessment.has_faulty_links:
+        return
+    if _are_failures_explained(assessment, failing) or check_room_code(assessment):
+        return
+    names = tuple(node.name for node in failing)
+    impact = f"Room calls failed at {joined(names)}{_leading_code(failing, 'rooms')}"
+    yield Finding(
+        "application-stopped", impact, nodes=names, link="rooms", subcode="room-calls-fail"
+    )
+
+
+def _leading_code(nodes: Sequence[NodeView], service: RequestService) -> str:
+    """Return the most frequent error as a suffix, which is empty for nodes of earlier releases."""
+    reasons = error_reasons(nodes, service=service)
+    return f" ({reasons[0].code})" if reasons else ""
 
 
 def _are_failures_explained(assessment: Assessment, failing: list[NodeView]) -> bool:
@@ -72,7 +98,8 @@ def _are_failures_explained(assessment: Assessment, failing: list[NodeView]) -> 
     if assessment.architecture != "majority" or not assessment.has_agreed_master:
         return True
     # Partial failures are normal during an election.
-    is_partial = all(node.recent.failed < node.recent.tried for node in failing)
+    counts = (node.recent.key_requests for node in failing)
+    is_partial = all(each.failed < each.tried for each in counts)
     return is_partial or _has_new_process(view.nodes.values(), now)
 
 
