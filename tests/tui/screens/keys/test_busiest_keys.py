@@ -64,8 +64,9 @@ def test_shares_match_the_requests_that_the_clients_sent():
 
 def test_forwarded_write_is_counted_once():
     cluster, sent = SimulatedCluster(background_writes=False, architecture="failover"), Counter()
-    for node in cluster.view.nodes:
-        send_requests(cluster, node, 50, partial(PutRequest, node.encode(), b"v"), sent)
+    # With equal periods, the master would always sample the same client.
+    for node, period_ms in zip(cluster.view.nodes, (47, 49, 50, 51, 53), strict=True):
+        send_requests(cluster, node, period_ms, partial(PutRequest, node.encode(), b"v"), sent)
     cluster.run(5)
     shares = [row.share for row in rank_keys(cluster.view, cluster.now).keys]
     assert shares == pytest.approx([0.2] * 5, abs=0.03)
