@@ -19,7 +19,7 @@ from aiohttp.test_utils import TestServer
 from cluster.values.members import Address
 from tests.loopback import TcpServer
 from tests.tui.engines.etcd.recorded import Recorded
-from tests.tui.engines.etcd.scenarios import AT_N1, AT_N2, AT_N3, id_of, kill, part, shorten
+from tests.tui.engines.etcd.scenarios import AT_N1, AT_N2, AT_N3, elect, id_of, kill, part, shorten
 from tests.tui.engines.etcd.servers import SERVER, Members, each_server
 from tests.tui.engines.scenario import Observation
 from tests.tui.engines.watcher import watching
@@ -319,3 +319,28 @@ async def test_compaction_advice_restores_writes(tmp_path: Path, server: str) ->
             assert members.etcdctl("put", "key", "value") == "OK\n"
     finally:
         members.end()
+
+
+@pytest.mark.parametrize("applied_index", [1, 10_000], ids=["behind", "ahead"])
+@pytest.mark.parametrize("term", [1, 99])
+@pytest.mark.parametrize("has_own_list", [True, False], ids=["forced-cluster", "former-leader"])
+async def test_two_leaders_with_different_member_lists_are_two_clusters(
+    cluster: Recorded, applied_index: int, term: int, has_own_list: bool
+) -> None:
+    cluster.named = [AT_N1, AT_N2, AT_N3]
+    elect(cluster, AT_N2, 5)
+    own_id = str(id_of(cluster, AT_N1))
+    set_status(
+        cluster, AT_N1, leader=own_id, raftTerm=str(term), raftAppliedIndex=str(applied_index)
+    )
+    if has_own_list:
+        listing = json.loads(cluster.answers[AT_N1][client.MEMBERS])
+        listing["members"] = [member for member in listing["members"] if member["ID"] == own_id]
+        cluster.answers[AT_N1][client.MEMBERS] = json.dumps(listing)
+    assert "data-diverges" not in (await observe(cluster)).codes
+    seen = await observe(cluster, 4, 1)
+    if has_own_list:
+        assert (seen.finding.subcode, seen.finding.alarm) == ("two-clusters", True)
+        assert sorted(seen.finding.nodes) == ["n1", "n2", "n3"]
+    else:
+        assert "data-diverges" not in seen.codes

@@ -13,7 +13,7 @@ from cluster.values.members import NodeId
 from tui.engines.checks import SETTLE_US
 from tui.engines.etcd.client import EtcdMember
 from tui.engines.etcd.health.poll_result import ELECTION_US, PollResult
-from tui.engines.etcd.replies import LEADER_CHANGES_FIGURE, STARTED_FIGURE
+from tui.engines.etcd.replies import LEADER_CHANGES_FIGURE, STARTED_FIGURE, MemberId
 from tui.engines.findings import CandidateFinding, unknown_address_finding
 from tui.view.format import joined, singular_or_plural, with_verb
 
@@ -43,9 +43,9 @@ def check_cluster_ids(poll: PollResult) -> Iterator[CandidateFinding]:
     This happens if one member is restored from a snapshot or started with `--force-new-cluster`
     while its peers keep running.
     """
-    here = [m for m in poll.answers.values() if poll.leader in {item.id for item in m.members}]
-    own = [m for m in poll.answers.values() if poll.leader and m.status.leader and m.members]
-    outsiders = [*poll.foreign, *(m for m in own if m not in here)]
+    separate = _members_with_another_leader_and_list(poll)
+    here = [m for m in poll.answers.values() if m.status.leader and m not in separate]
+    outsiders = [*poll.foreign, *separate]
     names = {m: _self_reported_name(m) for m in (*here, *outsiders)}
     if len({*names.values()}) < len(names):
         names = {m: NodeId(m.address) for m in names}
@@ -67,6 +67,21 @@ def check_cluster_ids(poll: PollResult) -> Iterator[CandidateFinding]:
         cause = f"{subject} to a different cluster from {joined(rest)}"
         finding = Finding("queries-refused", impact, cause, (*idle, *rest), subcode="other-cluster")
         yield CandidateFinding(finding, ELECTION_US)
+
+
+def _members_with_another_leader_and_list(poll: PollResult) -> list[EtcdMember]:
+    """Return the servers that disagree with the inspected members on both the leader and the members.
+
+    `--force-new-cluster` keeps the cluster ID. An election changes only the leader, and a change of
+    membership changes only the list.
+    """
+    servers = [m for m in (*poll.answers.values(), *poll.unlisted) if m.status.leader and m.members]
+    leaders = {m.status.leader for m in servers if _listed_ids(m) == poll.listed.keys()}
+    return [m for m in servers if leaders and m.status.leader not in leaders]
+
+
+def _listed_ids(member: EtcdMember) -> set[MemberId]:
+    return {entry.id for entry in member.members}
 
 
 def _self_reported_name(member: EtcdMember) -> NodeId:

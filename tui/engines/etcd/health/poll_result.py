@@ -56,6 +56,8 @@ class PollResult(NamedTuple):
     """The command that reaches this cluster, for use in advice."""
     unidentified: tuple[Address, ...] = ()
     """Specified addresses that accept connections, have never responded, and match no member."""
+    unlisted: tuple[EtcdMember, ...] = ()
+    """Servers at specified addresses that have this cluster's ID, but aren't in its member list."""
 
     def names_of(self, ids: Iterable[MemberId]) -> list[NodeId]:
         return sorted(self.names[id_] for id_ in ids)
