@@ -409,6 +409,12 @@ _RABBITMQ: Final = Section(
         ),
         Diagnosis(
             "queries-refused",
+            ("rabbitmq-connection-limit",),
+            "affected",
+            "A client port has reached its connection limit, so new clients wait or are rejected.",
+        ),
+        Diagnosis(
+            "queries-refused",
             ("rabbitmq-listener-closed",),
             "affected",
             "A listener is suspended or stopped.",

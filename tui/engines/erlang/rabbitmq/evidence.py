@@ -100,7 +100,11 @@ def _broker_requirements(cluster: BrokerCluster) -> Iterator[Requirement]:
     """Yield the requirements that follow from each broker's settings and operations in progress."""
     sides = [cluster.serving_peers(name) & cluster.members for name in cluster.serving]
     running = tuple(sorted(max(sides, key=len, default=())))
-    refusing = {n for n, b in cluster.brokers.items() if b.in_maintenance or b.closed_ports}
+    refusing = {
+        n
+        for n, b in cluster.brokers.items()
+        if b.in_maintenance or b.closed_ports or b.full_listeners
+    }
     yield Requirement("data", "client connections", tuple(n for n in running if n not in refusing))
     alarms = {alarm for name in cluster.serving for alarm in cluster.brokers[name].alarms}
     if blockers := {alarm.node for alarm in alarms if alarm.resource in ("memory", "disk")}:

@@ -21,7 +21,7 @@ from tui.engines.erlang.rabbitmq.state import ReplicaSet
 from tui.engines.erlang.replies import NodeStates
 from tui.engines.findings import connected_components
 from tui.engines.grouping import group_pairs
-from tui.view.format import join_spaced, joined, with_verb
+from tui.view.format import counted, join_spaced, joined, with_verb
 
 
 def find_broker_problems(cluster: BrokerCluster) -> Iterator[Finding]:
@@ -263,6 +263,20 @@ def _check_refused_connections(cluster: BrokerCluster) -> Iterator[Finding]:
                 (name,),
                 next_step=f"if it was suspended, run {resume}; otherwise check the log",
                 subcode="rabbitmq-listener-closed",
+            )
+        if broker.full_listeners:
+            port, limit, setting = broker.full_listeners[0]
+            connections = cluster.format_command("rabbitmqctl", name, "list_connections")
+            yield Finding(
+                "queries-refused",
+                f"RabbitMQ accepts no new clients on port {port} of {name}",
+                f"the port has reached its limit of {counted(limit, 'connection')}",
+                (name,),
+                next_step=f"look for a client that leaks connections with {connections}; "
+                f"otherwise raise {setting}, which takes effect after a restart",
+                short_cause="the connection limit is reached",
+                short_step=f"close idle connections, or raise {setting}",
+                subcode="rabbitmq-connection-limit",
             )
         if broker.stopped_virtual_hosts:
             first, *others = sorted(broker.stopped_virtual_hosts)

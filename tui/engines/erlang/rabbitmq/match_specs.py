@@ -96,3 +96,8 @@ LISTENERS: Final[tuple[Term, ...]] = (
 """Arguments that select each listener's configured port and bound port. The bound port of a
 suspended listener is `undefined`.
 """
+LISTENER_LIMITS: Final[tuple[Term, ...]] = (
+    Atom("ranch_server"),
+    [(((Atom("max_conns"), (Atom("acceptor"), _ANY, _ANY)), _ANY), [], [Atom("$_")])],
+)
+"""Arguments that select each listener's name, and the connections that each of its supervisors accepts."""

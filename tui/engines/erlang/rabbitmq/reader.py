@@ -14,6 +14,7 @@ from cluster.runtime import clock
 from cluster.values.members import NodeId
 from tui.engines.erlang.dist.terms import Atom, Pid, Term
 from tui.engines.erlang.rabbitmq import match_specs
+from tui.engines.erlang.rabbitmq.connection_limits import read_full_listeners
 from tui.engines.erlang.rabbitmq.match_specs import KHEPRI, STREAM_COORDINATOR
 from tui.engines.erlang.rabbitmq.queues import (
     parse_log_position,
@@ -65,6 +66,7 @@ _UNKNOWN: Final = "the response is missing or has an unknown form"
 _QUEUES: Final = "RabbitMQ's queues"
 _REPLICAS: Final = "RabbitMQ's Raft replicas"
 _STREAMS: Final = "RabbitMQ's stream replicas"
+_LISTENERS: Final = "RabbitMQ's listeners"
 _Row = TypeVar("_Row")
 
 
@@ -274,7 +276,12 @@ class _BrokerReader:
     async def _with_alarms_and_listeners(self, broker: Broker) -> Broker:
         """Add everything that makes a running broker refuse clients."""
         alarms, virtual_hosts, bound, *settings = await self._call([*_SERVICE_CALLS])
-        closed_ports = self._closed_ports(bound, settings)
+        amqp_ports = {
+            p for s in settings for p in self._parse_rows(_LISTENERS, unwrap_ok(s), _parse_port)
+        }
+        closed_ports = self._closed_ports(bound, amqp_ports)
+        full_listeners = await read_full_listeners(self._call, amqp_ports)
+        self._mark_skipped_unless("RabbitMQ's connection limit", full_listeners is not None)
         # Mnesia can keep the maintenance table on a single member, and then reads it from there.
         # Maintenance mode suspends all listeners, so open listeners make that call unnecessary.
         is_listening = broker.store == "mnesia" and bool(as_list(bound)) and not closed_ports
@@ -285,6 +292,7 @@ class _BrokerReader:
             alarms=frozenset(_parse_alarms(self._node, alarms)),
             in_maintenance=not is_listening and await self._is_in_maintenance(),
             closed_ports=closed_ports,
+            full_listeners=full_listeners or (),
             stopped_virtual_hosts=self._stopped_virtual_hosts(virtual_hosts),
         )
 
@@ -294,13 +302,9 @@ class _BrokerReader:
         self._mark_skipped_unless("RabbitMQ's maintenance mode", response in ("true", "false"))
         return response == "true"
 
-    def _closed_ports(self, bound_ports: CallResult, settings: list[CallResult]) -> frozenset[int]:
-        subject = "RabbitMQ's listeners"
-        listeners = self._parse_rows(subject, bound_ports, _parse_port_and_is_open)
-        configured = {
-            p for s in settings for p in self._parse_rows(subject, unwrap_ok(s), _parse_port)
-        }
-        stopped = () if subject in self.skipped else configured - dict(listeners).keys()
+    def _closed_ports(self, bound_ports: CallResult, configured: set[int]) -> frozenset[int]:
+        listeners = self._parse_rows(_LISTENERS, bound_ports, _parse_port_and_is_open)
+        stopped = () if _LISTENERS in self.skipped else configured - dict(listeners).keys()
         return frozenset(port for port, is_open in listeners if not is_open).union(stopped)
 
     def _stopped_virtual_hosts(self, response: object) -> frozenset[str]:

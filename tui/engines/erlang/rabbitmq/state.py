@@ -38,6 +38,15 @@ class Alarm(NamedTuple):
     node: NodeId
 
 
+class FullListener(NamedTuple):
+    """A client port that has as many connections as it may accept."""
+
+    port: int
+    limit: int
+    setting: str
+    """The name of the setting that contains the limit."""
+
+
 class ReplicaSet(NamedTuple):
     """The replicas of a queue, or of one of RabbitMQ's own Raft groups."""
 
@@ -88,3 +97,4 @@ class Broker(NamedTuple):
     """The members without a vote, for the groups that this broker leads and that lack a member."""
     version: str = ""
     """The version of RabbitMQ, or an empty string if the broker doesn't report it."""
+    full_listeners: tuple[FullListener, ...] = ()

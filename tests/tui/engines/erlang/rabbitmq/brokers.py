@@ -37,32 +37,34 @@ class Brokers(Beams):
     def __init__(self, home: Path, uses_khepri: bool = False) -> None:
         super().__init__(home)
         self._uses_khepri = uses_khepri
+        self.client_ports: dict[str, int] = {}
         self._scripts = CONDA_PREFIX / "lib/rabbitmq/sbin" if uses_khepri else SCRIPTS
 
     async def _run(self, *words: str) -> asyncio.subprocess.Process:
         erlang = f"{CONDA_PREFIX}/bin:" if self._uses_khepri else ""
         return await super()._run("env", f"PATH={erlang}{os.environ['PATH']}", *words)
 
-    async def start(self) -> None:
+    async def start(self, names=NAMES, settings: str = "") -> None:
         """Start the brokers with `pause_minority`, and form one cluster."""
         await self.start_epmd()
         for file, text in ((".erlang.cookie", self.cookie), ("plugins", "[]."), ("env", "")):
             (self.home / file).write_text(text)
             (self.home / file).chmod(0o600)
-        self.servers = {name: await self._start_broker(name) for name in NAMES}
+        self.servers = {name: await self._start_broker(name, settings) for name in names}
         self.control = await self.node("control@localhost", "-hidden", long_name=False)
-        for name in NAMES:
+        for name in names:
             is_running = f"timer:sleep(500), rpc:call({name}, rabbit, is_running, [])"
             await self.control.until(is_running, "true", 240)
         function = "rabbit_db_cluster:join" if self._uses_khepri else "rabbit_mnesia:join_cluster"
-        for name in (MQ2, MQ3):
+        for name in names[1:]:
             join = f"rabbit:stop(), ok = {function}({MQ1}, disc), rabbit:start()"
             assert await self.evaluate(name, join) == "ok"
 
-    async def _start_broker(self, name: str) -> asyncio.subprocess.Process:
+    async def _start_broker(self, name: str, settings: str = "") -> asyncio.subprocess.Process:
         config = self.home / f"{name}.conf"
+        port = self.client_ports[name] = free_port()
         config.write_text(
-            f"listeners.tcp.1 = {HOST}:{free_port()}\ncluster_partition_handling = pause_minority\n"
+            f"listeners.tcp.1 = {HOST}:{port}\ncluster_partition_handling = pause_minority\n{settings}"
         )
         return await self._run(
             *("env", "RUNNING_UNDER_SYSTEMD=1", f"RABBITMQ_NODENAME={name}"),
