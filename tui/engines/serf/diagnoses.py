@@ -67,6 +67,12 @@ _SERF: Final = Section(
             "affected",
             "UDP packets between some agents are lost, although TCP works.",
         ),
+        Diagnosis(
+            "links-missing",
+            ("wildcard-address",),
+            "affected",
+            "An agent advertises an address such as `0.0.0.0`, at which its peers can't reach it.",
+        ),
     ),
 )
 DIAGNOSES: Final = DiagnosisTable(_SERF)

@@ -5,10 +5,11 @@ Dead members and network partitions are diagnosed in `tui.status`, in the same w
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from typing import Final, NamedTuple
 
 from cluster.client.routing import silence_causes
+from cluster.runtime.network.addresses import is_wildcard
 from cluster.values.findings import OUT_OF_REACH, Finding
 from cluster.values.members import NOBODY, Address, MemberState, NodeId
 from tui.engines.errors import UNRESPONSIVE, PollError
@@ -141,6 +142,35 @@ def find_moved_agents(replies: Mapping[NodeId, PolledNode]) -> Iterator[Finding]
     if moved:
         impact = describe_moves(sorted(moved.values()))
         yield Finding("address-differs", impact, nodes=tuple(sorted(moved)), alarm=False)
+
+
+def find_wildcard_agents(
+    replies: Mapping[NodeId, PolledNode], unreached: Collection[NodeId]
+) -> Iterator[Finding]:
+    """Yield a finding about the members that miss probes and advertise a wildcard address.
+
+    `unreached` has the members whose UDP probes fail. Such an address works between agents on one
+    host, so it is not a fault by itself.
+    """
+    hosts: dict[NodeId, str] = {}
+    for row in replies.values():
+        for name, opinion in row.opinions.items():
+            is_wrongly_dead = opinion.state is MemberState.DEAD and name in replies
+            if opinion.address and (name in unreached or is_wrongly_dead):
+                hosts[name] = host_of(opinion.address)
+    names = sorted(name for name, host in hosts.items() if is_wildcard(host))
+    if names:
+        short_step = f"restart {joined(names)} with -advertise"
+        yield Finding(
+            "links-missing",
+            f"Peers can't reach {joined(names)}",
+            f"the advertised address is {hosts[names[0]]}, which leads each peer to its own host",
+            tuple(names),
+            next_step=f"{short_step} and an address that the other agents can reach",
+            short_cause=f"the advertised address is {hosts[names[0]]}",
+            short_step=short_step,
+            subcode="wildcard-address",
+        )
 
 
 def find_unjoined_agents(

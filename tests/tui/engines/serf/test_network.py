@@ -6,7 +6,7 @@ import pytest
 
 from cluster.values.members import MemberState
 from tui.engines.poll import PolledNode, PolledState
-from tui.engines.serf.health import find_moved_agents
+from tui.engines.serf.health import find_moved_agents, find_wildcard_agents
 from tui.engines.serf.network import WarningLog, find_blocked_udp
 
 NAMES = ("s1", "s2", "s3")
@@ -47,3 +47,18 @@ def test_agent_that_peers_list_at_another_address_is_named(listed_at, moved) -> 
         "s2": PolledNode("s2", {"s2": PolledState(MemberState.ALIVE, "10.0.0.9:1")}),
     }
     assert [finding.nodes for finding in find_moved_agents(rows)] == moved
+
+
+@pytest.mark.parametrize(
+    ("address", "state", "unreached", "blamed"),
+    [
+        ("0.0.0.0:7946", MemberState.ALIVE, {"s1", "s2"}, [("s2",)]),
+        ("[::]:7946", MemberState.DEAD, set(), [("s2",)]),
+        ("0.0.0.0:7946", MemberState.ALIVE, set(), []),
+        ("10.0.0.2:7946", MemberState.ALIVE, {"s1", "s2"}, []),
+    ],
+    ids=["only-tcp", "declared-dead", "same-host", "firewall"],
+)
+def test_wildcard_address_explains_lost_probes(address, state, unreached, blamed) -> None:
+    rows = {"s1": PolledNode("s1", {"s2": PolledState(state, address)}), "s2": PolledNode("s2", {})}
+    assert [finding.nodes for finding in find_wildcard_agents(rows, unreached)] == blamed
