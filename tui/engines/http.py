@@ -93,6 +93,8 @@ class HttpClient:
         self._session: ClientSession | None = None
         self._accepted: dict[Address, bool] = {}
         """Whether each node accepted the password in the last request that contained it."""
+        self._responding: set[Address] = set()
+        """The nodes that have sent an HTTP response since a connection to them last failed."""
         self._login_locks: defaultdict[Address, asyncio.Lock] = defaultdict(asyncio.Lock)
 
     def use_password(self, address: Address, password: str) -> None:
@@ -193,6 +195,7 @@ class HttpClient:
             async with self._session.request(
                 method, url, data=body, headers=headers, allow_redirects=False
             ) as response:
+                self._responding.add(address)
                 content = bytearray()
                 async for chunk in response.content.iter_chunked(65_536):
                     content += chunk
@@ -201,7 +204,20 @@ class HttpClient:
                         raise PollError("wrong-protocol", detail + self._terms.server_with_article)
                 return HttpResponse(response.status, bytes(content))
         except (aiohttp.ClientError, OSError, ValueError) as error:
-            raise classify_http_error(address, error, self._terms) from None
+            raise self._classify(address, path, error) from None
+
+    def _classify(self, address: Address, path: str, error: Exception) -> PollError:
+        """Convert an exception to a `PollError`. If the node has responded before, a broken response
+        is a failure of that request, and not a sign of another protocol.
+        """
+        aiohttp = self._aiohttp
+        if isinstance(error, aiohttp.ClientConnectorError):
+            self._responding.discard(address)
+        is_broken = isinstance(error, aiohttp.ClientPayloadError | aiohttp.ClientResponseError)
+        if is_broken and address in self._responding:
+            detail = f"{address} sent an incomplete response for {path.partition('?')[0]}"
+            return PollError("not-ready", detail)
+        return classify_http_error(address, error, self._terms)
 
     async def close(self) -> None:
         session, self._session = self._session, None

@@ -319,11 +319,16 @@ async def read_replica_state(http: HttpClient, address: Address, shard: Shard) -
         return ReplicaState()
     if status == 500:
         return ReplicaState(error=f"{address} returned HTTP 500{response.reason}")
+    subject = f"range {shard.range} of database {shard.database}"
     try:
         info = decode(body, type=FileInfo)
     except ValueError:
-        subject = f"range {shard.range} of database {shard.database}"
         raise PollError("other", f"unknown response (HTTP {status}) for {subject}") from None
+    # CouchDB keeps reporting the counts of a truncated file until a read of it fails.
+    if info.sizes.file < info.sizes.active:
+        raise PollError(
+            "other", f"the file of {subject} is smaller than its data, so it might be damaged"
+        )
     documents = info.doc_count + info.doc_del_count
     return ReplicaState(info.uuid, documents, info.update_seq, is_cut_off=info.is_truncated)
 

@@ -88,6 +88,8 @@ class SystemStats(Struct, frozen=True):
 
 class FileSizes(Struct, frozen=True):
     file: int = 0
+    active: int = 0
+    """CouchDB's count of the live bytes in the file."""
 
 
 class FileInfo(Struct, frozen=True):

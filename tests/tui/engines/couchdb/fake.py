@@ -61,7 +61,7 @@ class FakeNode:
     splits: list[Document] = field(default_factory=list[Document])
     responses: dict[str, tuple[int, object]] = field(default_factory=dict[str, tuple[int, object]])
     """Response overrides as (status, body). An override applies to each request path that contains
-    its dictionary key.
+    its dictionary key. A body of bytes replaces the whole HTTP response.
     """
     logins_hang: bool = False
     is_disk_full: bool = False
@@ -110,6 +110,10 @@ class FakeCluster:
             if "since" in request.query and int(request.query["limit"]) > node.page_size_max:
                 await asyncio.Event().wait()
             status, body = self._respond(node, request)
+            if isinstance(body, bytes):
+                request.transport.write(body)
+                request.transport.close()
+                return web.Response()
             return web.json_response(body, status=status)
 
         node.running.set()

@@ -111,6 +111,27 @@ async def test_error_about_a_nodes_own_data_is_an_alarm(
     await inspector.finds()
 
 
+@pytest.mark.parametrize("ending", [b"", b"HTTP/1.1 500 Internal Server Error\r\n\r\n"])
+async def test_response_that_breaks_off_is_blamed_on_the_shard(
+    cluster: FakeCluster, inspector: Inspector, ending: bytes
+) -> None:
+    cluster.put(shard_map("quiz", {WHOLE: [C1, C2, C3, C4]}, shard_suffix=[*b".56"]))
+    beginning = b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n1\r\n{\r\n"
+    cluster.nodes[C2].responses["56/_changes"] = 200, beginning + ending
+    seen = await inspector.settled()
+    assert (alarms(seen), seen.finding.nodes) == (["copy-unreadable"], (C2,))
+
+
+async def test_file_that_is_smaller_than_its_data_is_not_verified(
+    cluster: FakeCluster, inspector: Inspector
+) -> None:
+    sizes = {"active": 9_142, "file": 4_100}
+    cluster.nodes[C2].responses["shards%2F"] = 200, RECORDED["copy"] | {"sizes": sizes}
+    seen = await inspector.settled()
+    assert [check.nodes for check in seen.poll.skipped_checks] == [(C2,)]
+    assert not any("limit=1" in request for request in cluster.nodes[C2].requests)
+
+
 async def test_failed_split_is_an_alarm(cluster: FakeCluster, inspector: Inspector) -> None:
     cluster.nodes[C2].splits = [JOB | {"job_state": "failed", "state_info": {"reason": "enospc"}}]
     seen = await inspector.finds("split-failed")
