@@ -27,12 +27,26 @@ BAND_MIN: Final[dict[Palette, float]] = {"dark": 2.4, "light": 2.4, "contrast": 
 """Minimum contrast of a node's faded colour, which is used for sparklines and arcs, not text."""
 APART_MIN: Final[dict[ColourDepth, float]] = {"truecolor": 10.0, "256": 9.5}
 DECORATION: Final = ("rule", "thread", "track", "border", "band")
+XTERM: Final = (
+    "#000000", "#cd0000", "#00cd00", "#cdcd00", "#0000ee", "#cd00cd", "#00cdcd", "#e5e5e5",
+    "#7f7f7f", "#ff0000", "#00ff00", "#ffff00", "#5c5cff", "#ff00ff", "#00ffff", "#ffffff",
+)  # fmt: skip
+"""The default colours of xterm."""
+XTERM_MIN: Final = 3.9
+"""Minimum contrast of text in xterm, whose only grey has a ratio of 4.0 on white."""
 TUI: Final = Path(__file__).parents[3] / "tui"
 
 
 def shown(theme: Theme, ink: CellStyle) -> tuple[str, str]:
     """Return the foreground and background colours of a cell style, as #rrggbb."""
     return tuple(_hex(colour.get_truecolor()) for colour in theme.fg_and_bg_colours(ink))
+
+
+def shown_in_xterm(palette: Palette, ink: CellStyle) -> tuple[str, str]:
+    """Like `shown`, for the 16 colours of xterm, which draws bold text in the bright variant."""
+    style = Theme("16", palette).style(intern_style(ink))
+    foreground = style.color.number | 8 if style.bold else style.color.number
+    return XTERM[foreground], XTERM[style.bgcolor.number]
 
 
 def _hex(triplet: ColorTriplet) -> str:
@@ -80,7 +94,19 @@ def test_all_screen_text_has_enough_contrast_in_every_theme() -> None:
         for ink, name in inks.items()
         if contrast(*shown(theme, ink)) < TEXT_MIN[palette]
     ]
+    poor += [
+        f"{palette} xterm: {ink} {shown_in_xterm(palette, ink)} ({name})"
+        for palette in COLOURED
+        for ink, name in inks.items()
+        if contrast(*shown_in_xterm(palette, ink)) < XTERM_MIN
+    ]
     assert not poor, "\n".join(poor)
+
+
+@pytest.mark.parametrize("palette", COLOURED)
+@pytest.mark.parametrize("behind", ["good", "warn", "dead", "accent"])
+def test_bold_badge_has_enough_contrast_in_xterm(palette: Palette, behind: str) -> None:
+    assert contrast(*shown_in_xterm(palette, CellStyle("badge", behind, bold=True))) >= XTERM_MIN
 
 
 @pytest.mark.parametrize("palette", COLOURED)
