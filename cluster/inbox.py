@@ -20,6 +20,7 @@ from cluster.membership.founders import format_voter_cli_flags
 from cluster.membership.identity import ClusterIdentity
 from cluster.membership.join import MemberListSync
 from cluster.membership.membership import Membership
+from cluster.membership.moves import NO_DOUBTS, SenderEvidence, may_be_elsewhere
 from cluster.membership.probe import Prober
 from cluster.messages import (
     REPAIR_NUMBERS,
@@ -76,7 +77,7 @@ from cluster.store.tombstones import Reaper
 from cluster.store.transfer import Transfers
 from cluster.streams.runner import Pipelines
 from cluster.streams.topics import Topics
-from cluster.values.members import ALIVE, Address, Claim, NodeId
+from cluster.values.members import ALIVE, Claim, NodeId
 from cluster.values.rooms import format_fence_error
 
 _MembershipMessage = Ping | Ack | PingReq | Nack | Gossip | PushPull | Hello
@@ -88,14 +89,6 @@ _BroadcastMessage = (
 )
 _PolicyMessage = Relay | PolicyMessage
 _FlowMessage = FlowDemand | FlowItems | FlowAnnouncement
-
-
-def _may_be_elsewhere(event: PacketReceived, address: Address) -> bool:
-    """Return whether the sender of a packet might not own an address. The source of a TCP packet is
-    only what the sender advertises, so a push/pull also reports whether the sender has bound it.
-    """
-    body = event.packet.body
-    return event.source != address or (isinstance(body, PushPull) and body.is_address_indirect)
 
 
 @dataclass(frozen=True)
@@ -162,12 +155,13 @@ class Inbox:
             self.view_exchange.notify_permanently_removed(packet, sender_claim, event.source)
             return
         is_new_process = sender_claim is not None and packet.epoch > sender_claim.epoch
+        evidence = NO_DOUBTS
         if sender_claim is not None and is_new_process:
-            members.moves.is_sender_elsewhere = _may_be_elsewhere(event, sender_claim.gossip)
+            evidence = SenderEvidence(may_be_elsewhere(body, event.source, sender_claim))
         if sender:
             members.record_contact(sender, packet.epoch)
             for claim in packet.claims:
-                members.apply_peer_update(claim, "gossip", sender)
+                members.apply_peer_update(claim, "gossip", sender, evidence)
             if not alive:
                 self.view_exchange.notify_suspected(sender, packet.epoch)
         if not is_new_process or not self._try_postpone(event):

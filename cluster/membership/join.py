@@ -20,7 +20,14 @@ from msgspec.structs import replace
 from cluster.config import MembershipConfig
 from cluster.membership.member_table import MemberTable
 from cluster.membership.membership import Membership
-from cluster.membership.moves import is_running_original, move_token
+from cluster.membership.move_phases import REJECTED_PHASES
+from cluster.membership.moves import (
+    NO_DOUBTS,
+    SenderEvidence,
+    is_running_original,
+    may_be_elsewhere,
+    move_token,
+)
 from cluster.messages import NOWHERE, Gossip, Packet, PushPull
 from cluster.outbox import Outbox
 from cluster.values.losses import Loss, awaited_members
@@ -219,11 +226,12 @@ class MemberListSync:
         respond with the list as it was before the merge.
         """
         sender_claim = next((claim for claim in body.claims if claim.name == sender), None)
+        evidence = self._evidence_about(sender_claim, body, source)
         if not body.answer:
             view = self._make_push_pull(is_reply=True, is_join=body.joins, seed=body.at)
             if sender_claim is not None:
                 view = self._with_commit_counts(view, sender_claim)
-                view = replace(view, admits=self._admits(sender_claim, body.commits))
+                view = replace(view, admits=self._admits(sender_claim, evidence))
             self._out.send(
                 sender, source if sender_claim is None else sender_claim.gossip, "stream", view
             )
@@ -243,21 +251,21 @@ class MemberListSync:
                 self._members.record_disk_commit_count(sender, body.commits)
                 self._members.moves.on_response(sender_claim, body.at)
         self._members.founders.record_matching_voters(body, sender)
-        merge = partial(self._merge_member_list, body, sender, sender_claim)
-        if sender_claim is not None and self._is_unadmitted(sender_claim, body.commits):
+        merge = partial(self._merge_member_list, body, sender, sender_claim, evidence)
+        if sender_claim is not None and self._is_unadmitted(sender_claim, evidence):
             # The list might be the only one that shows that this node was removed from the ring.
             self._members.moves.try_postpone(sender, sender_claim.epoch, merge)
         else:
             merge()
 
     def _merge_member_list(
-        self, body: PushPull, sender: NodeId, sender_claim: Claim | None
+        self, body: PushPull, sender: NodeId, sender_claim: Claim | None, evidence: SenderEvidence
     ) -> None:
         if sender_claim is not None:
             self._disks.record_commits(sender_claim, body.commits)
         for claim in body.claims:
             self._members.apply_peer_update(
-                claim, "gossip" if claim.name == sender else "pushpull", sender
+                claim, "gossip" if claim.name == sender else "pushpull", sender, evidence
             )
         is_join_request = body.joins and not body.answer
         # A node that asks to join has only the data of its own cluster.
@@ -267,7 +275,7 @@ class MemberListSync:
             if self._members.replaced.mark_recovered(sender, awaited):
                 self.on_all_whole()
 
-    def _is_unadmitted(self, sender: Claim, commit_count: int) -> bool:
+    def _is_unadmitted(self, sender: Claim, evidence: SenderEvidence) -> bool:
         """Return whether the sender might be a copy of a running node, so that its commit count and
         its member list must not be used yet.
         """
@@ -276,19 +284,24 @@ class MemberListSync:
             return False
         if sender.name == self._members.me:
             return sender.disk == old.disk
-        is_older_copy = self._is_older_copy(sender, commit_count)
-        return self._members.moves.withholds(sender, old, is_older_copy=is_older_copy)
+        return self._members.moves.withholds(sender, old, evidence)
 
-    def _admits(self, sender: Claim, commit_count: int) -> bool:
+    def _admits(self, sender: Claim, evidence: SenderEvidence) -> bool:
         """Return whether this node accepts another member's process now, without starting a check."""
         if sender.name == self._members.me:
             return False
         old = self._members.claims.get(sender.name)
-        is_older_copy = self._is_older_copy(sender, commit_count)
-        return old is None or self._members.moves.admits(sender, old, is_older_copy=is_older_copy)
+        return old is None or self._members.moves.admits(sender, old, evidence)
 
-    def _is_older_copy(self, sender: Claim, commit_count: int) -> bool:
-        return 0 < commit_count < self._disks.commit_count_before_restart(sender)
+    def _evidence_about(
+        self, sender: Claim | None, body: PushPull, source: Address
+    ) -> SenderEvidence:
+        if sender is None or sender.name not in self._members.claims:
+            return NO_DOUBTS
+        return SenderEvidence(
+            may_be_elsewhere=may_be_elsewhere(body, source, self._members.claims[sender.name]),
+            is_older_copy=0 < body.commits < self._disks.commit_count_before_restart(sender),
+        )
 
     def _with_commit_counts(self, response: PushPull, requester: Claim) -> PushPull:
         """Add the counts with which the requester detects that its disk is an older copy."""
@@ -326,7 +339,7 @@ class MemberListSync:
         move = self._members.moves.find_check(name, boot_epoch)
         if move is None or not self._try_acquire_rate_limit(self._notified_at, name):
             return
-        token = move_token(move.claim) if move.is_rejected else NOWHERE
+        token = move_token(move.claim) if move.phase in REJECTED_PHASES else NOWHERE
         original = self._members.claims[name]
         notice = PushPull(
             (original,), answer=True, at=token, partitions=self._partitions, losses=()

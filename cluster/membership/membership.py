@@ -28,7 +28,7 @@ from cluster.membership.disks import DiskCommitCounts, ReplacedDisks
 from cluster.membership.founders import FoundingVoters
 from cluster.membership.gossip_queue import GossipQueue
 from cluster.membership.member_table import MemberTable
-from cluster.membership.moves import MovedMembers
+from cluster.membership.moves import NO_DOUBTS, MovedMembers, SenderEvidence
 from cluster.membership.other_clusters import OtherClusters
 from cluster.membership.restarts import RestartCounter
 from cluster.membership.suspicion import FlapCounter, LocalHealth, Suspicions
@@ -235,9 +235,11 @@ class Membership:
         if commits and claim is not None and claim.epoch == self._current_sender[1]:
             self.disks.record_commits(claim, commits)
 
-    def apply_peer_update(self, claim: Claim, via: UpdateSource, sender: NodeId) -> None:
+    def apply_peer_update(
+        self, claim: Claim, via: UpdateSource, sender: NodeId, evidence: SenderEvidence = NO_DOUBTS
+    ) -> None:
         """Apply a membership update from a peer if it is plausible and newer than the stored
-        record.
+        record. `evidence` matters only if the update announces a new process of the sender.
         """
         old = self.claims.get(claim.name)
         if claim.name == self.me != sender and claim.epoch == self._out.epoch:
@@ -257,7 +259,7 @@ class Membership:
                 epoch_ok = claim.epoch == old.epoch or self._is_boot_epoch_plausible(claim)
                 if not epoch_ok or not self._may_replace_record(claim, old):
                     return
-                if claim.name != sender or not self.moves.withholds(claim, old):
+                if claim.name != sender or not self.moves.withholds(claim, old, evidence):
                     self._apply_update(claim, via, sender)
             elif order == known and claim.state is SUSPECT and claim.accuser:
                 self._confirm_suspicion(claim)

@@ -4,6 +4,7 @@ Such a process is either the member after a restart or a move, or a clone of its
 boot epoch would supersede the original process, which then halts, and the order of claims can't be
 undone. A node therefore checks the new process first, unless the process advertises the member's
 known address and that address has refused a connection since the original's last packet.
+`move_phases` has the table of the check's phases.
 
 1. The node withholds the claim, and postpones the other messages of the process. It sends a request
    to the known address. The request identifies the check, so that a delayed response to an earlier
@@ -36,8 +37,9 @@ from typing import Final
 from msgspec import Struct, field
 
 from cluster.config import SECOND
+from cluster.membership.move_phases import ASKING_PHASES, TRANSITIONS, Event, Phase
 from cluster.membership.suspicion import Suspicions
-from cluster.messages import Ping
+from cluster.messages import Compound, Message, Ping, PushPull
 from cluster.outbox import Outbox
 from cluster.values.members import Address, Claim, MemberState, NodeId
 
@@ -67,19 +69,37 @@ def _ping_number(claim: Claim) -> int:
     return -claim.epoch
 
 
+class SenderEvidence(Struct, frozen=True):
+    """The doubts that one packet raises about the process that sent it."""
+
+    may_be_elsewhere: bool = False
+    """Whether the process might not own its member's known address."""
+    is_older_copy: bool = False
+    """Whether the process has reported a lower commit count than its member."""
+
+
+NO_DOUBTS: Final = SenderEvidence()
+
+
+def may_be_elsewhere(body: Message | Compound, source: Address, known: Claim) -> bool:
+    """Return whether a sender might not own its member's known address. The source of a TCP packet
+    is only what the sender advertises, so a push/pull also reports whether the sender has bound it.
+    """
+    return source != known.gossip or (isinstance(body, PushPull) and body.is_address_indirect)
+
+
+def _must_respond(claim: Claim, old: Claim, evidence: SenderEvidence) -> bool:
+    return evidence.may_be_elsewhere and claim.gossip == old.gossip
+
+
 class Move(Struct):
     """The check of one new process."""
 
     claim: Claim
-    must_respond: bool = False
-    """Whether the process must prove that it receives the pings for its address."""
-    is_waiting: bool = True
-    """Whether a challenge is still to be sent."""
+    must_respond: bool
+    """Whether the process must prove that it receives the pings for its address. It never changes."""
+    phase: Phase = Phase.UNCHECKED
     pings_left: int = 0
-    was_challenged: bool = False
-    is_rejected: bool = False
-    """Whether the original has responded since the latest challenge."""
-    has_passed: bool = False
     postponed: list[Action] = field(default_factory=list[Action])
 
 
@@ -91,8 +111,6 @@ class MovedMembers:
         self._claims = claims
         self._suspicions = suspicions
         self._moves: dict[NodeId, Move] = {}
-        self.is_sender_elsewhere = False
-        """Whether the latest packet of a new process might not come from its member's known address."""
         self.is_admitted = False
         """Whether a peer has accepted this node's own process, which then supersedes any original."""
         self.ask_old_address: Callable[[Claim], None] = lambda _claim: None
@@ -102,39 +120,32 @@ class MovedMembers:
         self.challenge: Callable[[Claim], None] = lambda _claim: None
         """Callback that sends a commit count and a request to a new process."""
 
-    def admits(self, claim: Claim, old: Claim, *, is_older_copy: bool = False) -> bool:
-        """Return whether a claim that a member makes about itself needs no further check.
-
-        `is_older_copy` means that the process has reported a lower commit count than its member.
-        """
+    def admits(self, claim: Claim, old: Claim, evidence: SenderEvidence) -> bool:
+        """Return whether a claim that a member makes about itself needs no further check."""
         if claim.epoch <= old.epoch:
             return True
         move = self.find_check(claim.name, claim.epoch)
-        if self._must_respond(claim, old) or (move is not None and move.must_respond):
-            return move is not None and move.has_passed
+        if move is not None and move.phase is Phase.PASSED:
+            return True
+        if _must_respond(claim, old, evidence) or (move is not None and move.must_respond):
+            return False
         if claim.disk != old.disk or old.state is MemberState.LEFT:
             return True
-        if move is not None:
-            return move.has_passed
-        is_restart = claim.gossip == old.gossip and claim.name in self._suspicions.refused_at
-        return is_restart and not is_older_copy
+        if move is not None or evidence.is_older_copy:
+            return False
+        return claim.gossip == old.gossip and claim.name in self._suspicions.refused_at
 
-    def _must_respond(self, claim: Claim, old: Claim) -> bool:
-        return self.is_sender_elsewhere and claim.gossip == old.gossip
-
-    def withholds(self, claim: Claim, old: Claim, *, is_older_copy: bool = False) -> bool:
+    def withholds(self, claim: Claim, old: Claim, evidence: SenderEvidence) -> bool:
         """Return whether a claim must wait, as `admits` decides. If so, start its check."""
-        if self.admits(claim, old, is_older_copy=is_older_copy):
+        if self.admits(claim, old, evidence):
             return False
         move = self._moves.get(claim.name)
-        if move is not None and move.claim.epoch == claim.epoch:
-            move.claim = claim
-            if not move.is_waiting:  # A message of the check might have been lost.
-                self._start_check(move)
-            return True
-        if move is None or move.claim.epoch < claim.epoch or not move.is_waiting:
-            self._moves[claim.name] = Move(claim, self._must_respond(claim, old))
-            self._start_check(self._moves[claim.name])
+        if move is not None and move.claim.epoch > claim.epoch and move.phase in ASKING_PHASES:
+            return True  # The check of a later process goes first.
+        if move is None or move.claim.epoch != claim.epoch:
+            move = self._moves[claim.name] = Move(claim, _must_respond(claim, old, evidence))
+        move.claim = claim
+        self._advance(move, Event.CLAIMED)
         return True
 
     def find_check(self, name: NodeId, boot_epoch: int) -> Move | None:
@@ -171,7 +182,7 @@ class MovedMembers:
     def on_timer(self, name: NodeId) -> None:
         """Repeat the ping of a check, or end its wait."""
         move = self._moves.get(name)
-        if move is not None and move.is_waiting and move.pings_left:
+        if move is not None and move.phase in ASKING_PHASES and move.pings_left:
             self._ping_known_address(move)
         else:
             self.end_wait(name)
@@ -182,47 +193,53 @@ class MovedMembers:
         if move is None:
             return
         if not move.must_respond:
-            self._challenge(move)
+            self._advance(move, Event.ADDRESS_CLEARED)
         elif not move.pings_left:
-            move.is_waiting = False  # The next claim of the process repeats the check.
-
-    def _challenge(self, move: Move) -> None:
-        if move.is_waiting:
-            move.is_waiting, move.was_challenged, move.is_rejected = False, True, False
-            self.challenge(move.claim)
+            self._advance(move, Event.ADDRESS_UNPROVEN)
 
     def on_ack(self, name: NodeId, boot_epoch: int, ping_number: int) -> None:
         """Handle an ack from a process, which shows who owns the address if it belongs to a check."""
         move = self._moves.get(name)
-        if move is None or move.has_passed or ping_number != _ping_number(move.claim):
+        if move is None or ping_number != _ping_number(move.claim):
             return
         if boot_epoch == move.claim.epoch:
-            self._challenge(move)
+            self._advance(move, Event.ADDRESS_CLEARED)
         elif boot_epoch < move.claim.epoch:
-            self._reject(move)
+            self._advance(move, Event.ORIGINAL_RESPONDED)
 
     def on_response(self, claim: Claim, token: Address) -> None:
         """Handle a push/pull response from the process with this claim. `token` is its `PushPull.at`."""
         move = self._moves.get(claim.name)
-        if move is None or move.has_passed:
+        if move is None:
             return
         if claim.epoch == move.claim.epoch:
-            move.has_passed = move.was_challenged
+            self._advance(move, Event.PROCESS_RESPONDED)
         elif token == move_token(move.claim) and is_running_original(claim, move.claim):
-            self._reject(move)
+            self._advance(move, Event.ORIGINAL_RESPONDED)
 
     def _is_over(self, move: Move) -> bool:
         known = self._claims.get(move.claim.name)
         return known is None or known.epoch >= move.claim.epoch
 
-    def _reject(self, move: Move) -> None:
-        move.is_waiting, move.was_challenged, move.is_rejected = False, False, True
-        move.postponed.clear()
-        self.reject(move.claim)
+    def _advance(self, move: Move, event: Event) -> None:
+        """Apply an event and send its messages, unless the phase of the check ignores the event."""
+        phase = TRANSITIONS[move.phase].get(event)
+        if phase is None:
+            return
+        move.phase = phase
+        match event:
+            case Event.CLAIMED:
+                self._start_check(move)
+            case Event.ADDRESS_CLEARED:
+                self.challenge(move.claim)
+            case Event.ORIGINAL_RESPONDED:
+                move.postponed.clear()
+                self.reject(move.claim)
+            case Event.ADDRESS_UNPROVEN | Event.PROCESS_RESPONDED:
+                pass
 
     def _start_check(self, move: Move) -> None:
         claim = move.claim
-        move.is_waiting = True
         if claim.gossip == self._claims[claim.name].gossip:
             move.pings_left = PINGS_PER_CHECK
             self._ping_known_address(move)

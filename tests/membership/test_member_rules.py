@@ -7,10 +7,11 @@ from msgspec.structs import replace
 
 from cluster.config import SECOND
 from cluster.facts import MemberChanged, SuspicionRefuted, TransfersQueued
-from cluster.inputs import DnsChanged, ForgetCommand, TimerFired
+from cluster.inputs import AcceptLossCommand, DnsChanged, ForgetCommand, TimerFired
 from cluster.membership.disks import DiskCommitCounts
 from cluster.membership.membership import LEFT_RETENTION_US
 from cluster.messages import Gossip, Ping, PushPull
+from cluster.values.losses import Loss
 from cluster.values.members import NodeId
 from tests.membership.lone_node import EPOCH, claim
 from tests.scripted import (
@@ -248,6 +249,22 @@ def test_new_disk_need_not_recover_once_it_has_left_drained_or_is_lost(state, fi
     node.mark(C, state, **fields)
     node.receive(B, PushPull((), True, whole=True))
     assert node.members.replaced.member_names() == tracked
+
+
+@pytest.mark.parametrize("was_seen_alive", [True, False])
+def test_old_disk_of_a_member_that_has_left_is_remembered_while_a_loss_awaits_it(was_seen_alive):
+    node = ScriptedNode()
+    node.mark(C, ALIVE, disk=5)
+    if was_seen_alive:
+        node.mark(C, ALIVE, epoch=EPOCH + 1, disk=EPOCH + 1)
+    node.mark(C, LEFT, epoch=EPOCH + 1, disk=EPOCH + 1, draining=True)
+    loss = Loss(0, ((C, 5),), serial=1, needed=1)
+    for losses in ((loss,), ()):
+        node.receive(B, PushPull((), True, whole=True, losses=losses))
+        assert node.members.replaced.member_names() == (C,)
+    node.ask(AcceptLossCommand())
+    node.receive(B, PushPull((), True, whole=True, losses=()))
+    assert node.members.replaced.member_names() == ()
 
 
 def test_drained_member_is_expected_to_return_with_a_new_disk():

@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+from itertools import product
+
 import pytest
 from msgspec.structs import replace
 
+from cluster.inputs import ForgetCommand
+from cluster.membership.move_phases import ASKING_PHASES, REJECTED_PHASES, TRANSITIONS, Event, Phase
 from cluster.membership.moves import PINGS_PER_CHECK, POSTPONED_MAX, move_token
-from cluster.messages import Ack, Ping, PushPull, ReplicaRead, ReplicaValue
+from cluster.messages import Ack, Gossip, Ping, PushPull, ReplicaRead, ReplicaValue
 from cluster.values.members import MemberState
 from tests.scripted import EPOCH, KEY, A, B, C, ScriptedNode, claim
 
@@ -96,3 +100,36 @@ def test_node_learns_of_its_removal_from_a_process_that_it_admits_later():
     assert removals == []
     pass_check(node, number)
     assert removals == [A]
+
+
+def test_later_packet_without_doubts_does_not_spare_a_process_its_proof_of_address():
+    node, empty = ScriptedNode(), replace(NEW, disk=NEW.epoch)
+    node.receive(B, PushPull((empty,), False, is_address_indirect=True), epoch=NEW.epoch)
+    node.receive(B, Gossip(), claims=(empty,), epoch=NEW.epoch)
+    assert node.members.claims[B].epoch == EPOCH
+
+
+def test_process_is_not_admitted_if_its_disk_is_forgotten_during_its_check():
+    node, number = node_that_checks_new_process()
+    node.mark(B, MemberState.DEAD)
+    node.ask(ForgetCommand((B,)))
+    node.receive(B, Ack(number, B), epoch=NEW.epoch)
+    assert not any(each.admits for each in node.messages(PushPull))
+
+
+def test_every_series_of_events_follows_the_rules_of_the_check():
+    """Only a response to a challenge passes, and a response of the original revokes the challenge."""
+    for events in product(Event, repeat=6):
+        phase, is_asking, result = Phase.UNCHECKED, False, ""
+        for event in events:
+            phase = TRANSITIONS[phase].get(event, phase)
+            if result == "passed" or (result, event) == ("challenged", Event.PROCESS_RESPONDED):
+                is_asking, result = False, "passed"
+            elif event is Event.ORIGINAL_RESPONDED:
+                is_asking, result = False, "rejected"
+            elif event is Event.ADDRESS_CLEARED and is_asking:
+                is_asking, result = False, "challenged"
+            elif event is not Event.PROCESS_RESPONDED:
+                is_asking = event is Event.CLAIMED
+            actual = phase in ASKING_PHASES, phase in REJECTED_PHASES, phase is Phase.PASSED
+            assert actual == (is_asking, result == "rejected", result == "passed"), events

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from cluster.config import DEMO, MS, SECOND
+from cluster.membership.move_phases import TRANSITIONS, Event
 from cluster.membership.moves import MOVE_CHECK_US, MovedMembers
 from cluster.messages import NOWHERE, PutRequest
 from cluster.sim.cluster import SimulatedCluster
@@ -259,7 +260,8 @@ def test_schedule_detects_a_current_copy_that_is_admitted(monkeypatch: pytest.Mo
     """With this seed, the original commits nothing between the copy and its check."""
     options = options_from_seed(19, "copies", 4 * SECOND)
     assert run_trial(options).broken is None
-    monkeypatch.setattr(MovedMembers, "_reject", lambda *_arguments: None)
+    for transitions in TRANSITIONS.values():
+        monkeypatch.delitem(transitions, Event.ORIGINAL_RESPONDED, raising=False)
     broken = run_trial(options).broken
     assert broken is not None
     assert broken.code == "wrong-exit"
