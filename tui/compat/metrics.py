@@ -2,18 +2,28 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from typing import Final, Literal
+from collections.abc import Callable, Hashable, Sequence
+from functools import partial
+from typing import Final, Literal, TypeVar
 
 from msgspec import Struct
 
 from tui.status.details import metrics
-from tui.status.details.metrics import Curve, RequestKind
+from tui.status.details.metrics import Curve
+from tui.status.state.rates import (
+    RequestKind,
+    complete_slots,
+    latency_series,
+    total_series,
+)
 from tui.view.format import counted, duration
-from tui.view.model import ClusterView, Sample
-from tui.view.series import aggregate_by_time_slot, per_second
+from tui.view.message_rates import FAMILY_RATES, MessageFamily
+from tui.view.model import ClusterView, NodeView, Sample
+from tui.view.series import S, TimeSlots, per_second
 from tui.view.trace import FAMILIES, message_counts_by_family
 
+T = TypeVar("T")
+OperationRates = tuple[float, float]
 PLOT_STAGGER_US: Final = 150_000
 TrafficUnit = Literal["bytes", "messages"]
 _ROLES: Final = {"members": "gossip", "other": "muted"}
@@ -96,20 +106,29 @@ def convergence_summary(changes: list[MemberChange]) -> str:
     return f"{summary}{description}, median {duration(times[len(times) // 2])}"
 
 
+def _time_slots(now: int, columns: int, plot_index: int) -> TimeSlots:
+    width_us = max(1, metrics.SPAN_US // max(1, columns))
+    return complete_slots(now - plot_index * PLOT_STAGGER_US, columns, width_us)
+
+
 def axis_end_us(now: int, columns: int, plot_index: int = 0) -> int:
-    return metrics.axis_end_us(now - plot_index * PLOT_STAGGER_US, columns)
+    return _time_slots(now, columns, plot_index).end
 
 
 def latency_curves(
     view: ClusterView, now: int, columns: int, kind: RequestKind, plot_index: int = 0
 ) -> list[Curve]:
-    return metrics.latency_curves(view, now - plot_index * PLOT_STAGGER_US, columns, kind)
+    span, curves = _time_slots(now, columns, plot_index), list[Curve]()
+    for percent, role in ((99, "accent"), (95, "muted"), (50, "good")):
+        values = latency_series(view.nodes.values(), span, percent, (kind,))
+        curves.append(Curve(f"p{percent}", tuple(values), role))
+    return [curve for curve in curves if set(curve.values) != {None}]
 
 
 def throughput_curves(
     view: ClusterView, now: int, columns: int, plot_index: int = 0
 ) -> list[Curve]:
-    return metrics.throughput_curves(view, now - plot_index * PLOT_STAGGER_US, columns)
+    return metrics.throughput_curves(view, now, _time_slots(now, columns, plot_index))
 
 
 def traffic_unit(view: ClusterView) -> TrafficUnit:
@@ -120,23 +139,62 @@ def traffic_unit(view: ClusterView) -> TrafficUnit:
 
 def traffic_curves(view: ClusterView, now: int, columns: int, plot_index: int = 0) -> list[Curve]:
     """Return the bytes or messages per second of each purpose that has traffic, largest first."""
-    span = metrics.time_slots(now - plot_index * PLOT_STAGGER_US, columns)
+    span = _time_slots(now, columns, plot_index)
     unit = traffic_unit(view)
 
-    def rates(sample: Sample) -> list[float]:
+    def rate(index: int, sample: Sample) -> float:
         sums = sample.bytes_by_family if unit == "bytes" else message_counts_by_family(sample.sent)
-        return [per_second(sample, each) for each in sums or (0,) * len(FAMILIES)]
+        return per_second(sample, sums[index] if sums else 0)
 
-    def mean_rates(slot: Sequence[Sample]) -> Sequence[float]:
-        return metrics.column_means([rates(sample) for sample in slot])
-
-    rows = [
-        aggregate_by_time_slot(node.samples, span, ("traffic", unit), mean_rates)
-        for node in view.nodes.values()
-    ]
     curves: list[Curve] = []
     for index, (label, _) in enumerate(FAMILIES):
-        values = metrics.sum_across_nodes(rows, index, columns)
+        values = total_series(view.nodes.values(), now, span, partial(rate, index))
         if any(values):
             curves.append(Curve(label, tuple(values), _ROLES.get(label, "accent")))
     return sorted(curves, key=lambda curve: -sum(filter(None, curve.values)))
+
+
+class MessageFamilyRate(Struct, frozen=True):
+    family: MessageFamily
+    per_second: float
+
+
+def message_rates_by_family(view: ClusterView, span_us: int = 1_000_000) -> list[MessageFamilyRate]:
+    span, nodes = TimeSlots(view.at, 1, span_us), view.nodes.values()
+    return [
+        MessageFamilyRate(family, total_series(nodes, view.at, span, rate)[0] or 0.0)
+        for family, rate in FAMILY_RATES.items()
+    ]
+
+
+def aggregate_by_time_slot(
+    history: Sequence[S],
+    end_count_and_width: tuple[int, int, int],
+    cache_key: Hashable,  # noqa: ARG001
+    aggregate: Callable[[Sequence[S]], T],
+) -> Sequence[T | None]:
+    end, columns, width = end_count_and_width
+    numbers = range(end // width - columns, end // width)
+    slots = ([each for each in history if each.at // width == number] for number in numbers)
+    return tuple(aggregate(slot) if slot else None for slot in slots)
+
+
+def recent_samples(node: NodeView, now: int, span_us: int = 1_000_000) -> list[Sample]:
+    return [sample for sample in reversed(node.samples) if sample.at > now - span_us]
+
+
+def worst_p99_us(sample: Sample) -> int:
+    return max(sample.rates.put_p99_us, sample.rates.get_p99_us)
+
+
+def cluster_worst_p99_us(view: ClusterView, now: int) -> int:
+    samples = (each for node in view.nodes.values() for each in recent_samples(node, now))
+    return max(map(worst_p99_us, samples), default=0)
+
+
+def median_latency_ms(sample: Sample) -> float:
+    return max(sample.rates.put_p50_us, sample.rates.get_p50_us) / 1_000
+
+
+def p99_latency_ms(sample: Sample) -> float:
+    return worst_p99_us(sample) / 1_000

@@ -242,6 +242,17 @@ def logarithmic_axis(values: Iterable[float | None]) -> ValueAxis:
     )
 
 
+def logarithmic_axis_for_rows(lowest_power: float, peak: float, rows: int) -> ValueAxis:
+    """Return a logarithmic axis that reaches `peak`, and whose powers of ten are evenly spaced rows."""
+    gaps = max(1, rows - 1)
+    decades = log10(max(10.0, peak / 10.0**lowest_power))
+    decades_per_tick = ceil(decades / gaps)
+    spacing = floor(gaps * decades_per_tick / decades)
+    ticks = tuple(10.0 ** (lowest_power + n * decades_per_tick) for n in range(gaps // spacing + 1))
+    high = lowest_power + gaps * decades_per_tick / spacing
+    return ValueAxis(lowest_power, high, ticks, decades=True)
+
+
 def linear_axis_for_rows(peak: float, rows: int) -> ValueAxis:
     """Return the shortest linear axis that reaches `peak`, and whose round ticks are evenly spaced rows."""
     gaps = max(1, rows - 1)

@@ -1,14 +1,12 @@
-"""The families of messages, and how many messages of each family the cluster sends."""
+"""The families of messages, and how many messages of each family a node sends."""
 
 from __future__ import annotations
 
 from functools import partial
 from typing import Final, Literal
 
-from msgspec import Struct
-
-from tui.view.memo import IdentityCache
-from tui.view.model import ClusterView, Sample
+from tui.view.model import Sample
+from tui.view.series import per_second
 
 MessageFamily = Literal["probe", "gossip", "data", "repair"]
 FAMILIES: Final[tuple[MessageFamily, ...]] = ("probe", "gossip", "data", "repair")
@@ -42,15 +40,6 @@ _FAMILY: Final[dict[str, MessageFamily]] = {
     "survey": "repair",
     "surveypage": "repair",
 }
-_SENT: Final = IdentityCache[tuple[int, ...]]()
-"""The counts of the recent samples, each of which is part of the rates in several frames."""
-
-
-class MessageFamilyRate(Struct, frozen=True):
-    """The number of messages of one family that all nodes together send each second."""
-
-    family: MessageFamily
-    per_second: float
 
 
 def message_family_of(kind: str) -> MessageFamily:
@@ -58,30 +47,9 @@ def message_family_of(kind: str) -> MessageFamily:
     return _FAMILY.get(kind, "data")
 
 
-def message_rates_by_family(view: ClusterView, span_us: int = 1_000_000) -> list[MessageFamilyRate]:
-    """Return the messages per second of each family, from the latest reports of the running
-    nodes.
-    """
-    totals = dict.fromkeys(FAMILIES, 0.0)
-    for node in view.nodes.values():
-        if not node.samples or not node.connected:
-            continue
-        if node.process in ("gone", "paused") or node.departed:
-            continue
-        latest = node.samples[-1].at
-        recent = [sample for sample in node.samples[-8:] if latest - sample.at < span_us]
-        interval = sum(sample.interval_us for sample in recent)
-        if not interval:
-            continue
-        sent = [_SENT.get(sample, None, partial(count_by_family, sample)) for sample in recent]
-        for family, counts in zip(FAMILIES, zip(*sent, strict=True), strict=True):
-            totals[family] += sum(counts) * 1_000_000 / interval
-    return [MessageFamilyRate(family, totals[family]) for family in FAMILIES]
+def _sent_per_second(family: MessageFamily, sample: Sample) -> float:
+    counts = (count for kind, count in sample.sent.items() if message_family_of(kind) == family)
+    return per_second(sample, sum(counts))
 
 
-def count_by_family(sample: Sample) -> tuple[int, ...]:
-    """Return the number of messages that a sample reports for each of the `FAMILIES`."""
-    sent = dict.fromkeys(FAMILIES, 0)
-    for kind, count in sample.sent.items():
-        sent[_FAMILY.get(kind, "data")] += count
-    return tuple(sent.values())
+FAMILY_RATES: Final = {family: partial(_sent_per_second, family) for family in FAMILIES}

@@ -23,7 +23,7 @@ from tui.scene import Scene
 from tui.screens.panels.claims import NO_WRITE_LOST, check_guarantees
 from tui.screens.panels.cluster_picture.summary import summarise_cluster
 from tui.screens.panels.forecast import upcoming_events
-from tui.screens.panels.members_table import hint_count, summarize_members
+from tui.screens.panels.members_table import summarize_members
 from tui.screens.panels.ring_state import ring_state
 from tui.screens.panels.stages import displayed_incident, recent_incident, stage_state
 from tui.screens.registry import paint_screen
@@ -114,7 +114,7 @@ def hint_counts(run: Run, scene: Scene) -> Faults:
         return
     for name in truths[0].running:
         real = [truth.running[name].hints for truth in truths]
-        if not is_near(shown := hint_count(scene.view.nodes[name]), real, HINTS_SLACK):
+        if not is_near(shown := scene.view.nodes[name].hint_count, real, HINTS_SLACK):
             yield f"{name} holds {real[-1]} hints, but Membership says {shown}"
     totals = [sum(node.hints for node in truth.running.values()) for truth in truths]
     slack = HINTS_SLACK * len(truths[0].running)

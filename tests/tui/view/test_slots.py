@@ -3,77 +3,59 @@
 from __future__ import annotations
 
 import weakref
+from operator import attrgetter
 from random import Random
+from statistics import fmean
 
 from msgspec import Struct
 
-from tui.status.details.metrics import LATE_US, SPAN_US
+from tui.status.details.metrics import SPAN_US
+from tui.status.state.rates import LATE_US
 from tui.view.model import SAMPLES_US
-from tui.view.series import CACHE_LIFETIME_US, aggregate_by_time_slot
+from tui.view.series import CACHE_LIFETIME_US, TimeSlots, slots_of
 
-WIDTH = 1_000
+WIDTH = 10
+VALUE = attrgetter("value")
 
 
 class Reading(Struct, frozen=True):
     """A timestamped sample."""
 
     at: int
+    interval_us: int
     value: int
 
 
-def uncached_slots(history: list[Reading], end: int, columns: int) -> list[list[int] | None]:
-    """Group the samples into one time slot per chart column, without using the cache."""
-    last = (end - 1) // WIDTH
-    slots = [
-        [each.value for each in history if each.at < end and each.at // WIDTH == last - back]
-        for back in range(columns - 1, -1, -1)
-    ]
-    return [slot or None for slot in slots]
+def mean_of_each_microsecond(history: list[Reading], began: int) -> float | None:
+    values = {
+        us: each.value for each in history for us in range(each.at - each.interval_us, each.at)
+    }
+    known = [values[us] for us in range(began, began + WIDTH) if us in values]
+    return fmean(known) if known else None
 
 
-def test_cached_row_equals_uncached_row() -> None:
-    """The test changes lists of samples at random: it appends samples, sometimes with an earlier
-    timestamp, drops the oldest samples, and copies whole lists.
-    """
-    for seed in range(30):
+def test_slots_have_the_mean_of_the_time_that_was_reported() -> None:
+    """The histories grow unevenly and with gaps, lose their oldest samples, and branch."""
+    for seed in range(8):
         random = Random(seed)
-        branches: list[list[Reading]] = [[]]
-        for _ in range(120):
-            history = random.choice(branches)
-            before = history[-1].at if history else 50_000
-            at = max(1, before + random.choice((0, 130, 250, 250, 900, 4_000, -700)))
-            history.append(Reading(at, random.randrange(1_000)))
-            while history[0].at < at - 12_000:
-                history.pop(0)
-            if random.random() < 0.05 and len(branches) < 4:
+        branches = [[Reading(500, 1, 1)]]
+        for _ in range(80):
+            history, interval = random.choice(branches), random.choice((1, 2, 3, 9, 40))
+            at = history[-1].at + interval + random.choice((0, 0, 0, 25))
+            history.append(Reading(at, interval, random.randrange(1_000)))
+            del history[:-12]
+            if random.random() < 0.05:
                 branches.append(history.copy())
-            end = (at - random.choice((0, 300, 2_000))) // WIDTH * WIDTH
-            for count in (1, 5, 10):
-                row = aggregate_by_time_slot(
-                    history,
-                    (end, count, WIDTH),
-                    "values",
-                    lambda slot: [each.value for each in slot],
-                )
-                assert list(row) == uncached_slots(history, end, count), f"seed {seed}"
+            span = TimeSlots((at + random.choice((20, 0, -20))) // WIDTH * WIDTH, 10, WIDTH)
+            row = [slot and slot.mean(VALUE) for slot in slots_of(history, span)]
+            assert row == [mean_of_each_microsecond(history, each) for each in span.starts], seed
 
 
-def test_unchanged_row_is_reused_without_recomputation() -> None:
-    history = [Reading(at, at) for at in range(0, 20_000, 250)]
-    made: list[int] = []
-
-    def make(slot: object) -> int:
-        made.append(id(slot))
-        return len(made)
-
-    first = aggregate_by_time_slot(history, (15_000, 10, WIDTH), "counted", make)
-    assert len(made) == 10
-    # These samples are later than the last time slot of the chart.
-    history += [Reading(at, at) for at in range(20_000, 21_000, 250)]
-    assert aggregate_by_time_slot(history[5:], (15_000, 10, WIDTH), "counted", make) is first
-    next_one = aggregate_by_time_slot(history[5:], (16_000, 10, WIDTH), "counted", make)
-    assert len(made) == 11
-    assert next_one[:-1] == first[1:]
+def test_unchanged_slots_are_reused() -> None:
+    history = [Reading(at, 2, at) for at in range(0, 200, 2)]
+    first = slots_of(history[:-5], TimeSlots(150, 10, WIDTH))
+    assert slots_of(history[5:], TimeSlots(150, 10, WIDTH)) is first
+    assert slots_of(history[5:], TimeSlots(160, 10, WIDTH))[:-1] == first[1:]
 
 
 def test_view_retains_enough_samples_for_one_minute_of_slots() -> None:
@@ -86,12 +68,13 @@ def test_view_retains_enough_samples_for_one_minute_of_slots() -> None:
 
 def test_samples_of_a_hidden_chart_are_released() -> None:
     class Sample:
-        at = 500
+        at = interval_us = 5
 
     sample = Sample()
     reference = weakref.ref(sample)
-    aggregate_by_time_slot([sample], (WIDTH, 1, WIDTH), "count", len)
+    slots_of([sample], TimeSlots(WIDTH, 1, WIDTH))
     del sample
     assert reference() is not None
-    aggregate_by_time_slot([Reading(1, 1)], (3 * CACHE_LIFETIME_US, 1, WIDTH), "count", len)
+    for lifetimes in (1, 2):
+        slots_of([], TimeSlots(lifetimes * CACHE_LIFETIME_US, 1, WIDTH))
     assert reference() is None

@@ -118,8 +118,6 @@ def _verdict_in_rows(scene: Scene, screen: ScreenName, width: int, rows: int) ->
         brief_verdict,
         scene.view,
         scene.now,
-        # The charts of the Metrics tab measure the rates over other intervals than the verdict does.
-        show_rates=screen != "plots",
         # The demo's workload opens rooms that the user hasn't asked for.
         show_rooms=screen != "home" or bool(scene.room) or scene.view.load is None,
         show_details=rows == 1,

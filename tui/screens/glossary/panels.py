@@ -37,7 +37,7 @@ ENTRIES: Final = (
     E(("Placement", "one tile per room", "one mark per room"), "The rooms on each node, in ring order.", describe_room_count,
       screens=_ROOMS),
     E(("latency", "Latency", "no request completed", "none completed"),
-      "The time that a node takes to respond. Each step of the scale is a factor of ten.", p99_now,
+      "The time that a node takes to respond. The scale is logarithmic.", p99_now,
       screens=_PLOTS,
       figure="latencies"),
     E(("Requests", "saved", "served", "failed"), "The requests that succeed and fail per second. The demo's clients count a write as failed only after retries.",

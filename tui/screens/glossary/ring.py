@@ -23,7 +23,7 @@ ENTRIES: Final = (
     E(("may be down",), "Other nodes suspect this node, or it hasn't reported recently.", screens=_PICTURE),
     E(("requests fail", "but can fail"), "The replicas are up, but requests fail. The ring is grey, because the affected partitions aren't known.",
       screens=_PICTURE),
-    E(("replicas up", "replica up", "all up", "no replica down", "complete", "or none up", "none up", "only 2", "only 2 up"),
+    E(("replicas up", "replica up", "all up", "no replica down", "complete", "or none up", "none up", "only 2", "only 2 up", "lack a replica", "lack a quorum"),
       "The band's colour and thickness show how many replicas of each partition are up: all, a quorum, or fewer.",
       describe_replicas, screens=_PICTURE,
       external_definition="Every member that {} lists is alive.",

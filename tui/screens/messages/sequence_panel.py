@@ -26,6 +26,11 @@ from tui.screens.panels.followed import (
     playing_trace_and_rows_played,
 )
 from tui.screens.panels.ring_state import short_node_labels
+from tui.status.state.rates import (
+    current_rate,
+    format_rate,
+    scope_suffix,
+)
 from tui.status.stories.sequence import (
     SequenceDiagram,
     operation_label_variants,
@@ -37,13 +42,12 @@ from tui.status.text.external_systems import unavailable_reason
 from tui.view.format import counted, latency
 from tui.view.key_operation import STALE_CAUSES
 from tui.view.memo import IdentityCache
-from tui.view.message_rates import FAMILY_LABELS, message_rates_by_family
+from tui.view.message_rates import FAMILY_LABELS, FAMILY_RATES
 from tui.view.model import ClusterView
 
 _FOOTER_MIN_HEIGHT: Final = 12
 """Panel height in rows from which the rates have their own row, and are not in the border."""
 _PANELS: Final = IdentityCache[Frame](8)
-_RATES: Final = IdentityCache[list[StyledText]](4)
 
 
 def paint_messages_panel(frame: Frame, scene: Scene, box: Box) -> None:
@@ -163,15 +167,11 @@ def _paint_message_rates(frame: Frame, scene: Scene, box: Box) -> None:
 
 def message_rate_labels(scene: Scene) -> list[StyledText]:
     """Return the legend entries that give the messages per second of each family."""
-    return _RATES.get(scene.view.nodes, None, lambda: _format_message_rates(scene.view))
-
-
-def _format_message_rates(view: ClusterView) -> list[StyledText]:
-    per_second = {rate.family: rate.per_second for rate in message_rates_by_family(view)}
-    if not any(per_second.values()):
+    nodes = [node for node in scene.view.nodes.values() if node.samples]
+    rates = {family: current_rate(nodes, scene.now, rate) for family, rate in FAMILY_RATES.items()}
+    if not any(rates.values()):
         return []
-    heading = "per second" if view.sample is None else "per second, sampled nodes"
-    entries: list[StyledText] = [[(heading, "muted")]]
+    entries: list[StyledText] = [[(f"messages/s{scope_suffix(scene.view, scene.now)}", "muted")]]
     for family, (label, role) in FAMILY_LABELS.items():
-        entries.append([(f"{label} ", role), (f"{per_second[family]:,.0f}", "")])
+        entries.append([(f"{label} ", role), (format_rate(rates[family] or 0), "")])
     return entries

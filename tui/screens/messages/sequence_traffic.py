@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from typing import Final
 
 from cluster.values.members import MemberState
@@ -10,7 +9,12 @@ from tui.draw.frame import Frame
 from tui.draw.panel import Box, first_fitting, paint_panel
 from tui.scene import Scene
 from tui.screens.observed.table import Column, paint_table
+from tui.status.details import node_detail
 from tui.status.state.agreement import is_live
+from tui.status.state.rates import (
+    current_rate,
+    format_rate,
+)
 from tui.status.text.external_systems import unavailable_reason
 from tui.view.format import (
     abbreviate_name,
@@ -18,19 +22,11 @@ from tui.view.format import (
     counted,
     format_bytes,
     latency,
-    short_number,
 )
-from tui.view.model import NodeView, Sample
+from tui.view.model import NodeView
+from tui.view.series import operations_per_second
 
 _NAME_COLUMNS_MAX: Final = 18
-
-
-def _format_rate(
-    node: NodeView, count_of: Callable[[Sample], int], format_value: Callable[[float], str]
-) -> str:
-    samples = node.samples[-4:]
-    total, interval = sum(map(count_of, samples)), sum(sample.interval_us for sample in samples)
-    return format_value(total * 1_000_000 / interval) if total and interval else ""
 
 
 def _format_alive_peers(node: NodeView) -> str:
@@ -38,16 +34,21 @@ def _format_alive_peers(node: NodeView) -> str:
     return f"{alive} of {len(node.beliefs)}" if node.beliefs else ""
 
 
-_COLUMNS: Final[dict[str, Callable[[NodeView], str]]] = {
-    "messages/s": lambda node: _format_rate(node, lambda s: sum(s.sent.values()), short_number),
-    "ops/s": lambda node: _format_rate(node, lambda s: s.rates.puts + s.rates.gets, short_number),
-    "sent/s": lambda node: _format_rate(node, lambda s: s.bytes_out, format_bytes),
-    "received/s": lambda node: _format_rate(node, lambda s: s.bytes_in, format_bytes),
-    "slowest ping": lambda node: (
-        latency(max(node.round_trips.values())) if node.round_trips else ""
-    ),
-    "peers alive": _format_alive_peers,
-}
+_RATES: Final = (
+    ("messages/s", node_detail.messages_per_second, format_rate),
+    ("ops/s", operations_per_second, format_rate),
+    ("sent/s", node_detail.bytes_sent_per_second, format_bytes),
+    ("received/s", node_detail.bytes_received_per_second, format_bytes),
+)
+
+
+def _figures(node: NodeView, now: int) -> dict[str, str]:
+    texts: dict[str, str] = {}
+    for heading, rate, format_value in _RATES:
+        value = current_rate([node], now, rate)
+        texts[heading] = format_value(value) if value else ""
+    texts["slowest ping"] = latency(max(node.round_trips.values())) if node.round_trips else ""
+    return texts | {"peers alive": _format_alive_peers(node)}
 
 
 def paint_traffic_panel(frame: Frame, scene: Scene, box: Box) -> None:
@@ -69,18 +70,19 @@ def paint_traffic_panel(frame: Frame, scene: Scene, box: Box) -> None:
         rest = counted(len(nodes) - content.height + 2, "more node")
         frame.text(content.x, content.bottom - 1, rest, "muted")
         nodes = nodes[: content.height - 2]
-    _paint_traffic_table(frame, content, nodes)
+    _paint_traffic_table(frame, content, nodes, scene.now)
 
 
-def _paint_traffic_table(frame: Frame, box: Box, nodes: list[NodeView]) -> None:
+def _paint_traffic_table(frame: Frame, box: Box, nodes: list[NodeView], now: int) -> None:
     if not nodes:
         return
     room = min(_NAME_COLUMNS_MAX, box.width // 3)
     short = abbreviate_names([node.name for node in nodes], room)
     names = [short.get(node.name) or abbreviate_name(node.name, room) for node in nodes]
     columns = [Column("node", [(name, "title") for name in names])]
-    for heading, figure in _COLUMNS.items():
-        if any(texts := [figure(node) for node in nodes]):
+    rows = [_figures(node, now) for node in nodes]
+    for heading in rows[0]:
+        if any(texts := [row[heading] for row in rows]):
             cells = [(text, "") if text else ("–", "faint") for text in texts]
             columns.append(Column(heading, cells, right=True))
     paint_table(frame, box, columns, shrink_first_column=False)

@@ -17,7 +17,12 @@ from tui.view.model import TimelineMark
 from tui.view.text_width import text_width
 
 _TICK_COLUMNS_MIN: Final = 13
-_NOUNS: Final = {"fault": ("fault", "faults"), "heal": ("fix", "fixes")}
+_NOUNS: Final = {
+    "fault": ("fault", "faults"),
+    "heal": ("fix", "fixes"),
+    "dead": ("death", "deaths"),
+    "back": ("return", "returns"),
+}
 """The kinds of marks that a chart shows."""
 
 
@@ -47,7 +52,13 @@ def paint_time_ticks(frame: Frame, scene: Scene, axis: TimeAxis, y: int) -> None
 
 
 def _visible_faults(scene: Scene, axis: TimeAxis) -> list[TimelineMark]:
-    marks = (mark for mark in scene.view.marks if mark.kind in _NOUNS)
+    """Return the injected faults and repairs, and the deaths and returns that no such fault explains."""
+    explained: set[tuple[str, int]] = set()
+    for incident in scene.view.incidents:
+        if incident.fault:
+            explained.add(("dead", incident.stage("dead").began))
+            explained.add(("back", incident.stage("back").ended))
+    marks = (m for m in scene.view.marks if m.kind in _NOUNS and (m.kind, m.at) not in explained)
     return sorted((m for m in marks if axis.began <= m.at <= scene.now), key=lambda mark: mark.at)
 
 
@@ -107,7 +118,7 @@ def _label_variants(marks: Sequence[TimelineMark]) -> Iterator[list[tuple[str, s
     yield [(mark.kind, mark.label) for mark in marks]
     counts = Counter(mark.kind for mark in marks)
     if len(marks) > len(counts) == 1:
-        yield [(marks[-1].kind, f"{marks[-1].label} +{len(marks) - 1}")]
+        yield [(marks[-1].kind, f"{marks[-1].label} and {len(marks) - 1} more")]
     yield [(kind, counted(count, *_NOUNS[kind])) for kind, count in counts.items()]
 
 

@@ -23,7 +23,7 @@ from typing import Final, Literal, NamedTuple
 
 from msgspec import Struct
 
-from tui.draw.axis import TimeAxis, ValueAxis, linear_axis_for_rows
+from tui.draw.axis import TimeAxis, ValueAxis, linear_axis_for_rows, logarithmic_axis_for_rows
 from tui.draw.frame import DOTS_X, DotRaster, Frame
 from tui.draw.panel import Box, fit, paint_panel
 from tui.glyphs import GlyphSet
@@ -256,6 +256,8 @@ RIGHT_SMALL: Final = 9
 LEAST: Final = (28, 2)
 """The smallest width of a panel's content, and the smallest height of its curves."""
 _TROUBLE_ROLES: Final = ("warn", "bad")
+_FILLS: Final = {"bad": "×"}
+"""Failures have their own character, so that they stand out without colour."""
 _CANVASES: Final = IdentityCache[Frame](8)
 
 
@@ -304,9 +306,9 @@ def _plot_area(pane: PlotPane, box: Box) -> Box:
 
 
 def _fitted_axis(pane: PlotPane, rows: int) -> ValueAxis:
-    if pane.axis.decades:
-        return pane.axis
     peak = max(max(filter(None, line.values), default=0.0) for line in pane.lines)
+    if pane.axis.decades:
+        return logarithmic_axis_for_rows(pane.axis.low, peak, rows)
     return linear_axis_for_rows(peak, rows)
 
 
@@ -351,7 +353,8 @@ def render_canvas(pane: PlotPane, glyphs: GlyphSet, box: Box) -> Frame:
     def paint_segments() -> Frame:
         canvas = Frame(area.width, max(0, area.height))
         for row, column, text, curve in segments:
-            canvas.text(column, row, text, roles[curve])
+            fill = _FILLS.get(roles[curve]) or curve_marker(curve, glyphs)
+            canvas.text(column, row, fill * len(text) or text, roles[curve])
         return canvas
 
     return _CANVASES.get(segments, (roles, area), paint_segments)
@@ -410,7 +413,7 @@ def _paint_curve_labels(
         wanted_row = plot_row_for_fraction(axis.height_fraction(-negated), area.height)
         row = max(row + 1, min(wanted_row, area.height - (len(wanted) - index)))
         line, x, y = pane.lines[number], area.right + 1, area.y + row
-        text = f"{curve_marker(number, scene.glyphs)} {line.word}".strip()
+        text = f"{_FILLS.get(line.role) or curve_marker(number, scene.glyphs)} {line.word}".strip()
         role = "muted" if line.role in _TROUBLE_ROLES and not any(line.values) else line.role
         end = frame.text(x, y, fit(text, max_x - x), role, bold=True)
         if max_x - end - 1 >= len(line.figure):

@@ -123,7 +123,7 @@ def _hint_fields(scene: Scene, node: NodeView) -> list[LabelledValue]:
     if node.hints:
         stored = ", ".join(f"{hint.count:,} for {hint.target}" for hint in node.hints)
         if len(node.hints) > 3:
-            stored = f"{sum(hint.count for hint in node.hints):,} for {len(node.hints):,} nodes"
+            stored = f"{node.hint_count:,} for {len(node.hints):,} nodes"
         age = duration(scene.now - min(hint.oldest_at for hint in node.hints))
         fields.append(LabelledValue("hints stored", f"{stored}, oldest {age}", "warn"))
     waiting = hint_counts_by_holder(scene.view, node.name, member_agreement(scene.view, scene.now))

@@ -2,23 +2,30 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from typing import Final, NamedTuple
 
+from cluster.config import SECOND
 from cluster.values.snapshot import ReportedFigure
 from tui.draw.frame import ColourRole, Frame
 from tui.draw.panel import Box, paint_panel
 from tui.draw.sparkline import paint_sparkline, sparkline_text
-from tui.draw.stretch import history_buckets, stretch_to_width
+from tui.draw.stretch import TimeBuckets, history_buckets, stretch_to_width
 from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.node.data_panel import LabelledValue, paint_fields
 from tui.status.details import node_detail
 from tui.status.state.agreement import is_live
+from tui.status.state.rates import (
+    Rate,
+    current_latency,
+    current_rate,
+    format_rate,
+    slot_latency,
+)
 from tui.status.state.system import engine_info, reports_metric
-from tui.view.format import short_number
-from tui.view.model import NodeView, Sample
-from tui.view.series import Series, max_across_series, node_series
+from tui.view.model import NodeView
+from tui.view.series import Series, max_across_series, node_series, sparkline_slots
 
 _LABEL_WIDTH: Final = 13
 _VALUE_WIDTH: Final = 7
@@ -27,7 +34,8 @@ _MACHINE_FIGURES: Final = ("disk", "lag", "memory")
 
 class Metric(NamedTuple):
     label: str
-    value: Callable[[Sample], float]
+    value: Rate | int
+    """A function of a sample, or the percentile of a latency."""
     figure: ReportedFigure
     is_gauge: bool = False
     """A gauge shows its maximum in each column and its latest value. A rate shows means."""
@@ -36,8 +44,8 @@ class Metric(NamedTuple):
 _METRICS: Final = (
     Metric("writes/s", node_detail.puts_per_second, "operations"),
     Metric("reads/s", node_detail.gets_per_second, "operations"),
-    Metric("p50 ms", node_detail.median_latency_ms, "latencies"),
-    Metric("p99 ms", node_detail.p99_latency_ms, "latencies"),
+    Metric("p50 ms", 50, "latencies"),
+    Metric("p99 ms", 99, "latencies"),
     Metric("hints", node_detail.stored_hint_count, "hints", is_gauge=True),
     Metric("messages/s", node_detail.messages_per_second, "messages"),
     Metric("network kB/s", node_detail.network_kb_per_second, "network"),
@@ -62,7 +70,7 @@ def reported_metrics(scene: Scene, node: NodeView) -> list[Metric]:
         and not any(map(node_detail.memory_mb, node.samples))
     ):
         machine = (m for m in metrics if m.figure in _MACHINE_FIGURES)
-        unused = [m for m in machine if not any(map(m.value, node.samples))]
+        unused = [m for m in machine if callable(m.value) and not any(map(m.value, node.samples))]
         return [m for m in metrics if m not in unused]
     return metrics
 
@@ -79,8 +87,8 @@ def paint_metrics_panel(
     """Draw the charts, followed by `details`. The charts span the node's history, up to one minute."""
     columns = box.width - 4 - _LABEL_WIDTH - _VALUE_WIDTH
     samples = node.samples
-    first_at, interval_us = (samples[0].at, samples[-1].interval_us) if samples else (scene.now, 0)
-    slots = history_buckets(first_at, scene.now, columns, interval_us)
+    first_at = samples[0].at if samples else scene.now
+    slots = history_buckets(first_at, scene.now, columns, SECOND)
     seconds = max(1, round(min(slots.span_us, scene.now - first_at) / 1e6))
     span = [f"last {seconds} s" if samples else "no samples"]
     inner = paint_panel(frame, box, "Metrics", status=span)
@@ -89,25 +97,35 @@ def paint_metrics_panel(
     metrics = reported_metrics(scene, node)[: inner.height // chart_rows]
     for index, metric in enumerate(metrics):
         chart = Box(inner.x + _LABEL_WIDTH, inner.y + index * chart_rows, columns, chart_rows)
-        series = node_series(
-            node, scene.now, slots.number, metric.value, slots.span_us, use_max=metric.is_gauge
-        )
+        series = _metric_series(scene, node, metric, slots)
         role = "warn" if metric.figure == "hints" and any(series) else "band"
         _paint_chart(frame, scene, chart, stretch_to_width(series, columns), role)
         y, latest = chart.bottom - 1, _current_metric_value(scene, node, metric)
         frame.text(inner.x, y, metric.label, "muted")
-        text = short_number(latest) if latest >= 0 else "–"
-        frame.text_right(inner.right, y, text, "" if latest >= 0.05 else "faint")
+        text = "–" if latest is None else format_rate(latest)
+        frame.text_right(inner.right, y, text, "" if latest else "faint")
     paint_fields(frame, inner.split_top(len(metrics) * chart_rows)[1], details)
 
 
-def _current_metric_value(scene: Scene, node: NodeView, metric: Metric) -> float:
-    """Return the current value, or -1 if the node isn't reporting."""
+def _metric_series(scene: Scene, node: NodeView, metric: Metric, slots: TimeBuckets) -> Series:
+    if isinstance(metric.value, int):
+        row = sparkline_slots(node, scene.now, slots.number, slots.span_us)
+        return [slot_latency([slot], metric.value) for slot in row]
+    return node_series(
+        node, scene.now, slots.number, metric.value, slots.span_us, use_max=metric.is_gauge
+    )
+
+
+def _current_metric_value(scene: Scene, node: NodeView, metric: Metric) -> float | None:
     if not node.samples or not is_live(node, scene.now):
-        return -1.0
+        return None
+    if isinstance(metric.value, int):
+        return current_latency([node], scene.now, metric.value)
+    if metric.figure == "hints":
+        return node.hint_count
     if metric.is_gauge:
         return metric.value(node.samples[-1])
-    return node_detail.metric_trend(node, scene.now, metric.value).now
+    return current_rate([node], scene.now, metric.value)
 
 
 def _paint_chart(frame: Frame, scene: Scene, box: Box, series: Series, role: ColourRole) -> None:

@@ -16,7 +16,6 @@ from tui.screens.overview.cards import header_names_state
 from tui.screens.overview.columns import Column, ColumnLayout
 from tui.screens.overview.pictured_nodes import present_nodes
 from tui.screens.panels.followed import followed_copies
-from tui.screens.panels.members_table import hint_count
 from tui.screens.panels.ring_state import ring_state, short_node_labels
 from tui.status.details.key_detail import format_context
 from tui.status.details.pictures.model import Figure
@@ -24,17 +23,19 @@ from tui.status.state.agreement import is_live
 from tui.status.state.coverage import most_common_ring
 from tui.status.state.masters import architecture_of
 from tui.status.state.placement import members_without_partitions
+from tui.status.state.rates import (
+    complete_slots,
+    current_rate,
+    format_rate,
+)
 from tui.status.state.sides import blocked_links
 from tui.status.text.sees import ALL_ALIVE, sees_texts
 from tui.view.format import counted, short_number
-from tui.view.memo import IdentityCache
 from tui.view.model import NodeView
 from tui.view.series import (
     max_across_series,
-    mean,
     node_series,
     operations_per_second,
-    recent_samples,
 )
 from tui.view.text_width import text_width
 
@@ -42,7 +43,6 @@ _NO_REPORT: Final[StyledVariants] = ("–",), "faint"
 _SPARKLINE_MIN: Final = 3
 _SLOT_US: Final = 1_000_000
 """Microseconds per character of a sparkline."""
-_HISTORIES: Final = IdentityCache[list[str]](2)
 
 
 class FigureRow(NamedTuple):
@@ -72,7 +72,7 @@ def _state_cell(scene: Scene, column: Column) -> StyledVariants:
         return ("all alive", "alive", "up"), "muted"
     worst = next((state for state in unhealthy if state.condition == "down"), unhealthy[0])
     count = sum(state.condition == worst.condition for state in unhealthy)
-    return (f"{count} {worst.label}", f"{worst.glyph(scene.glyphs)}{count}"), worst.theme_role
+    return (f"{worst.label} ×{count}", f"{worst.glyph(scene.glyphs)} ×{count}"), worst.theme_role
 
 
 def _view_cell(scene: Scene, column: Column) -> StyledVariants:
@@ -90,7 +90,10 @@ def _view_cell(scene: Scene, column: Column) -> StyledVariants:
     absent = [name for name in members if beliefs.get(name, ALIVE) is not ALIVE]
     if not absent:
         if len(beliefs) < len(members) - 1:
-            return (f"{len(beliefs)} of {len(members) - 1}", str(len(beliefs))), "joining"
+            return (
+                f"{len(beliefs)} of {len(members) - 1}",
+                f"{len(beliefs)}/{len(members) - 1}",
+            ), "joining"
         return ALL_ALIVE, "alive"
     labels = short_node_labels(scene)
     suspects = [labels[name] for name in absent if beliefs[name] is SUSPECT]
@@ -118,7 +121,7 @@ def _cut_links_cell(scene: Scene, column: Column) -> StyledVariants:
     peers = [labels[peer] for name, peer in _cut_links(scene) if name in column.nodes]
     if not peers or column.counts_others:
         return ("",), ""
-    return (" ".join(peers), counted(len(peers), "node"), str(len(peers))), "bad"
+    return (" ".join(peers), counted(len(peers), "node"), f"×{len(peers)}"), "bad"
 
 
 def _cut_links(scene: Scene) -> list[tuple[NodeId, NodeId]]:
@@ -170,9 +173,8 @@ def _backlog_cell(
 
 
 def _load_cell(scene: Scene, column: Column) -> StyledVariants:
-    recent = [recent_samples(node, scene.now) for node in _reporting(scene, column)]
-    rates = [mean(list(map(operations_per_second, samples))) for samples in recent if samples]
-    return ((short_number(sum(rates)),), "") if rates else _NO_REPORT
+    rate = current_rate(_reporting(scene, column), scene.now, operations_per_second)
+    return _NO_REPORT if rate is None else ((format_rate(rate),), "")
 
 
 STATE_ROW: Final = FigureRow("state", _state_cell, "matrix")
@@ -180,7 +182,9 @@ _VIEW: Final = FigureRow("sees", _view_cell, "matrix")
 CUTS_ROW: Final = FigureRow("cut to", _cut_links_cell)
 MASTER_ROW: Final = FigureRow("follows", _followed_master_cell)
 PARTITIONS_ROW: Final = FigureRow("partitions", _partitions_cell, "ring")
-_HINTS: Final = FigureRow("hints", partial(_backlog_cell, count_of=hint_count), "node")
+_HINTS: Final = FigureRow(
+    "hints", partial(_backlog_cell, count_of=lambda node: node.hint_count), "node"
+)
 _QUEUE: Final = FigureRow("queue", partial(_backlog_cell, count_of=lambda node: node.queue), "node")
 _LOAD: Final = FigureRow("ops/s", _load_cell)
 VERSION_ROW: Final = FigureRow("version", _version_cell)
@@ -261,13 +265,7 @@ def _paint_load_history(frame: Frame, scene: Scene, layout: ColumnLayout, y: int
 
 def _load_histories(scene: Scene, nodes: list[NodeView], width: int) -> list[str]:
     """Return the sparklines of the completed slots, which change only once per slot."""
-    end = scene.now // _SLOT_US * _SLOT_US - 1
-    latest = [next((s for s in reversed(node.samples) if s.at <= end), None) for node in nodes]
-
-    def draw() -> list[str]:
-        span_us = width * _SLOT_US
-        series = [node_series(node, end, width, operations_per_second, span_us) for node in nodes]
-        top = 1.5 * max_across_series(series)
-        return [sparkline_text(each, top, scene.glyphs) for each in series]
-
-    return _HISTORIES.get_for_all(latest, (end, width, scene.glyphs), draw)
+    end = complete_slots(scene.now).end - 1
+    series = [node_series(n, end, width, operations_per_second, width * _SLOT_US) for n in nodes]
+    top = 1.5 * max_across_series(series)
+    return [sparkline_text(each, top, scene.glyphs) for each in series]

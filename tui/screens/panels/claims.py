@@ -134,14 +134,16 @@ def _check_durability(scene: Scene) -> GuaranteeResult | None:
         if any(i.confirmed and i.began > scene.view.audited_at for i in scene.view.incidents):
             outdated = "not rechecked yet"
             return GuaranteeResult("pending", NO_WRITE_LOST, outdated, f"lost writes: {outdated}")
-        return GuaranteeResult("yes", NO_WRITE_LOST, figure, f"0 of {load.audited:,} writes lost")
+        return GuaranteeResult(
+            "yes", NO_WRITE_LOST, figure, f"0 of {load.audited:,} sampled writes lost"
+        )
     mark: ClaimMark = "no"
     count, state = assessment.lost_writes, "lost"
     if not count:
         mark, count = "open", assessment.unconfirmed_writes
     if not assessment.lost_writes or assessment.unreachable:
         state = "unreadable"
-    brief = f"{count:,} of {load.audited:,} writes {state}"
+    brief = f"{count:,} of {load.audited:,} sampled writes {state}"
     return GuaranteeResult(mark, NO_WRITE_LOST, f"{count:,} {state} {figure}", brief)
 
 

@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from cluster.analysis.incidents.model import Incident, IncidentStage, StageName
-from cluster.config import Config
+from cluster.config import SECOND, Config
 from cluster.membership.suspicion import suspicion_timeout_us
 from cluster.values.observed import RecoveryStage
 from tui.draw.axis import TimeAxis
@@ -22,11 +22,17 @@ from tui.screens.recovery.details import netsplit_side_note
 from tui.status.details.metrics import max_gossip_spread_us
 from tui.status.state.coverage import most_common_ring
 from tui.status.state.masters import architecture_of
+from tui.status.state.rates import (
+    complete_slots,
+    counts_saved_writes,
+    format_rate,
+    saved_and_failed_writes,
+)
 from tui.status.state.system import engine_info, reports_metric
-from tui.view.format import counted, format_partitions
+from tui.view.format import age, counted, format_partitions
 from tui.view.memo import IdentityCache
 from tui.view.model import MOMENT_US, ClusterSample
-from tui.view.series import Series
+from tui.view.series import POLLED_GAP_US, Series, TimeSlots, fill_gaps
 
 SPANS_S: Final = (2, 3, 4, 5, 6, 8, 10, 12, 15, 20, 25, 30, 40, 50, 60, 80, 100, 120, 180, 240, 300)
 _GRAPH_COUNTS: Final = IdentityCache[int](2)
@@ -110,7 +116,7 @@ class ImpactMetric(NamedTuple):
     role: str
     """Empty unless the figure is a warning."""
     brief: str = ""
-    """A shorter form of the figure, for a narrow chart."""
+    """The graph's extreme value without its unit. Empty if the figure isn't such a value."""
     meaning: str = ""
     """What the graph counts."""
 
@@ -151,15 +157,31 @@ def impact_metrics(
     rows += split
     if reports_metric(scene.view, "hints") and architecture == "masterless":
         rows.append(_hints_metric(axis, samples, incident))
-    if measured := [sample for sample in samples if sample.answers_per_s >= 0]:
-        # Consecutive samples can repeat one report, so their failures can't be added up.
-        failed = any(sample.failed for sample in measured)
-        lowest = min(sample.answers_per_s for sample in measured)
-        figure = f"min {lowest:.0f}{', failures' if failed else ''}"
-        series = _worst_value_series(axis, measured, lambda sample: sample.answers_per_s, min)
-        role, meaning = "warn" if failed else "", "writes that clients saved"
-        rows.append(ImpactMetric("writes/s", series, figure, role, f"min {lowest:.0f}", meaning))
+    rows += _writes_metrics(scene, axis)
+    if samples[0].at - axis.began > POLLED_GAP_US:  # The history lacks the incident's beginning.
+        since = f" from +{age(samples[0].at - axis.began)}"
+        return [r._replace(figure=r.brief + since, brief="") if r.brief else r for r in rows]
     return rows
+
+
+def _writes_metrics(scene: Scene, axis: TimeAxis) -> list[ImpactMetric]:
+    """Return the graph of the workload's saved writes, if it has reported any second of the axis."""
+    if not counts_saved_writes(scene.view):
+        return []
+    first = max(axis.began, scene.view.clients.samples[0].at) // SECOND
+    after = min(ceil((axis.began + axis.span_us) / SECOND), complete_slots(scene.now).end // SECOND)
+    span = TimeSlots(after * SECOND, max(1, after - first), SECOND)
+    saved, failed = saved_and_failed_writes(scene.view, span)
+    measured = [(rate, at) for rate, at in zip(saved, span.starts, strict=True) if rate is not None]
+    if not measured:
+        return []
+    series: Series = [None] * axis.width
+    for rate, began in sorted(measured, reverse=True):  # A shared column shows its lowest rate.
+        for column in range(axis.column(began), axis.column(began + SECOND - 1) + 1):
+            series[column] = rate
+    lowest = f"min {format_rate(min(measured)[0])}"
+    figure, role = (f"{lowest}, failures", "warn") if any(failed) else (lowest, "")
+    return [ImpactMetric("writes/s", series, figure, role, lowest, "writes that clients saved")]
 
 
 def _hints_metric(
@@ -176,7 +198,7 @@ def _hints_metric(
         if incident is not None:
             most = max(most, incident.stage("hints").count)
         meaning = "for any node, on any side" if incident and incident.sides else "for any node"
-        return ImpactMetric("all hints", series, f"max {most:,}", "", meaning=meaning)
+        return ImpactMetric("all hints", series, f"max {most:,}", "", f"max {most:,}", meaning)
 
     def count_hints(sample: ClusterSample) -> float:
         if not sample.hints_by_target:
@@ -218,28 +240,20 @@ def _netsplit_metrics(
     if most := int(max(map(count_masters, samples))):
         series = _worst_value_series(axis, samples, count_masters)
         role, meaning = "bad" if most > 1 else "", "nodes that act as master"
-        rows.append(ImpactMetric("masters", series, f"max {most}", role, meaning=meaning))
+        rows.append(ImpactMetric("masters", series, f"max {most}", role, f"max {most}", meaning))
     return rows
 
 
 def _worst_value_series(
-    axis: TimeAxis,
-    samples: list[ClusterSample],
-    value_of: Callable[[ClusterSample], float],
-    pick_worse: Callable[[float, float], float] = max,
+    axis: TimeAxis, samples: list[ClusterSample], value_of: Callable[[ClusterSample], float]
 ) -> Series:
-    """Return the worst value in each column of the axis. A column without a sample repeats the previous one."""
+    """Return the highest value in each column of the axis. A long period without samples is a gap."""
     columns: Series = [None] * axis.width
     for sample in samples:
-        column = axis.column(max(sample.at, axis.began))
-        previous = columns[column]
-        columns[column] = (
-            value_of(sample) if previous is None else pick_worse(previous, value_of(sample))
-        )
-    for column in range(1, axis.column(samples[-1].at) + 1):
-        if columns[column] is None:
-            columns[column] = columns[column - 1]
-    return columns
+        column = axis.column(sample.at)
+        columns[column] = max(columns[column] or 0.0, value_of(sample))
+    end = axis.column(samples[-1].at) + 1
+    return fill_gaps(columns[:end], ceil(POLLED_GAP_US * axis.width / axis.span_us)) + columns[end:]
 
 
 def graph_count(scene: Scene, incident: Incident | None) -> int:

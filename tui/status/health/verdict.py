@@ -149,7 +149,7 @@ def brief_verdict(
     """Return the health summary for the dashboard: short sentences with few numbers, most important
     first.
 
-    If `show_rates` is true, the summary of a healthy cluster ends with its request rate and latency.
+    If `show_rates` is true, the summary of a healthy cluster ends with its request rate.
     If `show_rooms` is false, it omits the routine work of rooms. If `show_details` is false, it has
     only alarms, causes and effects.
     """

@@ -17,12 +17,25 @@ from typing import Final
 
 from cluster.config import DEMO, PROFILES
 from cluster.values.members import NodeId
+from tui.status.state.agreement import MemberViews
 from tui.view.model import ClusterSample, ClusterView
 
 _PROMPT_ATTEMPTS: Final = 3
 """Number of delivery attempts within which a hint counts as promptly delivered."""
 _RECOVERY_ATTEMPTS: Final = 20
 """Number of delivery attempts without a late hint after which a backlog has ended."""
+
+
+def hint_counts_by_holder(
+    view: ClusterView, target: NodeId, membership: MemberViews
+) -> dict[NodeId, int]:
+    """Return the number of hints that each reporting node stores for this node."""
+    return {
+        other: depth.count
+        for other in membership.observers
+        for depth in view.nodes[other].hints
+        if depth.target == target and depth.count
+    }
 
 
 def backlogged_nodes(

@@ -184,12 +184,6 @@ def test_labels_never_displace_the_fifth_tab_at_80_columns(
 
 
 @pytest.mark.wording
-def test_the_verdict_leaves_the_latency_to_the_charts_of_the_metrics_tab() -> None:
-    assert "p99" in chrome((120, 36), "home", QUIET).lines()[1]
-    assert "p99" not in chrome((120, 36), "plots", QUIET).lines()[1]
-
-
-@pytest.mark.wording
 def test_the_verdict_of_a_sampled_cluster_counts_sampled_peers() -> None:
     view = view_at(SUSPECTED)
     sampled = replace(view, sample=WatchSampled(100, tuple(view.nodes), 1, 100))

@@ -34,7 +34,7 @@ def curve_cells(frame: Frame) -> dict[tuple[int, int], tuple[str, str]]:
         (x, y): (char, style_by_id(frame.inks[y][x]).fg)
         for y, row in enumerate(frame.chars)
         for x, char in enumerate(row)
-        if "⠁" <= char <= "⣿"
+        if "⠁" <= char <= "⣿" or (char == "×" and x < len(row) - plot_pane.RIGHT - 2)
     }
 
 
@@ -71,6 +71,11 @@ def test_no_failure_is_drawn_before_its_fault(outage: Scene, size: tuple[int, in
     frame = paint(outage, *size)
     first = min(x for (x, _), (_, role) in curve_cells(frame).items() if role == "bad")
     assert 0 <= first - frame.lines()[3].index("✕") <= size[0] // 15
+
+
+def test_failed_requests_have_their_own_character(outage: Scene) -> None:
+    cells = set(curve_cells(paint(outage, 80, 24)).values())
+    assert {cell for cell in cells if {"×", "bad"} & set(cell)} == {("×", "bad")}
 
 
 def test_the_site_draws_the_same_charts(outage: Scene, monkeypatch: pytest.MonkeyPatch) -> None:

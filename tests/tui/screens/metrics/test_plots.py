@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import math
+import re
 from collections.abc import Callable
+from itertools import pairwise
 
 import pytest
 from hypothesis import given
@@ -30,7 +32,12 @@ from tests.tui.story import (
 )
 from tui.dashboard.pacing import precompute_charts
 from tui.dashboard.selection import Selection, apply_click, apply_shortcut
-from tui.draw.axis import linear_axis, linear_axis_for_rows, logarithmic_axis
+from tui.draw.axis import (
+    linear_axis,
+    linear_axis_for_rows,
+    logarithmic_axis,
+    logarithmic_axis_for_rows,
+)
 from tui.draw.frame import style_by_id
 from tui.draw.panel import Box
 from tui.glyphs import GlyphSet, ascii_only
@@ -47,17 +54,16 @@ from tui.screens.metrics.plot_pane import (
 )
 from tui.screens.metrics.screen import paint
 from tui.status.details.metrics import (
-    MEMORY,
     PLOT_TARGET_PREFIX,
     PLOTS,
     PlotName,
-    axis_end_us,
-    gauge_curves,
     latency_curves,
     message_curves,
     throughput_curves,
 )
-from tui.view.message_rates import FAMILY_LABELS, message_rates_by_family
+from tui.status.details.node_detail import memory_mb
+from tui.status.state.rates import complete_slots, current_latency, current_rate
+from tui.view.clients import ClientsView
 from tui.view.model import ClusterView
 from tui.view.trace import FAMILIES, message_counts_by_family
 
@@ -134,25 +140,23 @@ def test_refused_writes_have_no_latency() -> None:
     kills = [f"kill n{number}" for number in range(1, 5)]
     scene = SimulatedCluster(answers_per_s=40).run(3, *kills, 14).scene
     assert any(sample.rates.put_times for sample in scene.view.nodes["n5"].samples[-8:])
-    curves = latency_curves(scene.view, scene.now, 60, "put")
-    assert [curve.latest_value for curve in curves] == [None] * 3
+    assert current_latency(scene.view.nodes.values(), scene.now, 99, ("put",)) is None
 
 
 def test_percentiles_cover_the_requests_of_all_nodes() -> None:
     view = view_at(DEAD)
-    curves = latency_curves(view, DEAD, 60, "put")
-    assert [curve.word for curve in curves] == ["p99", "p95", "p50"]
-    begin, end = axis_end_us(DEAD, 60) - SECOND, axis_end_us(DEAD, 60)
+    span = complete_slots(DEAD)
+    _, *curves = latency_curves(view, span)
     times: list[float] = []
     for node in view.nodes.values():
         for sample in node.samples:
-            if begin <= sample.at < end:
+            if span.end - SECOND < sample.at <= span.end:
                 for bucket, count in sample.rates.put_times.items():
                     times += [bucket_midpoint_us(bucket)] * count
     times.sort()
     assert len(times) > 10
-    for curve, percent in zip(curves, (99, 95, 50), strict=True):
-        assert curve.values[-1] == times[(len(times) - 1) * percent // 100] / 1_000
+    for curve, percent in zip(curves, (50, 99), strict=True):
+        assert curve.values[-1] == times[math.ceil(len(times) * percent / 100) - 1] / 1_000
 
 
 @given(st.integers(0, 10**10))
@@ -179,23 +183,21 @@ def test_missing_histograms_are_not_reported_as_no_requests() -> None:
 
 def test_curves_stay_unchanged_until_the_next_slot_completes() -> None:
     view = view_at(DEAD)
-    at = axis_end_us(DEAD, 60) + 300_000
+    at = complete_slots(DEAD).end + 300_000
     pictures = {
-        tuple(c.values for c in message_curves(view, now, 60)) for now in (at, at + 1, at + 999_999)
+        tuple(c.values for c in message_curves(view, now, complete_slots(now, 60)))
+        for now in (at, at + 1, at + 999_999)
     }
     assert len(pictures) == 1
 
 
 def test_throughput_uses_client_counts_and_falls_back_to_node_counts() -> None:
     view = view_at(RECOVERED)
-    saved, failed = throughput_curves(view, RECOVERED, 60)
+    saved, failed = throughput_curves(view, RECOVERED, complete_slots(RECOVERED))
     assert (saved.word, failed.latest_value) == ("saved", 0)
-    older = replace(view, history=tuple(replace(sample, saved=-1) for sample in view.history))
-    served = throughput_curves(older, RECOVERED, 60)[0]
-    assert view.load is not None
-    assert served.word == "served"
-    assert served.latest_value == pytest.approx(view.load.successes * 1e6 / view.load.interval_us)
-    alone = throughput_curves(replace(view, load=None), RECOVERED, 60)
+    alone = throughput_curves(
+        replace(view, clients=ClientsView()), RECOVERED, complete_slots(RECOVERED)
+    )
     rates = [
         (s.rates.puts + s.rates.gets) * 1e6 / s.interval_us
         for node in view.nodes.values() for s in node.samples
@@ -203,15 +205,6 @@ def test_throughput_uses_client_counts_and_falls_back_to_node_counts() -> None:
     latest = alone[0].latest_value
     assert latest is not None
     assert 0 < latest <= max(rates) * len(view.nodes)
-
-
-def test_message_curves_agree_with_the_overview() -> None:
-    view = view_at(QUIET)
-    curves = {curve.word: curve.values[-10:] for curve in message_curves(view, QUIET, 60)}
-    for rate in message_rates_by_family(view, 2 * SECOND):
-        values = [value or 0.0 for value in curves.pop(FAMILY_LABELS[rate.family][0])]
-        assert min(values) <= rate.per_second <= max(values)
-    assert not curves
 
 
 def test_every_kind_of_message_belongs_to_exactly_one_family() -> None:
@@ -266,6 +259,22 @@ def test_linear_ticks_fall_exactly_on_rows(peak: float, rows: int) -> None:
         assert row == pytest.approx(round(row))
 
 
+@pytest.mark.parametrize("height", range(14, 44, 3))
+def test_latency_ticks_are_evenly_spaced(height: int) -> None:
+    rows = enumerate(paint(scene_at(DEAD), 160, height).lines())
+    ticks = [(y, *found.groups()) for y, row in rows if (found := re.search(r"(\S+) (m?)s ┤", row))]
+    powers = [(y, round(math.log10(float(value))) + 3 * (not milli)) for y, value, milli in ticks]
+    assert len({(b[0] - a[0], b[1] - a[1]) for a, b in pairwise(powers)}) == 1
+
+
+@given(st.integers(-2, 2), st.floats(0.01, 1e5), st.integers(2, 60))
+def test_logarithmic_ticks_fall_exactly_on_rows(power: int, peak: float, rows: int) -> None:
+    axis = logarithmic_axis_for_rows(power, peak, rows)
+    assert 10**axis.high >= peak * 0.998
+    heights = [axis.height_fraction(tick) * (rows - 1) for tick in axis.ticks]
+    assert heights == pytest.approx([n * round(heights[1]) for n in range(len(heights))])
+
+
 @pytest.mark.parametrize("plot", [None, *PLOTS])
 def test_a_healthy_cluster_has_no_red_or_amber_series(plot: PlotName | None) -> None:
     frame = paint(replace(scene_at(QUIET), plot=plot), 200, 55)
@@ -306,9 +315,9 @@ def test_curves_use_the_full_width_from_the_first_seconds(seconds: int) -> None:
 
 def test_the_memory_curve_is_the_sum_of_all_nodes() -> None:
     view = view_at(QUIET)
-    (curve,) = gauge_curves(view, QUIET, 60, MEMORY)
+    megabytes = current_rate(view.nodes.values(), QUIET, memory_mb)
     total = sum(node.samples[-1].resident_bytes for node in view.nodes.values())
-    assert curve.latest_value == pytest.approx(total, rel=0.05)
+    assert megabytes == pytest.approx(total / 1e6, rel=0.05)
 
 
 # --- keys ----------------------------------------------------------------------------------------

@@ -14,8 +14,9 @@ from tui.screens.metrics.plot_contents import build_charts
 from tui.sources.poll_facts import PollDiffer
 from tui.status.details.metrics import throughput_curves
 from tui.status.health.findings import health_findings
+from tui.status.state.rates import complete_slots, current_rate
 from tui.view.model import ClusterView
-from tui.view.series import fill_gaps, node_series, operations_per_second, recent_samples
+from tui.view.series import fill_gaps, node_series, operations_per_second
 
 POLL_US = 450_000
 NAMES = [NodeId(name) for name in ("r1", "r2", "r3")]
@@ -39,7 +40,8 @@ def test_charts_have_no_gaps_between_turns(columns: int) -> None:
     view = poll_in_turns(160)
     # Skip the first chart columns, which can be earlier than a node's first sample.
     start = columns // 10
-    assert set(throughput_curves(view, view.at, columns)[0].values[start:]) == {60.0}
+    span = complete_slots(view.at, columns, 60_000_000 // columns)
+    assert set(throughput_curves(view, view.at, span)[0].values[start:]) == {60.0}
     for node in view.nodes.values():
         assert set(node_series(node, view.at, columns, operations_per_second)[start:]) == {20.0}
 
@@ -54,8 +56,8 @@ def test_an_external_system_has_charts_only_of_what_it_reports() -> None:
 def test_last_sample_is_recent_until_the_next_one_is_overdue() -> None:
     node = poll_in_turns(9).nodes[NAMES[0]]
     last = node.samples[-1]
-    assert recent_samples(node, last.at + 1_300_000) == [last]
-    assert recent_samples(node, last.at + 3_000_000) == []
+    assert current_rate([node], last.at + 2_300_000, operations_per_second) == 20
+    assert current_rate([node], last.at + 5_000_000, operations_per_second) is None
 
 
 def test_longer_gap_is_not_filled() -> None:

@@ -402,10 +402,16 @@ def health_legend_entries(
         up = f"{stored} up"
         some = str(quorum) if quorum == replicas - 1 else f"{quorum} to {replicas - 1}"
         few = "none" if quorum == 1 else "1 or none" if quorum == 2 else f"under {quorum}"
+        too_few = "no replica" if quorum == 1 else f"under {quorum} replicas"
         texts = [
             (up, f"have {up}", f"have {stored}", f"with {stored}"),
-            (f"only {some} up", f"have only {some} replicas up", f"have only {some} up"),
-            (f"{few} up", f"have {few} up"),
+            (
+                f"only {some} up",
+                f"have only {some} replicas up",
+                f"have {some} replicas",
+                "lack a replica",
+            ),
+            (f"{few} up", f"have {too_few} up", f"have {too_few}", "lack a quorum"),
         ]
         if health.divided:
             texts[0] = ("on one side", "are stored on one side only", "on one side")

@@ -110,7 +110,7 @@ def _master_change_findings(assessment: Assessment, master: NodeId) -> Iterator[
         if last.ended < counts.at <= began:
             failed += counts.tried - counts.succeeded
     if failed:
-        detail += f"; {counted(failed, 'write')} failed meanwhile"
+        detail += f"; {counted(failed, 'request')} failed meanwhile"
     text = (
         f"{master} became master {duration(assessment.now - began)} ago{term_suffix(view, master)}"
     )
