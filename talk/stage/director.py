@@ -286,8 +286,9 @@ class DeckRunner:
 
     @property
     def is_finished(self) -> bool:
-        """Whether the slide has reached the end of its last step."""
-        is_waiting = any(map(self._is_under_way, self.runs)) and not self.skips_on_key
+        """Whether the slide has reached the end of its last step. A playground has no result to await."""
+        may_skip = self.skips_on_key or self.slide.is_playground
+        is_waiting = any(map(self._is_under_way, self.runs)) and not may_skip
         return not (self.has_more_steps or self.preparing or is_waiting)
 
     @property

@@ -16,7 +16,7 @@ from talk.presenter.state import build_presenter_snapshot
 from talk.presenter.timing import build_deck_outline
 from talk.rehearsal import UNKNOWN
 from talk.stage.app import ResumePoint, StageApp, StageOptions
-from talk.stage.navigation import NOT_RUN
+from talk.stage.navigation import NOT_RUN, UNFINISHED
 from talk.stage.painting import paint_slide
 from talk.stage.performance import RunningTalk
 from talk.stage.simulated import SimulatedBackend
@@ -142,6 +142,26 @@ async def test_slide_does_not_show_the_previous_cluster_while_its_own_starts(
     assert "n2" in "".join(paint_slide(speaker.app.slide_scene(), 80, 24).lines())
     speaker.app.action_press("space")
     assert "n2" not in "".join(paint_slide(speaker.app.slide_scene(), 80, 24).lines())
+
+
+@pytest.mark.parametrize("way_back", ["backward", "space space"])
+@pytest.mark.parametrize(("keys", "is_finished"), [("space", False), ("space space", True)])
+async def test_after_a_question_only_an_unfinished_slide_restarts_and_says_so(
+    speaker: Speaker, keys: str, is_finished: bool, way_back: str
+) -> None:
+    assert await speaker.press(f"{keys} ask 1 forward {way_back}") == 2
+    assert (speaker.app.slide_scene().notice == UNFINISHED) != is_finished
+    assert await speaker.press("space") == (3 if is_finished else 2)
+
+
+async def test_last_slide_leads_to_the_questions_again_and_again(speaker: Speaker) -> None:
+    await speaker.press("4 forward space space")
+    assert speaker.app.slide_scene().questions
+    speaker.app.press("next")
+    await speaker.talk.wait_until_idle()
+    assert speaker.talk.director.slide.question == 1
+    assert await speaker.press("space space space") == 4
+    assert speaker.app.slide_scene().questions
 
 
 async def test_slide_that_never_ran_waits_for_a_restart(speaker: Speaker) -> None:
