@@ -67,7 +67,7 @@ class AccessTokens:
                     kind="token-too-short",
                 )
             if line.has_space:
-                LOG.warning("%s", format_space_warning(self._file.path, line.number))
+                LOG.warning("%s", format_space_warning(self._file.path, line))
             tokens.append((line.token, line.scope))
         if not tokens:
             raise SecretError(

@@ -54,7 +54,7 @@ def read_env_token() -> str:
         if not lines:
             raise SecretError(f"{path} contains no tokens.", kind="no-token")
         if lines[-1].has_space:
-            _warn_once(format_space_warning(Path(path), lines[-1].number))
+            _warn_once(format_space_warning(Path(path), lines[-1]))
         token, source = lines[-1].token.decode("utf-8", "replace"), path
     if not (token.isascii() and token.isprintable()):
         raise SecretError(

@@ -46,9 +46,14 @@ def _parse_line(number: int, line: bytes) -> TokenLine:
     return TokenLine(number, None, line)
 
 
-def format_space_warning(path: Path, line_number: int) -> str:
+def format_space_warning(path: Path, line: TokenLine) -> str:
     """Return the warning about a token that contains a space. It never includes the token."""
+    if line.scope is None:
+        return (
+            f"{path}, line {line.number}: the first word isn't a scope (read, write or admin), so "
+            "the whole line is sent as the token. Remove any label or comment from the line."
+        )
     return (
-        f"{path}, line {line_number}: the token contains a space, and extends to the end of the "
+        f"{path}, line {line.number}: the token contains a space, and extends to the end of the "
         "line. If the line ends with a comment, move the comment to its own line."
     )

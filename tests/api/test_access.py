@@ -129,6 +129,20 @@ def test_node_and_commands_take_the_rest_of_the_line_and_warn_about_a_space(
     assert not [word for word in ("fedc", "laptop") if word in logged + printed]
 
 
+@pytest.mark.wording
+def test_warning_about_a_label_says_that_the_whole_line_is_sent(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    file = tmp_path / "token"
+    file.write_text(f"prod {WRITE}\n")
+    monkeypatch.setenv("MASTERLESS_TOKEN_FILE", str(file))
+    assert http_client.read_env_token() == f"prod {WRITE}"
+    assert capsys.readouterr().err.endswith(
+        f"{file}, line 1: the first word isn't a scope (read, write or admin), so the whole line "
+        "is sent as the token. Remove any label or comment from the line.\n"
+    )
+
+
 @pytest.mark.parametrize("typed", ["“a-token”", "a token\nX-Header: of ours"])
 def test_token_that_is_invalid_in_a_header_is_rejected(
     typed: str, monkeypatch: pytest.MonkeyPatch
