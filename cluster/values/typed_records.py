@@ -183,8 +183,9 @@ def apply_crdt_update(
         if old_state is None and len(stored.siblings) == 1:
             current_content = "a plain value"
         return UpdateRejection(
-            f"the key contains {current_content}, not a {update_type}; overwrite it with a put that has "
-            "the context of a read, or use another key",
+            f"the key contains {current_content}, not a {update_type}; use another key, or delete "
+            "this key with the context of a read and repeat the update. The delete discards "
+            f"everything that the key contains, so the {update_type} starts from scratch",
             "type-conflict" if old_state is None and len(stored.siblings) > 1 else "wrong-type",
         )
     field_error = _field_type_error(old_state, update)
