@@ -118,7 +118,7 @@ def add_arguments(parser: ArgumentParser) -> None:
     add_number(
         "--partitions",
         default=64,
-        help=f"Number of partitions, a power of two up to {PARTITIONS_MAX}; must match on all nodes and cannot be changed later (default: 64)",
+        help=f"Number of partitions, a power of two up to {PARTITIONS_MAX}; must match on all nodes and cannot be changed later (default: 64, but the node command takes the number of a demo that it joins)",
     )
     add_number(
         "--replicas",
@@ -182,6 +182,8 @@ def add_arguments(parser: ArgumentParser) -> None:
 
 def options_from_args(args: Namespace) -> NodeOptions:
     values = {k: v for k, v in vars(args).items() if k in NodeOptions.__struct_fields__}
+    if values.get("partitions") is None:
+        values.pop("partitions", None)
     values["join"] = tuple(args.join)
     values["founders"] = tuple(filter(None, args.founders.split(",")))
     return NodeOptions(**values)

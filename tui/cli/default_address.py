@@ -1,10 +1,10 @@
-"""Lets a read-only command run without an address, on the user's `demo`, `up` or `talk`."""
+"""Finds the user's `demo`, `up` or `talk`, for a read-only command without an address and for `node`."""
 
 from __future__ import annotations
 
 import argparse
 import os
-from collections.abc import Generator
+from collections.abc import Collection, Generator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Final
 
@@ -15,6 +15,7 @@ from tui.cli.output import warn
 from tui.cli.parser import CommandHandler, Parser
 
 if TYPE_CHECKING:
+    from cluster.facts import SnapshotTaken
     from tui.sources.own_clusters import OwnCluster
 
 DEFAULT_ADDRESS_HELP: Final = "(default: the cluster that your demo, up or talk command is running)"
@@ -121,9 +122,32 @@ def _describe_choice(cluster: OwnCluster, command: str) -> str:
     return f"{command} {address}  {comment}"
 
 
+def partitions_of_own_cluster(seeds: Collection[str]) -> int | None:
+    """Return the number of partitions of the user's cluster that has a node at one of these gossip
+    addresses, or None if the user has no such cluster.
+    """
+    from cluster.runtime.network.addresses import resolve_all
+    from tui.sources.own_clusters import running_clusters
+
+    for cluster in running_clusters():
+        with _without_credentials():
+            snapshot = _verified_snapshot(cluster)
+        if snapshot is None:
+            continue
+        addresses = {member.claim.gossip for member in snapshot.members}
+        if any(addresses.intersection(resolve_all(seed)) for seed in seeds):
+            return snapshot.ring.partitions
+    return None
+
+
 def _verified_address(cluster: OwnCluster) -> str | None:
-    """Return the first address at which the listed process responds. Another program might have
-    taken the port of a node that has just exited.
+    snapshot = _verified_snapshot(cluster)
+    return None if snapshot is None else snapshot.http_address
+
+
+def _verified_snapshot(cluster: OwnCluster) -> SnapshotTaken | None:
+    """Return the snapshot of the first listed process that responds at its address. Another program
+    might have taken the port of a node that has just exited.
     """
     from cluster.facts import SnapshotTaken, decode_fact
     from cluster.undecodable import UNDECODABLE
@@ -138,5 +162,5 @@ def _verified_address(cluster: OwnCluster) -> str | None:
         except (CommandError, *UNDECODABLE):
             continue
         if isinstance(snapshot, SnapshotTaken) and snapshot.pid == node.pid:
-            return node.http_address
+            return snapshot
     return None
