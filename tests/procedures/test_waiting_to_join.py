@@ -10,20 +10,25 @@ from tests.procedures.simulated import SimulatedDeployment
 
 
 @pytest.mark.parametrize(
-    ("architecture", "was_forgotten"),
-    [("masterless", True), ("masterless", False), ("failover", False)],
+    ("architecture", "departure"),
+    [
+        ("masterless", "forget"),
+        ("masterless", "leave"),
+        ("masterless", "kill"),
+        ("failover", "kill"),
+    ],
 )
-def test_wait_fails_until_a_former_member_is_admitted(architecture: str, was_forgotten: bool):
-    nodes = SimulatedDeployment(Setup(architecture, partitions=8))
+def test_wait_fails_until_a_former_member_is_admitted(architecture: str, departure: str):
+    nodes = SimulatedDeployment(Setup(architecture, partitions=8), seed=2)
     nodes.start(*nodes.names)
     nodes.wait()
-    if was_forgotten:
-        nodes.kill("n3")
+    if departure == "leave":
+        nodes.leave("n3")
+    nodes.kill("n3")
+    if departure == "forget":
         nodes.forget("n3")
         nodes.wipe("n3")
-    else:
-        nodes.leave("n3")
-    nodes.wait()
+        nodes.wait()
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(MovedMembers, "on_ack", lambda *_: None)
         nodes.start("n3")
