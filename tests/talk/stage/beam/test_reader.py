@@ -173,7 +173,8 @@ async def test_pause_timer_does_not_wait_for_the_nodes_of_the_previous_slide() -
     beam.cluster.take_new_facts()
     assert beam.cluster.status.state == "done"
     assert beam.footer_note == note != "", "the footer must not give away a later slide's answer"
-    beam.enter_slide(0)
+    beam.enter_slide(3)
+    beam.enter_slide(2)
     assert not beam.footer_note, "an earlier slide that runs again has nothing to do with the node"
     await beam.stop()
 
