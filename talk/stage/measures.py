@@ -18,7 +18,7 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from cluster.analysis.incidents.model import Incident
+from cluster.analysis.incidents.model import ALL_STAGES, Incident
 from cluster.facts import Fact, RoomCounted
 from cluster.values.members import MemberState, NodeId
 from talk.deck.model import Relation
@@ -31,6 +31,7 @@ from tui.status.details.key_copies import NodeCopy, key_copies
 from tui.status.health.rooms import check_rooms, room_host_liveness
 from tui.status.state.agreement import live_observers, member_agreement
 from tui.status.state.coverage import live_replica_histogram, most_common_ring, replicas_per_member
+from tui.status.state.incident_accounts import incident_accounts
 from tui.status.state.masters import leaders
 from tui.view.model import NodeView
 
@@ -316,7 +317,11 @@ def _latest_incident(evidence: ClusterStats, args: MeasureArgs) -> Incident | No
     measurement did.
     """
     began = evidence.since.at - 2_000_000
-    candidates = [i for i in evidence.view.incidents if i.subject == args[0] and i.began >= began]
+    candidates = [
+        i
+        for i in incident_accounts(evidence.view, evidence.now)
+        if i.subject == args[0] and i.began >= began
+    ]
     return candidates[-1] if candidates else None
 
 
@@ -326,7 +331,7 @@ def _incident_stage_duration(
     incident = _latest_incident(evidence, args)
     if incident is None:
         return UNKNOWN
-    stages = {str(stage.name): stage for stage in incident.stages}
+    stages = {str(name): incident.stage(name) for name in ALL_STAGES}
     began = incident.began if start_stage == "fault" else stages[start_stage].ended
     stage = stages[end_stage]
     if not began or not stage.ended or stage.skipped or stage.overtaken:
@@ -351,7 +356,11 @@ def gossip_spread_time(evidence: ClusterStats, args: MeasureArgs) -> MeasuredVal
 def time_to_rejoin(evidence: ClusterStats, args: MeasureArgs) -> MeasuredValue:
     # Filter by the time of the node's return, because its failure can be much older.
     began = evidence.since.at - 2_000_000
-    candidates = [i.stage("back") for i in evidence.view.incidents if i.subject == args[0]]
+    candidates = [
+        i.stage("back")
+        for i in incident_accounts(evidence.view, evidence.now)
+        if i.subject == args[0]
+    ]
     stage = next((stage for stage in reversed(candidates) if stage.began >= began), None)
     if stage is None or not stage.began or not stage.ended:
         return UNKNOWN
