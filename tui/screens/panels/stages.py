@@ -298,8 +298,8 @@ def _failure_words(scene: Scene, incident: Incident) -> str:
 
 
 def concurrent_failures(scene: Scene, incident: Incident) -> list[Incident]:
-    """Return the other nodes' failures of the same kind that overlap a finished incident, or
-    that are still open like an unfinished one.
+    """Return the other nodes' failures of the same kind that overlap a finished incident. An
+    unfinished one is named with a few earlier failures, and only while all their nodes are down.
     """
     if incident.sides or incident.is_network_wide:
         return []
@@ -307,9 +307,10 @@ def concurrent_failures(scene: Scene, incident: Incident) -> list[Incident]:
     for other in incident_accounts(scene.view, scene.now):
         if other.sides or other.is_network_wide or other.subject == incident.subject:
             continue
-        overlaps = not other.ended
+        has_return = incident.stage("back").began or other.stage("back").began
+        overlaps = not other.ended and not has_return and other.began <= incident.began
         if incident.ended:
             overlaps = other.began <= incident.ended and not 0 < other.ended < incident.began
         if overlaps and _failure_words(scene, other) == words:
             concurrent.append(other)
-    return concurrent
+    return concurrent if incident.ended or len(concurrent) < SHORT_NAMES_MAX else []

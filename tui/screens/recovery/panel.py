@@ -229,7 +229,7 @@ def _panel_status_label(scene: Scene, incident: Incident | None) -> StyledVarian
         return [f"{label} · {missing}", missing], "bad"
     if incident.ended:
         return _outcome_text_variants(scene, incident, mark), role if incident.returned else "muted"
-    age = f"{duration(scene.now - max(each.began for each in (incident, *others)))} ago"
+    age = f"{duration(scene.now - incident.began)} ago"
     if others:
         return [f"{label}, the last {age}", label, age], "warn"
     return [f"{label} {age}", age], "warn"

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Final
 
 from cluster.analysis.incidents.false_reports import INJECTED
@@ -31,15 +32,16 @@ def leading_incident(view: ClusterView, now: int, speed: float = 1.0) -> Inciden
     failure. A resolved incident competes for another `RESULT_US`, so that its result can be read.
     `speed` is the number of cluster seconds per real second.
     """
+    result_us = int(RESULT_US * max(1.0, speed))
+    rank = partial(_rank, stalled_before=now - 2 * result_us)
     candidates = unresolved_incidents(view, now)
     resolved = [each for each in incident_accounts(view, now) if each not in candidates]
     if resolved:
-        result_us = RESULT_US * max(1.0, speed)
         last_end = max(each.ended for each in resolved)
-        latest = max((i for i in reversed(resolved) if last_end < i.ended + result_us), key=_rank)
+        latest = max((i for i in reversed(resolved) if last_end < i.ended + result_us), key=rank)
         if not candidates or now < latest.ended + result_us:
             candidates.insert(0, latest)
-    return max(reversed(candidates), key=_rank, default=None)
+    return max(reversed(candidates), key=rank, default=None)
 
 
 def latest_news_at(incident: Incident) -> TimeUs:
@@ -47,9 +49,12 @@ def latest_news_at(incident: Incident) -> TimeUs:
     return incident.stage("back").began or incident.began
 
 
-def _rank(incident: Incident) -> tuple[bool, TimeUs]:
+def _rank(incident: Incident, stalled_before: TimeUs) -> tuple[bool, TimeUs]:
     if incident.sides or incident.is_network_wide:
         is_injected = bool(incident.fault)
     else:
         is_injected = incident.fault in INJECTED  # A faulty link only raises suspicions.
-    return is_injected or bool(incident.stage("dead").began), latest_news_at(incident)
+    news_at = latest_news_at(incident)
+    if not incident.ended and news_at < stalled_before:
+        news_at = incident.began  # The return probably waits for the end of a later fault.
+    return is_injected or bool(incident.stage("dead").began), news_at
