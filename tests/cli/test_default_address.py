@@ -148,6 +148,19 @@ async def test_a_followed_demo_is_watched_only_at_its_own_current_addresses(
     await cancel_and_wait(following)
 
 
+async def test_a_followed_demo_ends_only_if_its_entry_stays_unreadable(
+    listing: ClusterListing, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    listing.show_interlude("talk")
+    (demo,) = running_clusters()
+    polls = [[], [demo], [], [demo], [], []]
+    monkeypatch.setattr("tui.sources.followed_demo.running_clusters", lambda: polls.pop(0))
+    change = asyncio.get_running_loop().create_future()
+    following = asyncio.create_task(FollowedDemo(demo, pytest.fail, change.set_result).run(print))
+    assert (await change, polls) == (None, [])
+    await cancel_and_wait(following)
+
+
 def test_only_a_listed_process_makes_a_cluster_the_users_own(listing: ClusterListing) -> None:
     report(listing, "n1", "running", "127.0.0.1:1", pid=7)
     for pid, launcher in ((7, "plain-demo"), (8, "")):

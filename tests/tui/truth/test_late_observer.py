@@ -27,6 +27,7 @@ from tui.view.model import ClusterView
 
 RETURN_CODES = ("node-returning", "node-back", "node-recovered", "false-alarm")
 FAILURE_CODES = ("node-failed", "node-dead", "node-removed", "node-gone-again", "member-away")
+SPLIT_MARGIN_US = 2 * SECOND
 EXAMPLES = {
     "kill-after-split": Schedule(
         [("kill", "n3"), 3, ("start", "n3"), 4, ("split", "n4"), 4, ("heal",), ("kill", "n3"), 4]
@@ -61,7 +62,11 @@ def incident_errors(
             continue
         # A split that ends before the sides have declared each other dead only shows silent nodes.
         is_in_split = any(s.began <= incident.began <= (s.ended or observer.now) for s in splits)
-        if is_in_split or not observer.split_sides:
+        is_near_split = any(
+            began - SPLIT_MARGIN_US <= incident.began <= (healed or observer.now) + SPLIT_MARGIN_US
+            for began, healed, _ in observer.split_sides
+        )
+        if is_in_split or not is_near_split:
             yield f"{name} has an incident, but hadn't failed"
 
 
@@ -124,6 +129,14 @@ def errors_of(schedule: Schedule) -> list[str]:
 @pytest.mark.parametrize("name", EXAMPLES)
 def test_a_failure_during_or_after_a_split_has_its_own_incident(name) -> None:
     assert not errors_of(EXAMPLES[name])
+
+
+def test_a_restart_during_a_split_does_not_refute_the_failure() -> None:
+    # The last kill erases the history of n3, so only its peers report its return.
+    steps = [("split", "n4", "n5"), 3, ("kill", "n3"), 3, ("start", "n3"), 2, ("kill", "n3"), 3]
+    observer = LateObserver(Schedule(steps))
+    incidents = history_of_running_nodes(observer.failure_history(), observer.now).incidents
+    assert len({each.epoch for each in incidents if each.is_failure_of("n3")}) == 2
 
 
 def test_reported_cuts_do_not_explain_a_node_that_has_stopped() -> None:
