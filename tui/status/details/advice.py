@@ -81,7 +81,7 @@ def _notice_advice(findings: Sequence[Finding]) -> Iterator[AdviceStep]:
             shorter = (f"Requests failed with {finding.cause}. {step}", f"{finding.short}. {step}")
             yield AdviceStep(f"{finding.impact} with {finding.cause}. {step}", shorter)
         elif finding.code == "requests-invalid":
-            yield AdviceStep(f"For {finding.cause}, {finding.next_step}.", (step,))
+            yield AdviceStep(f"For {finding.cause}, {finding.next_step}.")
 
 
 def describe_disk_failure(node: NodeView) -> str:
@@ -138,6 +138,11 @@ def _recovery_advice(
     can_restart = not emptied.issuperset(lost)
     if can_restart:
         yield _restart_advice(view, lost)
+    for node in assess(view, now).live_nodes:
+        if node.waiting_on:
+            yield AdviceStep(
+                f"Transfers to {node.name} wait for {node.waiting_on}.", applies_now=False
+            )
     if not has_master:
         yield from _replacement_advice(assess(view, now), lost, can_restart=can_restart)
 

@@ -15,6 +15,7 @@ from cluster.config import DEMO, MS, PROFILES
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from tui.status.state.assessment import Assessment
+from tui.view.format import duration
 from tui.view.model import NodeView
 
 SLOW_US: Final = 50 * MS
@@ -51,7 +52,7 @@ def _outliers(delays_us: Mapping[NodeId, int | None]) -> dict[NodeId, str]:
             continue
         peers_us = median(us for peer, us in measured.items() if peer != name)
         if own_us >= SLOW_FACTOR * peers_us:
-            outliers[name] = f"{own_us / MS:,.0f} ms, against {peers_us / MS:,.0f} ms on its peers"
+            outliers[name] = f"{duration(own_us)}, against {duration(round(peers_us))} on its peers"
     return outliers
 
 
