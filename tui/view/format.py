@@ -267,10 +267,10 @@ def abbreviate_names(names: Iterable[str], max_width: int) -> dict[str, str]:
         _strip_common_affixes([name.partition("@")[0] for name in full_names]),
         [abbreviate_name(name.partition("@")[0], max_width) for name in full_names],
         [abbreviate_name(name, max_width) for name in full_names],
+        [abbreviate_name(name, max_width) for name in _strip_common_affixes(full_names)],
         [abbreviate_name(name.partition("@")[0], max_width, max_width - 2) for name in full_names],
         [abbreviate_name(name.partition("@")[0], max_width, 0) for name in full_names],
         [abbreviate_name(name, max_width, max_width - 2) for name in full_names],
-        [abbreviate_name(name, max_width) for name in _strip_common_affixes(full_names)],
         [_initials(name) for name in _strip_common_affixes(full_names)],
     )
     for shorter in candidates:

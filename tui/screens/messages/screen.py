@@ -112,7 +112,8 @@ def _diagram_footnotes(scene: Scene, trace: CausalTrace, layout: TraceLayout) ->
     if layout.folded:
         notes.append(f"no room for {join_spaced(layout.folded)}")
     participants = trace.participants
-    if idle := [name for name in scene.view.nodes if name not in participants]:
+    idle = [name for name in scene.view.nodes if name not in participants]
+    if idle and not any(arrow.is_unobserved for arrow in trace.arrows):
         notes.append(f"{join_spaced(idle)} took no part")
     return notes
 

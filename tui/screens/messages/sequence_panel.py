@@ -75,8 +75,10 @@ def count_uninvolved_nodes(
     view: ClusterView, diagram: SequenceDiagram, lanes: tuple[Lifeline, ...]
 ) -> int:
     """Return the number of nodes that are not in the sequence diagram and took no part in the
-    trace.
+    trace. Return 0 if a receiver's reports are missing, because it might have contacted any node.
     """
+    if any(row.is_unobserved for row in diagram.rows):
+        return 0
     involved = {lane.name for lane in lanes} | diagram.participants
     total = view.sample.nodes if view.sample is not None else len(view.nodes)
     return max(0, total - sum(1 for name in involved if name))

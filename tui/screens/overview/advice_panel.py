@@ -82,7 +82,7 @@ def paint_advice_panel(frame: Frame, scene: Scene, box: Box) -> None:
     if hidden := len(steps) - sum(line.startswith(_MARK) for line in lines):
         legend.append([(counted(hidden, "more step"), "warn")])
     if scene.takes_keys:
-        legend.append([("A", "key"), (" whole diagnosis", "muted")])
+        legend.append([("Press ", "muted"), ("A", "accent"), (" for the whole diagnosis", "muted")])
     inner = paint_panel(
         frame, box, "What to do", status=_deadline_texts(scene), status_role="warn", legend=legend
     )

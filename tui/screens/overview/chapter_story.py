@@ -52,7 +52,7 @@ _WHOLE: Final = Slot(5, 12, 0)
 _REPAIR_BY_MASTER: Final = Slot(4, 6, 0)
 _GAP_MAX: Final = 3
 _NAMES_FROM: Final = 13
-"""Width of the gutter from which a stage's name has room beside its time."""
+"""Width of the gutter from which a stage's name has room beside its time, if the name is shorter."""
 _TITLES: Final[dict[ChapterKind, tuple[str, str]]] = {
     "detection": ("how the others found out about {node}", "how the nodes found out"),
     "failover": ("the failover from {node}", "the failover"),
@@ -218,7 +218,7 @@ def _add_margin(
     if start >= len(rows) or not section.title:
         return
     margin = (section.time,)
-    if layout.gutter.width >= _NAMES_FROM:
+    if layout.gutter.width >= _NAMES_FROM > len(section.title):
         margin = (f"{section.time} {section.title}", *margin)
     elif has_gaps and rows[start - 1] is BLANK and len(section.title) <= margin_width(layout):
         rows[start - 1] = Step(margin=(section.title,))

@@ -130,7 +130,7 @@ def _paint_border(frame: Frame, scene: Scene, copies: KeyCopies, box: Box) -> No
 def _legend(scene: Scene, box: Box) -> Sequence[StyledText]:
     if offers_rewrite(scene):
         key = shorten(scene.followed_key.translate(CONTROL_REPLACEMENTS), box.width // 3)
-        return [[("Press ", ""), ("w", "key"), (f" to write {key} again.", "")]]
+        return [[("Press ", ""), ("w", "accent"), (f" to write {key} again.", "")]]
     return message_rate_labels(scene) if box.height >= _RATES_FROM else ()
 
 

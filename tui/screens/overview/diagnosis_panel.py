@@ -17,6 +17,7 @@ from tui.draw.frame import ColourRole, Frame, HitTarget, ScreenLink, StyledSpan,
 from tui.draw.panel import Box, first_fitting, fit, paint_panel
 from tui.glyphs import SETS
 from tui.scene import Scene
+from tui.screens.chrome.layout import body_box
 from tui.screens.observed.picture import (
     current_availability,
     is_diagram_worth_showing,
@@ -47,7 +48,6 @@ from tui.status.text.external_systems import repair_conditions_and_actions
 from tui.view.format import abbreviate_name, capitalized, counted
 from tui.view.text_width import text_width
 
-_SHEET_WIDTH: Final = 100
 _STEP_MARK: Final = ("  → ", "accent")
 _OPENING: Final = re.compile(r"(?<=\w)\((?!\))")
 """The parenthesis that starts the arguments of a function call."""
@@ -103,7 +103,7 @@ def _advice_rows(advice: list[str], width: int) -> list[_DiagnosisRow]:
 
 def paint_diagnosis_sheet(frame: Frame, scene: Scene) -> None:
     """Draw every problem, step, notice and forecast in full, over a screen."""
-    width = max(10, min(frame.width, _SHEET_WIDTH) - 4)
+    width = max(10, frame.width - 4)
     view, problems = scene.view, _problems(scene)
     rows = [*_problem_rows(scene, problems, width), *_advice_rows(_advice(scene), width)]
     listed = (*view.adapter_findings, *discard_findings(view, scene.now))
@@ -115,6 +115,8 @@ def paint_diagnosis_sheet(frame: Frame, scene: Scene) -> None:
         lines.append([])
     for forecast in forecasts:
         lines += wrap_styled(f"{capitalized(forecast.text)}.", width, "muted")
+    # A smaller sheet could cover the warning of a step on the screen, and leave the rest.
+    lines += [[]] * (body_box(frame.width, frame.height).height - 2 - len(lines))
     paint_scrolling_popup(frame, scene, "Diagnosis", lines, width=width + 4)
 
 

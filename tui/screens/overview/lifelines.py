@@ -41,7 +41,8 @@ def paint_lifelines(
     calls = [link for step in steps for link in step.links if CLIENT in link[:2]]
     for x in {client_x(layout, link) for link in calls}:
         column = next(column for column in layout.columns if column.centre > x)
-        _paint_client_name(frame, layout, x, box, end=column.centre - 2 if names else column.x)
+        name_x = column.centre - text_width(f" {column.label} ") // 2
+        _paint_client_name(frame, layout, x, box, end=name_x if names else column.x)
         frame.vertical_line(x, box.y + 1, box.height - 1, "│", thread)
     nodes = layout.pictured_nodes(scene)
     for column in layout.columns:
@@ -63,7 +64,7 @@ def _paint_name(frame: Frame, column: Column, y: int, style: CellStyle) -> None:
 
 def _paint_client_name(frame: Frame, layout: ColumnLayout, x: int, row: Box, *, end: int) -> None:
     start = max([row.x, *(wall + 1 for wall in layout.walls if wall < x)])
-    label = first_fitting([CLIENT_LABEL, CLIENT_LABEL.strip(), "cl"], end - start)
+    label = first_fitting([CLIENT_LABEL, CLIENT_LABEL.strip(), "app", "cl"], end - start)
     left = max(start, min(x - len(label) // 2, end - len(label)))
     frame.text(left, row.y, label, "title", bg="done.bg", bold=True)
 

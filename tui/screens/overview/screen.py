@@ -45,6 +45,7 @@ from tui.screens.overview.diagnosis_panel import (
 from tui.screens.overview.membership_panel import membership_panel_height, paint_membership_panel
 from tui.screens.overview.pictured_story import drawn_location
 from tui.screens.panels.clients import clients_panel_height, paint_clients_panel
+from tui.screens.panels.forecast import reported_config
 from tui.screens.panels.ownership import ownership_panel_size, paint_ownership_panel
 from tui.screens.panels.ring_state import ring_state
 from tui.screens.recovery.panel import paint_recovery_panel, recovery_panel_height
@@ -144,7 +145,9 @@ def _paint_ring(frame: Frame, scene: Scene, box: Box) -> None:
 def _has_columns(scene: Scene, body: Box) -> bool:
     """Return whether the nodes are masterless's own. A narrow web page shows only their picture."""
     view = scene.view
-    if engine_info(view) is not None or view.adapter_findings or view.clients.source:
+    # A route to masterless nodes has findings too, but only those nodes report a profile.
+    is_unidentified = bool(view.adapter_findings) and reported_config(scene) is None
+    if engine_info(view) is not None or is_unidentified or view.clients.source:
         return False
     return scene.draws_controls or body.width >= _BAND_MIN.width + _COLUMNS_MIN.width
 

@@ -118,11 +118,12 @@ def _forms(scene: Scene, ring: ListedRing, reach: int) -> Iterator[list[_Line]]:
         rows = _neighbours(ring.table, location, 1)
         for title, gap in product(titles[:-1] or titles, (1, 0)):
             yield [*title, [_Span(_HEADING, _FAINT)], *_table(scene, ring, rows, gap=gap)]
-    if location is not None:
-        place = [_Span(f"{_HEADING} {location.partition}", _FAINT)]
-        replicas = _replicas(scene, ring, location, gap=0)
-        yield from ([*title, place, replicas] for title in titles)
-        yield from ([*title, place, *([span] for span in replicas)] for title in titles)
+    location = location or locate_partition(ring.table, 0)
+    place = [_Span(f"{_HEADING} {location.partition}", _FAINT)]
+    replicas = _replicas(scene, ring, location, gap=0)
+    yield from ([*title, place, replicas] for title in titles)
+    yield from ([*title, place, *([span] for span in replicas)] for title in titles)
+    if ring.followed:
         yield from ([*title, replicas] for title in titles)
         yield from titles
 

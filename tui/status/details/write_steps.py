@@ -118,6 +118,9 @@ def _labels_of(row: SequenceRow) -> tuple[str, ...]:
     if not row.copy_number:
         return row.labels
     numbered = (label for label in row.labels if label.startswith(f"{ordinal(row.copy_number)} "))
+    arrival = row.fact.payload
+    if isinstance(arrival, MessageReceived) and arrival.kind == "replicavalue":
+        return (*numbered, f"reply {row.copy_number}", f"read {row.copy_number}")
     return (*numbered, f"copy {row.copy_number}")
 
 

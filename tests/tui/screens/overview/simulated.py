@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from cluster.config import MS, SECOND
+from cluster.facts import Fact
 from cluster.sim.interactive.commands import AdvanceTime, Setup, SimCommand
 from cluster.sim.interactive.session import WatchSession
 from cluster.sim.simulator import START
@@ -29,10 +30,15 @@ class SimulatedCluster:
     def scene(self) -> Scene:
         return Scene(self.view, self.now, can_inject_faults=True, story_selection=self._selection)
 
+    def observed(self, fact: Fact) -> Fact | None:
+        """Return a fact as the dashboard receives it, or None if it doesn't."""
+        return fact
+
     def send(self, command: SimCommand) -> bool:
         response = self.session.handle_command(command)
         assert not response.refused
-        self.view, self.now = fold(self.view, response.facts), response.now
+        facts = list(filter(None, map(self.observed, response.facts)))
+        self.view, self.now = fold(self.view, facts), response.now
         self._selection = update_saved_traces(self._selection, self.view, self.now, "")
         return not response.behind
 

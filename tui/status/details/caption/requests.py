@@ -29,6 +29,8 @@ def failed(moment: Moment) -> Caption | None:
     second = "A refused write changes nothing."
     if drawn.is_read:
         kind, reason, second = "read", result.error, "The client got an error instead of a value."
+        if result.error == "no quorum":
+            second = "Too few of the key's own replicas could answer."
     cause = f": {reason}" if reason else ""
     return caption(
         "refused",

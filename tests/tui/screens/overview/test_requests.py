@@ -1,0 +1,189 @@
+"""Tests of the requests and the advice that the Overview draws."""
+
+from __future__ import annotations
+
+import re
+from functools import partial
+from typing import Any
+
+import pytest
+from msgspec import msgpack
+from msgspec.structs import replace
+
+from cluster.facts import Fact, FaultInjected, HintStored, ProcessObserved, decode_fact
+from cluster.sim.interactive.manual_requests import ManualRequest
+from cluster.store.ring import partition_of
+from cluster.values.findings import Finding
+from cluster.values.members import NodeId
+from tests.tui.headless import dashboard, see, shown
+from tests.tui.screens.overview.layout_checks import Drawing, misplaced_labels
+from tests.tui.screens.overview.simulated import SimulatedCluster, cards
+from tests.tui.story import DEAD
+from tests.tui.truth.late_observer import LateObserver, Schedule
+from tui.scene import Scene
+from tui.screens.overview.diagnosis_panel import paint_diagnosis_sheet
+from tui.screens.overview.pictured_story import PicturedStory, pictured_story
+from tui.screens.overview.screen import paint
+from tui.screens.overview.step_rows import BLANK
+from tui.screens.panels.followed import followed_copies
+from tui.status.details.advice import operator_advice
+
+SIZES = (80, 24), (120, 36)
+ZONES = "db-eu-west-1a", "db-eu-west-1b", "db-eu-west-2a", "db-us-east-1a", "db-us-east-1b"
+SIMILAR = tuple(f"storage{word}machine" for word in ("red", "green", "blue", "grey", "black"))
+
+
+class InspectedCluster(SimulatedCluster):
+    """A cluster with an application, whose observer gets only the reports of the readable nodes."""
+
+    def __init__(self, names: tuple[str, ...] = (), unreadable: str = "", **options: Any) -> None:
+        self._names = {f"n{number}": name for number, name in enumerate(names, 1)}
+        self._unreadable = unreadable
+        super().__init__(
+            background_writes=False, answers_per_s=12, profile="interactive", **options
+        )
+
+    def observed(self, fact: Fact) -> Fact | None:
+        if fact.node == self._unreadable or isinstance(
+            fact.payload, ProcessObserved | FaultInjected
+        ):
+            return None
+        if not self._names:
+            return fact
+        return decode_fact(msgpack.encode(self._renamed(msgpack.decode(msgpack.encode(fact)))))
+
+    def _renamed(self, value: Any) -> Any:
+        if isinstance(value, dict):
+            return {self._renamed(key): self._renamed(item) for key, item in value.items()}
+        if isinstance(value, list | tuple):
+            return tuple(map(self._renamed, value))
+        return self._names.get(value, value)
+
+    @property
+    def scene(self) -> Scene:
+        return replace(super().scene, can_inject_faults=False)
+
+
+def story_of(scene: Scene) -> PicturedStory:
+    return pictured_story(scene, followed_copies(scene))
+
+
+def text_of(scene: Scene, size: tuple[int, int]) -> str:
+    return "\n".join(paint(scene, *size).lines())
+
+
+def test_dead_node_leaves_four_views_a_hinted_write_and_the_steps() -> None:
+    scene = InspectedCluster().run("kill n3", 8).scene
+    drawn = story_of(scene).drawn
+    assert [hint.about for hint in drawn.hints] == ["n3"]
+    partition = partition_of(drawn.key.encode(), 64)
+    for size in SIZES:
+        text = text_of(scene, size)
+        assert len(re.findall("[╭├] [2-5] [RM]", text)) == 4
+        assert re.search(rf"\b{partition}\W+" + r"\W+".join(drawn.replicas), text)
+        assert scene.view.nodes[NodeId("n3")].gossip in text
+        assert "leaves the ring" in text
+        assert ("forget" in text) == (size == (120, 36))
+
+
+def test_late_observer_without_traffic_sees_the_latest_stage() -> None:
+    observer = LateObserver(Schedule([("kill", "n3"), ("kill", "n2"), 30], nodes=4))
+    scene = Scene(observer.dashboard(1), observer.now)
+    assert story_of(scene).sections
+    assert all("├ 4 Messages" in text_of(scene, size) for size in SIZES)
+
+
+@pytest.mark.slow
+def test_failed_requests_alternate_with_others() -> None:
+    cluster = InspectedCluster().run("split n1", 8)
+    outcomes = {story_of(cluster.run(4).scene).drawn.result.outcome for _ in range(3)}
+    assert "ok" in outcomes
+    assert outcomes - {"ok", "absent"}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("names", [ZONES, SIMILAR])
+def test_long_names_stay_distinct_and_cover_nothing(names: tuple[str, ...]) -> None:
+    cluster = InspectedCluster(names).run("split n4,n5")
+    for _ in range(5):
+        scene = cluster.run(3).scene
+        assert len({rows[0] for rows in cards(paint(scene, 80, 24)).values()}) == 5
+        drawing = Drawing(partial(paint, scene, 80, 24))
+        assert [*drawing.covered, *misplaced_labels(drawing)] == []
+
+
+def test_message_to_an_unreadable_node_is_unknown_and_not_lost() -> None:
+    cluster = InspectedCluster(unreadable="n3", nodes=3).run(3)
+    story = story_of(cluster.scene)
+    endings = {link.ending for step in story.steps for link in step.links if link.target == "n3"}
+    assert endings == {"unknown"}
+    suggestion = Finding("route-needed", "add --via", alarm=False)
+    view = replace(cluster.view, troubles=(suggestion,))
+    text = text_of(replace(cluster.scene, view=view), (120, 36))
+    assert "─?" in text
+    assert "├ 4 Messages" in text
+
+
+def test_hint_is_drawn_as_a_hint_although_an_old_node_does_not_report_it() -> None:
+    class OldCluster(SimulatedCluster):
+        def observed(self, fact: Fact) -> Fact | None:
+            return None if isinstance(fact.payload, HintStored) else fact
+
+    assert "hint tea" in text_of(OldCluster().run("kill n4", 5).scene, (120, 36))
+
+
+@pytest.mark.wording
+def test_step_never_appears_without_its_warning_and_the_sheet_has_both() -> None:
+    observer = LateObserver(Schedule([("pause", "n1"), 5], nodes=3, architecture="failover"))
+    scene = Scene(observer.dashboard(), observer.now)
+    for size in (*SIZES, (60, 20), (200, 55)):
+        text = text_of(scene, size)
+        assert "kill -9" in text or ("Press A" in text and "-CONT" not in text)
+        frame = paint(scene, *size)
+        paint_diagnosis_sheet(frame, scene)
+        words = " ".join(" ".join(frame.lines()).replace("│", "").split())
+        assert all(step in words for step in operator_advice(scene.view, scene.now))
+
+
+async def test_key_opens_scrolls_and_closes_the_diagnosis() -> None:
+    app = dashboard(DEAD)
+    async with app.run_test(size=(40, 12)) as pilot:
+        await pilot.press("A")
+        await see(pilot, lambda: "Diagnosis" in shown(app))
+        await pilot.press("down")
+        assert (app.state.selection.scroll, app.state.selection.selected) == (1, None)
+        await pilot.press("escape")
+        await see(pilot, lambda: "Diagnosis" not in shown(app))
+
+
+@pytest.mark.wording
+def test_writes_keep_their_spacing_and_a_forward_is_explained() -> None:
+    cluster = SimulatedCluster(rotate_writes=True)
+    direct, forwarded = cluster.scene, cluster.run(6).scene
+    for size in (*SIZES, (200, 55)):
+        drawings = [Drawing(partial(paint, scene, *size)) for scene in (direct, forwarded)]
+        first, second = (
+            [y for y, step in enumerate(d.steps) if step is not BLANK] for d in drawings
+        )
+        assert first[:5] == second[:5]
+        assert drawings[0].frame.height == drawings[1].frame.height
+        assert "n2 stores no replica" in text_of(forwarded, size)
+
+
+@pytest.mark.wording
+def test_fault_after_the_users_write_has_a_write_and_an_offer() -> None:
+    def write() -> None:
+        cluster.send(ManualRequest(1, "put", NodeId("n1"), b"cart", b"beer"))
+
+    def scene_after(*steps: str | int) -> Scene:
+        return replace(cluster.run(*steps).scene, followed_key="cart", writable=True)
+
+    cluster = SimulatedCluster(answers_per_s=12, profile="interactive")
+    write()
+    scene = scene_after(1, "kill n4", 9)
+    assert [hint.about for hint in story_of(scene).drawn.hints] == ["n4"]
+    for size in SIZES:
+        assert cards(paint(scene, *size))["n1"][1] == "✓ beer"
+        assert "write cart again" in text_of(scene, size)
+    write()
+    assert "write cart again" not in text_of(scene_after(1), (80, 24))
