@@ -16,10 +16,10 @@ from collections.abc import Callable
 from functools import partial
 from typing import Final
 
-from tui.draw.frame import Frame
-from tui.draw.panel import Box
+from tui.draw.frame import Button, Frame
+from tui.draw.panel import Box, first_fitting
 from tui.keys import has_cut_links
-from tui.scene import Scene
+from tui.scene import ON_STAGE, Scene
 from tui.screens.chrome.layout import body_box
 from tui.screens.chrome.painter import paint_chrome
 from tui.screens.events.screen import paint_events_panel
@@ -59,6 +59,8 @@ from tui.status.state.system import engine_info, has_left, reports_metric
 PanelPainter = Callable[[Frame, Scene, Box], None]
 PlacedPanel = tuple[PanelPainter, Box]
 
+_WHOLE_MIN: Final = Box(0, 0, 80, 24)
+"""The size of a terminal that has room for all four views."""
 _RING_MIN: Final = Box(0, 0, 30, 11)
 _COLUMN_MIN_WIDTH: Final = 40
 """Columns that the panels beside the ring need."""
@@ -89,10 +91,34 @@ _FIGURES_ROWS: Final = range(6, 10)
 
 def paint(scene: Scene, width: int, height: int) -> Frame:
     frame = Frame(width, height)
-    for paint_panel, box in arrange_panels(scene, body_box(width, height)):
+    body = body_box(width, height)
+    for paint_panel, box in arrange_panels(scene, body):
         paint_panel(frame, scene, box)
+    if width < _WHOLE_MIN.width or height < _WHOLE_MIN.height:
+        _paint_omitted_views(frame, scene, body)
     paint_chrome(frame, scene, "home")
     return frame
+
+
+def _paint_omitted_views(frame: Frame, scene: Scene, body: Box) -> None:
+    """Name the views that a larger window would add, on the last border of the body."""
+    if not scene.takes_keys or scene.source == ON_STAGE or not scene.view.nodes:
+        return
+    has_ring = is_diagram_worth_showing(scene)
+    if _has_columns(scene, body):
+        has_ring = architecture_of(scene.view) == "masterless"
+    titles = {hit.target for hit in frame.hits}
+    omitted: list[str] = []
+    if has_ring and Button("ring") not in titles:
+        omitted.append("ring")
+    if reports_metric(scene.view, "messages") and Button("flow") not in titles:
+        omitted.append("messages")
+    if omitted:
+        views = " and ".join(omitted)
+        variants = (f" Enlarge the window to see the {views}. ", f" Too small for the {views} ")
+        text = first_fitting(variants, body.width - 2)
+        frame.text(body.x + 1, body.bottom - 1, text.ljust(body.width - 2, "─"), "border")
+        frame.text(body.x + 1, body.bottom - 1, text, "notice")
 
 
 def arrange_panels(scene: Scene, body: Box) -> list[PlacedPanel]:
