@@ -39,6 +39,7 @@ from tui.line_editor import LINE_MAX, LineEditor, TypedLine
 from tui.names import Action
 from tui.offers.data import WORKLOAD_PREFIX
 from tui.recording.playback import Notice
+from tui.scene import Scene
 from tui.view.key_operation import Quorums, truncate_label
 
 TOO_LONG: Final = f"Nothing was sent, because the input exceeded {LINE_MAX} characters."
@@ -54,6 +55,7 @@ class CommandHost(Protocol):
     def perform_action(self, action: Action) -> None: ...
     def change_appearance(self, options: AppearanceOptions) -> None: ...
     def default_write(self, key: str) -> PutKey | None: ...
+    def displayed_scene(self) -> Scene: ...
 
 
 def _selection_after_command(
@@ -221,7 +223,9 @@ class CommandLine:
     def _completions(self, line: str) -> tuple[str, ...]:
         own = self._faults.injector is not None
         view, can_step = self._feed.shown_view_and_time()[0], self._host.steps.source is not None
-        return completions(line, view, can_inject_faults=own, can_step=can_step)
+        return completions(
+            line, view, can_inject_faults=own, can_step=can_step, scene=self._host.displayed_scene()
+        )
 
     def _set_filter(self, text: str) -> None:
         self._state.selection = replace(self._state.selection, filter=text)

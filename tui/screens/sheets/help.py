@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from tui.commands import available_commands
+from tui.commands import available_commands, is_offered
 from tui.draw.frame import Frame, StyledText
 from tui.glyphs import SETS, Glyphs
 from tui.keys import KEYS, PROGRAM, Key, controls_simulation, format_keys, help_text, is_supported
@@ -176,7 +176,7 @@ def _command_help_lines(scene: Scene, width: int) -> list[StyledText]:
     names = ", ".join(command.name for command in opens_tab)
     lines = labelled_lines("TAB", f"Open a tab by name: {names}", column, width)
     for command in available:
-        if command not in opens_tab and (not command.action or is_supported(command.action, scene)):
+        if command not in opens_tab and is_offered(command, scene):
             lines += labelled_lines(command.syntax, command.help, column, width)
     return lines
 
