@@ -61,6 +61,7 @@ from cluster.facts import (
     WritesDiscarded,
 )
 from cluster.values.members import MemberState, NodeId, natural_sort_key
+from cluster.values.request_errors import error_class, operation_error
 from tui.fold.draft import ViewDraft
 from tui.fold.observed import Observation, describe_observed_change
 from tui.status.state.legacy_findings import upgrade_legacy
@@ -305,11 +306,13 @@ def describe_operation_result(
     payload: OperationFinished, fact: Fact, before: ViewDraft
 ) -> Phrase | None:
     """Describe one failed attempt. The client can still retry the operation through another node."""
-    if payload.outcome in ("ok", "absent"):
+    code = operation_error(payload.outcome, payload.error)
+    if error_class(code) != "failure":
         return None
     node = before.nodes.get(fact.node)
     uses_quorums = node is None or node.architecture == "masterless"
-    failed = "had no quorum for" if uses_quorums else "failed"
+    lacks_quorum = uses_quorums and code in ("no quorum", "quorum not reached")
+    failed = "had no quorum for" if lacks_quorum else "failed"
     if payload.kind == "get":
         return Phrase(f"{failed} one read attempt: {payload.key}", "warn")
     acks = f", {counted(len(payload.replicas), 'ack')}" if payload.replicas else ""

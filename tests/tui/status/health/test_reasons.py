@@ -143,6 +143,9 @@ def test_messages_keeps_the_latest_failed_request_after_it_has_left_the_trace() 
     selection = update_saved_traces(EMPTY_SELECTION, view, world.now, "")
     story = apply_trace_click(selection, "story/failed", inspected(world)).story
     assert (story.about, operation_result(story).error) == ("n2", "too many siblings")
+    assert not any("flags" in line.text for line in view.events), (
+        "Events lists only the cluster's failures"
+    )
 
 
 def stall(world: World, names: list[str], seconds: float) -> None:
