@@ -75,7 +75,8 @@ def _kinds_of(request: Any, response: Any, took_us: int) -> list[str]:
     kind = "reads" if isinstance(request, GetRequest) else "writes"
     is_served = not isinstance(response, Refusal) and getattr(response, "outcome", "ok") == "ok"
     timed = ["timed ops", f"timed {kind}"] if is_served or took_us else []
-    return ["ops", kind, "served" if is_served else "failed", *timed]
+    saved = ["saved"] if is_served and kind == "writes" else []
+    return ["ops", kind, "served" if is_served else "failed", *timed, *saved]
 
 
 def tap_simulation(simulation: Any, ledger: Ledger) -> None:

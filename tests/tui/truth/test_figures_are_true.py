@@ -199,6 +199,17 @@ def test_an_absent_proxy_is_no_outage() -> None:
     assert cluster.ledger.longest_silence_us(CLIENTS, cluster.now) < SECOND
     assert "outage" not in {each.quantity for each in painted_figures(cluster.scene, (80, 24))}
     assert not build_charts(cluster.scene)["answers"].empty_periods
+    text = "\n".join(paint_screen("recovery", cluster.scene, 120, 36).lines())
+    assert "outage" not in text
+    (lane_s,) = re.findall(r"(?m)^│ n3  [^│]* ([\d.]+) s │", text)
+    assert 5 < float(lane_s) <= cluster.ledger.longest_silence_us("n3", cluster.now) / SECOND + 0.05
+
+
+@pytest.mark.wording
+def test_an_extreme_from_a_partial_history_says_so() -> None:
+    scene = cluster_of().run("kill n2", 6).scene
+    late = replace(scene, view=replace(scene.view, history=scene.view.history[-8:]))
+    assert re.search(r"max \d from \+4", "".join(paint_screen("recovery", late, 120, 36).lines()))
 
 
 def test_invalid_requests_are_no_outage() -> None:

@@ -44,7 +44,7 @@ ENTRIES: Final = (
       "What the nodes reported during these stages. The margin has the time since the fault, and a mark is a node's own decision.",
       screens=_OVERVIEW),
     E(("not observed",), "No node reported this stage's work while the dashboard was connected.", screens=_COLUMNS),
-    E(("×",), "The number of further nodes that have the same mark or state.", screens=_COLUMNS),
+    E(("×",), "The number of nodes that have the same mark or state.", screens=_COLUMNS),
     E(("waiting for the next request",), "The latest traced request is from before a fault or a repair, so it isn't shown.",
       screens=_OVERVIEW),
     E(("a row is one node's view",),

@@ -31,7 +31,7 @@ ENTRIES: Final = (
     E(("later lost", "read back", "not read back", "missing on some nodes"),
       "An audit reads acknowledged writes back. Those that it doesn't find are marked where they were acknowledged.",
       screens=_RECOVERY),
-    E(("outage",), "The longest period in which a node received writes and acknowledged none.", screens=_RECOVERY),
+    E(("outage", "no acks"), "The longest time from a write through this node until the node next acknowledged one.", screens=_RECOVERY),
     E(("Silent", "went silent", "unnoticed"), "The node has stopped responding, but no node suspects it yet.",
       describe_incidents, screens=_RECOVERY, external_definition="The node has stopped responding, but no peer has noticed yet."),
     E(("Suspect", "others try", "a timeout"), "The node missed a probe. It has until a timeout to respond before it is declared dead.",

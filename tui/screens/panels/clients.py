@@ -103,7 +103,10 @@ def paint_clients_panel(frame: Frame, scene: Scene, box: Box) -> None:
     if axis.width < _LABEL_WIDTH:
         return
     paint_fault_markers(frame, axis, header.y, fault_markers(scene.view, began), scene.glyphs)
-    _paint_figures(frame, header, columns, {heading: (heading, "muted") for heading in columns})
+    headings: dict[str, StyledSpan] = {heading: (heading, "muted") for heading in columns}
+    if scene.view.load is not None:  # These clients retry elsewhere, so one lane shows no outage.
+        headings["outage"] = "no acks", "muted"
+    _paint_figures(frame, header, columns, headings)
     row_height = min(3, body.height // len(rows))
     for row in rows:
         lane, body = body.split_top(row_height)

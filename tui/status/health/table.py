@@ -1732,7 +1732,7 @@ RULES: Final[tuple[Rule, ...]] = (
         "client-rates",
         requests.check_request_rate,
         "info",
-        "The finding reports the throughput and latency of the demo workload.",
+        "The finding reports the rate of saved writes or served requests.",
         dashboard="omitted",
         part="rates",
     ),

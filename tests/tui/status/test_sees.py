@@ -1,0 +1,21 @@
+"""Tests that the short forms of the row "sees" keep their meaning."""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+
+from cluster.values.members import ALIVE, DEAD, SUSPECT, MemberState
+from tui.status.text.sees import sees_texts
+
+pytestmark = pytest.mark.wording
+
+
+def test_a_live_peer_is_never_counted() -> None:
+    assert sees_texts(ALIVE, 1, ["n8"]) == ("n8 alive", "n8 up", "alive", "up")
+
+
+@pytest.mark.parametrize("state", [SUSPECT, DEAD])
+def test_a_count_does_not_look_like_a_name(state: MemberState) -> None:
+    assert all(re.search("3 nodes|×3", text) for text in sees_texts(state, 3))
