@@ -82,10 +82,19 @@ def group_by_stage(scene: Scene, rows: Sequence[EventRow]) -> list[StageGroup]:
 def without_other_incidents(
     scene: Scene, rows: Sequence[EventRow], incident: Incident
 ) -> list[EventRow]:
-    """Return the rows that belong to one incident or to none."""
+    """Return the rows of one incident, and those outside every incident that aren't routine."""
     incidents = incident_accounts(scene.view, scene.now)
     indexes, own = list(range(len(incidents))), incidents.index(incident)
-    return [row for row in rows if _incident_of(row, incidents, indexes) in (own, None)]
+
+    def belongs(row: EventRow) -> bool:
+        index = _incident_of(row, incidents, indexes)
+        if index is None:
+            return not row.lines[0].upkeep
+        if row.kind == "removed":  # A node that returns learns of earlier removals.
+            return index == own and any(line.subject in incident.subjects for line in row.lines)
+        return index == own
+
+    return list(filter(belongs, rows))
 
 
 def _latest_fault_time(rows: Sequence[EventRow]) -> int:

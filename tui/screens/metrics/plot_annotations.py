@@ -12,6 +12,7 @@ from tui.draw.frame import Frame, StyledText
 from tui.draw.panel import first_fitting
 from tui.glyphs import SETS, event_symbol_and_colour
 from tui.scene import Scene, format_clock
+from tui.status.state.incident_accounts import incident_accounts
 from tui.view.format import counted
 from tui.view.model import TimelineMark
 from tui.view.text_width import text_width
@@ -54,7 +55,7 @@ def paint_time_ticks(frame: Frame, scene: Scene, axis: TimeAxis, y: int) -> None
 def _visible_faults(scene: Scene, axis: TimeAxis) -> list[TimelineMark]:
     """Return the injected faults and repairs, and the deaths and returns that no such fault explains."""
     explained: set[tuple[str, int]] = set()
-    for incident in scene.view.incidents:
+    for incident in incident_accounts(scene.view, scene.now):
         if incident.fault:
             explained.add(("dead", incident.stage("dead").began))
             explained.add(("back", incident.stage("back").ended))

@@ -319,7 +319,10 @@ def _paint_next_step_advice(
         variants = older
     else:
         state = "Nothing is scheduled." if scene.view.incidents else "Nothing has failed."
-        if scene.view.casebook.lives.faults and action is None:
+        unresolved = unresolved_incidents(scene.view, scene.now)
+        if incident is not None and unresolved and incident not in unresolved:
+            state = "Another incident is still open."
+        elif scene.view.casebook.lives.faults and not unresolved:
             state = "No node is suspected."
         if name := _undetected_failed_node(scene):
             state = f"{name} {'was killed' if scene.can_inject_faults else 'has stopped'}, and no node has noticed yet."

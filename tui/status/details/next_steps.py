@@ -9,6 +9,7 @@ from msgspec.structs import replace
 from cluster.values.findings import Finding
 from tui.status.health.findings import assess_health
 from tui.status.health.statements import long_text
+from tui.status.state.incident_accounts import incident_accounts
 from tui.status.state.legacy_findings import has_legacy_format
 from tui.status.state.system import engine_info, traits_of
 from tui.status.text.finding_text import as_listed, describe_finding, headline
@@ -86,7 +87,7 @@ def required_action_texts(view: ClusterView, now: int) -> list[str]:
         return texts
     outlooks = list(filter(None, [outlook_text(view)]))
     problems = assess_health(view, now).problems
-    is_waiting = any(not incident.ended for incident in view.incidents)
+    is_waiting = any(not incident.ended for incident in incident_accounts(view, now))
     unexplained = [each for each in problems if each.code != "member-away" or not is_waiting]
     if not unexplained:
         reminders = (

@@ -10,7 +10,9 @@ from tests.tui.screens.overview.simulated import SimulatedCluster
 from tests.tui.story import DEAD, story
 from tui.fold.fold import fold
 from tui.scene import Scene
+from tui.screens.events.stage_groups import without_other_incidents
 from tui.screens.overview.chapters import current_chapter
+from tui.screens.panels.event_list import merged_event_rows
 from tui.screens.panels.stages import recent_incident
 from tui.status.health.findings import assess_health
 from tui.view.model import ClusterView
@@ -20,6 +22,8 @@ def test_a_dead_node_leads_again_after_a_later_result_until_it_is_forgotten() ->
     cluster = SimulatedCluster(partitions=8).run("kill n1", 12, "kill n2", 2, "start n2", 7)
     result = recent_incident(cluster.scene)
     assert (result.subject, bool(result.ended)) == ("n2", True)
+    rows = without_other_incidents(cluster.scene, merged_event_rows(cluster.scene), result)
+    assert {row.lines[0].subject for row in rows if row.kind in ("dead", "removed")} == {"n2"}
     findings = assess_health(cluster.view, cluster.now).findings
     assert "node-recovered" not in [finding.code for finding in findings]
 

@@ -1,11 +1,17 @@
-"""Tests that a stage is skipped without a reason only if it has no work."""
+"""Tests the account of an incident: its stages, its events and its readers."""
 
 from __future__ import annotations
 
-from cluster.analysis.incidents.model import IncidentStage, StageName
+from pathlib import Path
+
+from cluster.analysis.incidents.model import STAGES, IncidentStage, StageName
 from tests.tui.screens.overview.simulated import SimulatedCluster
+from tui.api.status import Status
+from tui.cli.text.incidents import recorded_incidents_document
+from tui.recording.history import RecordedHistory
 from tui.status.details.incident_stages import incident_stages
 from tui.status.state.assessment import assess
+from tui.view.model import EVENTS_MAX
 
 
 def stages_of(cluster: SimulatedCluster, index: int) -> dict[StageName, IncidentStage]:
@@ -33,3 +39,39 @@ def test_a_split_that_widens_an_isolation_begins_with_that_isolation() -> None:
     cluster = SimulatedCluster(nodes=3, partitions=8).run("isolate n3", 1)
     began = cluster.view.incidents[0].began
     assert [each.began for each in cluster.run("split n2", 1).view.incidents] == [began]
+
+
+def test_json_and_python_have_the_election_beside_the_recorded_stages() -> None:
+    cluster = SimulatedCluster(nodes=3, architecture="failover").run("kill n1", 4)
+    history = RecordedHistory(cluster.view, cluster.now, list(cluster.view.incidents))
+    (document,) = recorded_incidents_document(history, "").incidents
+    status, term = Status(cluster.view, cluster.now), cluster.view.court.terms[-1]
+    for account in (document.account, status.incident_accounts[0]):
+        stages = {stage.name: stage for stage in account.stages}
+        assert list(stages) == ["silent", "suspected", "dead", "promoted", "back", "one view"]
+        assert (stages["promoted"].witness, stages["promoted"].ended) == (term.node, term.began)
+    for record in (document, status.incidents[0]):
+        assert tuple(stage.name for stage in record.stages) == STAGES
+
+
+def test_events_keep_the_beginning_of_a_large_incident() -> None:
+    cluster = SimulatedCluster(nodes=9, partitions=8).run("split n2,n4,n6,n8", 1)
+    began = cluster.view.incidents[0].began
+    first = {line.kind: line for line in reversed(cluster.view.events) if line.at >= began}
+    events = cluster.run(3, "heal", 3).view.events
+    assert first["suspect"] not in events[-EVENTS_MAX:]
+    assert {first["fault.begin.partition"], first["probe"], first["suspect"]} <= set(events)
+
+
+def test_no_screen_or_text_takes_stages_from_the_record() -> None:
+    root = Path(__file__).parents[4]
+    for folder in (
+        "tui/screens",
+        "tui/status/details",
+        "tui/status/health",
+        "tui/status/text",
+        "talk",
+    ):
+        for path in (root / folder).rglob("*.py"):
+            source = path.read_text()
+            assert ".stage(" not in source or "view.incidents" not in source, path
