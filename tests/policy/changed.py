@@ -33,7 +33,7 @@ OUTPUT_COMPARISON = Path("tests/tui/truth")
 COMPARED_SOURCES = (
     "cluster/analysis", "tui/api", "tui/cli/text", "tui/cli/cluster_queries.py", "tui/draw", "tui/engines",
     "tui/fold", "tui/offers", "tui/recording", "tui/screens", "tui/sources", "tui/status", "tui/view",
-    "tui/dashboard",
+    "tui/dashboard", "tui/cli/commands/record.py",
 )  # fmt: skip
 """The sources that `OUTPUT_COMPARISON` guards. A module at the top of `tui/` selects it anyway."""
 
