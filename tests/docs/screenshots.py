@@ -21,6 +21,7 @@ from cluster.config import MS, SECOND, ArchitectureName
 from cluster.demo_key.writer import REAL_PREFIX, DemoKeyWriter
 from cluster.experiments.compare import simulated as compare
 from cluster.experiments.compare.results import ARCHITECTURES
+from cluster.facts import FaultInjected, ProcessObserved, WorkloadCounted
 from cluster.sim.interactive.commands import (
     AdvanceTime,
     ObserveKey,
@@ -87,6 +88,8 @@ DEMO: Final = demo_setup()
 class Tutorial:
     """A simulated cluster, and the state that a dashboard would keep about it."""
 
+    unobserved: tuple[type, ...] = ()
+
     def __init__(self, start: Setup | Replay = DEMO) -> None:
         self._session = WatchSession()
         self._timeline = LiveBuffer()
@@ -109,8 +112,9 @@ class Tutorial:
         answer = self._session.handle_command(order)
         assert not answer.refused, answer.refused
         self.now = answer.now
-        self.view = fold(self.view, answer.facts)
-        self._timeline.add(answer.facts, self.view, answer.now)
+        facts = [fact for fact in answer.facts if not isinstance(fact.payload, self.unobserved)]
+        self.view = fold(self.view, facts)
+        self._timeline.add(facts, self.view, answer.now)
         self._stepping = answer.stepping
         for result in answer.results:
             if self._operation is not None:
@@ -182,6 +186,13 @@ class Tutorial:
             can_step=True,
             stepping=StepModeView(self._stepping) if self._stepping else None,
         )
+
+
+class InspectedCluster(Tutorial):
+    unobserved = (FaultInjected, ProcessObserved, WorkloadCounted)
+
+    def __init__(self) -> None:
+        super().__init__(replace(DEMO, rooms=0, background_writes=False, rotate_writes=False))
 
 
 def with_stage(scene: Scene, name: StageName) -> Scene:
@@ -262,6 +273,16 @@ def gossip_scene() -> Scene:
     return cluster.scene()
 
 
+def inspected_scene() -> Scene:
+    """Kill a node of a cluster whose observer, like `inspect`, can't see the processes."""
+    cluster = InspectedCluster()
+    cluster.run(16 * SECOND)
+    cluster.inject("kill", VICTIM)
+    cluster.run(9 * SECOND)
+    scene = replace(cluster.scene(), can_inject_faults=False, writable=False, can_step=False)
+    return replace(scene, source="inspect", simulated=None, simulated_nodes=True)
+
+
 def scenes() -> Iterator[tuple[str, ScreenName, Scene]]:
     """Yield the file name, the screen name and the dashboard state of each screenshot."""
     cluster = Tutorial()
@@ -292,6 +313,7 @@ def scenes() -> Iterator[tuple[str, ScreenName, Scene]]:
     yield "metrics", "plots", cluster.scene()
     yield "node", "node", cluster.scene(VICTIM)
     yield "compare", "compare", replace(design_scene("compare"), compare=comparison())
+    yield "inspect", "home", inspected_scene()
     yield "elixir", "home", final_scene(ELIXIR_RECORDING)
     yield "cassandra", "home", asyncio.run(cassandra_scene())
     yield "couchdb", "home", asyncio.run(couchdb_scene())

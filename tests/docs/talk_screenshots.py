@@ -31,7 +31,9 @@ from tui.draw.frame import Frame
 from tui.scene import Scene
 
 SLIDES: Final = Path(__file__).parents[2] / "talk" / "slides"
-SLIDE_TITLE: Final = "Two masters, both absolutely sure"
+SLIDE_TITLE: Final = "A node that was down still gets your answer"
+SLIDE_STEP: Final = 3
+SLIDE_SIZE: Final = (120, 36)
 LESSON_NUMBER: Final = 6
 SIZE: Final = (100, 30)
 
@@ -45,7 +47,7 @@ async def slide_frames() -> list[Frame]:
     frames: list[Frame] = []
 
     def draw(talk: RunningTalk) -> None:
-        frames.append(paint_slide(capture_slide_scene(talk), *SIZE))
+        frames.append(paint_slide(capture_slide_scene(talk), *SLIDE_SIZE))
 
     await check_deck(deck, backend, lambda _report: None, only_slide_index=index, on_step=draw)
     return frames
@@ -75,4 +77,4 @@ async def lesson_frame() -> Frame:
 
 async def talk_frames() -> dict[str, Frame]:
     steps = await slide_frames()
-    return {"slide": steps[-1], "lesson": await lesson_frame()}
+    return {"slide": steps[SLIDE_STEP], "lesson": await lesson_frame()}

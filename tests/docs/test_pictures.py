@@ -7,7 +7,7 @@ import re
 import pytest
 
 from tests.docs.external_screenshots import MIX_PAGE, mix_check_command
-from tests.docs.printed_commands import DOCS, command_above
+from tests.docs.printed_commands import DOCS, command_above, shell_commands
 
 
 def text_of(picture: str) -> str:
@@ -15,11 +15,12 @@ def text_of(picture: str) -> str:
     return " ".join(re.sub(r"<[^>]*>", " ", svg).split())
 
 
-@pytest.mark.parametrize(
-    ("page", "picture"), [("guide/give-the-talk.md", "slide"), (MIX_PAGE, "mix")]
-)
-def test_readme_prints_the_same_command_as_the_guide(page: str, picture: str) -> None:
-    assert command_above("../README.md", picture) == command_above(page, picture)
+def test_readme_prints_the_same_commands_as_the_guide() -> None:
+    assert command_above("../README.md", "slide") == command_above(
+        "guide/give-the-talk.md", "slide"
+    )
+    readme = (DOCS.parent / "README.md").read_text("utf-8")
+    assert command_above(MIX_PAGE, "mix") in shell_commands(readme)
 
 
 def test_picture_of_mix_runs_the_project_and_workload_that_are_printed_above_it() -> None:
@@ -35,10 +36,11 @@ def test_picture_of_mix_runs_the_project_and_workload_that_are_printed_above_it(
         ("messages", "2nd copy.*quorum: 2 of 3.*saved.*late reply"),
         ("write", "put greeting = hello.*2nd copy.*saved.*quorum: 2 of 3"),
         ("members", "n4 is dead.*gossip from"),
-        ("slide", r"\d+ lost, of \d+ answers"),
-        ("start", "2nd copy.*saved.*quorum: 2 of 3"),
+        ("slide", "Hinted handoff.*hint for n2"),
+        ("inspect", "n4 is dead.*Messages.*hint.*SIMULATED"),
+        ("start", "forward.*2nd copy.*quorum: 2 of 3.*saved"),
         ("node", r"removal from ring after 20\.0 s dead"),  # The timing of `demo`
-        ("split", "NETWORK SPLIT"),
+        ("split", r"NETWORK SPLIT.*Messages.*put (\w+).*hint \1"),
         ("siblings", "bread.*honey|honey.*bread"),
         ("split-brain", "(?i)two masters"),
     ],
