@@ -128,7 +128,9 @@ class _Search:
             and root.at >= since
         ]
         for trace in self._traces(sorted(roots, key=lambda root: root.at)):
-            if operation_kind(trace) == "put":
+            rows = sequence_diagram_of(trace, self._view).rows
+            # A forwarded write starts a second operation, which has no client.
+            if operation_kind(trace) == "put" and rows and rows[0].source == CLIENT:
                 return trace if operation_result(trace) is not None else None
         return None
 

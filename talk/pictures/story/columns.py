@@ -110,12 +110,19 @@ def paint_columns(
             paint_arrows(frame, scene, layout, rows, other_player_steps(write, len(steps)))
     for column in layout.columns:
         name = column.nodes[0]
-        if present_nodes(scene).role_of(scene, name) == "master":
-            role = Box(column.x, header.bottom - 1, column.width, 1)
-            title = first_fitting([f"{SETS[scene.glyphs].crown} MASTER", "MASTER"], role.width)
-            paint_tile(frame, role, [title], MASTER_FILL, half_blocks=False)
+        _paint_role(frame, scene, name, Box(column.x, header.bottom - 1, column.width, 1))
         body = _card_body(scene, name, steps, own)
         _paint_body(frame, scene, name, body, bodies._replace(x=column.x, width=column.width))
+
+
+def _paint_role(frame: Frame, scene: Scene, name: NodeId, row: Box) -> None:
+    """Replace the card's role where the talk has its own colour or word for it."""
+    role = present_nodes(scene).role_of(scene, name)
+    if role == "master":
+        title = first_fitting([f"{SETS[scene.glyphs].crown} MASTER", "MASTER"], row.width)
+        paint_tile(frame, row, [title], MASTER_FILL, half_blocks=False)
+    elif role == "member" and architecture_of(scene.view) == "failover":
+        paint_centred(frame, row, "standby", _BODY)
 
 
 def _card_body(

@@ -76,7 +76,9 @@ def paint_footer(frame: Frame, stage: SlideScene, keys: StyledText | None = None
         stage = replace(stage, label=stage.label.partition(", ")[0])  # Omit the number of nodes.
     source_end = _paint_data_source_label(frame, stage, label_box, brief=bool(urgent))
     middle = Box(source_end + 2, y, right - len(position) - source_end - 4, 1)
-    if text_width(urgent) > right - middle.x:  # The rule has room for a longer notice.
+    is_rule_free = not (keys or stage.beam_status)
+    room = middle.width if stage.part and is_rule_free else right - middle.x
+    if text_width(urgent) > max(0, room):  # The rule has room for a longer notice.
         frame.text(rule.x, rule.y, "─" * rule.width, "rule")
         paint_centred(frame, rule, rule.y, f" {urgent} ", "accent")
         urgent = ""

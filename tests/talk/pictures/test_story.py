@@ -8,10 +8,13 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.config import SECOND
+from talk.check import check_deck
 from talk.pacing import Pace
-from talk.picture_check import describe_missing_picture
+from talk.picture_check import capture_slide_scene, describe_missing_picture
 from talk.stage.painting import SlideScene, paint_slide
-from tests.talk.pictures.slide_steps import body_text, steps_of
+from talk.stage.simulated import SimulatedBackend
+from tests.talk.deck.writing import fenced, read
+from tests.talk.pictures.slide_steps import SEED, body_text, steps_of
 from tests.tui.picture import assert_known_roles
 from tui.draw.frame import style_by_id
 
@@ -61,6 +64,7 @@ def test_both_masters_acknowledge_a_write_on_their_side_of_the_wall(size: Size) 
     assert re.search(r"Got it.* █ .*Got it", text)
     assert re.search(r"no B +no B +█", text)
     assert "replica" not in text
+    assert text.count("standby") == 3
 
 
 def test_heal_marks_the_nodes_that_lost_the_answer() -> None:
@@ -96,6 +100,23 @@ def test_small_slide_gives_the_ring_with_the_dead_node_its_own_step(notes_page: 
     owned = sum(ring.members.index("n2") in owners for owners in ring.owners)
     assert text_on_fill(step, (80, 24), "bad") == ["✕n2"] * owned
     assert text_on_fill(step, (80, 24), "node.bg") == []
+
+
+@pytest.mark.parametrize("architecture", ["masterless", "failover", "majority"])
+async def test_forwarded_write_is_not_taken_for_the_next_write(architecture: str) -> None:
+    nodes = ["n3", "n1", "n4", "n2", "n5"]
+    writes = "".join(f"hold\nwrite cart from-{node} {node}\nsleep 1s\n" for node in nodes)
+    cue = fenced("cue", f"start nodes=5 architecture={architecture}\nsleep 2s\n{writes}")
+    scenes: list[SlideScene] = []
+    await check_deck(
+        read(fenced("live", "story") + cue),
+        SimulatedBackend(SEED),
+        lambda _report: None,
+        on_step=lambda talk: scenes.append(capture_slide_scene(talk)),
+    )
+    for count, scene in enumerate(scenes):
+        assert [write.steps[0].links[0].target for write in scene.playing.writes] == nodes[:count]
+    assert "answer from-n5" in body_text(scenes[-1])
 
 
 def test_check_notices_a_write_without_arrows() -> None:

@@ -33,3 +33,10 @@ def test_long_notice_is_whole_beside_the_label_of_a_recording(notes_page: int | 
     footer = "".join(paint_slide(replace(scene, notes_page=notes_page), 80, 24).lines()[-2:])
     assert scene.notice in footer
     assert "recorded" in footer
+
+
+def test_long_notice_leaves_the_part_and_the_position_visible() -> None:
+    rule, footer = paint_slide(replace(SCENE, notice="x" * 50), 80, 24).lines()[-2:]
+    assert "x" * 50 in rule
+    assert "Part 4" in footer
+    assert "18 / 31" in footer
