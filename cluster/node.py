@@ -239,7 +239,7 @@ class Node:
         self.members.on_forgotten = self._save_state
         self.members.send_push_pull = self.view_exchange.push_pull_with_member
         self.view_exchange.on_all_whole = self._save_state
-        self.view_exchange.whole = self.transfers.is_complete
+        self.view_exchange.whole = self._has_complete_data
         self.view_exchange.has_data = lambda: self.identity.has_data
         self.identity.joining = self.view_exchange.is_joining
         self.identity.on_returned = self.view_exchange.stop_joining
@@ -497,6 +497,13 @@ class Node:
         if claim.has_left_drained and claim.name != self.name:
             # The ring changed when the drain began, so nothing else saves the departure.
             self._save_state()
+
+    def _has_complete_data(self) -> bool:
+        """Return the value of `PushPull.whole`. A draining node has no transfers, and whether its
+        data is missing becomes known only when the new owners have finished theirs.
+        """
+        drain = self.drain.progress()
+        return self.transfers.is_complete() and (drain is None or drain.done)
 
     def _on_joined_older_cluster(self) -> None:
         self.transfers.on_joined_older_cluster()

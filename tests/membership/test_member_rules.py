@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from cluster.config import SECOND
 from cluster.facts import MemberChanged, SuspicionRefuted, TransfersQueued
-from cluster.inputs import AcceptLossCommand, DnsChanged, ForgetCommand, TimerFired
+from cluster.inputs import AcceptLossCommand, DnsChanged, DrainCommand, ForgetCommand, TimerFired
 from cluster.membership.disks import DiskCommitCounts
 from cluster.membership.membership import LEFT_RETENTION_US
 from cluster.messages import Gossip, Ping, PushPull
@@ -265,6 +265,15 @@ def test_old_disk_of_a_member_that_has_left_is_remembered_while_a_loss_awaits_it
     node.ask(AcceptLossCommand())
     node.receive(B, PushPull((), True, whole=True, losses=()))
     assert node.members.replaced.member_names() == ()
+
+
+def test_node_that_gives_up_its_transfers_by_draining_does_not_report_complete_data():
+    node = ScriptedNode()
+    node.core.transfers.restart_all()
+    node.ask(DrainCommand(on=True))
+    node.update_ring()
+    node.receive(B, PushPull((), False))
+    assert not node.messages(PushPull)[-1].whole
 
 
 def test_drained_member_is_expected_to_return_with_a_new_disk():
