@@ -13,6 +13,7 @@ from cluster.values.findings import Finding
 from tui.draw.frame import Frame, StyledText
 from tui.draw.panel import Box, paint_panel
 from tui.scene import Scene
+from tui.screens.overview.diagnosis_panel import needs_operator
 from tui.screens.panels.forecast import upcoming_events
 from tui.screens.panels.wrapping import wrap
 from tui.status.details.advice import advice_steps
@@ -28,21 +29,27 @@ Wordings = Sequence[str]
 
 
 def current_steps(scene: Scene) -> list[Wordings]:
-    """Return the steps that apply now to an inspected masterless cluster, in order."""
+    """Return the steps that apply now, in order. The demo has none, because it offers shortcuts."""
     view, now = scene.view, scene.now
+    problems = assess_health(view, now).problems if needs_operator(scene) else ()
+    urgent = [
+        (_step_of(scene, each, is_in_banner=each is problems[0]),)
+        for each in problems
+        if each.next_step
+    ]
     if not is_inspected(view):
-        return []
-    health = assess_health(view, now)
+        return list(urgent)
     advice = [step.shorter or (step.text,) for step in advice_steps(view, now) if step.applies_now]
     warnings = len(list(discard_advice(view, now)))
-    urgent = [_wordings_of(scene, each) for each in health.problems if each.next_step]
     return list(dict.fromkeys((*advice[:warnings], *urgent, *advice[warnings:])))
 
 
-def _wordings_of(scene: Scene, finding: Finding) -> tuple[str, ...]:
-    """Return only a finding's whole step, because its short step can lack a condition."""
-    step = finding.next_step
-    return (f"{step if step.startswith(tuple(scene.view.nodes)) else capitalized(step)}.",)
+def _step_of(scene: Scene, problem: Finding, *, is_in_banner: bool) -> str:
+    """Return a problem's whole step, because its short step can lack a condition."""
+    step = problem.next_step
+    if not is_in_banner:
+        step = f"{problem.short or problem.impact}: {step}"
+    return f"{step if step.startswith(tuple(scene.view.nodes)) else capitalized(step)}."
 
 
 def _lines(steps: Sequence[Wordings], width: int, rows: int) -> list[str]:

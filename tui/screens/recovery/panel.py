@@ -100,8 +100,11 @@ def paint_incident_panel(
     forecast_rows = 0 if split else max(1, box.height - 2 - strip_rows) - len(step)
     later = _sort_countdowns_first(due)[max(0, forecast_rows) :]
     legend = _summarize_hidden_forecasts(later[:1] if tab else later, box.width - 6)
-    if not legend and (outlook := outlook_text(scene.view)) not in " ".join(step):
-        legend = first_fitting([outlook], box.width - 6) if step else ""
+    if step and not legend:
+        outlook = outlook_text(scene.view)
+        notes = [] if outlook in " ".join(step) else [outlook]
+        notes += missing_history_texts(scene.view, scene.now)
+        legend = first_fitting(notes, box.width - 6)
     recovery = find_recovery(scene, incident, recent_only=True)
     status, role = _panel_status_label(scene, incident)
     running = [s for s in recovery.stages if s.state == "running"] if recovery is not None else []

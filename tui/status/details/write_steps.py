@@ -161,14 +161,18 @@ def _add_arrow(steps: list[Step], step: Step) -> None:
 
 def _add_remark(steps: list[Step], row: SequenceRow) -> None:
     """Append a remark. A note shares the row of the request that reached its node, unless a reply
-    has followed that request.
+    or an earlier copy has followed that request.
     """
     remark = Remark(
-        row.source, _labels_of(row), row.role, row.shape == "decision", _meaning_of(row)
+        row.copy_holder or row.source,
+        _labels_of(row),
+        row.role,
+        row.shape == "decision",
+        _meaning_of(row),
     )
     for index in () if remark.is_decision else reversed(range(len(steps))):
         step = steps[index]
-        if step.is_reply:
+        if step.is_reply or (row.copy_number and is_counted_copy(step.remark)):
             break
         if step.links and step.links[0].target == remark.node and step.remark is None:
             steps[index] = step._replace(remark=remark)

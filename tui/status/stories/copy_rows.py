@@ -58,7 +58,7 @@ class CopyRows:
                 text = f"{node} confirmed the operation in a message that was not traced."
                 row = annotation_row(next_fact, "note", (), "good", "Untraced messages", text)
                 details = (f": {node}, not traced", f": {node}")
-            yield replace(self._numbered(row, number, *details), is_timed=False)
+            yield replace(self._numbered(row, number, *details), is_timed=False, copy_holder=node)
 
     def _details_of(self, row: SequenceRow) -> tuple[str, ...]:
         if not self._is_read:

@@ -36,6 +36,8 @@ class SequenceRow(Struct, frozen=True):
     """Whether the step happened at the time of `fact`. If not, it preceded `fact`."""
     is_unobserved: bool = False
     """Whether the observer lacks the reports of the arrow's receiver."""
+    copy_holder: NodeId | None = None
+    """The node that has a counted copy, if only its coordinator reported that copy."""
 
     @property
     def is_arrow(self) -> bool:

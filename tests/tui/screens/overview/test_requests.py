@@ -27,6 +27,7 @@ from tui.screens.overview.screen import paint
 from tui.screens.overview.step_rows import BLANK
 from tui.screens.panels.followed import followed_copies
 from tui.status.details.advice import operator_advice
+from tui.status.details.write_steps import is_counted_copy
 
 SIZES = (80, 24), (120, 36)
 ZONES = "db-eu-west-1a", "db-eu-west-1b", "db-eu-west-2a", "db-us-east-1a", "db-us-east-1b"
@@ -122,6 +123,19 @@ def test_message_to_an_unreadable_node_is_unknown_and_not_lost() -> None:
     text = text_of(replace(cluster.scene, view=view), (120, 36))
     assert "─?" in text
     assert "├ 4 Messages" in text
+
+
+def test_copy_of_an_unreadable_node_is_on_its_own_lifeline_and_in_order() -> None:
+    cluster = InspectedCluster(unreadable="n3", nodes=3)
+    cluster.send(ManualRequest(1, "put", NodeId("n1"), b"cart", b"tea", w=3))
+    story = story_of(replace(cluster.run(1).scene, followed_key="cart"))
+    holders = []
+    for step in story.steps:
+        if is_counted_copy(step):
+            holders.append(step.links[0].source)
+        if is_counted_copy(step.remark):
+            holders.append(step.remark.node)
+    assert tuple(holders) == story.drawn.result.replicas
 
 
 def test_hint_is_drawn_as_a_hint_although_an_old_node_does_not_report_it() -> None:

@@ -43,7 +43,7 @@ def test_the_home_screen_explains_another_secret() -> None:
         for finding in health_findings(view, now)
         if finding.subcode == "secrets-differ" and finding.alarm
     }
-    assert step in right_column
+    assert step.lower() in right_column.lower()
 
 
 def test_secret_of_the_larger_side_is_the_reference() -> None:
