@@ -160,7 +160,8 @@ def _divide_height(
 ) -> _Heights:
     """Give rows to the cards, the caption and the write, and the remaining ones to the figures.
 
-    The figures give way to a long story only in a low panel. Elsewhere, the divider never moves.
+    The figures give way to a long story only in a low panel. They always give way to a long caption,
+    so that the stages keep their rows.
     """
     cards = card_rows + 2 * (height >= _LARGE_CARDS_FROM and card_rows > 2)
     caption = max(CAPTION_ROWS, caption_rows)
@@ -170,8 +171,10 @@ def _divide_height(
         return _Heights(cards, max(0, min(figure_count, height - cards - caption)), 0, caption)
     figures = min(figure_count, max(_FIGURES_MIN, free - _FORWARDED_ROWS))
     if free < _FORWARDED_ROWS:
-        figures = min(figure_count, max(1, free - needed - (caption - CAPTION_ROWS)))
-    caption += free - figures > OPERATION_ROWS and caption == CAPTION_ROWS
+        figures = min(figure_count, max(1, free - needed))
+    reserved = CAPTION_ROWS + (free - figures > OPERATION_ROWS)
+    caption = max(caption, reserved)
+    figures = min(figure_count, max(1, figures - (caption - reserved)))
     return _Heights(cards, figures, height - cards - figures - caption - _MESSAGES_FRAME_ROWS, caption)  # fmt: skip
 
 
