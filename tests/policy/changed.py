@@ -28,6 +28,8 @@ MIRRORS = {
 """The test folder of each source path. The first match applies. Any other path affects all tests."""
 REAL_NODES = Path("tests/real")
 """The tests of whole nodes, which any change in `cluster/` can affect."""
+PROCEDURES = Path("tests/procedures")
+"""The tests of the manual's procedures, which depend on the admission of nodes."""
 OUTPUT_COMPARISON = Path("tests/tui/truth")
 """The tests that compare the screens, `status` and the report with each other and with the simulator."""
 COMPARED_SOURCES = (
@@ -56,6 +58,8 @@ def select_folders(changed_files: Iterable[Path]) -> list[Path]:
         folders.add(folder_with_tests(changed))
         if changed.is_relative_to("cluster"):
             folders.add(REAL_NODES)
+        if changed.is_relative_to("cluster/membership"):
+            folders.add(PROCEDURES)
         if any(map(changed.is_relative_to, COMPARED_SOURCES)):
             folders.add(OUTPUT_COMPARISON)
     return sorted(folder for folder in folders if folders.isdisjoint(folder.parents))

@@ -21,6 +21,7 @@ from tests.policy.changed import (
     ("changed", "expected"),
     [
         ("cluster/store/ring.py", "tests/real tests/store"),
+        ("cluster/membership/moves.py", "tests/membership tests/procedures tests/real"),
         ("cluster/node.py", "tests"),
         ("cluster/lab/beam/revision.py", "tests/cli/mix tests/real"),
         ("tui/cli/mix/check.py", "tests/cli/mix"),
