@@ -75,7 +75,9 @@ class DiskHealth:
             return _FILE_DAMAGED_ERROR
         if self._missing_file_error or self._has_space():
             return str(error)
-        self._disk_full_error = f"{DISK_FULL}: free some space on the volume of the data directory"
+        self._disk_full_error = (
+            f"{DISK_FULL}: free some space on the volume of the directory {self._path.name}"
+        )
         return self._disk_full_error
 
     def _has_space(self) -> bool:
