@@ -181,6 +181,7 @@ def test_every_picture_kind_is_parsed(name: str) -> None:
     kind = LIVES[name]
     subjects = {"NAME": "two-masters", "[WAVE]": "calm", "[PICTURE]": "rooms", "[audit]": "audit"}
     subjects |= {"[STOP]": "standby", "[EXAMPLE]": "probe", "[STAGE]": "catch-up"}
+    subjects["[FOCUS]"] = "hints"
     subject = subjects.get(kind.synopsis, "")
     assert bool(subject) == bool(kind.synopsis)
     options = {"source": "9", "Standby": "50%,10%"} if name == "outcomes" else {"source": "9"}
