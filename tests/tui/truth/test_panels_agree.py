@@ -22,12 +22,13 @@ from tui.screens.panels.ring_state import ring_state
 from tui.screens.panels.wrapping import fit_sentence
 from tui.status.details.stale_reads import annotate_stale_read
 from tui.status.state.assessment import assess
+from tui.status.state.rates import current_rate
 from tui.status.stories.sequence import sequence_diagram_of
 from tui.status.stories.story import CausalTrace, build_trace, operation_result, trace_roots
 from tui.status.stories.trace_index import TraceIndex
 from tui.status.text.event_rows import merge_lines
 from tui.view.key_operation import KeyOperation, describe_operation
-from tui.view.message_rates import message_family_of, message_rates_by_family
+from tui.view.message_rates import FAMILY_RATES, message_family_of
 from tui.view.model import ClusterView, EventLine
 
 pytestmark = pytest.mark.slow
@@ -101,8 +102,9 @@ def test_nodes_with_untraced_replies_took_part() -> None:
 
 
 def test_stopped_nodes_send_no_messages() -> None:
-    scene = last_scene(Scenario(("kill n1", "kill n2", "pause n3", 1), nodes=3, partitions=16))
-    assert not any(rate.per_second for rate in message_rates_by_family(scene.view))
+    scene = last_scene(Scenario(("kill n1", "kill n2", "pause n3", 2.3), nodes=3, partitions=16))
+    nodes = scene.view.nodes.values()
+    assert not any(current_rate(nodes, scene.now, rate) for rate in FAMILY_RATES.values())
 
 
 def test_no_row_removes_a_node_before_it_is_dead() -> None:
