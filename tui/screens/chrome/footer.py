@@ -18,7 +18,7 @@ from tui.names import Action, ScreenName
 from tui.scene import Scene, format_clock
 from tui.screens.chrome.layout import TIMELINE_MIN_HEIGHT, body_box
 from tui.screens.chrome.tabs import BAR
-from tui.screens.panels.wrapping import fit_sentence
+from tui.screens.panels.wrapping import fit_sentence, wrap
 from tui.view.format import log_source_label
 from tui.view.text_width import text_width
 
@@ -124,8 +124,12 @@ def paint_footer(
         a for a in footer_actions(scene, screen) if not only_actions or a.actions[0] in only_actions
     )
     message = _footer_message(frame, scene)
-    if scene.notice and _needs_own_row(message, actions, frame.width, scene.glyphs):
-        _paint_notice_above(frame, f"{SETS[scene.glyphs].here} {message}")
+    notice, width = f"{SETS[scene.glyphs].here} {message}", frame.width - 2
+    if "://" in scene.notice and 0 < width < text_width(notice):  # A shortened URL is useless.
+        _paint_notice_above(frame, wrap(notice, width, max_lines=3, break_on_hyphens=False))
+        message = ""
+    elif scene.notice and _needs_own_row(message, actions, frame.width, scene.glyphs):
+        _paint_notice_above(frame, [fit_sentence(notice, width)])
         message = ""
     row = _render_footer_row(message, actions, frame.width, scene.glyphs)
     paste_with_click_targets(frame, row, 0, frame.height - 1)
@@ -143,12 +147,12 @@ def _needs_own_row(
     return any(each.is_next_step or each.is_essential for each in entries if each not in visible)
 
 
-def _paint_notice_above(frame: Frame, notice: str) -> None:
+def _paint_notice_above(frame: Frame, lines: Sequence[str]) -> None:
     """Draw a notice over the bottom border of the last panel."""
-    y = body_box(frame.width, frame.height).bottom - 1
-    frame.remove_click_targets(y, 1)
-    frame.text(0, y, " " * frame.width, bg=BAR)
-    frame.text(1, y, fit_sentence(notice, frame.width - 2), "notice", bg=BAR)
+    for y, line in enumerate(lines, body_box(frame.width, frame.height).bottom - len(lines)):
+        frame.remove_click_targets(y, 1)
+        frame.text(0, y, " " * frame.width, bg=BAR)
+        frame.text(1, y, line, "notice", bg=BAR)
 
 
 @lru_cache(maxsize=16)

@@ -188,3 +188,10 @@ def test_the_verdict_of_a_sampled_cluster_counts_sampled_peers() -> None:
     view = view_at(SUSPECTED)
     sampled = replace(view, sample=WatchSampled(100, tuple(view.nodes), 1, 100))
     assert " 4 sampled peers suspect it" in brief_verdict(sampled, SUSPECTED, 101).text
+
+
+@pytest.mark.parametrize("size", [(60, 18), (80, 24), (120, 36)])
+def test_urls_of_a_notice_stay_whole(size: tuple[int, int]) -> None:
+    urls = "http://127.0.0.1:39363/", f"http://127.0.0.1:39363/?token={'abcdefghij-' * 2}"
+    frame = chrome(size, notice=f"view only: {urls[0]}  control URL: {urls[1]}")
+    assert set(urls) <= set(" ".join(frame.lines()).split())
