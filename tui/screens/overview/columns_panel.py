@@ -99,6 +99,9 @@ def _paint_columns(frame: Frame, scene: Scene, box: Box) -> None:
     heights = _divide_height(
         inner.height, card_rows, len(figures), len(lines), story.rows_needed(layout)
     )
+    if heights.figures > 1 and not story.sections and 0 < heights.steps < story.rows_needed(layout):
+        # An operation's quorum matters more than the last row of figures.
+        heights = heights._replace(figures=heights.figures - 1, steps=heights.steps + 1)
     cards, rest = inner.split_top(heights.cards)
     if cards.height >= card_rows:
         paint_cards(frame, scene, layout, copies, cards)

@@ -191,7 +191,7 @@ def offers_rewrite(scene: Scene) -> bool:
         return False  # A lesson says what to do next.
     has_fault = view.casebook.lives.faults or unresolved_incidents(view, scene.now)
     injected_at = max((mark.at for mark in view.marks if mark.kind == "fault"), default=0)
-    return bool(has_fault) and view.followed.written_at < injected_at
+    return bool(has_fault) and not view.is_stopped and view.followed.written_at < injected_at
 
 
 def _chapter_story(scene: Scene, chapter: Chapter) -> PicturedStory | None:

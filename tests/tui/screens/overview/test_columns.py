@@ -283,3 +283,19 @@ def test_a_write_into_a_network_split_is_never_drawn_as_arrived() -> None:
         steps = steps_of(trace, diagram_with_values(cluster.scene, trace), can_respond=True)
         endings |= {link.ending for step in steps for link in step.links if link.target == "n1"}
     assert endings == {"in flight", "lost"}
+
+
+@pytest.mark.wording
+def test_forwarded_write_with_a_hint_keeps_its_quorum_in_a_small_terminal() -> None:
+    cluster = SimulatedCluster(rotate_writes=True, profile="interactive", partitions=8)
+    text = "\n".join(paint(cluster.run("kill n4", 18).scene, 80, 24).lines())
+    assert re.search("fwd.*hint.*quorum.*saved", text, re.DOTALL), text
+
+
+@pytest.mark.wording
+def test_stopped_cluster_offers_no_write_and_expects_no_detection() -> None:
+    cluster = SimulatedCluster(3).run("kill n1", "kill n2", "kill n3", 3)
+    for name in cluster.view.nodes:
+        scene = replace(cluster.scene, followed_key="cart", writable=True, selected=name)
+        text = "\n".join(paint(scene, 80, 24).lines())
+        assert not re.search("write cart again|noticed yet", text), text

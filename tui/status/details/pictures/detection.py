@@ -105,6 +105,9 @@ def _silent_without_probe(stage: Stage) -> StagePicture:
         first = "The network has split, but no node has noticed yet."
         if stage.subject:
             first = f"{stage.subject} is silent, but no node has noticed yet."
+        if stage.view.is_stopped:
+            steps = [no_report("unanswered ping", "no node is running")]
+            first = "No node is left to notice the failure."
         text = caption("probe", "warn", (first, "A node finds out when its probe gets no reply."))
         return picture(steps, steps, text)
     return unobserved("unanswered ping", "a missed probe")

@@ -44,8 +44,7 @@ def check_reports(assessment: Assessment) -> Iterator[Finding]:
         age = duration(assessment.now - newest)
         text = f"No node is reporting; the last report is {age} old"
         short = f"No node has reported for {age}"
-        is_stopped = all(node.process in ("gone", "paused") for node in view.nodes.values())
-        if is_stopped and not assessment.is_external and not alarm.cause:
+        if view.is_stopped and not assessment.is_external and not alarm.cause:
             alarm = replace(alarm, impact="All reads and writes fail", cause="no node is running")
             text = short = f"{alarm.impact}: {alarm.cause}"
             yield info_finding("nobody-reports", text, subcode="none-running")
