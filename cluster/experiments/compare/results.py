@@ -8,9 +8,11 @@ mean "never". All results of a comparison share one time axis. Every value in a 
 from __future__ import annotations
 
 from collections.abc import Callable
+from itertools import pairwise
 from typing import Final, Literal, get_args
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from cluster.analysis.availability import OutcomeCounts
 from cluster.analysis.masters import DiscardedWrites, MasterSpan
@@ -122,6 +124,17 @@ class ArchitectureResult(Struct, frozen=True):
     def outcome_timeline(self) -> tuple[OutcomeCounts, ...]:
         """The counts of client operations by outcome, with one entry per time interval of the run."""
         return self.measures.buckets
+
+    @property
+    def service_timeline(self) -> tuple[OutcomeCounts, ...]:
+        """`outcome_timeline` for the charts. An operation counts in the interval in which it began,
+        so one that waited for the end of the longest outage is `late` here instead of `ok`.
+        """
+        buckets, outage = list(self.outcome_timeline), self.measures.longest_outage
+        for index, (bucket, following) in enumerate(pairwise(self.outcome_timeline)):
+            if outage.began <= bucket.began and following.began <= outage.ended:
+                buckets[index] = replace(bucket, ok=0, late=bucket.late + bucket.ok)
+        return tuple(buckets)
 
     @property
     def moved_replicas_fraction(self) -> float:

@@ -175,6 +175,14 @@ def test_table_fits_the_given_width(width: int) -> None:
     assert any("▼" in line and "▲" in line for line in lines)
 
 
+def test_strip_shows_no_success_while_requests_wait_for_a_paused_master() -> None:
+    found = compare_architectures("pause-master", 1, ("single",)).rows[0]
+    outage = found.measures.longest_outage
+    seconds = slice(outage.began // 1_000_000 + 1, outage.ended // 1_000_000)
+    assert set(availability_chart(found.outcome_timeline, 18_000_000, 18)[seconds]) != {"▁"}
+    assert set(availability_chart(found.service_timeline, 18_000_000, 18)[seconds]) == {"▁"}
+
+
 def test_strip_shows_a_single_failure_among_many_successes() -> None:
     found = compare_architectures("kill-master", 2, ("single",)).rows[0]
     drawn = availability_chart(found.outcome_timeline, 18_000_000, 18)

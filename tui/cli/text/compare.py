@@ -81,7 +81,7 @@ def comparison_text(comparison: Comparison, width: int) -> list[str]:
         (
             row.architecture,
             availability_chart(
-                row.outcome_timeline, comparison.lasting_us, cells, row.measures.lost_buckets
+                row.service_timeline, comparison.lasting_us, cells, row.measures.lost_buckets
             ),
             _format_row(figures, columns, beside_chart=beside),
         )

@@ -74,8 +74,8 @@ ABOUT: Final = {
 }
 _STRIP_LEGEND: Final[dict[Outcome, str]] = {
     "succeeded": "all succeeded",
-    "some failed": "some failed",
-    "failed": "all failed",
+    "some failed": "some succeeded",
+    "failed": "none succeeded",
     "lost": "lost writes",
 }
 _TABLE_WIDTH: Final = NAME + sum(HEAD.values())
@@ -317,7 +317,7 @@ def _paint_availability(
         frame.text(inner.x, middle, name, "title" if result else "muted", bold=result is not None)
         if result is not None:
             lost = result.measures.lost_buckets
-            strip = strip_of_buckets(axis, result.outcome_timeline, comparison.bucket_us, lost)
+            strip = strip_of_buckets(axis, result.service_timeline, comparison.bucket_us, lost)
             strip.paint(frame, y, step, scene.glyphs)
         elif state.playing != comparison.schedule:
             frame.text(plot.x, middle, "not run", "muted")

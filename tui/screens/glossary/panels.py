@@ -76,7 +76,7 @@ ENTRIES: Final = (
       screens=_COMPARE),
     E(("masterless", "equal nodes"), "All nodes are equal, and each key has several replicas.",
       more="Any node accepts any request."),
-    E(("succeeded", "Availability", "all succeeded", "some failed", "all failed"),
+    E(("succeeded", "Availability", "all succeeded", "some succeeded", "none succeeded"),
       "The share of client operations that succeeded.",
       more="A strip's height shows it over time.",
       screens=_COMPARE),
