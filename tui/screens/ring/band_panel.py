@@ -147,11 +147,11 @@ def slices_legend(
     """Return the lines of the legend of the slices. Only the problems can exceed `rows`."""
     entries = [entry for entry in reversed(summary.entries) if entry.partitions]
     problems = [entry for entry in entries if entry.arc.role != "band"]
-    lines = _entry_lines(scene, problems, width) + marks_legend(scene, ring, width)
-    lines = explanation_legend(ring, width, rows - len(lines)) + lines
-    if len(lines) < rows:
-        lines += _entry_lines(scene, [entry for entry in entries if entry not in problems], width)
-    return lines
+    marks = marks_legend(scene, ring, width)
+    counts = _entry_lines(scene, problems, width, rows)
+    explanation = explanation_legend(ring, width, rows - len(counts + marks))
+    complete = explanation + _entry_lines(scene, entries, width, len(entries) + 1) + marks
+    return complete if len(complete) <= rows else explanation + counts + marks
 
 
 def with_even_thickness(scene: Scene, summary: ClusterSummary) -> ClusterSummary:
@@ -272,7 +272,7 @@ def _paint_legend(
     A band in one colour shows no owners, so a further row says how to see them.
     """
     room = box.width - 4
-    lines = _entry_lines(scene, entries, box.width - 1)
+    lines = _entry_lines(scene, entries, box.width - 1, box.height)
     if location is not None and location.key:
         variants = [f"the partition of “{location.key}”", shorten(location.key, room)]
         lines.append([(f" {KEY_MARK}", "accent"), (f" {first_fitting(variants, room)}", "muted")])
@@ -284,18 +284,26 @@ def _paint_legend(
     _paint_legend_lines(frame, box, lines)
 
 
-def _entry_lines(scene: Scene, entries: list[LegendEntry], width: int) -> list[StyledText]:
-    """Return a line for each style of the band, with its number of partitions."""
+def _entry_lines(
+    scene: Scene, entries: list[LegendEntry], width: int, rows: int
+) -> list[StyledText]:
+    """Return a line for each style of the band, and one for the unit if the first is too narrow."""
     digits = max((len(str(entry.partitions)) for entry in entries), default=0)
     room = width - digits - len("## ")
     lines: list[StyledText] = []
+    has_unit = not entries
     for entry in entries:
         count = f"{entry.partitions:>{digits}}"
         texts = _texts_after_count(entry, names_unit=not lines)
         text = first_fitting(texts, room) or fit(min(texts, key=text_width), room)
+        has_unit |= text not in _texts_after_count(entry, names_unit=False)
         swatch = legend_swatch(entry.arc, scene.glyphs)
         lines.append([swatch, (f" {count}", "title"), (text, "muted")])
-    return lines
+    if has_unit:
+        return lines
+    if len(lines) < rows:
+        return [[("Partitions:", "muted")], *lines]
+    return [*lines, [("in partitions", "muted")]]
 
 
 def _paint_legend_lines(frame: Frame, box: Box, lines: list[StyledText]) -> None:
