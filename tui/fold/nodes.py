@@ -7,6 +7,7 @@ This module also records when each node was last seen.
 
 from __future__ import annotations
 
+from bisect import insort
 from collections.abc import Iterable
 from itertools import dropwhile
 from statistics import mode
@@ -194,7 +195,8 @@ def apply_metrics_report(node: NodeView, fact: Fact, payload: PulseReported) -> 
         bytes_by_family=message_counts_by_family(payload.bytes_by_kind),
         disk_bytes=payload.disk_bytes,
     )
-    recent = dropwhile(lambda each: each.at < fact.at - SAMPLES_US, node.samples)
+    samples = list(dropwhile(lambda each: each.at < fact.at - SAMPLES_US, node.samples))
+    insort(samples, sample, key=lambda each: each.at)  # The node's clock can be set back.
     return replace(
         _with_reported_state(node, fact, payload),
         filling=payload.receiving,
@@ -203,7 +205,7 @@ def apply_metrics_report(node: NodeView, fact: Fact, payload: PulseReported) -> 
         heard={**node.heard, **payload.last_contact},
         view_digest=payload.view,
         health=payload.health,
-        samples=(*recent, sample),
+        samples=tuple(samples),
         queue=payload.queue,
         rooms=payload.rooms,
         topics=payload.topics,

@@ -8,7 +8,12 @@ from random import Random
 from statistics import fmean
 
 from msgspec import Struct
+from msgspec.structs import replace
 
+from cluster.config import SECOND
+from cluster.facts import PulseReported
+from tests.tui.truth.figure_ledger import CountedCluster
+from tui.fold.nodes import apply_metrics_report
 from tui.status.details.metrics import SPAN_US
 from tui.status.state.rates import LATE_US
 from tui.view.model import SAMPLES_US
@@ -49,6 +54,21 @@ def test_slots_have_the_mean_of_the_time_that_was_reported() -> None:
             span = TimeSlots((at + random.choice((20, 0, -20))) // WIDTH * WIDTH, 10, WIDTH)
             row = [slot and slot.mean(VALUE) for slot in slots_of(history, span)]
             assert row == [mean_of_each_microsecond(history, each) for each in span.starts], seed
+
+
+def test_reports_in_any_order_fill_the_slots_of_their_times() -> None:
+    facts = []
+    cluster = CountedCluster(lambda new, _: facts.extend(new) or new, 1).run(4)
+    reports = [fact for fact in facts if isinstance(fact.payload, PulseReported)]
+    assert len(reports) > 10
+    Random(0).shuffle(reports)
+    node, span = replace(cluster.view.nodes["n1"], samples=()), TimeSlots(cluster.now, 4, SECOND)
+    for count, report in enumerate(reports, 1):
+        node = apply_metrics_report(node, report, report.payload)
+        intervals = [(each.at - each.payload.interval_us, each.at) for each in reports[:count]]
+        for began, slot in zip(span.starts, slots_of(node.samples, span), strict=True):
+            expected = {end for start, end in intervals if began < end and start < began + SECOND}
+            assert {each.at for each in (slot.samples if slot else ())} == expected
 
 
 def test_unchanged_slots_are_reused() -> None:
