@@ -1152,6 +1152,12 @@ class WorkloadCounted(Struct, frozen=True, array_like=True, tag="load.count"):
     """
     unanswered: int = 0
     """Number of the `unreadable` writes whose read failed, so that they might still exist."""
+    current_outage_us: int = 0
+    """Time for which requests have been waiting while none was served, in microseconds."""
+    write_outages: tuple[tuple[int, int], ...] = ()
+    """The outages of writes that ended in this interval or still last. Each has its start and its
+    end, in microseconds before this report.
+    """
 
     @property
     def lost(self) -> int:

@@ -53,6 +53,8 @@ class Outage(Struct, frozen=True):
 
 _Outcome = Literal["ok", "failed", "maybe", "late"]
 NO_OUTAGE: Final = Outage(0, 0)
+OUTAGE_BOUND_US: Final = 500_000
+"""The longest wait of the quiz workload that is shown as latency instead of as an outage."""
 
 
 class AvailabilityTracker:

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from cluster.analysis.availability import AvailabilityTracker
+from cluster.analysis.availability import OUTAGE_BOUND_US, AvailabilityTracker, Outage
 from cluster.analysis.history import ClientOperation
 from cluster.analysis.write_attempts import WriteAttempts
 from cluster.config import DurationUs, TimeUs
@@ -41,6 +41,8 @@ class WorkloadLedger:
         self._attempts = 0
         """Number of operations that have finished since the last report."""
         self._successes = 0
+        self._write_outages: list[Outage] = []
+        """The outages for the next report."""
 
     def begin(self, operation: ClientOperation) -> None:
         """Note that an operation is waiting for its outcome. It must have its number already."""
@@ -48,6 +50,8 @@ class WorkloadLedger:
 
     def end(self, operation: ClientOperation) -> None:
         """Count an operation that has its outcome."""
+        if operation.is_mutation and operation.outcome == "ok":
+            self._note_write_outage(operation.ended)
         self._pending.pop(operation.number, None)
         self._attempts += 1
         if operation.outcome == "ok":
@@ -62,6 +66,11 @@ class WorkloadLedger:
             self.failed += 1
         else:
             self.maybe += 1
+
+    def _note_write_outage(self, now: TimeUs) -> None:
+        outage = self.writing.current_outage(now, self._waiting_since(writes_only=True))
+        if outage.duration_us > OUTAGE_BOUND_US:
+            self._write_outages.append(outage)
 
     def _waiting_since(self, *, writes_only: bool = False) -> TimeUs | None:
         for operation in self._pending.values():
@@ -85,6 +94,8 @@ class WorkloadLedger:
         share = self.running.total.success_rate
         outage = self.running.longest_outage(now, self._waiting_since())
         write_outage = self.writing.longest_outage(now, self._waiting_since(writes_only=True))
+        self._note_write_outage(now)
+        recent, self._write_outages = self._write_outages, []
         audit = self.audit or WritesAudited(0)
         return WorkloadCounted(
             acknowledged=self.acknowledged,
@@ -100,4 +111,6 @@ class WorkloadLedger:
             audits=self.audits,
             unwritten_us=write_outage.duration_us,
             unanswered=audit.unreadable,
+            current_outage_us=self.running.current_outage(now, self._waiting_since()).duration_us,
+            write_outages=tuple((now - each.began, now - each.ended) for each in recent),
         )

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from typing import Final, NamedTuple
 
+from cluster.analysis.availability import OUTAGE_BOUND_US
 from cluster.config import SECOND
 from cluster.facts import WorkloadCounted
 from talk.pictures.big_font import render_large_text
@@ -14,8 +15,6 @@ from tui.draw.panel import Box, first_fitting
 from tui.scene import Scene
 from tui.view.format import counted
 
-OUTAGE_MIN_US: Final = SECOND // 2
-"""Shortest period without an answer that is displayed as an outage, in microseconds."""
 NO_WORKLOAD: Final = "no player has answered yet"
 
 
@@ -25,18 +24,6 @@ class _WorkloadTotal(NamedTuple):
     captions: tuple[str, ...]
     """Alternative captions, longest first."""
     role: str
-
-
-def current_outage_us(scene: Scene) -> int:
-    """Return the time since the cluster last served an operation, or 0 if it is serving."""
-    samples = scene.view.history
-    if not samples or samples[-1].answers_per_s != 0:
-        return 0
-    served_at = next((s.at for s in reversed(samples) if s.answers_per_s > 0), None)
-    if served_at is not None:
-        return scene.now - served_at
-    refused_at = next((sample.at for sample in samples if sample.failed), None)
-    return 0 if refused_at is None else scene.now - refused_at
 
 
 def _workload_totals(scene: Scene) -> list[_WorkloadTotal]:
@@ -51,10 +38,10 @@ def _workload_totals(scene: Scene) -> list[_WorkloadTotal]:
     ]  # fmt: skip
     if load.unreadable >= 0:
         figures.append(_audit_total(load))
-    if (outage_us := current_outage_us(scene)) >= OUTAGE_MIN_US:
+    if (outage_us := load.current_outage_us) > OUTAGE_BOUND_US:
         captions = ("without an answer", "outage")
         return [*figures, _WorkloadTotal(f"{outage_us / SECOND:.1f}", "s", captions, "bad")]
-    if load.outage_us >= OUTAGE_MIN_US:
+    if load.outage_us > OUTAGE_BOUND_US:
         figures.append(
             _WorkloadTotal(f"{load.outage_us / SECOND:.1f}", "s", ("longest outage",), "warn")
         )

@@ -31,6 +31,7 @@ from tui.status.details.key_copies import NodeCopy, key_copies
 from tui.status.health.rooms import check_rooms, room_host_liveness
 from tui.status.state.agreement import live_observers, member_agreement
 from tui.status.state.coverage import live_replica_histogram, most_common_ring, replicas_per_member
+from tui.status.state.hint_backlogs import pending_hints
 from tui.status.state.incident_accounts import incident_accounts
 from tui.status.state.masters import leaders
 from tui.view.model import NodeView
@@ -157,9 +158,8 @@ def _reporting_nodes(evidence: ClusterStats) -> list[NodeView]:
 
 def _hint_count(evidence: ClusterStats, target_node: str) -> MeasuredValue:
     nodes = _reporting_nodes(evidence)
-    count = sum(
-        depth.count for n in nodes for depth in n.hints if target_node in ("", depth.target)
-    )
+    pending = pending_hints(nodes, evidence.now)
+    count = sum(each.total for target, each in pending.items() if target_node in ("", target))
     return _measured_or_unknown(count, len(nodes), "nodes")
 
 

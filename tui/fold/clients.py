@@ -6,6 +6,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from cluster.analysis.availability import OUTAGE_BOUND_US
 from cluster.config import SECOND
 from cluster.facts import WritesAudited, WritesCounted
 from cluster.values.writes import NodeWrites
@@ -34,6 +35,12 @@ def apply_write_counts(clients: ClientsView, at: int, counts: WritesCounted) -> 
         counted_at=at,
         awaits_audit=counts.awaits_audit,
     )
+
+
+def with_outage(clients: ClientsView, began: int, ended: int) -> ClientsView:
+    """Add an outage, in place of any earlier report of it."""
+    earlier = [each for each in clients.outages if began - each[0] > OUTAGE_BOUND_US // 2]
+    return replace(clients, outages=(*earlier, (began, ended))[-PERIODS_MAX:])
 
 
 def _extend_lane(lane: ClientLane, totals: NodeWrites, began: int, ended: int) -> ClientLane:

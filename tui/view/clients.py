@@ -53,3 +53,5 @@ class ClientsView(Struct, frozen=True, gc=False):
     awaits_audit: bool = False
     samples: tuple[WriteSample, ...] = ()
     """The last `HISTORY_MAX` intervals, oldest first."""
+    outages: tuple[tuple[int, int], ...] = ()
+    """The start and the end of the latest periods in which no waiting write was saved."""

@@ -32,7 +32,7 @@ from tests.tui.story import (
 )
 from tui.draw.frame import Frame, style_by_id
 from tui.scene import Scene
-from tui.view.model import LAB, ClusterSample, ClusterView
+from tui.view.model import LAB, ClusterView
 
 
 def on(frame: Frame, background: str) -> str:
@@ -117,18 +117,13 @@ def test_tally_counts_the_kills_of_each_node() -> None:
 
 @pytest.mark.wording
 def test_outage_clock_runs_until_an_operation_succeeds() -> None:
-    load = WorkloadCounted(120, 3, 4, -1, 0, 1, 5, 0, outage_us=2 * SECOND)
-    samples = [ClusterSample(n * SECOND, (), 0, {}, rate) for n, rate in enumerate((9, 9, 0, 0, 9))]
+    def strip(current_s: int) -> str:
+        outages = {"outage_us": 7 * SECOND, "current_outage_us": current_s * SECOND}
+        view = ClusterView(load=WorkloadCounted(120, 3, 4, -1, 0, 1, 5, 0, **outages))
+        return paint_workload_totals(Scene(view=view, now=SECOND), 100, 1).lines()[0].strip()
 
-    def strip(count: int, now_s: int) -> str:
-        view = ClusterView(load=load, history=tuple(samples[:count]))
-        return (
-            paint_workload_totals(Scene(view=view, now=now_s * SECOND), 100, 1).lines()[0].strip()
-        )
-
-    assert strip(4, 3) == "120 acknowledged   7 refused or timed out   2.0 s without an answer"
-    assert strip(4, 8).endswith("7.0 s without an answer")
-    assert strip(5, 8).endswith("2.0 s longest outage")
+    assert strip(2) == "120 acknowledged   7 refused or timed out   2.0 s without an answer"
+    assert strip(0).endswith("7.0 s longest outage")
 
 
 @pytest.mark.slow

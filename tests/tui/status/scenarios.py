@@ -105,7 +105,8 @@ def disks_full(*refusing: str, answered: int = 13, of: int = 13, until: int = EN
     opening(teller, QUIET)
     lines: list[tuple[int, NodeId, Payload]] = []
     for at in range(QUIET, END, 250 * MS):
-        lines.append((at, LAB, count(of, answered)))
+        saved = 5_000 + (at - QUIET) // (250 * MS) * answered
+        lines.append((at, LAB, replace(count(of, answered), acknowledged=saved)))
         if at < until:
             refused = PersistFailed(FULL)
             lines += [(at + i * MS, NodeId(n), refused) for n in refusing for i in range(5)]

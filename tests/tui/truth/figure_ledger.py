@@ -5,7 +5,7 @@ From a report, the ledger takes only the interval that it covers, and never a co
 
 from __future__ import annotations
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Sequence
 from itertools import pairwise
 from math import ceil
@@ -126,8 +126,8 @@ Channel = Callable[[Sequence[Fact], int], Sequence[Fact]]
 class CountedCluster(SimulatedCluster):
     def __init__(self, channel: Channel, nodes: int, **options: Any) -> None:
         self.ledger, self._channel, self._is_tapped = Ledger(), channel, False
-        self.hints: dict[str, list[tuple[int, int]]] = defaultdict(list)
-        """The number of hints on each node over time."""
+        self.hints: dict[str, list[tuple[int, Counter[str]]]] = defaultdict(list)
+        """The number of hints on each node over time, by their target."""
         super().__init__(nodes, **options)
 
     def send(self, command: SimCommand) -> bool:
@@ -144,5 +144,5 @@ class CountedCluster(SimulatedCluster):
     def _count_hints(self, fact: Fact) -> None:
         host = self.world.hosts.get(fact.node)
         if host is not None and host.node is not None:
-            count = sum(each.count for each in host.node.hints.counts_by_target())
-            self.hints[fact.node].append((self.world.now, count))
+            counts = {each.target: each.count for each in host.node.hints.counts_by_target()}
+            self.hints[fact.node].append((self.world.now, Counter(counts)))

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Sequence
-from itertools import cycle
+from itertools import cycle, pairwise
 
 import pytest
 from msgspec.structs import replace
@@ -90,10 +90,11 @@ def cluster_of(channel=on_time, architecture: str = "masterless") -> CountedClus
     return CountedCluster(channel, 4, architecture=architecture, **options)
 
 
-def hint_range(cluster: CountedCluster, node: str, at: int) -> tuple[int, int]:
+def hint_range(cluster: CountedCluster, node: str, at: int, target: str = "") -> tuple[int, int]:
     """Return the fewest and the most hints that a node has had since its last report."""
     since = max(ended for _, ended in cluster.ledger.reported[node] if ended <= at)
-    counts = [count for when, count in cluster.hints[node] if since <= when <= at]
+    stored = [counts for when, counts in cluster.hints[node] if since <= when <= at]
+    counts = [each[target] if target else each.total() for each in stored]
     return min(counts), max(counts)
 
 
@@ -230,3 +231,66 @@ def test_metrics_marks_an_observed_death_and_return() -> None:
     assert "on 3 of 4 nodes" in "".join(paint_screen("plots", cluster.scene, 80, 24).lines())
     lines = paint_screen("plots", cluster.run("start n4", 3).scene, 120, 36).lines()
     assert re.search("n4 dead.*n4 back", lines[3])
+
+
+@pytest.mark.parametrize("fault", [("kill n1", 3, "start n1"), ("pause n1", 1, "resume n1")])
+def test_metrics_brackets_the_outage_that_the_clients_measured(fault: tuple) -> None:
+    cluster = cluster_of(architecture="single").run(*fault, 4)
+    saved = [at for at, _ in cluster.ledger.events[CLIENTS, "saved"]]
+    last_saved, next_saved = max(pairwise(saved), key=lambda pair: pair[1] - pair[0])
+    periods = build_charts(cluster.scene)["answers"].empty_periods
+    (bracket,) = (each for each in periods if each.ended > last_saved)
+    assert last_saved <= bracket.began <= last_saved + 200 * MS
+    assert bracket.ended == next_saved
+    assert bracket.ended - bracket.began == cluster.view.load.unwritten_us
+
+
+def test_the_current_outage_lasts_until_a_request_is_served() -> None:
+    cluster = cluster_of(architecture="single").run("kill n1", 2)
+    assert 1_500 * MS < cluster.view.load.current_outage_us < 2_100 * MS
+    assert cluster.run("start n1", 3).view.load.current_outage_us < 100 * MS
+
+
+HINT_SENTENCES = (
+    r"(?P<count>\d+) hints? waits? for (?:(?P<target>n\d)|delivery)",
+    r"Once (?P<target>n\d) is back: it receives (?P<count>\d+) hint",
+    r"Once reconnected: [^│]* receive (?P<count>\d+) hint",
+    r"(?P<count>\d+) hints? for (?P<target>n\d)(?: on |  )",
+    r"(?P<count>\d+) hints? (?:so far|in all|for [n\d, ]+ and n\d;)",
+    r"(?P<target>n\d) was [^│]* has (?P<count>\d+) hints? waiting",
+    r"(?P<holders>n\d) stores (?P<count>\d+) hints? for (?P<target>n\d)",
+    r"(?P<holders>(?:n\d ?)+): ring of [^│]* (?P<count>\d+) hint",
+)
+
+
+@pytest.mark.wording
+def test_hint_counts_in_sentences_are_those_of_the_running_nodes() -> None:
+    cluster, judged = cluster_of(), set()
+    for commands, running in (
+        (("kill n1", 3), "n2 n3 n4"),
+        (("pause n2", 4), "n3 n4"),
+        (("start n1", "resume n2", 3, "split n4", 4), "n1 n2 n3 n4"),
+    ):
+        scene = cluster.run(*commands).scene
+        pages = [(tab, scene) for tab in ("home", "ring", "recovery")]
+        pages += [("node", replace(scene, selected=name)) for name in ("n1", "n3")]
+        text = "│".join(line for page in pages for line in paint_screen(*page, 160, 45).lines())
+        for pattern in HINT_SENTENCES:
+            for match in re.finditer(pattern, text):
+                said = {"holders": running, "target": ""} | match.groupdict("")
+                holders, target = said["holders"].split(), said["target"]
+                ranges = [hint_range(cluster, name, cluster.now, target) for name in holders]
+                fewest, most = map(sum, zip(*ranges, strict=True))
+                assert fewest <= int(said["count"]) <= most, match[0]
+                judged.add(pattern)
+    assert judged == set(HINT_SENTENCES)
+
+
+@pytest.mark.wording
+def test_a_narrow_ring_legend_says_what_it_counts() -> None:
+    cluster = cluster_of()
+    for problems, name in enumerate(("n1", "n2"), 1):
+        lines = paint_screen("home", cluster.run(f"kill {name}", 2).scene, 80, 24).lines()
+        panel = "\n".join(line[:24] for line in lines[3:])
+        assert len(re.findall(r"\d (?:have|are) ", panel)) == problems
+        assert "partitions" in panel.lower()

@@ -112,15 +112,19 @@ def _requests_chart(scene: Scene, window: TimeSlots) -> PlotPane:
 def _periods_without_success(
     scene: Scene, lines: Sequence[PlotLine], window: TimeSlots
 ) -> Iterator[EmptyPeriod]:
-    """Yield the outages, in which valid requests failed or waited, and the long idle periods."""
+    """Yield the outages that the clients measured, and any other seconds without a success."""
     succeeded, failed = lines
-    longest_wait_us = scene.view.load.unwritten_us if scene.view.load else 0
     noun = "write" if counts_saved_writes(scene.view) else "request"
     labels = (f"no {noun} {succeeded.word}", f"none {succeeded.word}")
+    outages = scene.view.clients.outages
+    for began, ended in outages:
+        if began < window.end and ended > window.starts[0]:
+            yield EmptyPeriod(began, ended, labels, "bad")
     for began, ended, slots in _periods(window, [value == 0 for value in succeeded.values]):
-        is_outage = any(failed.values[slots]) or longest_wait_us >= ended - began
-        if is_outage or ended - began >= _IDLE_MIN_US:
-            yield EmptyPeriod(began, ended, labels, "bad" if is_outage else "muted")
+        has_failures = any(failed.values[slots])
+        is_measured = any(start < ended and began < end for start, end in outages)
+        if not is_measured and (has_failures or ended - began >= _IDLE_MIN_US):
+            yield EmptyPeriod(began, ended, labels, "bad" if has_failures else "muted")
 
 
 def _format_latency_tick(ms: float) -> str:

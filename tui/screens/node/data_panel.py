@@ -17,11 +17,11 @@ from tui.screens.panels.forecast import reported_config
 from tui.screens.panels.wrapping import wrap
 from tui.status.details.detail_labels import display_label
 from tui.status.details.node_detail import (
-    hint_counts_by_holder,
     partitions_by_replica_rank,
     room_count_and_names,
 )
-from tui.status.state.agreement import is_live, member_agreement
+from tui.status.state.agreement import is_live
+from tui.status.state.hint_backlogs import pending_hints
 from tui.status.state.masters import architecture_of
 from tui.status.state.placement import members_without_partitions
 from tui.status.state.system import reports_metric
@@ -126,10 +126,9 @@ def _hint_fields(scene: Scene, node: NodeView) -> list[LabelledValue]:
             stored = f"{node.hint_count:,} for {len(node.hints):,} nodes"
         age = duration(scene.now - min(hint.oldest_at for hint in node.hints))
         fields.append(LabelledValue("hints stored", f"{stored}, oldest {age}", "warn"))
-    waiting = hint_counts_by_holder(scene.view, node.name, member_agreement(scene.view, scene.now))
-    if waiting:
-        holders = ", ".join(f"{count:,} on {name}" for name, count in waiting.items())
-        total = f"{sum(waiting.values()):,} on {join_spaced(list(waiting), 4)}"
+    if waiting := pending_hints(scene.view.nodes.values(), scene.now).get(node.name):
+        holders = ", ".join(f"{count:,} on {name}" for name, count in waiting.by_holder.items())
+        total = f"{waiting.total:,} on {join_spaced(list(waiting.by_holder), 4)}"
         fields.append(
             LabelledValue("hints waiting", holders if len(waiting) <= 3 else total, "warn")
         )

@@ -11,9 +11,9 @@ from typing import Final, Literal
 from msgspec import Struct
 from msgspec.structs import replace
 
+from cluster.analysis.availability import OUTAGE_BOUND_US
 from cluster.analysis.masters import split_brain_duration_us, terms_with_several_masters
 from cluster.analysis.percentages import format_percent
-from cluster.config import SECOND
 from tui.draw.frame import StyledSpan
 from tui.glyphs import Glyphs
 from tui.scene import Scene
@@ -40,9 +40,6 @@ _REPLICA_LABELS: Final = ("diverged", "outdated", "catching up")
 """The labels of replicas that lack data, worst first."""
 _SIDES_MAX: Final = 3
 """Number of sides of a split up to which each side has its own check."""
-
-OUTAGE_BOUND_US = SECOND // 2
-"""Longest time for which writes may be rejected after a kill."""
 
 
 class GuaranteeResult(Struct, frozen=True):

@@ -28,6 +28,7 @@ from tui.status.state.assessment import Assessment, Side, assess
 from tui.status.state.coverage import (
     most_common_ring,
 )
+from tui.status.state.hint_backlogs import pending_hints
 from tui.status.state.incident_accounts import incident_accounts
 from tui.status.state.masters import architecture_of
 from tui.status.state.placement import partitions_by_node
@@ -361,18 +362,18 @@ def _hint_delivery_forecasts(scene: Scene, assessment: Assessment) -> list[Timed
     waiting, across, refused, deliverable = (Counter[NodeId]() for _ in range(4))
     cuts = [{*link} for link in links_cut_one_way(scene.view)]  # A delivery needs both directions.
     accusers = {} if scene.view.casebook.network_fault else membership.suspicions
-    for node in assessment.live_nodes:
-        for pending in node.hints:
-            target, side = pending.target, assessment.side_of(pending.target)
-            is_cut = accusers.get(target) or {node.name, target} in cuts
+    for target, pending in pending_hints(assessment.live_nodes, scene.now).items():
+        side = assessment.side_of(target)
+        for holder, count in pending.by_holder.items():
+            is_cut = accusers.get(target) or {holder, target} in cuts
             if side is None or target not in membership.observers:
-                waiting[target] += pending.count
-            elif is_cut or (assessment.is_split and node.name not in side.nodes):
-                across[target] += pending.count
+                waiting[target] += count
+            elif is_cut or (assessment.is_split and holder not in side.nodes):
+                across[target] += count
             elif target in assessment.refusing:
-                refused[target] += pending.count
+                refused[target] += count
             else:
-                deliverable[target] += pending.count
+                deliverable[target] += count
     due = [_hint_handoff_forecast(scene, target, count) for target, count in waiting.items()]
     for at, when, counts in (
         (scene.now, "now", deliverable),

@@ -12,6 +12,7 @@ from tui.screens.panels.ring_state import RingState, ring_state
 from tui.screens.panels.wrapping import wrap
 from tui.status.details.detail_labels import display_label
 from tui.status.state.agreement import is_node_monitored
+from tui.status.state.hint_backlogs import pending_hints
 from tui.status.state.placement import partitions_by_node
 from tui.status.state.system import nodes_not_replicating, reports_metric
 from tui.status.text.finding_text import as_listed, headline
@@ -109,14 +110,13 @@ def _replication_activity_notes(scene: Scene) -> list[StyledSpan]:
 
 def _hint_notes(running: list[NodeView], now: int) -> list[StyledSpan]:
     """Return at most one note for all stored hints, because in a split every node has hints waiting."""
-    queues = [queue for node in running for queue in node.hints if queue.count]
-    if not queues:
+    pending = pending_hints(running, now)
+    if not pending:
         return []
-    targets = sorted({queue.target for queue in queues}, key=natural_sort_key)
-    waiting = f"{counted(sum(queue.count for queue in queues), 'hint')} for {joined(targets, 4)}"
+    targets, queues = sorted(pending, key=natural_sort_key), pending.values()
+    waiting = f"{counted(sum(queue.total for queue in queues), 'hint')} for {joined(targets, 4)}"
     if len(targets) == 1:
-        holders = [node.name for node in running if any(queue.count for queue in node.hints)]
-        waiting += f" on {joined(holders, 4)}"
+        waiting += f" on {joined(list(pending[targets[0]].by_holder), 4)}"
     age = duration(now - min(queue.oldest_at for queue in queues))
     return [(f"{waiting}; the oldest is {age} old.", "warn")]
 

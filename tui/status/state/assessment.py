@@ -13,7 +13,6 @@ Reads and writes are assessed at the default quorums, by the rules of `cluster.s
 
 from __future__ import annotations
 
-from collections import Counter
 from functools import lru_cache
 from typing import Final, Literal, NamedTuple
 
@@ -36,7 +35,7 @@ from tui.status.state.coverage import (
     ring_of_split_side,
     serving_groups,
 )
-from tui.status.state.hint_backlogs import backlogged_nodes
+from tui.status.state.hint_backlogs import backlogged_nodes, pending_hints
 from tui.status.state.losses import (
     is_every_disk_emptied,
     nodes_with_lost_data,
@@ -247,12 +246,8 @@ def _assess(view: ClusterView, now: int) -> Assessment:
     if has_lost_every_disk and ring is not None:
         inferred = _all_partitions(ring.partitions)
 
-    sides: list[Side] = []
-    hints = Counter[NodeId]()
-    for nodes in serving_groups(view.nodes, membership):
-        side = _assess_side(view, now, nodes, inferred)
-        sides.append(side)
-        hints.update(side.hints_by_target)
+    groups = serving_groups(view.nodes, membership)
+    sides = [_assess_side(view, now, nodes, inferred) for nodes in groups]
     sides.sort(key=lambda side: natural_sort_key(side.nodes[0]))
 
     replicas = replicas_on_best_side(view.nodes, membership, now, inferred)
@@ -297,7 +292,7 @@ def _assess(view: ClusterView, now: int) -> Assessment:
         replica_counts=replica_histogram(ring, replicas),
         health=_rate_ring(ring, replicas, write_quorum, divided),
         divided=divided,
-        hints=dict(hints),
+        hints={name: each.total for name, each in pending_hints(view.nodes.values(), now).items()},
         unreadable=unreadable,
         unreachable=_partitions_without_holder(replicas),
         started_empty=reported | inferred,
@@ -367,11 +362,7 @@ def _assess_side(
         is_emptied = True  # The master serves every read from its own disk.
         access = access._replace(readable=NO_PARTITIONS)
 
-    hints = Counter[NodeId]()
-    for name in nodes:
-        for pending in view.nodes[name].hints:
-            hints[pending.target] += pending.count
-
+    hints = pending_hints((view.nodes[name] for name in nodes), now)
     write_quorum, _ = write_and_read_quorums(view)
     return Side(
         nodes=nodes,
@@ -382,7 +373,7 @@ def _assess_side(
         readable=access.readable,
         writable=access.writable,
         health=_rate_ring(ring, tuple(map(len, holders)), write_quorum, NO_PARTITIONS),
-        hints_by_target=dict(hints),
+        hints_by_target={name: each.total for name, each in hints.items()},
         has_fallback=access.has_fallback,
         is_impaired=can_requests_time_out(
             view, now, nodes=nodes, ring=ring, holders=holders, master=master

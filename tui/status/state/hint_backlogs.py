@@ -1,4 +1,4 @@
-"""Finds the nodes that have a lasting backlog of hints.
+"""Counts the pending hints, and finds the nodes that have a lasting backlog of hints.
 
 The nodes report hints per target, and not per partition, so a backlog concerns every partition of
 its target. A faulty link creates a steady flow of hints that other nodes deliver at their next
@@ -11,14 +11,14 @@ make a backlog begin and end with every report.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from itertools import takewhile
-from typing import Final
+from typing import Final, NamedTuple
 
 from cluster.config import DEMO, PROFILES
 from cluster.values.members import NodeId
-from tui.status.state.agreement import MemberViews
-from tui.view.model import ClusterSample, ClusterView
+from tui.status.state.agreement import is_live
+from tui.view.model import ClusterSample, ClusterView, NodeView
 
 _PROMPT_ATTEMPTS: Final = 3
 """Number of delivery attempts within which a hint counts as promptly delivered."""
@@ -26,16 +26,23 @@ _RECOVERY_ATTEMPTS: Final = 20
 """Number of delivery attempts without a late hint after which a backlog has ended."""
 
 
-def hint_counts_by_holder(
-    view: ClusterView, target: NodeId, membership: MemberViews
-) -> dict[NodeId, int]:
-    """Return the number of hints that each reporting node stores for this node."""
-    return {
-        other: depth.count
-        for other in membership.observers
-        for depth in view.nodes[other].hints
-        if depth.target == target and depth.count
-    }
+class PendingHints(NamedTuple):
+    total: int
+    by_holder: dict[NodeId, int]
+    oldest_at: int
+
+
+def pending_hints(holders: Iterable[NodeView], now: int) -> dict[NodeId, PendingHints]:
+    """Return the hints for each target. A node that no longer reports has no known hints."""
+    pending: dict[NodeId, PendingHints] = {}
+    for node in holders:
+        for queue in node.hints:
+            if queue.count and is_live(node, now):
+                total, by_holder, oldest_at = pending.get(queue.target, (0, {}, queue.oldest_at))
+                by_holder[node.name] = queue.count
+                oldest_at = min(oldest_at, queue.oldest_at)
+                pending[queue.target] = PendingHints(total + queue.count, by_holder, oldest_at)
+    return pending
 
 
 def backlogged_nodes(
@@ -46,14 +53,9 @@ def backlogged_nodes(
     config = next((each for name, each in PROFILES.items() if name == profile), DEMO)
     prompt_us = _PROMPT_ATTEMPTS * config.data.hint_retry_us
 
-    waiting: set[NodeId] = set()
-    late: set[NodeId] = set()
-    for name in side:
-        for pending in view.nodes[name].hints:
-            if pending.count and pending.target in side:
-                waiting.add(pending.target)
-                if now - pending.oldest_at > prompt_us:
-                    late.add(pending.target)
+    pending = pending_hints((view.nodes[name] for name in side), now)
+    waiting = pending.keys() & set(side)
+    late = {name for name in waiting if now - pending[name].oldest_at > prompt_us}
     if is_split:
         return late  # The history also counts the hints on the other sides.
 
