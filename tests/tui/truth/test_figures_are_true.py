@@ -23,7 +23,8 @@ from tests.tui.truth.figure_checks import (
     row_of_columns,
 )
 from tests.tui.truth.figure_ledger import CLIENTS, CountedCluster
-from tui.scene import StageSelection
+from tests.tui.truth.late_observer import LateObserver, Schedule
+from tui.scene import Scene, StageSelection
 from tui.screens.metrics.plot_contents import build_charts
 from tui.screens.registry import paint_screen
 
@@ -211,6 +212,14 @@ def test_an_extreme_from_a_partial_history_says_so() -> None:
     scene = cluster_of().run("kill n2", 6).scene
     late = replace(scene, view=replace(scene.view, history=scene.view.history[-8:]))
     assert re.search(r"max \d from \+4", "".join(paint_screen("recovery", late, 120, 36).lines()))
+
+
+@pytest.mark.wording
+def test_a_late_observer_dates_the_maximum_of_a_short_failure_that_it_missed() -> None:
+    observer = LateObserver(Schedule([("kill", "n3"), 1, ("start", "n3"), 0.3], facts_max=25))
+    scene = Scene(view=observer.dashboard(2), now=observer.now)
+    text = "".join(paint_screen("recovery", scene, 120, 36).lines())
+    assert re.search(r"2 of 3 replicas[^│]* max 0 from \+", text)
 
 
 def test_invalid_requests_are_no_outage() -> None:

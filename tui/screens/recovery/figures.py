@@ -158,7 +158,8 @@ def impact_metrics(
     if reports_metric(scene.view, "hints") and architecture == "masterless":
         rows.append(_hints_metric(axis, samples, incident))
     rows += _writes_metrics(scene, axis)
-    if samples[0].at - axis.began > POLLED_GAP_US:  # The history lacks the incident's beginning.
+    interval_us = POLLED_GAP_US if engine_info(scene.view) else 2 * MOMENT_US
+    if samples[0].at - axis.began > interval_us:  # The history lacks the incident's beginning.
         since = f" from +{age(samples[0].at - axis.began)}"
         return [r._replace(figure=r.brief + since, brief="") if r.brief else r for r in rows]
     return rows
