@@ -40,6 +40,9 @@ NUMBERS_PER_MS = 4_096
 per millisecond, so two boots never share a number.
 """
 
+ERROR_KEY_CHARACTERS_MAX = 100
+"""A failed request's key is longer than a traced one, because an operator needs it for the repair."""
+
 OnPersisted = Callable[[str], None]
 """Callback for a completed `Persist`. It receives the error message, or an empty string on success.
 """
@@ -287,7 +290,8 @@ class Outbox:
         self, service: RequestService, code: str, key: bytes, *, is_new_room: bool = False
     ) -> None:
         """Count an error response to a client of this node."""
-        label = format_key(key[: self.config.data.key_bytes_max])  # Its cache retains the argument.
+        key = key[: self.config.data.key_bytes_max]  # The cache of `format_key` retains it.
+        label = format_key(key, ERROR_KEY_CHARACTERS_MAX)
         self.requests.count_error(service, code, label, self.now, is_new_room=is_new_room)
 
     def deliver_to_listeners(self, item: BroadcastItem, listener_number: int = 0) -> None:
@@ -310,9 +314,9 @@ class Outbox:
 
 
 @lru_cache(maxsize=4_096)
-def format_key(key: bytes) -> str:
-    """Format a key for display, with at most 40 characters and no control characters."""
-    text = key[: 4 * 41].decode("utf-8", "replace")  # A character has up to 4 bytes.
+def format_key(key: bytes, limit: int = 40) -> str:
+    """Format a key for display, with at most `limit` characters and no control characters."""
+    text = key[: 4 * (limit + 1)].decode("utf-8", "replace")  # A character has up to 4 bytes.
     if not text.isprintable():
         text = "".join(c if c.isprintable() else "·" for c in text)
-    return text if len(text) <= 40 else text[:39] + "…"
+    return text if len(text) <= limit else text[: limit - 1] + "…"

@@ -52,7 +52,7 @@ def advice_steps(view: ClusterView, now: int) -> list[AdviceStep]:
     refusing = (node for node in view.nodes.values() if refuses_writes(node, now))
     advice = [AdviceStep(text) for text in discard_advice(view, now)]
     advice += [AdviceStep(f"{node.name}: {describe_disk_failure(node)}.") for node in refusing]
-    if any(alarm.code == "secrets-differ" and alarm.nodes for alarm in alarms):
+    if any("secrets-differ" in (alarm.code, alarm.subcode) and alarm.nodes for alarm in alarms):
         location = "The secret is in the file given by `--secret-file`."
         advice.append(
             AdviceStep(f"{location} A node reloads the file when it changes.", (location,))
@@ -78,10 +78,13 @@ def _notice_advice(findings: Sequence[Finding]) -> Iterator[AdviceStep]:
         if finding.code == "node-slow":
             yield AdviceStep(step)
         elif finding.code == "requests-failed":
+            if not any(each.alarm for each in findings):
+                step = f"If that continues, {finding.next_step}."
             shorter = (f"Requests failed with {finding.cause}. {step}", f"{finding.short}. {step}")
             yield AdviceStep(f"{finding.impact} with {finding.cause}. {step}", shorter)
         elif finding.code == "requests-invalid":
-            yield AdviceStep(f"For {finding.cause}, {finding.next_step}.")
+            text = f"For {finding.cause}, {finding.next_step}."
+            yield AdviceStep(text, (text, f"{finding.short}. {step}"))
 
 
 def describe_disk_failure(node: NodeView) -> str:
@@ -101,11 +104,11 @@ def _recovery_advice(
     misconfigured = {
         name
         for alarm in alarms
-        if alarm.code == "secrets-differ" or alarm.subcode == "udp-blocked"
+        if alarm.code == "secrets-differ" or alarm.subcode in ("secrets-differ", "udp-blocked")
         for name in alarm.nodes
     }
     unexplained = {name: state for name, state in states.items() if name not in misconfigured}
-    cut_off = [name for name, state in unexplained.items() if state.cut_off]
+    cut_off = [name for name, state in unexplained.items() if state.cut_off or state.lacks_peers]
     if cut_off:
         yield _split_advice(view, now, cut_off, member_state_text("cut-off", cut_off))
     elif separated := [name for name in _separated_nodes(view, now) if name in unexplained]:

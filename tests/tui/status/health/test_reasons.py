@@ -214,3 +214,13 @@ def test_advice_to_start_empty_predicts_the_reads_that_fail(killed: list[str]) -
     report = build_status(view, world.now)
     for text in (forecast, report.reasons, report.advice):
         assert ("for n5 to return" in str(text)) == bool(failed)
+
+
+@pytest.mark.wording
+def test_single_failure_names_its_long_key_and_asks_for_no_action_yet() -> None:
+    world = formed()
+    key = "tenants/acme-industries/customers/7f3c9a1e-55d2-4b7e-9c10-aa41/cart"
+    world.give(world.hosts["n1"], RequestRefused("keys", "no quorum", key.encode()))
+    report = build_status(inspected(world), world.now)
+    assert report.fine
+    assert re.search(f"{key}.*If that continues", report.advice[0])
