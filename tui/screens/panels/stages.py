@@ -274,23 +274,25 @@ _FAULT_LABELS: Final = {
 }
 
 
-def fault_label(scene: Scene, incident: Incident, others: Sequence[Incident] = ()) -> str:
+def fault_label(
+    scene: Scene, incident: Incident, others: Sequence[Incident] = (), *, is_dated: bool = False
+) -> str:
     """Return a label for the event that started an incident, such as "n3 killed". It also names the
-    nodes of `others`. The caller can append a time.
+    nodes of `others`. With `is_dated`, the caller can append the time at which the incident began.
     """
     if incident.is_network_wide:
         return incident_summary.fault_label(incident)
     if incident.fault == "partition" or (incident.sides and incident.fault != "isolate"):
         return "split"
     names = sorted_nodes(each.subject for each in (incident, *others))
-    return f"{joined(names, SHORT_NAMES_MAX)} {_failure_words(scene, incident)}"
+    return f"{joined(names, SHORT_NAMES_MAX)} {_failure_words(scene, incident, is_dated=is_dated)}"
 
 
-def _failure_words(scene: Scene, incident: Incident) -> str:
+def _failure_words(scene: Scene, incident: Incident, *, is_dated: bool = False) -> str:
     if words := _FAULT_LABELS.get("wipe" if incident.wiped else incident.fault):
         return words
     if incident.restarted:
-        return "restarted"
+        return "stopped" if is_dated else "restarted"
     is_undated = down_since_first_poll(scene.view, incident)
     if incident.kept_responding:
         return "found cut off" if is_undated else "cut off"

@@ -57,7 +57,8 @@ def _status(scene: Scene, incident: Incident | None) -> list[str]:
     if incident is None:
         return ["no incident yet"]
     incidents = incident_accounts(scene.view, scene.now)
-    title = f"{fault_label(scene, incident)} at {format_clock(scene, incident.began, 2)}"
+    label = fault_label(scene, incident, is_dated=True)
+    title = f"{label} at {format_clock(scene, incident.began, 2)}"
     if len(incidents) == 1:
         return [title]
     number = incidents.index(incident) + 1

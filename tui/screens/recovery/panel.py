@@ -227,7 +227,7 @@ def _panel_status_label(scene: Scene, incident: Incident | None) -> StyledVarian
     if incident is None:
         return [f"{mark}idle"], role
     others = concurrent_failures(scene, incident)
-    label = fault_label(scene, incident, others)
+    label = fault_label(scene, incident, others, is_dated=not incident.ended)
     if incident.ended and (missing := missing_data_text(incident)):
         return [f"{label} · {missing}", missing], "bad"
     if incident.ended:
