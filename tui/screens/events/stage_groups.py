@@ -92,6 +92,9 @@ def without_other_incidents(
             return not row.lines[0].upkeep
         if row.kind == "removed":  # A node that returns learns of earlier removals.
             return index == own and any(line.subject in incident.subjects for line in row.lines)
+        if row.kind in _ACCUSATIONS and index != own:  # One row can report several failures.
+            times = [line.at for line in row.lines if line.subject == incident.subject]
+            return any(incident.began <= at <= (incident.ended or at) for at in times)
         return index == own
 
     return list(filter(belongs, rows))

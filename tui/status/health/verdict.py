@@ -49,6 +49,7 @@ from tui.view.format import (
     counted,
     duration,
     join_spaced,
+    joined,
     singular_or_plural,
 )
 from tui.view.memo import IdentityCache
@@ -323,7 +324,13 @@ class _Layout(NamedTuple):
             leads = [lead for lead in self._ever_shorter(required) if self._has_room_for(lead)]
             if leads:
                 return sorted(leads, key=lambda lead: not self._fits(lead))
-        return [self._wordings(worst)[-1:]]
+        shortest = self._wordings(worst)[-1]
+        if self.is_dashboard and shortest.nodes:
+            names, start, end = shortest.nodes[0]
+            if start == 0:  # Long names would push the verb off the screen.
+                text = joined(names, 1) + shortest.text[end:]
+                shortest = sentence_of(worst, text, self.view.nodes, shortest.step)
+        return [[shortest]]
 
     def _reminder_and_count(self, sentences: list[Sentence]) -> list[Sentence]:
         return self.reminder_of_failed_nodes(sentences) + self._count_of_omitted_alarms(sentences)

@@ -154,7 +154,7 @@ def has_client_request(trace: CausalTrace) -> bool:
 def operation_label_variants(kind: str, key: str) -> tuple[str, ...]:
     """Return a label such as "put cat" in several lengths, longest first."""
     _, slash, last = key.rpartition("/")
-    return (f"{kind} {key}", *([f"{kind} …/{last}"] if slash else []), kind)
+    return (f"{kind} {key}", *([f"{kind} …/{last}"] if slash and last.strip("…") else []), kind)
 
 
 def _message_row(fact: Fact, arrow: MessageArrow) -> SequenceRow:

@@ -21,13 +21,18 @@ from tests.tui.screens.overview.simulated import SimulatedCluster, cards
 from tests.tui.story import DEAD
 from tests.tui.truth.late_observer import LateObserver, Schedule
 from tui.scene import Scene
+from tui.screens.events.stage_groups import without_other_incidents
 from tui.screens.overview.diagnosis_panel import paint_diagnosis_sheet
 from tui.screens.overview.pictured_story import PicturedStory, pictured_story
 from tui.screens.overview.screen import paint
 from tui.screens.overview.step_rows import BLANK
+from tui.screens.panels.event_list import merged_event_rows
 from tui.screens.panels.followed import followed_copies
 from tui.status.details.advice import operator_advice
 from tui.status.details.write_steps import is_counted_copy
+from tui.status.health.verdict import brief_verdict
+from tui.status.state.incident_accounts import incident_accounts
+from tui.status.stories.sequence import operation_label_variants
 
 SIZES = (80, 24), (120, 36)
 ZONES = "db-eu-west-1a", "db-eu-west-1b", "db-eu-west-2a", "db-us-east-1a", "db-us-east-1b"
@@ -201,3 +206,25 @@ def test_fault_after_the_users_write_has_a_write_and_an_offer() -> None:
         assert "write cart again" in text_of(scene, size)
     write()
     assert "write cart again" not in text_of(scene_after(1), (80, 24))
+
+
+def test_key_that_was_cut_after_a_slash_is_not_reduced_to_punctuation() -> None:
+    assert operation_label_variants("put", "eu/customers/…") == ("put eu/customers/…", "put")
+
+
+def test_event_about_two_dead_nodes_belongs_to_both_incidents() -> None:
+    observer = LateObserver(Schedule([("kill", "n2"), ("kill", "n5"), 3]))
+    scene = Scene(observer.dashboard(), observer.now)
+    first, second = incident_accounts(scene.view, scene.now)
+    for incident in (first, second):
+        rows = without_other_incidents(scene, merged_event_rows(scene), incident)
+        assert {"suspect", "dead"} <= {row.kind for row in rows}
+
+
+def test_banner_counts_the_nodes_whose_names_leave_no_room() -> None:
+    cluster = InspectedCluster(tuple(f"orders-kv-production-euw1-0{n}" for n in range(1, 6)))
+    cluster.run("kill n2", "kill n3", "kill n4", 4, "start n2", "start n3", "start n4")
+    for _ in range(6):
+        scene = cluster.run(1).scene
+        line = brief_verdict(scene.view, scene.now, 64).text
+        assert len(line) <= 64, line
