@@ -311,6 +311,10 @@ def _paint_next_step_advice(
         is_electing = any(stage.name == "promoted" and stage.open for stage in stages)
         state = "A failover is running." if is_electing else "Nothing is scheduled."
         variants = [f"{state} {offer}", offer]
+    elif scene.view.is_stopped:
+        state = "No node is running."
+        offers = _suggest_action_when_idle(scene)
+        variants = [*(f"{state} {offer}" for offer in offers[-1:]), state]
     elif incident is not None and not incident.ended:
         stage = stages[current_stage_index(stages)]
         wait = describe_stage_blocker(stage, incident, has_suspicion=has_suspect_state(scene.view))
@@ -340,7 +344,7 @@ def _suggest_action_when_idle(scene: Scene) -> TextVariants:
     """
     if not scene.takes_keys:
         return []
-    can_write = scene.writable and not scene.frozen
+    can_write = scene.writable and not scene.frozen and not scene.view.is_stopped
     if is_available(BY_ACTION["start"], scene):
         steps = [f"Press |s| to start {node_to_restart(scene.view, scene.selected)}"]
     elif is_available(BY_ACTION["kill"], scene) and scene.selected not in scene.view.nodes:

@@ -298,4 +298,4 @@ def test_stopped_cluster_offers_no_write_and_expects_no_detection() -> None:
     for name in cluster.view.nodes:
         scene = replace(cluster.scene, followed_key="cart", writable=True, selected=name)
         text = "\n".join(paint(scene, 80, 24).lines())
-        assert not re.search("write cart again|noticed yet", text), text
+        assert not re.search("write cart again|noticed yet|Waiting for a node", text), text
