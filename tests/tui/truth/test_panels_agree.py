@@ -102,7 +102,7 @@ def test_nodes_with_untraced_replies_took_part() -> None:
 
 
 def test_stopped_nodes_send_no_messages() -> None:
-    scene = last_scene(Scenario(("kill n1", "kill n2", "pause n3", 2.3), nodes=3, partitions=16))
+    scene = last_scene(Scenario(("kill n1", "kill n2", "pause n3", 3), nodes=3, partitions=16))
     nodes = scene.view.nodes.values()
     assert not any(current_rate(nodes, scene.now, rate) for rate in FAMILY_RATES.values())
 
