@@ -259,6 +259,11 @@ def _failover_forecasts(scene: Scene) -> list[TimedForecast]:
     return due
 
 
+def _is_excluded(membership: MemberViews, name: NodeId) -> bool:
+    """Return whether a node is marked as dead, and isn't on a side of a known split."""
+    return not membership.network_groups and membership.majority_state(name) is MemberState.DEAD
+
+
 def _state_by_observer(
     scene: Scene, membership: MemberViews, member: NodeId
 ) -> dict[NodeId, Belief]:
@@ -268,6 +273,8 @@ def _state_by_observer(
     until the node refutes them.
     """
     observers = membership.suspicions.get(member, membership.observers)
+    if member in membership.observers and member not in membership.suspicions:
+        observers = tuple(name for name in observers if not _is_excluded(membership, name))
     return {n: belief for n in observers if (belief := scene.view.nodes[n].beliefs.get(member))}
 
 
@@ -366,6 +373,7 @@ def _hint_delivery_forecasts(scene: Scene, assessment: Assessment) -> list[Timed
         side = assessment.side_of(target)
         for holder, count in pending.by_holder.items():
             is_cut = accusers.get(target) or {holder, target} in cuts
+            is_cut = is_cut or _is_excluded(membership, holder)
             if side is None or target not in membership.observers:
                 waiting[target] += count
             elif is_cut or (assessment.is_split and holder not in side.nodes):

@@ -5,8 +5,10 @@ a node that a network partition has isolated.
 from __future__ import annotations
 
 import pytest
+from msgspec.structs import replace
 
 from cluster.values.members import NodeId
+from cluster.values.snapshot import HintCount
 from tests.tui.status.diagnoses import figures
 from tests.tui.status.scenarios import (
     SCENARIOS,
@@ -18,6 +20,7 @@ from tests.tui.story import SECOND
 from tui.cli.text.status_report import build_status
 from tui.scene import Scene
 from tui.screens.overview import screen as home
+from tui.screens.panels.forecast import MOST_BACK, RECONNECTED, upcoming_events
 from tui.status.health.findings import health_findings
 from tui.status.health.secrets import find_secret_mismatch
 from tui.status.state.agreement import member_agreement
@@ -77,3 +80,12 @@ def test_running_node_that_is_marked_as_dead_gets_no_step_for_a_lost_node(has_ot
     assert "forget" not in advice
     assert "data directory" not in advice
     assert ("reloads" in advice) == has_other_secret
+
+
+def test_excluded_node_neither_delivers_hints_nor_speaks_for_the_majority() -> None:
+    view, now = SCENARIOS["other-secret"]()
+    stored = {name: replace(each, epoch=0) for name, each in view.nodes[N3].beliefs.items()}
+    view = changed(view, N3, beliefs=stored, hints=(HintCount(N1, 9, now - SECOND),))
+    forecasts = upcoming_events(Scene(view, now))
+    assert MOST_BACK not in [each.when for each in forecasts]
+    assert [each.when for each in forecasts if "9" in figures(each.what)] == [RECONNECTED]
