@@ -1,4 +1,4 @@
-"""Tests of the number of partitions of a `node` that joins a listed demo."""
+"""Tests of a `node` that joins a listed demo."""
 
 from __future__ import annotations
 
@@ -47,4 +47,14 @@ def test_explicit_or_stored_number_is_kept(demo: Node, tmp_path: Path, is_stored
     command = [sys.executable, ROOT / "masterless.py", *guest(data, demo.gossip), *options]
     result = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
     assert (result.returncode, "--partitions" in result.stderr) == (1, True)
+    assert json.loads((data / "node.json").read_text("utf-8"))["partitions"] == 64
+
+
+def test_node_with_another_cluster_name_prints_the_demos_name(demo: Node, tmp_path: Path) -> None:
+    data, options = tmp_path / "guest", ["--cluster", "other", "--exit-on-eof"]
+    command = [sys.executable, ROOT / "masterless.py", *guest(data, demo.gossip), *options]
+    result = subprocess.run(
+        command, input="", capture_output=True, text=True, timeout=60, check=False
+    )
+    assert "--cluster masterless " in result.stderr
     assert json.loads((data / "node.json").read_text("utf-8"))["partitions"] == 64

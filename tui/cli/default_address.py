@@ -122,9 +122,10 @@ def _describe_choice(cluster: OwnCluster, command: str) -> str:
     return f"{command} {address}  {comment}"
 
 
-def partitions_of_own_cluster(seeds: Collection[str]) -> int | None:
+def partitions_of_own_cluster(seeds: Collection[str], cluster_name: str) -> int | None:
     """Return the number of partitions of the user's cluster that has a node at one of these gossip
-    addresses, or None if the user has no such cluster.
+    addresses, or None if the user has no such cluster. Warn if only its name differs, because
+    its nodes would ignore the new node.
     """
     from cluster.runtime.network.addresses import resolve_all
     from tui.sources.own_clusters import running_clusters
@@ -135,8 +136,15 @@ def partitions_of_own_cluster(seeds: Collection[str]) -> int | None:
         if snapshot is None:
             continue
         addresses = {member.claim.gossip for member in snapshot.members}
-        if any(addresses.intersection(resolve_all(seed)) for seed in seeds):
+        if not any(addresses.intersection(resolve_all(seed)) for seed in seeds):
+            continue
+        name = snapshot.cluster.rpartition("/")[0]
+        if name == cluster_name:
             return snapshot.ring.partitions
+        warn(
+            f"This node can't join your `{cluster.command}` cluster, which has another name. "
+            f"Restart the node with --cluster {name} and a new --data directory."
+        )
     return None
 
 
