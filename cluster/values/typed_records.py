@@ -44,6 +44,7 @@ from cluster.values.versions import (
     TypeName,
     Versions,
     has_value,
+    live_siblings,
     put,
     total_value_bytes,
 )
@@ -179,14 +180,15 @@ def apply_crdt_update(
     update_type = TYPE_OF[type(update)]
     old_state = merged_crdt_state(stored) if has_value(stored) else TYPES[update_type].empty
     if old_state is None or type_name(old_state) != update_type:
-        current_content = "conflicting values" if old_state is None else f"a {type_name(old_state)}"
-        if old_state is None and len(stored.siblings) == 1:
-            current_content = "a plain value"
+        current_content = "a plain value" if old_state is None else f"a {type_name(old_state)}"
+        is_conflict = old_state is None and len(live_siblings(stored)) > 1
+        if is_conflict:
+            current_content = "conflicting values"
         return UpdateRejection(
             f"the key contains {current_content}, not a {update_type}; use another key, or delete "
             "this key with the context of a read and repeat the update. The delete discards "
             f"everything that the key contains, so the {update_type} starts from scratch",
-            "type-conflict" if old_state is None and len(stored.siblings) > 1 else "wrong-type",
+            "type-conflict" if is_conflict else "wrong-type",
         )
     field_error = _field_type_error(old_state, update)
     if field_error:

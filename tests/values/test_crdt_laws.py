@@ -395,6 +395,15 @@ def test_concurrent_values_of_different_types_are_a_conflict() -> None:
     assert refused.code == "type-conflict"
 
 
+@pytest.mark.parametrize("second", [None, b"41"], ids=["tombstone", "duplicate"])
+def test_siblings_that_read_as_one_value_are_not_a_conflict(second: bytes | None) -> None:
+    stored = put(EMPTY, {}, "n1.1.1", b"41", "", 1)
+    stored = put(stored, {}, "n2.1.1", second, "", 2)
+    refused = apply_crdt_update(stored, "n1.1.1", CounterAdd(1), 3, LIMITS)
+    assert isinstance(refused, UpdateRejection)
+    assert refused.code == "wrong-type"
+
+
 def test_invalid_bytes_with_a_crdt_content_type_are_not_a_typed_value() -> None:
     for blob in (b"", b"\xc1", b"\x92\x81\xa1x\x01\x92\x80\x90"):
         forged = put(EMPTY, {}, "n1.1.1", blob, "application/vnd.masterless.counter", 1)
