@@ -279,7 +279,10 @@ class FramedStream(asyncio.Protocol):
         try:
             frames = self._deframer.feed(data) if self._seal is None else self._decrypt_frames(data)
         except SealError as error:
-            self.reader.nonsense(self, "secret", MessageWithCode(str(error), error.code))
+            if data.startswith(b"HTTP/"):
+                self.reader.nonsense(self, "malformed", "this is an HTTP port, not a gossip port")
+            else:
+                self.reader.nonsense(self, "secret", MessageWithCode(str(error), error.code))
             self.close()
             return
         except MalformedMessageError as error:

@@ -33,6 +33,7 @@ from cluster.messages import PushPull, Refusal
 from cluster.runtime.network.stream import FramedStream
 from cluster.values.members import NOBODY, NodeId
 from cluster.wire import SealError
+from tests.loopback import TcpServer
 from tests.runtime.failures import raises_kind
 from tests.runtime.network.linked_nodes import exchanges, ping
 from tests.runtime.soon import soon
@@ -345,6 +346,18 @@ async def test_nodes_with_a_different_secret_are_rejected_with_a_reason(
         assert n1.numbers == [3]
         assert not n3.packets
         assert not n4.packets
+
+
+async def test_http_port_is_not_reported_as_a_node_without_the_secret(tmp_path: Path) -> None:
+    async def respond(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        await reader.read(1024)
+        writer.write(b"HTTP/1.1 400 Bad Request\r\n\r\n")
+
+    rings = {"n1": ring(tmp_path / "n1", OLD)}
+    async with TcpServer(respond) as server, exchanges("n1", rings=rings) as (node,):
+        node.links.send(NOBODY, server.address, ping(node.name, 1))
+        await soon(lambda: node.rejections)
+        assert node.rejections[0] == ("malformed", server.address)
 
 
 async def test_client_is_disconnected_when_its_secret_is_removed(tmp_path: Path) -> None:
