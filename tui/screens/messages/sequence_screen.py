@@ -28,9 +28,10 @@ from tui.status.stories.story import CausalTrace
 from tui.status.stories.story_list import YOURS, TraceListEntry, list_entry_id, trace_list_entries
 from tui.status.stories.story_playback import earlier_period_label, is_caused_by_netsplit
 from tui.status.stories.story_selection import STORY_TARGET, selected_row_index
-from tui.status.stories.story_text import summary_sentences, trace_title
+from tui.status.stories.story_text import summarize_trace, summary_sentences, trace_title
 from tui.status.stories.trace_index import TraceIndex
 from tui.view.format import counted
+from tui.view.text_width import text_width
 
 LIST_COLUMNS: Final = 24
 LIST_MIN_WIDTH: Final = 100
@@ -174,7 +175,11 @@ def _paint_explanation(
 ) -> None:
     selected = selected_row_index(diagram, scene.story_selection)
     if selected is None:
-        heading, sentences = "Summary", summary_sentences(trace, find_own_read(scene, trace))
+        read = find_own_read(scene, trace)
+        heading, sentences = "Summary", summary_sentences(trace, read)
+        # A long key would displace the outcome.
+        if text_width(trace.key) > (box.width - 4) * (box.height - 2) // 2:
+            sentences = [summarize_trace(trace, read).short]
     else:
         row = diagram.rows[selected]
         heading, sentences = f"Step {selected + 1}: {row.topic}", [*row.explanation]

@@ -30,7 +30,7 @@ from tui.screens.panels.parts import filtered_nodes
 from tui.screens.panels.ring_state import short_node_labels
 from tui.screens.panels.wrapping import wrap
 from tui.screens.sheets.sheet import paint_scrolling_popup, wrap_styled
-from tui.status.details.advice import operator_advice
+from tui.status.details.advice import advice_steps, operator_advice
 from tui.status.details.discards import discard_findings
 from tui.status.health.alarms import is_member_state
 from tui.status.health.cluster_state import cluster_state
@@ -105,7 +105,9 @@ def paint_diagnosis_sheet(frame: Frame, scene: Scene) -> None:
     """Draw every problem, step, notice and forecast in full, over a screen."""
     width = max(10, frame.width - 4)
     view, problems = scene.view, _problems(scene)
-    rows = [*_problem_rows(scene, problems, width), *_advice_rows(_advice(scene), width)]
+    steps = advice_steps(view, scene.now) if is_inspected(view) else []
+    advice = [step.text for step in steps if not step.repeats_notice]
+    rows = [*_problem_rows(scene, problems, width), *_advice_rows(advice, width)]
     listed = (*view.adapter_findings, *discard_findings(view, scene.now))
     for finding in assess_health(view, scene.now).findings:
         if not finding.alarm and finding not in listed:

@@ -35,6 +35,8 @@ class AdviceStep(NamedTuple):
     """Forms for less space, the longest first. They don't repeat the verdict."""
     applies_now: bool = True
     """False if the step is needed only after an earlier step has failed."""
+    repeats_notice: bool = False
+    """Whether the step is also the `next_step` of a notice."""
 
 
 def operator_advice(view: ClusterView, now: int) -> list[str]:
@@ -65,7 +67,7 @@ def advice_steps(view: ClusterView, now: int) -> list[AdviceStep]:
     if not is_other_cluster and not has_own_step:
         advice += _recovery_advice(view, now, alarms, has_master=has_master)
     if len(view.nodes) == 1 and alarms:
-        check = f"If {next(iter(view.nodes))} should have joined other nodes, check --join"
+        check = f"If {next(iter(view.nodes))} should have joined other nodes, check --join and --cluster"
         ports = "that their gossip ports are open for both TCP and UDP"
         advice.append(AdviceStep(f"{check}, and {ports}.", (f"{check}.",)))
     return [*advice, *_notice_advice(assess_health(view, now).findings)]
@@ -76,15 +78,16 @@ def _notice_advice(findings: Sequence[Finding]) -> Iterator[AdviceStep]:
     for finding in findings:
         step = f"{capitalized(finding.next_step)}."
         if finding.code == "node-slow":
-            yield AdviceStep(step)
+            yield AdviceStep(step, repeats_notice=True)
         elif finding.code == "requests-failed":
             if not any(each.alarm for each in findings):
                 step = f"If that continues, {finding.next_step}."
             shorter = (f"Requests failed with {finding.cause}. {step}", f"{finding.short}. {step}")
-            yield AdviceStep(f"{finding.impact} with {finding.cause}. {step}", shorter)
+            text = f"{finding.impact} with {finding.cause}. {step}"
+            yield AdviceStep(text, shorter, repeats_notice=True)
         elif finding.code == "requests-invalid":
             text = f"For {finding.cause}, {finding.next_step}."
-            yield AdviceStep(text, (text, f"{finding.short}. {step}"))
+            yield AdviceStep(text, (text, f"{finding.short}. {step}"), repeats_notice=True)
 
 
 def describe_disk_failure(node: NodeView) -> str:
