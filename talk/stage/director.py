@@ -167,6 +167,18 @@ class CueProgress(Struct, frozen=True):
         left = self.cue.steps[self.at :]
         return self.state == "holding" and not any(isinstance(s, Act | Wait | Sleep) for s in left)
 
+    @property
+    def is_setting_up(self) -> bool:
+        """Whether this is an opening cue that is about to change the cluster, and isn't overdue."""
+        if self.cue.trigger.kind != "enter" or self.state not in ("pending", "running", "waiting"):
+            return False
+        for step in self.cue.steps[self.at :]:
+            if isinstance(step, Hold | Sleep):
+                break
+            if isinstance(step, Act) and step.verb not in HARMLESS:
+                return True
+        return False
+
 
 HARMLESS: Final = frozenset({"play", "put", "audit", "beam"})
 """Actions after which the cluster can be reused without a reset."""
@@ -176,6 +188,7 @@ SKIP_WARNING: Final = "press again to continue without waiting"
 AT_LAST_SLIDE: Final = "this is the last slide"
 AT_FIRST_SLIDE: Final = "this is the first slide"
 TOO_SOON: Final = "please wait: the nodes are still starting"
+SETTING_UP: Final = "please wait: the slide is being set up"
 TIMEOUT_FACTOR: Final = 2
 """Multiple of a wait's timeout after which an unattended run fails the cue."""
 TURN_MAX: Final = 64
@@ -480,7 +493,7 @@ class DeckRunner:
         elif self.step < self.slide.steps:
             self.step += 1
         elif (pending := self._next_keypress_cue_index()) is not None:
-            self._start_cue(pending, moment)
+            self._start_cue_unless_early(pending, moment)
         elif (busy := self._first_cue_index_with_state("running", "waiting", "late")) is not None:
             self._request_cue_skip(busy, moment)
         elif (following := self._next_slide_index()) is not None:
@@ -488,6 +501,14 @@ class DeckRunner:
             self._open_slide(following, moment, is_revisit=returns)
         else:
             self.notice = AT_LAST_SLIDE
+
+    def _start_cue_unless_early(self, cue_index: int, moment: TimeAndState) -> None:
+        """Start a cue, unless it would overtake the setup, for example by crashing an unopened room."""
+        is_early = any(run.is_setting_up for run in self.runs[:cue_index])
+        if is_early and not moment.is_replay_waiting_for(self.runs[cue_index]):
+            self.notice = SETTING_UP
+        else:
+            self._start_cue(cue_index, moment)
 
     def _request_cue_skip(self, cue_index: int, moment: TimeAndState) -> None:
         """Handle a key press during a running cue. The first press shows a warning, and the second
@@ -801,5 +822,7 @@ class DeckRunner:
             self._first_cue_index_with_state("running", "waiting", "late") is None
         ):  # No cue is left to skip.
             self._cancel_skip_request()
+        if self.notice == SETTING_UP and not any(run.is_setting_up for run in self.runs):
+            self.notice = ""
         orders, self._orders = self._orders, []
         return orders

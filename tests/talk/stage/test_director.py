@@ -69,6 +69,29 @@ def test_space_reveals_the_steps_then_starts_the_cue_then_advances() -> None:
     assert board.director.notice == AT_LAST_SLIDE
 
 
+def test_early_space_does_not_overtake_the_actions_that_set_up_a_slide() -> None:
+    setup = cue(SUSPECT, Act("fill", ("room-1", "heir")), Sleep(SECOND))
+    board = on(slide(1, setup, cue(KILL, on=KEY), need=FIVE))
+    board.space()
+    board.true.add("suspected")
+    board.passes()
+    board.space()
+    assert board.states == ["running", "pending"]
+    assert board.director.notice
+    board.did()
+    assert not board.director.notice
+    board.space()
+    assert board.states == ["waiting", "running"]
+
+
+@pytest.mark.parametrize("steps", [(SUSPECT, KILL), (Sleep(60 * SECOND), KILL)])
+def test_overdue_or_timed_cue_does_not_block_the_next_cue(steps: tuple[Step, ...]) -> None:
+    board = on(slide(1, cue(*steps), cue(Hold(), on=KEY), need=FIVE))
+    board.passes(4 * SECOND)
+    board.space()
+    assert board.states[1] == "holding"
+
+
 def test_cue_runs_its_steps_in_order_and_waits_for_conditions() -> None:
     ring = Diagram("ring")
     steps = (Say("look"), KILL, SUSPECT, Show(ring), Freeze(), Hold(), Sleep(SECOND), Say("there"))
