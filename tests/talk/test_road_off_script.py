@@ -92,10 +92,12 @@ def test_slides_about_beam_nodes_or_drawings_have_no_dashboard() -> None:
 @pytest.mark.wording
 @pytest.mark.parametrize("number", WITH_CLUSTER)
 async def test_every_tab_opens_at_every_step_and_the_slide_stays_true(number: int) -> None:
+    question = DECK.slides[number - 1].question
+    name = f"question {question}" if question else f"slide {number}"
     async with open_slide(number, SimulatedBackend(1)) as app:
         async for _ in each_step(app):
             for screen in look_at_tabs(app, "".join(map(str, TAB_DIGITS.values()))):
-                assert f"D q to slide {number}" in screen
+                assert f"D q to {name}" in screen
                 assert "SIMULATED" in screen
         assert_slide_is_true(app.performance)
 

@@ -147,11 +147,13 @@ class Shortcuts:
         if action == "find_anywhere":
             self.open_key_search()
         elif action == "applications" and self.state.selection.screen != "applications":
-            self.state.show_notice(
-                "The list of applications is available only for Erlang nodes."
-                if engine_info(self.feed.view)
-                else f"To present the talk, run {PROGRAM} talk"
-            )
+            if engine_info(self.feed.view):
+                notice = "The list of applications is available only for Erlang nodes."
+            elif slide := self.host.displayed_scene().returns_to:
+                notice = f"Press D to return to {slide}."
+            else:
+                notice = f"To present the talk, run {PROGRAM} talk"
+            self.state.show_notice(notice)
 
     def control_playback(self, action: Action) -> None:
         if action == "live" and self._replay.try_restore_position(self.feed.playback):

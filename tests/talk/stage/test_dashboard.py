@@ -204,6 +204,13 @@ async def test_slide_without_a_running_cluster_says_where_the_dashboard_works() 
         assert "D q to slide 2" in stage.terminal_text
 
 
+@pytest.mark.wording
+async def test_talk_key_names_the_way_back_instead_of_a_second_talk() -> None:
+    async with open_stage(start=3) as stage:
+        await stage.press("D", "T")
+        assert "Press D to return to slide 4" in stage.terminal_text
+
+
 async def test_playground_leads_to_a_question_and_then_restarts_with_the_demo_key() -> None:
     async with open_stage(start=3) as stage:
         await stage.press("D", "k", "k")
