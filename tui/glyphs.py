@@ -123,7 +123,7 @@ _TO_ASCII: Final = _AsciiTable(
         {
             **dict.fromkeys("·–—─━╌", "-"),
             **dict.fromkeys("←◂", "<"),
-            **dict.fromkeys("→▸", ">"),
+            **dict.fromkeys("→▸≥", ">"),
             **dict.fromkeys("↑▲▴", "^"),
             **dict.fromkeys("↓▼▾", "v"),
             **dict.fromkeys("│┃▏▐▌├", "|"),

@@ -70,6 +70,7 @@ def update_split_stages(update: IncidentUpdate) -> None:
             update.finish(update.fact.at)  # The other sides have stopped, so nothing rejoins.
             return
         update.begin_stage("back", update.fact.at, NOBODY)
+        update.end_stage("dead", update.fact.at, cut_short=True)
         update.end_stage("hints", update.fact.at)
         update.end_stage("rebuilt", update.fact.at, cut_short=True)
         update.skip_stages("hints", "rebuilt")

@@ -126,7 +126,7 @@ class EpisodeRecorder:
             return
         node = state.node(fact.node)
         for episode, scope in self._scopes(state):
-            if _is_superseded(episode, state):
+            if _is_superseded(episode, state) or _has_other_cause(scope, state, fact):
                 continue
             episode = with_reports(episode, reports_from(fact, scope, node.rule.master))
             if isinstance(payload, TransferFinished):
@@ -184,6 +184,13 @@ def _is_superseded(episode: Episode, state: DraftState) -> bool:
     return bool(episode.ended and incidents and incidents[-1].began >= episode.ended)
 
 
+def _has_other_cause(scope: Scope, state: DraftState, fact: Fact) -> bool:
+    """Return whether a fact is an opinion of a stopped node, which a split doesn't explain."""
+    if scope.id.kind != "split" or not isinstance(fact.payload, MemberChanged):
+        return False
+    return state.node(fact.payload.claim.name).process == "gone"
+
+
 def _ran_at_end(episode: Episode, name: NodeId) -> bool:
     snapshot = episode.snapshots.get("one view")
     return bool(episode.ended) and snapshot is not None and snapshot.was_running(name)
@@ -194,7 +201,9 @@ def _start_episode(state: DraftState, scope: Scope, opening_fact: Fact) -> Episo
     episode = _with_snapshots(Episode(scope.id), state, scope, [START])
     began = scope.id.began
     for fact in state.trace_index(began).facts_between(began, state.at):
-        if type(fact.payload) in REPORTED_KINDS and fact is not opening_fact:
+        if fact is opening_fact or _has_other_cause(scope, state, fact):
+            continue
+        if type(fact.payload) in REPORTED_KINDS:
             episode = with_reports(episode, reports_from(fact, scope, NodeId("")))
     return with_indirect_probes(episode, state.trace_index, state.at)
 

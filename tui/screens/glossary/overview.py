@@ -52,7 +52,7 @@ ENTRIES: Final = (
       describe_membership_agreement, screens=_TABLE),
     E(("seen alive by",), "The number of reporting nodes that believe that this node is alive.",
       describe_membership_agreement, screens=_TABLE),
-    E(("since fault",), "The time of each stage's example, counted from the fault that the picture is about.",
+    E(("since fault",), "The time of each stage's example, counted from the fault. ≥ means that some nodes acted later.",
       screens=("home",)),
     E(("agree", "agrees", "views", "agreement"),
       "Each node has its own view of which nodes are alive. A change takes time to spread, so views can differ.",

@@ -51,6 +51,7 @@ _WHOLE: Final = Slot(5, 12, 0)
 """The place of a chapter's only stage."""
 _REPAIR_BY_MASTER: Final = Slot(4, 6, 0)
 _GAP_MAX: Final = 3
+_SIMULTANEOUS_US: Final = 50 * MS
 _NAMES_FROM: Final = 13
 """Width of the gutter from which a stage's name has room beside its time, if the name is shorter."""
 _TITLES: Final[dict[ChapterKind, tuple[str, str]]] = {
@@ -141,7 +142,8 @@ def _combine(
             slot = _REPAIR_BY_MASTER
         section = Section(slot, [*_SLOTS, stage.name].index(stage.name))
         if steps := pictures[stage.name].brief_steps if stage.name in pictures else ():
-            time = offset_text((steps[0].at or stage.began) - source.began, is_short=True)
+            first = steps[0]._replace(at=steps[0].at or stage.began)
+            time = step_time(first, source.began, is_short=True)
             section = section._replace(steps=steps, title=title, time=time)
         sections.append(section)
     # A stage that has nothing to show yet leaves the previous caption for longer.
@@ -170,6 +172,12 @@ def offset_text(span_us: int, *, is_short: bool = False) -> str:
     if is_short and seconds >= 0.995:
         decimals = 1 if seconds < 9.95 else 0
     return f"+{seconds:.{decimals}f} s" if seconds < 100 else f"+{duration(span_us)}"
+
+
+def step_time(step: Step, began: int, *, is_short: bool = False) -> str:
+    """Return a row's time since `began`, as "≥0.55 s" if some of its nodes acted later."""
+    text = offset_text(step.at - began, is_short=is_short)
+    return text.replace("+", "≥") if step.last_at - step.at > _SIMULTANEOUS_US else text
 
 
 def section_rows(layout: ColumnLayout, sections: Sequence[Section], rows: int) -> tuple[Step, ...]:

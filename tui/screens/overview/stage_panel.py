@@ -11,7 +11,7 @@ from tui.draw.panel import Box, first_fitting
 from tui.scene import Scene
 from tui.screens.overview.caption import caption_lines, paint_caption
 from tui.screens.overview.cards import card_labels, paint_cards
-from tui.screens.overview.chapter_story import offset_text
+from tui.screens.overview.chapter_story import offset_text, step_time
 from tui.screens.overview.columns import ColumnLayout, lay_out_columns
 from tui.screens.overview.columns_panel import involved_nodes, paint_walls
 from tui.screens.overview.figures import paint_changes
@@ -133,7 +133,7 @@ def _with_times(steps: Sequence[Step], began: int) -> tuple[Step, ...]:
     latest_at, latest = 0, ""
     for step in steps:
         # The followed key's rows come first, so a later row can be about an earlier time.
-        offset = offset_text(step.at - began) if step.at > latest_at else ""
+        offset = step_time(step, began) if step.at > latest_at else ""
         rows.append(step._replace(margin=(offset,) if offset and offset != latest else ()))
         latest_at, latest = max(latest_at, step.at), offset or latest
     return tuple(rows)

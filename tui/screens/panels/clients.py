@@ -235,7 +235,7 @@ def _figures(row: _Row, audit: WritesAudited) -> dict[str, StyledSpan]:
     if audit.checked:
         figures["lost"] = short_number(lost), "bad" if lost else "muted"
     if outage_us >= OUTAGE_MIN_US:
-        figures["outage"] = duration(outage_us), "warn"
+        figures["outage"] = duration(outage_us, use_minutes=False), "warn"
     return figures
 
 

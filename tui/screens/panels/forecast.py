@@ -14,7 +14,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from cluster.analysis.incidents.model import StageName
-from cluster.config import PROFILES, Config
+from cluster.config import MS, PROFILES, Config
 from cluster.store.ring import Ring, build_ring
 from cluster.values.members import MemberState, NodeId, natural_sort_key
 from cluster.values.snapshot import RingTable
@@ -39,6 +39,7 @@ from tui.view.format import counted, duration, joined, singular_or_plural, with_
 from tui.view.memo import IdentityCache
 from tui.view.model import Belief, NodeView
 
+_SAME_DEADLINE_US: Final = 100 * MS
 _SEE_DIAGNOSIS: Final = "see the Diagnosis panel"
 """The short form of a remedy, which can contain a command and must not be cut off."""
 
@@ -309,7 +310,9 @@ def _declared_dead_forecasts(scene: Scene, membership: MemberViews) -> list[Time
     if scene.view.casebook.network_fault:
         return due  # The suspicions of running nodes come and go at random.
     for by, suspicions in accused.items():
-        first, names = min(suspicions.values(), key=lambda b: b.deadline), tuple(suspicions)
+        first = min(suspicions.values(), key=lambda b: b.deadline)
+        latest = first.deadline + _SAME_DEADLINE_US
+        names = tuple(name for name, belief in suspicions.items() if belief.deadline <= latest)
         short = f"{with_verb(by, 'declares', 'declare')} {joined(names)} dead"
         event = f"{short}, unless {singular_or_plural(names, 'it responds', 'they respond')}"
         timed = _countdown_forecast(now, first.since, first.deadline, event)

@@ -62,4 +62,5 @@ def explain_version_vector(copies: KeyCopies, *, counts_one_key: bool) -> str:
     (first, count), *others = sorted(writes.items())
     parts = [f"{counted(count, 'write')} coordinated by {first}"]
     parts += [f"{count:,} by {node}" for node, count in others]
-    return f"The version vector {format_context(context)} means that the copy includes {' and '.join(parts)}."
+    listed = f"{', '.join(parts[:-1])} and {parts[-1]}" if others else parts[0]
+    return f"The version vector {format_context(context)} means that the copy includes {listed}."

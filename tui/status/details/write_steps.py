@@ -66,6 +66,8 @@ class Step(NamedTuple):
     """Variants of the text to the left of the lifelines."""
     meaning: Meaning | None = None
     """What the arrow or the note states. A row that has only remarks has none."""
+    last_at: int = 0
+    """The time of the row's last fact, if the row combines the facts of several nodes."""
 
 
 def steps_of(

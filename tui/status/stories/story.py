@@ -450,7 +450,9 @@ def operation_result(trace: CausalTrace) -> OperationFinished | None:
     Return None if there is no result yet.
     """
     payloads = (step.fact.payload for step in trace.steps if step.fact.node == trace.about)
-    return next((payload for payload in payloads if isinstance(payload, OperationFinished)), None)
+    results = (payload for payload in payloads if isinstance(payload, OperationFinished))
+    # A master can forward the request back to that node, whose inner operation then ends first.
+    return max(results, key=lambda result: result.took_us, default=None)
 
 
 def failure_reason(result: OperationFinished) -> str:

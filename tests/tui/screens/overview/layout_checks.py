@@ -21,7 +21,7 @@ from tui.view.text_width import text_width, to_cells
 
 WALL = "┃"
 COUNT = re.compile(r"(?:(?P<text>.+) )?×(?P<times>\d+)|(?P<nodes>\d+) nodes?")
-STAGE_TIME = re.compile(r"\+[\d.]+ (s|min)\b")
+STAGE_TIME = re.compile(r"[+≥][\d.]+ (s|min)\b")
 
 
 class Label(NamedTuple):

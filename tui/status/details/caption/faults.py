@@ -123,7 +123,7 @@ def failed_node(moment: Moment) -> Caption | None:
         return None
     away = moment.absence_of(absent)
     running = with_same_values([c for c in moment.newest if not c.last_known and c.is_replica])
-    if not running:
+    if not running or moment.draws_other_key:
         first = f"{away}, and the other nodes keep running."
         second = "Each key has copies on several nodes, its replicas."
         return caption("replicas", "warn", (first, second)).about("absent", absent)

@@ -27,6 +27,11 @@ _LATE_US: Final[dict[ReportKind, int]] = {
     "follows": SECOND,
     "copied master": SECOND,
     "discarded": 5 * SECOND,
+    # If a node's late report ends the stage, work that other nodes have reported has a later time.
+    "hints delivered": 5 * SECOND,
+    "transferred": 5 * SECOND,
+    "filled": 5 * SECOND,
+    "repaired": 5 * SECOND,
 }
 """The effects that can follow the end of their stage, with their longest delay."""
 

@@ -75,7 +75,8 @@ def marks(kind: MarkKind, reports: Sequence[Report], labels: Labels, role: str) 
     for each in reports:
         meaning = Meaning(kind, about=each.about or each.peer, count=each.count, code=each.kind)
         each_node[each.node] = Remark(each.node, labels(each), role, True, meaning)
-    return [Step(role=role, marks=tuple(each_node.values()), at=reports[0].at)]
+    remarks = tuple(each_node.values())
+    return [Step(role=role, marks=remarks, at=reports[0].at, last_at=reports[-1].at)]
 
 
 def arrows(
@@ -101,7 +102,8 @@ def gossip_rows(reports: Sequence[Report], labels: Labels) -> list[Step]:
     for group in shown:
         first, links = group[0], [(each.peer, each.node) for each in group]
         news = Meaning("news", about=first.about, code=first.kind)
-        rows.append(arrows(news, links, labels(first), GOSSIP, first.at))
+        row = arrows(news, links, labels(first), GOSSIP, first.at)
+        rows.append(row._replace(last_at=group[-1].at))
     if rest := [each for group in groups[len(shown) :] for each in group]:
         learned = opinion_meaning(rest, NOBODY)
         count, at = counted(len(learned.nodes), "more node"), min(each.at for each in rest)
