@@ -18,6 +18,8 @@ class SlideNumberInput(Struct, frozen=True):
 
     text: str = ""
     question: bool = False
+    is_selected: bool = False
+    """Whether the number was selected in the list instead of typed."""
 
     @property
     def is_active(self) -> bool:
@@ -25,9 +27,9 @@ class SlideNumberInput(Struct, frozen=True):
 
     def with_digit(self, digit: str) -> SlideNumberInput:
         """Return a copy with `digit` appended to the typed number. If the number already has
-        `DIGITS_MAX` digits, `digit` starts a new number.
+        `DIGITS_MAX` digits, or was selected, `digit` starts a new number.
         """
-        text = self.text + digit if len(self.text) < DIGITS_MAX else digit
+        text = self.text + digit if len(self.text) < DIGITS_MAX and not self.is_selected else digit
         return SlideNumberInput(text, self.question)
 
     def for_question_number(self) -> SlideNumberInput:
@@ -43,10 +45,10 @@ class SlideNumberInput(Struct, frozen=True):
         numbers = sorted({slide.question for slide in deck.slides} - {0})
         if not self.question or not numbers:
             return self
-        if self.number not in numbers:
-            return SlideNumberInput(str(numbers[0 if offset > 0 else -1]), question=True)
-        place = (numbers.index(self.number) + offset) % len(numbers)
-        return SlideNumberInput(str(numbers[place]), question=True)
+        place = 0 if offset > 0 else -1
+        if self.number in numbers:
+            place = (numbers.index(self.number) + offset) % len(numbers)
+        return SlideNumberInput(str(numbers[place]), question=True, is_selected=True)
 
     @property
     def number(self) -> int:

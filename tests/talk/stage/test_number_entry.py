@@ -94,3 +94,11 @@ def test_arrows_select_questions_but_not_slides() -> None:
         "2"
     )
     assert asked.with_adjacent_question(1, Deck("t", (Slide(1),))) == asked
+
+
+def test_digit_replaces_a_selected_question() -> None:
+    deck = Deck("t", (Slide(1, question=1), Slide(2, question=2), Slide(3, question=12)))
+    first = SlideNumberInput().for_question_number().with_adjacent_question(1, deck)
+    for selected in (first, first.with_adjacent_question(1, deck)):
+        assert selected.with_digit("2").number == 2
+        assert selected.with_digit("1").with_digit("2").number == 12
