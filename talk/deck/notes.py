@@ -77,4 +77,5 @@ def passage_after(slide: Slide, key_presses: int) -> Passage:
 
 
 def _spoken(notes: str) -> str:
-    return re.sub(r"`([^`]+)`", r"\1", " ".join(strip_stage_directions(notes).split()))
+    text = re.sub(r"(?m)^More: ", "", strip_stage_directions(notes))
+    return re.sub(r"`([^`]+)`", r"\1", " ".join(text.split()))

@@ -43,8 +43,8 @@ def paint_refutation(scene: Scene, refutation: Refutation, width: int, height: i
     )
     for column, headings in (
         (before, (f"1. {name} is silent", "1. Silent")),
-        (reply, (f"2. {name} refutes the rumour", "2. Refutes")),
-        (after, ("3. The peers' views now", "3. Now")),
+        (reply, (f"2. {name} refutes the rumour", f"2. {name} objects", "2. Objection")),
+        (after, ("3. The peers' views now", "3. The peers' views", "3. Views")),
     ):
         heading = first_fitting(headings, column_width)
         paint_centred(frame, column, top - HEADING_ROWS, heading, "title", bold=True)

@@ -15,7 +15,7 @@ from tui.view.text_width import text_width
 
 _ROWS_MIN: Final = 3
 _LINE_WIDTH_MAX: Final = 114
-_NO_NOTES: Final = "This step has no notes. Press Space to continue."
+_NO_NOTES: Final = "The speaker's notes appear here. This step has none, so press Space."
 
 
 def notes_height(stage: SlideScene, width: int, height: int) -> int:
@@ -59,5 +59,7 @@ def _next_action(stage: SlideScene) -> str:
         return stage.space_action
     if stage.key_presses + 1 < step_count(stage.slide):
         return passage_after(stage.slide, stage.key_presses).next_action or "the next step"
+    if stage.slide.question:
+        return "continue"  # The last slide of an answer returns to the talk.
     is_last = stage.slide.number >= stage.total and not stage.next_title
     return "no further slide" if is_last else "the next slide"

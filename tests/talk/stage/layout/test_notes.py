@@ -55,3 +55,7 @@ def test_pages_show_every_word_once_and_then_start_again() -> None:
     assert ["↓ more" in keys for _, keys in pages[:3]] == [True, True, False]
     assert pages[3] == pages[0]
     assert " ".join(notes_and_keys(scene, 120, 36)[0]).split() == words
+
+
+def test_optional_paragraph_is_shown_without_its_marker() -> None:
+    assert notes_and_keys(scene_with("One.\n\n  More: Two."))[0][0] == "One. Two."
