@@ -93,7 +93,7 @@ def chapter_story(scene: Scene, chapter: Chapter) -> ChapterStory | None:
     if not isinstance(source, Incident):
         picture = join_or_drain_picture(scene.view, source, highlighted_key(scene))
         section = Section(_WHOLE, steps=picture.brief_steps)
-        return ChapterStory((section,), picture.caption, _titles(chapter, source.subject))
+        return ChapterStory((section,), picture.caption, _titles(scene, chapter, source.subject))
     names = CHAPTER_STAGES[chapter.kind]
     stages = [s for s in incident_stages(scene.view, scene.now, source) if s.name in names]
     pictures = _pictures_so_far(scene, chapter, source, stages)
@@ -149,7 +149,7 @@ def _combine(
     # A stage that has nothing to show yet leaves the previous caption for longer.
     latest = max(reversed(pictures.values()), key=_has_work)
     subject = "" if source.sides else source.subject
-    return ChapterStory(tuple(sections), latest.caption, _titles(chapter, subject))
+    return ChapterStory(tuple(sections), latest.caption, _titles(scene, chapter, subject))
 
 
 def _has_work(picture: StagePicture) -> bool:
@@ -158,7 +158,9 @@ def _has_work(picture: StagePicture) -> bool:
     )
 
 
-def _titles(chapter: Chapter, subject: str) -> tuple[str, ...]:
+def _titles(scene: Scene, chapter: Chapter, subject: str) -> tuple[str, ...]:
+    if chapter.kind == "detection" and subject and scene.view.is_stopped:
+        return f"the failure of {subject}", "the failure"
     about_node, about_network = _TITLES[chapter.kind]
     title = about_node.format(node=subject) if subject else about_network
     short = "the return" if chapter.kind == "return" and subject else about_network

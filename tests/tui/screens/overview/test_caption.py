@@ -87,6 +87,14 @@ def test_every_fault_changes_the_caption_and_every_term_is_defined(
         assert {caption.wordings[0][1] for caption in seen} != {healthy.wordings[0][1]}
 
 
+def test_only_node_is_not_said_to_have_peers() -> None:
+    cluster = SimulatedCluster(1, architecture="single")
+    for steps in ((1,), ("kill n1", 3), (6,)):
+        screen = " ".join(paint(cluster.run(*steps).scene, 80, 24).lines())
+        assert "the others" not in screen
+        assert "noticed yet" not in screen
+
+
 def test_slow_follower_is_not_called_the_master() -> None:
     cluster = SimulatedCluster(architecture="failover").run("slow n3 200ms", 1)
     assert "master" not in " ".join(caption_of(cluster).wordings[0])

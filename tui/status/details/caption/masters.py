@@ -84,6 +84,8 @@ def _role_of_master(moment: Moment, master: NodeId) -> Caption:
     match moment.assessment.architecture:
         case "single":
             first = f"{master} stores all data, and the others pass requests to it."
+            if len(moment.view.nodes) == 1:
+                first = f"{master} stores all data, and handles every request."
             return caption("master", "plain", (first, "Such a node is called the master."))
         case "primary":
             first = f"{master} passes each request to the one worker with the key."
