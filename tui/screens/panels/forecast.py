@@ -262,6 +262,8 @@ def _failover_forecasts(scene: Scene) -> list[TimedForecast]:
 
 def _is_excluded(membership: MemberViews, name: NodeId) -> bool:
     """Return whether a node is marked as dead, and isn't on a side of a known split."""
+    if membership.suspicions.get(name) == ():
+        return False  # The reports are outdated, for example just after a heal.
     return not membership.network_groups and membership.majority_state(name) is MemberState.DEAD
 
 
