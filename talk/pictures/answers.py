@@ -13,6 +13,7 @@ from talk.pictures.tiles import paint_centred, paint_legend
 from tui.draw.frame import Frame, StyledText
 from tui.draw.panel import Box, first_fitting
 from tui.scene import Scene
+from tui.status.state.incident_accounts import incident_accounts
 from tui.view.format import counted
 
 NO_WORKLOAD: Final = "no player has answered yet"
@@ -102,7 +103,9 @@ def _one_line_summary(totals: list[_WorkloadTotal], width: int) -> list[StyledTe
 def paint_kill_counts(scene: Scene, width: int, height: int) -> Frame:
     """Draw how often each node has been killed."""
     frame = Frame(width, height)
-    kills = Counter(i.subject for i in scene.view.incidents if i.fault == "kill")
+    kills = Counter(
+        i.subject for i in incident_accounts(scene.view, scene.now) if i.fault == "kill"
+    )
     entries: list[StyledText] = [[(f"{counted(kills.total(), 'kill')} so far:", "title")]]
     entries += [[(f"{n} ×{kills[n]}", "bad" if kills[n] else "faint")] for n in scene.view.nodes]
     paint_legend(frame, height // 2, entries)

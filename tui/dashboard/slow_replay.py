@@ -61,9 +61,9 @@ class SlowMotionReplay:
         timeline = playback.timeline
         marks = [mark.t for mark in timeline.marks if mark.kind in FAILURE_MARKS]
         if timeline.growing:
-            return last_failure_time(live_view) or max(marks, default=None)
+            return last_failure_time(live_view, now) or max(marks, default=None)
         view, shown = playback.displayed_view_and_time(live_view, now)
         if self._origin is not None and self._failure - LEAD_US <= shown <= self._failure:
             return self._failure
         earlier = max((t for t in marks if t <= shown), default=None)
-        return last_failure_time(view) or earlier or min(marks, default=None)
+        return last_failure_time(view, shown) or earlier or min(marks, default=None)

@@ -164,7 +164,7 @@ def _paint_sequence(
         notes.append(f"{counted(idle, 'other node')} took no part")
     legend = dim_legend_entries(*notes)
     statuses = [f"{position_label}, {status}", status] if position_label else [status]
-    is_split = is_caused_by_netsplit(trace, scene.view)
+    is_split = is_caused_by_netsplit(trace, scene.view, scene.now)
     name = f"{trace.about} across the split" if is_split else trace_title(trace)
     subtitle = first_fitting((f"{name}, time runs down", name, "time runs down"), box.width - len(statuses[0]) - 18)  # fmt: skip
     paint_panel(frame, box, "Sequence", subtitle=subtitle, status=statuses, legend=legend)

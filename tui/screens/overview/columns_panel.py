@@ -47,6 +47,7 @@ from tui.screens.panels.followed import followed_copies
 from tui.screens.panels.ring_state import ring_state, shorten
 from tui.status.details.caption import explain_moment
 from tui.status.details.key_copies import KeyCopies
+from tui.status.state.incident_accounts import incident_accounts
 from tui.view.memo import IdentityCache
 
 _WIDTH_MIN: Final = 20
@@ -141,7 +142,7 @@ def _lay_out(scene: Scene, box: Box, copies: KeyCopies, story: PicturedStory) ->
     """Lay out the columns. If some nodes must be hidden, those that have a column keep it."""
     if box.width >= width_for_all_nodes(scene):
         return lay_out_columns(scene, box, (), has_clients=True)
-    incidents = [each for each in scene.view.incidents if each.confirmed]
+    incidents = [each for each in incident_accounts(scene.view, scene.now) if each.confirmed]
     overlapping = [each for each in incidents if not 0 < each.ended < incidents[-1].began]
     affected = [each.subject for each in reversed(overlapping) if not each.sides]
     earlier = earlier_nodes(scene, overlapping[0].began if overlapping else 0)

@@ -27,6 +27,7 @@ from tui.status.state.coverage import (
     most_common_ring,
     replicas_per_member,
 )
+from tui.status.state.incident_accounts import incident_accounts
 from tui.status.state.masters import architecture_of
 from tui.status.state.requirements import outdated_replicas
 from tui.view.format import counted, duration, join_spaced
@@ -128,7 +129,8 @@ def _check_durability(scene: Scene) -> GuaranteeResult | None:
     if not load.unreadable:
         if _is_data_missing(scene):
             return None  # The sample doesn't cover the data that is known to be missing.
-        if any(i.confirmed and i.began > scene.view.audited_at for i in scene.view.incidents):
+        accounts = incident_accounts(scene.view, scene.now)
+        if any(each.confirmed and each.began > scene.view.audited_at for each in accounts):
             outdated = "not rechecked yet"
             return GuaranteeResult("pending", NO_WRITE_LOST, outdated, f"lost writes: {outdated}")
         return GuaranteeResult(

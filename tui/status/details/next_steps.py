@@ -80,7 +80,9 @@ def required_action_texts(view: ClusterView, now: int) -> list[str]:
         if not assessment.find_alarm("new-disks"):
             return []
         # A wipe is recorded only as a kill if the incident had already ended.
-        if any(incident.wiped or incident.fault == "kill" for incident in view.incidents):
+        if any(
+            incident.wiped or incident.fault == "kill" for incident in incident_accounts(view, now)
+        ):
             return list(_WIPED)
         return _next_step_text_variants([NOT_MOUNTED])
     if texts := diagnosed_step_texts(view, now):

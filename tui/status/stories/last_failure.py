@@ -18,9 +18,10 @@ RESULT_US: Final = 10 * SECOND
 """Time for which the result of an incident stays before an older, unresolved incident returns."""
 
 
-def last_failure_time(view: ClusterView) -> TimeUs | None:
+def last_failure_time(view: ClusterView, now: int) -> TimeUs | None:
     """Return the start of the latest incident or active injected fault, or None if there is none."""
-    starts = [i.began for i in view.incidents if i.fault or i.confirmed or not i.false_alarm]
+    accounts = incident_accounts(view, now)
+    starts = [i.began for i in accounts if i.fault or i.confirmed or not i.false_alarm]
     starts += [fault.at for fault in view.casebook.lives.faults if fault.kind not in _HARMLESS]
     return max(starts, default=None)
 

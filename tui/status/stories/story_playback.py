@@ -148,7 +148,7 @@ def precedes_fault_or_repair(trace: CausalTrace, view: ClusterView, now: int) ->
 
 
 def _fault_label(trace: CausalTrace, view: ClusterView, now: int) -> str:
-    for incident in reversed(view.incidents):
+    for incident in reversed(incident_accounts(view, now)):
         if trace.began < incident.began <= now and incident.confirmed:
             return "before the split" if incident.sides else "before the fault"
     for mark in reversed(view.marks):
@@ -206,9 +206,9 @@ def is_suspicion_refuted(trace: CausalTrace, view: ClusterView, now: int) -> boo
     return states == {MemberState.ALIVE}
 
 
-def is_caused_by_netsplit(trace: CausalTrace, view: ClusterView) -> bool:
+def is_caused_by_netsplit(trace: CausalTrace, view: ClusterView, now: int) -> bool:
     """Return whether a trace shows a failure detection during the incident of a network split."""
-    splits = (each for each in view.incidents if each.sides)
+    splits = (each for each in incident_accounts(view, now) if each.sides)
     return trace.subject == "accusation" and any(
         each.began <= trace.began <= (each.ended or trace.began) for each in splits
     )
@@ -347,7 +347,7 @@ def _next_trace_and_start_us(
     if running and not outdated:
         return playing, since
     since = now if saved.at else max(now // PLAY_US * PLAY_US, changed_at + _AFTER_CHANGE_US)
-    has_failure = any(not incident.ended for incident in view.incidents)
+    has_failure = any(not incident.ended for incident in incident_accounts(view, now))
     earliest = max(changed_at, since - (FRESH_US if has_failure else RECENT_US))
     story = _example_request(view, now, range(earliest, since - SETTLED_US + 1), playing)
     return story or _fallback_trace(

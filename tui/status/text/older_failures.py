@@ -6,6 +6,7 @@ from collections.abc import Sequence
 
 from cluster.analysis.incidents.model import Incident
 from cluster.values.members import NodeId
+from tui.status.state.incident_accounts import incident_accounts
 from tui.status.state.node_states import node_states
 from tui.view.format import duration, joined
 from tui.view.model import ClusterView
@@ -36,6 +37,8 @@ def missing_history_texts(view: ClusterView, now: int) -> list[str]:
     if not view.history_begins_at:
         return []
     # A node's state can reveal an incident whose events have left the history.
-    recorded = [each for each in view.incidents if each.began >= view.history_begins_at]
+    recorded = [
+        each for each in incident_accounts(view, now) if each.began >= view.history_begins_at
+    ]
     names = absent_without_incident(view, now, recorded)
     return older_failure_texts(names, now - view.history_begins_at) if names else []

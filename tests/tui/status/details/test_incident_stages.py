@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 
 from cluster.analysis.incidents.model import STAGES, IncidentStage, StageName
@@ -63,15 +64,17 @@ def test_events_keep_the_beginning_of_a_large_incident() -> None:
     assert {first["fault.begin.partition"], first["probe"], first["suspect"]} <= set(events)
 
 
-def test_no_screen_or_text_takes_stages_from_the_record() -> None:
+def test_no_screen_or_text_reads_a_record() -> None:
     root = Path(__file__).parents[4]
     for folder in (
         "tui/screens",
         "tui/status/details",
         "tui/status/health",
+        "tui/status/stories",
         "tui/status/text",
         "talk",
     ):
         for path in (root / folder).rglob("*.py"):
             source = path.read_text()
             assert ".stage(" not in source or "view.incidents" not in source, path
+            assert not re.search(r"( in |\()[\w.]*view\.incidents|view\.incidents\[", source), path

@@ -168,6 +168,6 @@ def test_detection_in_a_split_replaces_an_earlier_failure_and_keeps_its_subject(
         seen = view_at(at, split_story)
         kept = refresh_saved_traces(kept, seen, at, "")
         assert kept.detection is not None
-        assert is_caused_by_netsplit(kept.detection, seen)
+        assert is_caused_by_netsplit(kept.detection, seen, seen.at)
         subjects.add(kept.detection.about)
     assert len(subjects) == 1

@@ -14,6 +14,7 @@ from tui.status.health.statements import info_finding
 from tui.status.state.agreement import MemberViews, is_live
 from tui.status.state.assessment import Assessment
 from tui.status.state.coverage import most_common_ring
+from tui.status.state.incident_accounts import incident_accounts
 from tui.status.state.system import LINKS_MISSING
 from tui.status.text.event_log import member_status_text
 from tui.status.text.external_systems import recently_started_nodes_text
@@ -137,7 +138,7 @@ def _recently_started_nodes(assessment: Assessment) -> list[NodeId]:
     """
     view = assessment.view
     excluded: set[NodeId] = set()
-    for incident in view.incidents:
+    for incident in incident_accounts(view, assessment.now):
         excluded.update(incident.subjects)
     for check in view.observed.skipped_checks:
         excluded.update(check.nodes)  # Such a node might not have reported its start time.

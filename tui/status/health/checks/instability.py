@@ -15,6 +15,7 @@ from cluster.values.members import NodeId
 from cluster.values.snapshot import RepeatedRestarts
 from tui.status.health.statements import info_finding, sorted_nodes
 from tui.status.state.assessment import Assessment
+from tui.status.state.incident_accounts import incident_accounts
 from tui.status.state.system import is_locally_managed
 from tui.view.format import duration, with_verb
 from tui.view.leader_history import RECENT_MINUTES, RECENT_US
@@ -43,7 +44,7 @@ def check_repeated_failures(assessment: Assessment) -> Iterator[Finding]:
         return
     counts = Counter(
         incident.subject
-        for incident in assessment.view.incidents
+        for incident in incident_accounts(assessment.view, assessment.now)
         if incident.confirmed and assessment.now - incident.began < RECENT_US
     )
     names = sorted(name for name in assessment.membership.observers if counts[name] >= FAILURES_MIN)

@@ -13,6 +13,7 @@ from tui.status.health.checks.voters import blocked_election_finding
 from tui.status.health.statements import ACCEPT_LOSS, drop_none, info_finding, sorted_nodes
 from tui.status.state.agreement import MemberViews, is_live
 from tui.status.state.assessment import Assessment
+from tui.status.state.incident_accounts import incident_accounts
 from tui.status.state.masters import followers, last_ended_master_term, leaders, leading_since
 from tui.status.state.node_states import node_state, state_predicate
 from tui.status.state.system import is_inspected
@@ -100,7 +101,8 @@ def _master_change_findings(assessment: Assessment, master: NodeId) -> Iterator[
         return
     if last.node == master or last.ended - last.began < FOUNDING_US:
         return
-    if assessment.is_calm and any(incident.ended > began for incident in view.incidents):
+    accounts = incident_accounts(view, assessment.now)
+    if assessment.is_calm and any(incident.ended > began for incident in accounts):
         return
     detail = f"while {last.node} was still master"
     if began > last.ended:
@@ -244,7 +246,8 @@ def check_discarded_writes(assessment: Assessment) -> Iterator[Finding]:
     if not _has_just_discarded(assessment):
         return
     # The count covers a whole incident, like the one on the Recovery tab.
-    starts = [incident.began for incident in assessment.view.incidents if incident.discarded]
+    accounts = incident_accounts(assessment.view, assessment.now)
+    starts = [incident.began for incident in accounts if incident.discarded]
     since = max(starts, default=assessment.now - RECENT_CHANGE_US)
     for discard in assessment.view.court.discards:
         if discard.at >= since:
