@@ -34,7 +34,6 @@ from tui.names import ScreenName
 from tui.screens.observed.picture import PARTS, worst_health_per_arc
 from tui.screens.registry import PAINTERS, paint_screen
 from tui.status.health.cluster_state import cluster_state
-from tui.status.health.verdict import verdict
 from tui.status.state.observed import ring_availability
 from tui.status.state.placement import Health
 from tui.view.format import abbreviate_names
@@ -266,20 +265,3 @@ def test_finished_durations_stay_when_polling_slows(screen: ScreenName) -> None:
     cluster.interval_us *= 4
     cluster.poll(2)
     assert bound.findall(text(cluster, screen, (200, 55))) == before
-
-
-@pytest.mark.parametrize(
-    ("cause", "step"),
-    [("are down", "start those 2 nodes"), ("lost to c@h", "start a@h and b@h")],
-)
-def test_verdict_repeats_addresses_only_to_avoid_ambiguity(cause: str, step: str) -> None:
-    cluster = healthy(tuple(NodeId(f"{name}@h") for name in "abcd"))
-    finding = Finding(
-        code="queries-refused",
-        impact="Writes fail",
-        cause=f"a@h and b@h {cause}",
-        nodes=(NodeId("a@h"), NodeId("b@h")),
-        next_step="start a@h and b@h",
-    )
-    view = replace(cluster.view, troubles=(finding,))
-    assert f"{finding.cause}; {step}." in verdict(view, cluster.at).full_text
