@@ -6,16 +6,25 @@ in which it appears, or to the screen that the caller names.
 
 from __future__ import annotations
 
+import re
+from typing import Final
+
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from tui.draw.frame import ScreenLink
 from tui.keys import SCREENS
 from tui.names import ScreenName
 from tui.status.health.table import rule_for
-from tui.status.health.verdict import FIGURE
 from tui.view.format import NAME, StatusLine
 from tui.view.model import ClusterView
 
+FIGURE: Final = re.compile(
+    r"(?<![\w.@-])(?!\d+(?:\.\d+){3})"
+    r"\d[\d,.:]*(?:/\d[\d,]*)?(?: of (?:the )?\d[\d,]*)?(?: ?(?:%|s|ms|min|h|MB|kB)\b)?(?![\w@])"
+)
+"""Matches a number with its unit. A ratio such as "2 of 3" counts as one number, and an IP
+address doesn't count.
+"""
 LinkSpan = tuple[int, int, ScreenLink]
 """The first character of a link, the character after its last, and its target."""
 

@@ -10,7 +10,6 @@ clients. There are two forms, and both show the worst alarm or the finding that 
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import product
 from typing import Final, NamedTuple
@@ -24,7 +23,6 @@ from tui.status.health.sentences import (
     is_said,
     named_nodes,
     sentence_of,
-    without_repeated_lists,
 )
 from tui.status.health.statements import (
     info_finding,
@@ -62,17 +60,6 @@ SHORT_MAX: Final = 78
 """Maximum width of the verdict on an 80-column screen."""
 NAMES_MAX: Final = 5
 """Maximum number of failed nodes for whose names the verdict makes room."""
-FIGURES_MAX: Final = 3
-"""Maximum count of numbers in the dashboard's verdict, unless its first finding alone has more."""
-FIGURE: Final = re.compile(
-    r"(?<![\w.@-])(?!\d+(?:\.\d+){3})"
-    r"\d[\d,.:]*(?:/\d[\d,]*)?(?: of (?:the )?\d[\d,]*)?(?: ?(?:%|s|ms|min|h|MB|kB)\b)?(?![\w@])"
-)
-"""Matches a number with its unit. A ratio such as "2 of 3" counts as one number, and an IP
-address doesn't count.
-"""
-
-
 _SHORTEST: Final[dict[ClusterState | None, str]] = {
     "DATA LOSS": "Some writes are missing",
     "DATA AT RISK": "Data is at risk",
@@ -102,9 +89,7 @@ def _build_status_line(view: ClusterView, now: int) -> StatusLine:
             continue
         if _belongs_in_full_verdict(report, entry) and not is_said(entry, sentences):
             sentences.append(layout.sentence(entry))
-    if assess(view, now).is_external:
-        sentences = without_repeated_lists(sentences, view.nodes)
-    else:
+    if not assess(view, now).is_external:
         sentences += layout.reminder_of_failed_nodes(sentences)
     return StatusLine(
         text=_join(sentences[:fitting]),
@@ -122,7 +107,7 @@ def _labelled(view: ClusterView, report: HealthReport, first: Sentence) -> Sente
         return first
     label = "Unverified" if report.unverified else "Healthy"
     text = f"{label}: {uncapitalize(first.text, view.nodes)}"
-    return sentence_of(first.entry, text, view.nodes, first.step)
+    return first._replace(text=text)
 
 
 def _is_serving(report: HealthReport) -> bool:
@@ -147,8 +132,7 @@ def brief_verdict(
     show_rooms: bool = True,
     show_details: bool = True,
 ) -> StatusLine:
-    """Return the health summary for the dashboard: short sentences with few numbers, most important
-    first.
+    """Return the health summary for the dashboard: short sentences, most important first.
 
     If `show_rates` is true, the summary of a healthy cluster ends with its request rate.
     If `show_rooms` is false, it omits the routine work of rooms. If `show_details` is false, it has
@@ -206,16 +190,10 @@ class _Layout(NamedTuple):
     report: HealthReport
     width: int
     is_dashboard: bool
-    """Whether the line has short sentences and few numbers."""
+    """Whether the line has short sentences."""
 
     def _has_room_for(self, sentences: Sequence[Sentence]) -> bool:
         return text_width(_join(sentences)) <= self.width
-
-    def _fits(self, sentences: Sequence[Sentence]) -> bool:
-        """Return whether the sentences are within the limits on both the width and the numbers."""
-        if not self._has_room_for(sentences):
-            return False
-        return not self.is_dashboard or len(FIGURE.findall(_join(sentences))) <= FIGURES_MAX
 
     # --- A line that starts with the causes -------------------------------------------------------
 
@@ -242,7 +220,7 @@ class _Layout(NamedTuple):
             required += [entry for entry in headlines if entry not in required]
             lines = list(self._ever_shorter(required))
             for sentences in (*self._with_rejecting_nodes(lines, effect), *lines):
-                if self._fits(sentences):
+                if self._has_room_for(sentences):
                     return self.with_details(sentences, details)
         return []
 
@@ -323,13 +301,12 @@ class _Layout(NamedTuple):
         for required in selections:
             leads = [lead for lead in self._ever_shorter(required) if self._has_room_for(lead)]
             if leads:
-                return sorted(leads, key=lambda lead: not self._fits(lead))
+                return leads
         shortest = self._wordings(worst)[-1]
-        if self.is_dashboard and shortest.nodes:
-            names, start, end = shortest.nodes[0]
-            if start == 0:  # Long names would push the verb off the screen.
-                text = joined(names, 1) + shortest.text[end:]
-                shortest = sentence_of(worst, text, self.view.nodes, shortest.step)
+        if self.is_dashboard and (names := worst.finding.nodes):
+            # Long names would push the verb off the screen.
+            text = shortest.text.replace(joined(names), joined(names, 1), 1)
+            shortest = shortest._replace(text=text)
         return [[shortest]]
 
     def _reminder_and_count(self, sentences: list[Sentence]) -> list[Sentence]:
@@ -410,12 +387,9 @@ class _Layout(NamedTuple):
             if finding.summary and finding.short_step and not entry.rule.keeps_summary:
                 return []  # `build_alarm` has put the cause in `short`, so every wording has it.
             if finding.summary:
-                return [self._worded(entry, Wording(finding.summary))]
+                return [self._worded(entry, Wording(finding.summary, has_cause=True))]
         wordings = wordings_with_cause(finding, finding_age_text(self.view, self.now, finding))
-        return [
-            without_repeated_lists([self._worded(entry, wording)], self.view.nodes)[0]
-            for wording in wordings
-        ]
+        return [self._worded(entry, wording) for wording in wordings]
 
     def _shortest_cause(self, entry: Entry) -> str:
         """Describe a split by its smaller side, and a failure by the nodes that are absent. Return
@@ -456,7 +430,7 @@ class _Layout(NamedTuple):
                 wordings.append(self._replace(is_dashboard=True).sentence(entry))
             for wording in wordings:
                 extended = [*sentences[:position], wording, *sentences[position:]]
-                if self._fits(extended):
+                if self._has_room_for(extended):
                     sentences = extended
                     break
         return sentences
@@ -474,7 +448,7 @@ class _Layout(NamedTuple):
         return self._worded(entry, wording)
 
     def _worded(self, entry: Entry, wording: Wording) -> Sentence:
-        sentence = sentence_of(entry, f"{wording.text}.", self.view.nodes, wording.step)
+        sentence = sentence_of(entry, wording)
         return sentence._replace(locates_effect=wording.text == self.report.effect.where)
 
 

@@ -111,7 +111,7 @@ async def test_total_outage_with_a_late_member_is_polled_again() -> None:
 
 async def test_stopped_members_are_to_be_started_when_none_responds() -> None:
     seen = await scenarios.all_fail.last()
-    seen.expect("queries-refused/all-silent", "n1 n2 n3")
+    seen.expect("queries-refused/all-silent", "n1 n2 n3", must_start="n2 n3")
     assert re.findall(r"n\d", seen.finding.next_step) == [N2, N3]
     assert seen.poll.failures == {N1: "timeout", N2: "refused", N3: "refused"}
     assert seen.failure is not None

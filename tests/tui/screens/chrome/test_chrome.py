@@ -20,10 +20,11 @@ from tui.recording.rec_format import RecordedMark, TimelineStatus
 from tui.scene import Scene
 from tui.screens.chrome.layout import body_box, screen_height_for
 from tui.screens.chrome.painter import paint_chrome
+from tui.screens.panels.links import FIGURE
 from tui.screens.sheets.help import paint_help
 from tui.screens.sheets.start import paint_startup_screen
 from tui.status.health.cluster_state import cluster_state
-from tui.status.health.verdict import FIGURE, FIGURES_MAX, brief_verdict
+from tui.status.health.verdict import brief_verdict
 
 SIZES = [(80, 24), (120, 36), (200, 55)]
 
@@ -108,7 +109,7 @@ def test_the_verdict_fits_and_has_few_figures(scenario: str) -> None:
     for width in (61, 101):
         text = brief_verdict(*SCENARIOS[scenario](), width).text
         assert 0 < len(text) <= width, text
-        assert len(FIGURE.findall(text)) <= FIGURES_MAX, text
+        assert len(FIGURE.findall(text)) <= 3, text
 
 
 @pytest.mark.wording

@@ -17,12 +17,13 @@ from tui.engines.poll import PolledState
 from tui.names import ScreenName
 from tui.screens.panels.event_list import drop_clauses_to_fit
 from tui.screens.panels.forecast import upcoming_events
+from tui.screens.panels.links import FIGURE
 from tui.screens.registry import PAINTERS, paint_screen
 from tui.status.details.next_steps import required_action_texts
 from tui.status.health.alarms import alarms
 from tui.status.health.cluster_state import cluster_state
 from tui.status.health.findings import health_findings
-from tui.status.health.verdict import FIGURE, brief_verdict, verdict
+from tui.status.health.verdict import brief_verdict, verdict
 from tui.status.state.incident_accounts import incident_stage_names
 from tui.status.state.observed import format_range, ring_availability, ring_to_display
 from tui.status.state.system import down_since_first_poll
