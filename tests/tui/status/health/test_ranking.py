@@ -101,7 +101,7 @@ def test_countdown_does_not_displace_the_step() -> None:
     assert any(event.left >= 0 for event in upcoming_events(scene))
     scene = replace(scene, view=replace(scene.view, troubles=(replace(FULL, next_step="wait"),)))
     text = "\n".join(paint_screen("home", scene, 80, 24).lines())
-    assert "Action needed: wait." in text
+    assert "→ Wait." in text
     assert "leaves the ring" in text
 
 
