@@ -14,6 +14,7 @@ from tests.tui.screens.overview.simulated import SimulatedCluster
 from tests.tui.truth.figure_ledger import CountedCluster
 from tui.screens.overview.pictured_story import pictured_story
 from tui.screens.overview.screen import paint
+from tui.screens.panels.claims import check_guarantees
 from tui.screens.panels.followed import followed_copies
 from tui.screens.panels.forecast import upcoming_events
 from tui.status.details.caption import explain_moment
@@ -91,6 +92,13 @@ def test_total_of_hints_includes_deliveries_that_overtake_a_late_report() -> Non
     stage = cluster.view.incidents[0].stage("returned")
     picture = stage_picture(cluster.view, cluster.view.incidents[0], stage, "cart")
     assert picture.steps[-1].meaning.count == stage.count
+
+
+def test_check_that_an_outage_fails_names_the_outage() -> None:
+    cluster = cluster_of(3, architecture="single", answers_per_s=20)
+    results = check_guarantees(cluster.run("pause n1", 2, "resume n1", 4).scene)
+    (served,) = (each for each in results if each.mark == "open")
+    assert served.brief == served.figure
 
 
 def test_caption_of_another_keys_request_omits_the_users_value() -> None:

@@ -188,7 +188,9 @@ def _check_availability(scene: Scene) -> GuaranteeResult | None:
     if _is_data_missing(scene):
         mark = "open"
     text = f"{format_percent(load.answered, 1)} served since start"
-    return GuaranteeResult(mark, text, f"{noun} {duration(outage)}", text)
+    figure = f"{noun} {duration(outage)}"
+    # Retries can hide an outage, and a warning beside "100% served" would have no visible cause.
+    return GuaranteeResult(mark, text, figure, figure if load.answered == 1 and not short else text)
 
 
 def _check_single_master(scene: Scene) -> GuaranteeResult | None:
