@@ -9,6 +9,7 @@ from __future__ import annotations
 import re
 from collections import defaultdict
 from collections.abc import Iterator
+from itertools import takewhile
 from typing import Any, Final
 
 from msgspec.structs import replace
@@ -269,9 +270,21 @@ def step_in_recovery(out: Outputs) -> Contradictions:
     for tab, frame in out.tabs.items():
         if tab.startswith(("home", "recovery")):
             text = " ".join(line.strip("│ ") for line in frame.lines())
+            if f"{worst.next_step}.".lower() in _operator_steps(frame).lower():
+                continue
             labels = "Action needed", "Next step"
             if not any(f"{label}: {step}." in text for label in labels for step in steps):
                 yield f"Recovery on {tab} lacks the step {steps[-1]!r}"
+
+
+def _operator_steps(frame: Frame) -> str:
+    """Return the text of the Overview's panel "What to do", or of the step in its Recovery panel."""
+    lines = frame.lines()
+    for y, line in enumerate(lines):
+        if (x := line.find("│ → ")) >= 0:
+            rows = takewhile(lambda row: row.startswith("│"), (row[x:] for row in lines[y:]))
+            return " ".join(row.strip("│ ") for row in rows)
+    return ""
 
 
 def ranking(out: Outputs) -> Contradictions:
