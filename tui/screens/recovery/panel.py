@@ -228,7 +228,7 @@ def _panel_status_label(scene: Scene, incident: Incident | None) -> StyledVarian
         return [f"{mark}idle"], role
     others = concurrent_failures(scene, incident)
     label = fault_label(scene, incident, others, is_dated=not incident.ended)
-    if incident.ended and (missing := missing_data_text(incident)):
+    if incident.ended and (missing := missing_data_text(incident, is_total=bool(others))):
         return [f"{label} · {missing}", missing], "bad"
     if incident.ended:
         return _outcome_text_variants(scene, incident, mark), role if incident.returned else "muted"

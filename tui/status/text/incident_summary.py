@@ -131,12 +131,14 @@ def format_stage_item_count(stage: IncidentStage) -> str:
     return " ".join(stage_count_text_and_verb(stage)).strip()
 
 
-def missing_data_text(incident: Incident) -> str:
-    """Describe the data that is missing because of an incident, or return an empty string."""
+def missing_data_text(incident: Incident, *, is_total: bool = False) -> str:
+    """Describe the data that is missing because of an incident, or return an empty string.
+    `is_total` includes the partitions that concurrent failures have made unavailable.
+    """
     if incident.discarded:
         return f"{counted(incident.discarded, 'key')} lost writes"
     count = incident.missing_partitions
-    if incident.unrestored is not None:
+    if incident.unrestored is not None and not is_total:
         count = len(incident.unrestored)
     if not count:
         return ""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pytest
 from msgspec.structs import replace
 
 from cluster.analysis.incidents.model import STAGES, Incident, IncidentStage
@@ -12,6 +13,7 @@ from tui.fold.fold import fold
 from tui.scene import Scene
 from tui.screens.events.stage_groups import without_other_incidents
 from tui.screens.overview.chapters import current_chapter
+from tui.screens.overview.screen import paint
 from tui.screens.panels.event_list import merged_event_rows
 from tui.screens.panels.stages import recent_incident
 from tui.status.health.findings import assess_health
@@ -52,3 +54,13 @@ def test_only_the_launcher_knows_that_no_node_is_running() -> None:
     assert assess_health(cluster.view, cluster.now).state == "UNAVAILABLE"
     inspected = {n: replace(node, process="unknown") for n, node in cluster.view.nodes.items()}
     assert assess_health(replace(cluster.view, nodes=inspected), cluster.now).state == "NO DATA"
+
+
+@pytest.mark.wording
+def test_title_of_two_failures_counts_the_partitions_of_both():
+    cluster = SimulatedCluster(architecture="primary", partitions=16)
+    ring = cluster.view.nodes["n1"].ring
+    lost = sum(ring.members[owners[0]] in ("n2", "n3") for owners in ring.owners)
+    cluster.run("kill n2", "kill n3", 3)
+    title = next(line for line in paint(cluster.scene, 120, 36).lines()[1:] if "Recovery" in line)
+    assert f"n2 and n3 killed · {lost} partitions" in title
