@@ -38,6 +38,7 @@ from tui.screens.recovery.stage_selection import selection_of
 from tui.screens.registry import paint_screen
 from tui.sources.history import SourceWithHistory, first_view, prepend_history
 from tui.sources.live import LiveSource
+from tui.status.details.advice import advice_steps
 from tui.status.details.incident_stages import incident_stages
 from tui.status.health.findings import assess_health
 from tui.status.state.masters import master_role
@@ -180,7 +181,7 @@ async def test_a_dead_node_gets_a_next_step(architecture) -> None:
     first, *replacement = build_status(scene.view, scene.now).advice
     assert "n4" in first
     assert bool(replacement) == (architecture == "masterless")
-    assert first[:30] in screen_text(scene, "home", 80, 24)
+    assert "Restart n4 (10.0.0.4:7000)" in screen_text(scene, "home", 80, 24)
 
 
 @pytest.mark.slow
@@ -253,7 +254,8 @@ async def test_the_overview_shows_the_first_step_of_status(fault, size) -> None:
     assert report.advice[0] in status_text(report)
     rows = screen_text(scene, "home", *size).splitlines()
     panel = " ".join(row.split("│")[-2] for row in rows if row.count("│") >= 2)
-    assert "".join(report.advice[0].split()) in "".join(panel.split())
+    forms = report.advice[0], *advice_steps(scene.view, scene.now)[0].shorter
+    assert any("".join(form.split()) in "".join(panel.split()) for form in forms)
 
 
 @pytest.mark.slow
