@@ -134,10 +134,21 @@ def _accusations(cluster: ObservedCluster) -> _Accusations:
     for name, peers in accused.items():
         for peer in peers:
             opinion = cluster.nodes[name].opinions[peer]
-            is_current = opinion.epoch >= cluster.nodes[peer].epoch
+            is_current = _concerns_current_process(cluster, name, peer)
             if is_current or _has_accused_since_its_start(cluster, peer, name, opinion.state):
                 found[name, peer] = opinion
     return found
+
+
+def _concerns_current_process(cluster: ObservedCluster, observer: NodeId, peer: NodeId) -> bool:
+    """Return whether an opinion is about the running process of a peer. A stored member list can
+    name a former process, but a node that started after the peer has probed only the current one.
+    """
+    node, accused = cluster.nodes[observer], cluster.nodes[peer]
+    opinion = node.opinions[peer]
+    if opinion.epoch >= accused.epoch:
+        return True
+    return not node.external and 0 < accused.started_at < node.started_at < opinion.since
 
 
 def _has_accused_since_its_start(
@@ -148,7 +159,9 @@ def _has_accused_since_its_start(
     """
     node = cluster.nodes[observer]
     opinion = node.opinions.get(peer)
-    if opinion is None or not opinion.reports_failure or opinion.epoch < cluster.nodes[peer].epoch:
+    if opinion is None or not opinion.reports_failure:
+        return False
+    if not _concerns_current_process(cluster, observer, peer):
         return False
     if node.external and opinion.state < min(state, MemberState.DEAD):
         return False

@@ -511,6 +511,6 @@ def sees_state_or_worse(observer: NodeView, peer: NodeView, min_state: MemberSta
     return (
         belief is not None
         and min_state <= belief.state <= REMOVED
-        and belief.epoch >= peer.epoch
+        and (belief.epoch >= peer.epoch or 0 < peer.started_at < observer.started_at)
         and belief.since > observer.started_at > 0
     )
