@@ -270,7 +270,9 @@ def apply_ring_change(node: NodeView, fact: Fact, payload: RingChanged) -> NodeV
         return node
     owned = partitions_by_node(payload.ring).get(node.name, frozenset())
     waiting = owned.intersection(node.filling_partitions)
-    if payload.gained:
+    # A history can lack the previous ring. Only the number of gained partitions is known then.
+    is_unknown = node.ring is None and 0 < payload.gained < len(owned)
+    if payload.gained and not is_unknown:
         before = partitions_by_node(node.ring) if node.ring is not None else {}
         waiting |= owned.difference(before.get(node.name, ()))
     settled = fact.at - max(node.ring_changed_at, node.started_at) >= RING_SETTLED_US
@@ -280,7 +282,7 @@ def apply_ring_change(node: NodeView, fact: Fact, payload: RingChanged) -> NodeV
         previous_ring=node.ring if settled else node.previous_ring,
         ring_changed_at=fact.at,
         filling_partitions=tuple(sorted(waiting)),
-        filling=len(waiting),
+        filling=payload.gained if is_unknown else len(waiting),
         transfers={p: item for p, item in node.transfers.items() if p in waiting},
     )
 
