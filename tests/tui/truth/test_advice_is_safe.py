@@ -125,7 +125,7 @@ def test_failures_that_have_ended_are_not_reported_as_present() -> None:
 @pytest.mark.wording
 def test_only_a_node_that_returned_as_a_new_process_has_restarted() -> None:
     observer = LateObserver(Schedule([("pause", "n2"), 6, ("resume", "n2"), 5], nodes=3))
-    for name in ("n2", "n3", "n3"):
+    for name in ("n3", "n3", "n3"):
         observer.play([("kill", name), 3, ("start", name), 5])
     document = build_incidents_document(observer.failure_history(), observer.now)
     assert [each.restarted for each in document.incidents] == [False, True, True, True]

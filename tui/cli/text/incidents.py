@@ -45,6 +45,7 @@ from tui.recording.history import (
 from tui.sources.history import history_start, with_former_masters
 from tui.status.details.discards import discard_findings
 from tui.status.health.secrets import find_secret_mismatch
+from tui.status.health.statements import sorted_nodes
 from tui.status.state.agreement import member_agreement
 from tui.status.state.incident_accounts import IncidentAccount, account_of
 from tui.status.state.node_states import node_states
@@ -52,7 +53,7 @@ from tui.status.state.system import engine_info
 from tui.status.text.incident_summary import format_stage_item_count, headline
 from tui.status.text.older_failures import absent_without_incident, older_failure_texts
 from tui.status.text.stage_text import DeclaredTitles, describe_stage_blocker, stage_title
-from tui.view.format import counted, duration
+from tui.view.format import counted, duration, joined
 from tui.view.model import ClusterView
 
 State = Literal["pending", "open", "done", "overtaken", "skipped"]
@@ -134,6 +135,8 @@ class IncidentDocument(Struct, frozen=True):
     restarted: bool = False
     """Whether a masterless node returned as a new process."""
     account: AccountDocument | None = None
+    might_be_split: bool = False
+    """Whether the node's own history, which tells a network split from a failure, is missing."""
 
 
 class IncidentsDocument(Struct, frozen=True):
@@ -210,7 +213,12 @@ def build_incidents_document(history: FailureHistory, now: int) -> IncidentsDocu
     secret = find_secret_mismatch(view, member_agreement(view, now), now)
     recorded = history_of_running_nodes(history, now)
     incidents = _listed_accounts(recorded)
-    documents = [_incident_document(incident, view, now) for incident in incidents]
+    documents: list[IncidentDocument] = []
+    for incident in incidents:
+        document = _incident_document(incident, view, now)
+        documents.append(
+            replace(document, might_be_split=_might_be_split(incident.record, history))
+        )
     return IncidentsDocument(
         at=now,
         open=sum(1 for incident in documents if incident.open),
@@ -223,6 +231,16 @@ def build_incidents_document(history: FailureHistory, now: int) -> IncidentsDocu
         older_failures=absent_without_incident(view, now, incidents),
         loss=" ".join(f"{finding.impact}." for finding in discard_findings(view, now)),
     )
+
+
+def _might_be_split(incident: Incident, history: FailureHistory) -> bool:
+    """Return whether a process was silent and returned, and only its peers still remember that."""
+    if incident.fault or incident.sides or incident.false_alarm or incident.restarted:
+        return False
+    if not incident.subject or not incident.stage("back").began:
+        return False
+    remembered_from = history_start(f for f in history.facts if f.node == incident.subject)
+    return not 0 < remembered_from <= incident.began
 
 
 def _listed_accounts(history: RecordedHistory) -> list[IncidentAccount]:
@@ -339,9 +357,15 @@ def _repeated_failure_lines(incidents: Sequence[IncidentDocument]) -> list[str]:
     span = duration(max(each.began + each.took_us for each in failures) - failures[0].began)
     counts = Counter(each.subject for each in failures).most_common()
     by_node = ", ".join(f"{count} of {name}" for name, count in counts)
-    nouns = Counter("restart" if each.restarted else "node failure" for each in failures)
+    nouns = Counter(map(_failure_noun, failures))
     totals = " and ".join(counted(count, noun) for noun, count in nouns.items())
     return [f"Summary: {totals} in {span} ({by_node}).", ""]
+
+
+def _failure_noun(incident: IncidentDocument) -> str:
+    if incident.restarted:
+        return "restart"
+    return "unexplained silence" if incident.might_be_split else "node failure"
 
 
 def missing_history_lines(document: IncidentsDocument) -> list[str]:
@@ -350,6 +374,11 @@ def missing_history_lines(document: IncidentsDocument) -> list[str]:
     if document.older_failures:
         history_us = document.at - document.history_begins_at
         lines.append(older_failure_texts(document.older_failures, history_us)[0])
+    if names := sorted_nodes({i.subject for i in document.incidents if i.might_be_split}):
+        lines.append(
+            f"The earlier events of {joined(names)} are missing, "
+            'so "went silent" might have been a network split.'
+        )
     if document.damage:
         lines.append(f"Incidents might be missing, because {document.damage}.")
     lines += [
