@@ -348,11 +348,19 @@ def _next_trace_and_start_us(
         return playing, since
     since = now if saved.at else max(now // PLAY_US * PLAY_US, changed_at + _AFTER_CHANGE_US)
     has_failure = any(not incident.ended for incident in incident_accounts(view, now))
-    earliest = max(changed_at, since - (FRESH_US if has_failure else RECENT_US))
+    traced_from = max(changed_at, _last_stream_opened_at(view))
+    earliest = max(traced_from, since - (FRESH_US if has_failure else RECENT_US))
     story = _example_request(view, now, range(earliest, since - SETTLED_US + 1), playing)
     return story or _fallback_trace(
-        TraceIndex(view.trace), saved.detection, since, changed_at, now
+        TraceIndex(view.trace), saved.detection, since, traced_from, now
     ), since
+
+
+def _last_stream_opened_at(view: ClusterView) -> int:
+    """Return the time before which a late observer lacks some node's part in each request, or 0."""
+    if not view.history_begins_at:
+        return 0
+    return max((node.told_from for node in view.nodes.values()), default=0)
 
 
 def _example_request(

@@ -67,7 +67,7 @@ def unobserved(moment: Moment) -> Caption | None:
     return caption(
         "node",
         "muted",
-        (f"The dashboard has no report from {names(moment.drawn.unobserved)}.", second),
+        (f"No report of this request came from {names(moment.drawn.unobserved)}.", second),
         ("The dashboard lacks some reports.", second),
     )
 
