@@ -192,7 +192,7 @@ async def test_narrow_ring_explains_its_worst_colour_when_two_replicas_are_dead(
     # The caption of a followed key would take the place of the legend.
     view, frame = replace(sessions[-1].performance.view, followed=FollowedKey()), Frame(36, 11)
     paint_cluster_panel(frame, Scene(view, view.at), Box(0, 0, 36, 11))
-    assert "below quorum" in frame.lines()[-1]
+    assert "need a fallback" in frame.lines()[-1]
     nodes = [Box(hit.x, hit.y, hit.width, 1) for hit in frame.hits if hit.target in view.nodes]
     assert len(nodes) == 5
     assert not any(overlaps_any(a, [b], 1) for a, b in combinations(nodes, 2)), "two labels touch"

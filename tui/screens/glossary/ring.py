@@ -49,7 +49,7 @@ ENTRIES: Final = (
       screens=_PICTURE),
     E(("below quorum", "no quorum"), "Fewer replicas of these partitions are reachable than a write needs, unless fallbacks help.",
       screens=_PICTURE),
-    E(("need a fallback", "per side"), "No side has a quorum of these partitions' replicas. Fallback nodes complete the quorum, so reads can be stale.",
+    E(("need a fallback", "per side"), "Too few replicas of these partitions can reach each other. Fallback nodes complete the quorum, so reads can be stale.",
       screens=_PICTURE),
     E(("divided", "on one side"), "A partition is divided if several sides store it, each by its own ring. Its replicas can then diverge.",
       screens=_PICTURE),

@@ -55,10 +55,10 @@ def hides_failures(scene: Scene, partitions: Sequence[Health]) -> bool:
 
 
 def fallbacks_complete_quorums(assessment: Assessment, health: RingHealth) -> bool:
-    """Return whether the partitions without a quorum of replicas still work on a side of a split."""
+    """Return whether the partitions without a quorum of replicas can still be read and written."""
     if assessment.is_external or assessment.unreachable or assessment.unreadable:
         return False
-    return bool(health.divided)
+    return bool(health.divided) or any(side.has_fallback for side in assessment.sides)
 
 
 def is_only_divided(health: RingHealth) -> bool:
