@@ -159,7 +159,7 @@ def _reconnection_forecasts(assessment: Assessment) -> list[TimedForecast]:
 
 def _count_partitions_to_copy(assessment: Assessment, node: NodeView) -> int:
     """Count the partitions that a node is waiting for, and that it can expect to receive."""
-    if not node.filling:
+    if not node.filling or node.awaits_seeds:
         return 0
     futile: set[int] = set()
     side = assessment.side_of(node.name)

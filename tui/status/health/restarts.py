@@ -179,7 +179,7 @@ def _reason_to_wait_for_join(view: ClusterView, now: int) -> str:
     """Describe a running node that no other member has admitted, or return an empty string."""
     live = [node for node in view.nodes.values() if is_live(node, now)]
     for node in live:
-        if node.is_joining and not node.beliefs:
+        if node.awaits_seeds:
             return f"{node.name} is waiting to join, because no other node of its --join list has responded."
         beliefs = [peer.beliefs.get(node.name) for peer in live if peer.name in node.beliefs]
         if beliefs and all(belief is None or belief.epoch < node.epoch for belief in beliefs):

@@ -110,7 +110,7 @@ def moving_partitions(moment: Moment) -> Caption | None:
     assessment = moment.assessment
     if not moment.is_masterless or assessment.ring is None:
         return None
-    if filling := [node.name for node in assessment.live_nodes if node.filling]:
+    if filling := [n.name for n in assessment.live_nodes if n.filling and not n.awaits_seeds]:
         first = f"{subject(filling, 'is', 'are')} copying partitions from other nodes."
         second = "A partition is a fixed share of all keys."
         return caption("partition", "plain", (first, second)).about("receiving", filling)

@@ -18,7 +18,7 @@ from tui.status.state.incident_accounts import incident_accounts
 from tui.status.state.system import LINKS_MISSING
 from tui.status.text.event_log import member_status_text
 from tui.status.text.external_systems import recently_started_nodes_text
-from tui.view.format import duration, with_verb
+from tui.view.format import duration, joined, with_verb
 from tui.view.model import ClusterView, NodeView
 
 FRESH_US: Final = 20_000_000
@@ -99,6 +99,9 @@ def _agreement_finding(assessment: Assessment) -> Finding:
         if assessment.is_external:
             text = recently_started_nodes_text(view, started, assessment.now)
         return info_finding("nodes-agree", text, subcode="node-started", nodes=started)
+    if unchecked := _nodes_awaiting_comparison(assessment):
+        text = f"Anti-entropy is still checking the replicas of {joined(unchecked)}"
+        return info_finding("nodes-agree", text, subcode="node-started", nodes=unchecked)
     return info_finding("nodes-agree", _agreement_text(assessment))
 
 
@@ -145,6 +148,18 @@ def _recently_started_nodes(assessment: Assessment) -> list[NodeId]:
     live = assessment.live_nodes
     after = max(assessment.now - FRESH_US, first_start(live, default=0) + JOINING_US)
     return [node.name for node in live if node.started_at > after and node.name not in excluded]
+
+
+def _nodes_awaiting_comparison(assessment: Assessment) -> list[NodeId]:
+    """Return the nodes that joined or restarted, and haven't compared their data with every peer."""
+    live, peers = assessment.live_nodes, assessment.membership.observers
+    after = first_start(live, default=0) + JOINING_US
+    return [
+        node.name
+        for node in live
+        if node.started_at > after
+        and any(each.shared and not each.at and each.peer in peers for each in node.trees)
+    ]
 
 
 def first_start(nodes: Iterable[NodeView], default: int) -> int:

@@ -159,6 +159,10 @@ def _ring_progress(assessment: Assessment, nodes: list[NodeView]) -> Finding | N
         short = f"{len(nodes)} nodes are converging on one ring"
     elif assessment.is_external or not _is_setting_up(nodes, assessment.now):
         return None
+    elif len(nodes) == 1 and nodes[0].awaits_seeds:
+        short = f"{nodes[0].name} is waiting to join"
+        text = f"{short}: it has found no other node of its --join list"
+        return info_finding("nodes-starting", text, short, subcode="searching")
     elif len(nodes) == 1:
         text = short = "1 node is creating its ring"
     else:
