@@ -96,7 +96,7 @@ ENTRIES: Final = (
     E(("incarnation", "inc"),
       "A counter that a node increments to refute a suspicion and prove that it is alive.",
       describe_incarnations),
-    E(("partition", "partitions", "slots"),
+    E(("partition", "partitions", "Partitions", "slots"),
       "Keys are divided into partitions, also called vnodes. Each partition is stored on several nodes.",
       describe_partitions,
       master_definition="Keys are divided into hash slots. Adjacent slots are drawn as one partition.",
