@@ -13,6 +13,9 @@ from typing import Final
 from cluster.config import SECOND
 from cluster.facts import OperationStarted
 from cluster.values.members import NodeId
+from cluster.values.snapshot import RingTable
+from tui.status.state.coverage import most_common_ring
+from tui.status.state.placement import locate_partition
 from tui.status.stories.trace_index import TraceIndex
 from tui.view.key_inspection import KeyLabelKind, KeyRanking, ListedKey
 from tui.view.model import ClusterView, NodeView
@@ -44,10 +47,11 @@ def rank_keys(view: ClusterView, now: int) -> KeyRanking:
         weight = _requests_per_sampled_trace(view.nodes.get(name), traces, since)
         for started in traces:
             requests[started.key] += weight if started.is_sampled else 1
+    ring = most_common_ring(view.nodes, now)
     total = sum(requests.values())
     busiest = sorted(requests, key=lambda key: (-requests[key], key))[:RANKED_MAX]
     return KeyRanking(
-        keys=tuple(_listed_key(by_key[key], requests[key] / total) for key in busiest),
+        keys=tuple(_listed_key(by_key[key], requests[key] / total, ring) for key in busiest),
         traces=sum(map(len, by_node.values())),
         period_us=now - since,
         at=now,
@@ -67,14 +71,17 @@ def _requests_per_sampled_trace(
     return max(1, (served - requested) / sampled)
 
 
-def _listed_key(traces: list[OperationStarted], share: float) -> ListedKey:
+def _listed_key(traces: list[OperationStarted], share: float, ring: RingTable | None) -> ListedKey:
     """Describe the traces of one label, which are ordered newest first.
 
-    The replicas are those that the node reported, because a shortened key has another hash.
+    The partition is the one that the node reported, because a shortened key has another hash.
     """
     latest = traces[0]
-    has_one_partition = all(started.partition == latest.partition for started in traces)
-    replicas = latest.owners if has_one_partition else ()
+    replicas = latest.owners
+    if any(started.partition != latest.partition for started in traces):
+        replicas = ()
+    elif ring is not None and latest.partition < ring.partitions:
+        replicas = locate_partition(ring, latest.partition).replicas
     return ListedKey(latest.key, label_kind(latest.key), share, replicas)
 
 

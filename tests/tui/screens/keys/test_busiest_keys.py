@@ -95,6 +95,15 @@ def test_prefix_of_many_keys_has_no_replicas():
     assert (row.kind, row.replicas) == ("prefix", ())
 
 
+def test_replicas_are_those_of_the_present_ring():
+    cluster = SimulatedCluster(4, background_writes=False, partitions=8)
+    cluster.session.simulation.world.ask("n1", PutRequest(b"k", b"v", trace=True), lambda _: None)
+    leaver = min(nodes_that_store(cluster.run(1), "k"))
+    cluster.run(f"leave {leaver}", 4)
+    (row,) = rank_keys(cluster.view, cluster.now).keys
+    assert set(row.replicas) == cluster.view.nodes.keys() - {leaver}
+
+
 def test_list_follows_the_traffic_unless_the_user_is_choosing():
     cluster, _ = uneven_traffic()
     scene, inspector = replace(cluster.scene, live=False), KeyInspector(lambda: None)
