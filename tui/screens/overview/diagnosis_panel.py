@@ -35,6 +35,7 @@ from tui.status.details.discards import discard_findings
 from tui.status.health.alarms import is_member_state
 from tui.status.health.cluster_state import cluster_state
 from tui.status.health.findings import assess_health
+from tui.status.health.statements import long_text
 from tui.status.state.agreement import member_agreement
 from tui.status.state.observed import (
     format_count,
@@ -110,8 +111,12 @@ def paint_diagnosis_sheet(frame: Frame, scene: Scene) -> None:
     rows = [*_problem_rows(scene, problems, width), *_advice_rows(advice, width)]
     listed = (*view.adapter_findings, *discard_findings(view, scene.now))
     for finding in assess_health(view, scene.now).findings:
-        if not finding.alarm and finding not in listed:
-            rows += _finding_rows(scene, finding, width)
+        if finding.alarm or finding in listed:
+            continue
+        notice = finding
+        if not finding.summary:  # The detail of such a notice continues its sentence.
+            notice = replace(finding, impact=long_text(finding), cause="")
+        rows += _finding_rows(scene, notice, width)
     lines = [row.text for row in rows] or wrap_styled("No problem was found.", width)
     if forecasts := upcoming_events(scene):
         lines.append([])

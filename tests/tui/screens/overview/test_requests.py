@@ -164,6 +164,14 @@ def test_step_never_appears_without_its_warning_and_the_sheet_has_both() -> None
         assert all(step in words for step in operator_advice(scene.view, scene.now))
 
 
+@pytest.mark.wording
+def test_diagnosis_continues_a_notice_with_its_detail() -> None:
+    scene = InspectedCluster().scene
+    frame = paint(scene, 120, 36)
+    paint_diagnosis_sheet(frame, scene)
+    assert any(", and any one can fail" in line for line in frame.lines()[2:])
+
+
 async def test_key_opens_scrolls_and_closes_the_diagnosis() -> None:
     app = dashboard(DEAD)
     async with app.run_test(size=(40, 12)) as pilot:
