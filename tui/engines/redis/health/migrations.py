@@ -127,7 +127,7 @@ class MigrationTracker:
                     "slots-moving", impact, "", names, alarm=False, subcode="migrating"
                 )
                 if idle:
-                    impact = f"{subject} open between {names[0]} and {names[1]}"
+                    impact = f"{subject} open for a move from {names[0]} to {names[1]}"
                     short = "no keys seen moving yet"
                     cause = f"{short}; check again in case the migration is stuck"
                     finding = replace(
