@@ -166,10 +166,10 @@ def test_step_never_appears_without_its_warning_and_the_sheet_has_both() -> None
 
 @pytest.mark.wording
 def test_diagnosis_continues_a_notice_with_its_detail() -> None:
-    scene = InspectedCluster().scene
+    scene = InspectedCluster(partitions=8).run("kill n4", 25).scene
     frame = paint(scene, 120, 36)
     paint_diagnosis_sheet(frame, scene)
-    assert any(", and any one can fail" in line for line in frame.lines()[2:])
+    assert any("), and 6 replicas of n4" in line for line in frame.lines()[2:])
 
 
 async def test_key_opens_scrolls_and_closes_the_diagnosis() -> None:
