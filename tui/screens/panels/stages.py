@@ -136,8 +136,8 @@ def last_join_or_drain_at(scene: Scene) -> int:
 
 
 def incident_unless_superseded(scene: Scene, incident: Incident | None) -> Incident | None:
-    """Return the incident, or None if all are over and a later fault is active. The finished stages
-    would seem to describe that fault.
+    """Return the incident, or None if all incidents are over and a later fault is active. The finished
+    stages would seem to describe that fault.
     """
     if incident is None or unresolved_incidents(scene.view, scene.now):
         return incident
