@@ -313,6 +313,21 @@ def test_commits_of_a_clone_that_ran_alone_stay_uncounted(release: Path, tmp_pat
         wait_until((data / "clone/n3/older-copy").exists)
 
 
+@each_release_with("disks-alone.tar.gz")
+def test_node_that_lists_only_itself_serves_its_data(release: Path, tmp_path: Path) -> None:
+    data = unpack(release / "disks-alone.tar.gz", tmp_path)
+    count_command = (release / "program_commits.py", data / "n1")
+    commits = int(run_python(*count_command))
+    address = free_address()
+    with ExitStack() as stack:
+        options = ("--replicas", 1, "--gossip", address, "--join", address)
+        node = start_saved_node(stack, data, "n1", *options)
+        masterless("status", node.http, "--wait", 60)
+        check_values(node, 40)
+        assert node.send("PUT", "/kv/later", b"x")[0] == 201
+    assert int(run_python(*count_command)) > commits
+
+
 @each_release_with("disks-secret.tar.gz")
 def test_data_of_a_cluster_with_a_secret_is_served(release: Path, tmp_path: Path) -> None:
     """In the saved data, n5 was down while the keys `late/*` were written and the keys `gone/*`

@@ -113,6 +113,11 @@ def test_program_reads_a_recording_of_an_election(release: Path) -> None:
     run_python(release / "program_election.py", release / "election.rec", release / "killed-n3.rec")
 
 
+@each_release_with("program_requests.py")
+def test_program_reads_a_recording_of_failed_requests(release: Path) -> None:
+    run_python(release / "program_requests.py", release / "requests.rec", release / "election.rec")
+
+
 @each_release_with("program_partitions.py")
 def test_recordings_keep_their_number_of_partitions(release: Path, tmp_path: Path) -> None:
     single, default = tmp_path / "single.rec", tmp_path / "default.rec"
