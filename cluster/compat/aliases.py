@@ -22,6 +22,10 @@ if TYPE_CHECKING:
 
 ROOT = __file__.rsplit("/", 3)[0] + "/"
 OWN_PACKAGES = ("cluster", "tui", "talk", "tests")
+_KIND_FLAGS = 0x20 | 0x80 | 0x200
+"""CO_GENERATOR, CO_COROUTINE and CO_ASYNC_GENERATOR. Every command loads this module, and most
+commands don't need `inspect`, which defines these flags.
+"""
 
 
 def deprecated(message: str, depth: int = 1) -> None:
@@ -159,6 +163,29 @@ def rename_keywords(
     return kwargs
 
 
+def with_kind_of(function: object, wrapper: Any) -> Any:
+    """Make `inspect` and `unittest.mock` recognize a wrapper that returns the coroutine or the
+    generator of `function`.
+
+    An `async def` wrapper would report invalid and deprecated arguments only when it is awaited.
+    The result therefore keeps its instructions, and gets only the code flags that name the kind.
+    """
+    if not isinstance(function, FunctionType) or not isinstance(wrapper, FunctionType):
+        return wrapper
+    code, kind = wrapper.__code__, function.__code__.co_flags & _KIND_FLAGS
+    if not kind or code.co_flags & _KIND_FLAGS:
+        return wrapper
+    marked = FunctionType(
+        code.replace(co_flags=code.co_flags | kind),
+        wrapper.__globals__,
+        argdefs=wrapper.__defaults__,
+        closure=wrapper.__closure__,
+    )
+    for name in ("__name__", "__qualname__", "__module__", "__doc__", "__dict__", "__kwdefaults__"):
+        setattr(marked, name, getattr(wrapper, name))
+    return marked
+
+
 def with_old_keywords(function: FunctionType, renames: Renames) -> Callable[..., Any]:
     """Wrap `function` so that it accepts the old names of its parameters. Return it unchanged if no
     parameter was renamed.
@@ -180,7 +207,7 @@ def with_old_keywords(function: FunctionType, renames: Renames) -> Callable[...,
 
     from functools import update_wrapper
 
-    return update_wrapper(wrapper, function)
+    return update_wrapper(with_kind_of(function, wrapper), function)
 
 
 def add_old_attributes(names: dict[str, Any], table: dict[str, Renames]) -> None:

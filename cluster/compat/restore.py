@@ -33,7 +33,13 @@ from types import FunctionType, ModuleType
 from typing import Any, NamedTuple, Never
 
 from cluster.compat import signatures
-from cluster.compat.aliases import ReadAlias, add_aliases, deprecated, with_old_keywords
+from cluster.compat.aliases import (
+    ReadAlias,
+    add_aliases,
+    deprecated,
+    with_kind_of,
+    with_old_keywords,
+)
 from cluster.compat.errors import RemovedAttributeError, RemovedCallError, RemovedNameError
 from cluster.compat.shim import AFTER_IMPORT
 from cluster.compat.tables import MOVED, RENAMED, Renames, arguments, read_lines
@@ -136,7 +142,7 @@ def _wrap_function(current: Any, row: Row, renames: Renames) -> Any:
         return signatures.with_old_signature(current, old)
     if row.kind == "wrapper":
         renamed = isinstance(current, FunctionType) and with_old_keywords(current, renames)
-        return resolve_name(row.argument)(renamed or current)
+        return with_kind_of(current, resolve_name(row.argument)(renamed or current))
     handler = row.refuse_call if row.kind == "removed" else resolve_name(row.argument)
     return signatures.overloaded(current, handler)
 

@@ -8,7 +8,7 @@ from functools import cache
 from inspect import BoundArguments, Parameter, Signature, signature
 from typing import Any
 
-from cluster.compat.aliases import deprecated, rename_keywords
+from cluster.compat.aliases import deprecated, rename_keywords, with_kind_of
 from cluster.compat.tables import Renames
 
 Function = Callable[..., Any]
@@ -82,7 +82,7 @@ def overloaded(current: Function, old: Function) -> Function:
 
     dispatch.__name__, dispatch.__qualname__ = current.__name__, current.__qualname__
     dispatch.__module__, dispatch.__doc__ = current.__module__, current.__doc__
-    return dispatch
+    return with_kind_of(current, dispatch)
 
 
 def with_old_signature(current: Function, old: OldSignature) -> Function:
