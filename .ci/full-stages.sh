@@ -3,6 +3,7 @@
 
 steps+=(
     "newest"
+    "shuffled"
     "long"
     "real"
     "timed"
@@ -17,6 +18,14 @@ stage_long() { run_tests "slow and long and not real and not sweep"; }
 stage_timed() { run_tests_with sweep "timed"; }
 stage_properties() { run_tests "hypothesis and not real" --hypothesis-profile thorough; }
 stage_sweep() { run_tests "sweep and not real" --hypothesis-profile thorough; }
+
+# Each commit has its own order of files. To repeat an order, add `-- --shuffle-files SEED`.
+stage_shuffled() {
+    local seed
+    seed=$(git rev-parse --short=8 HEAD)
+    echo "==> the default seed is $seed" >&2
+    run_tests_with servers "not slow" --shuffle-files "$seed"
+}
 
 # Real tests wait for most of their time, so the next stages start several workers per core.
 stage_real() {
