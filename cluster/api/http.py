@@ -267,8 +267,12 @@ async def submit_to_node(
 class ApiContext:
     """The state that the handlers of one node's API share between requests."""
 
-    def __init__(self, node: ServedNode) -> None:
+    def __init__(
+        self, node: ServedNode, overload_error: Callable[[], HttpError | None] = lambda: None
+    ) -> None:
         self.node = node
+        self.overload_error = overload_error
+        """Returns the error that clients receive while the node has too many connections."""
         self._parts: dict[object, Any] = {}
 
     def get_shared_instance(self, factory: Callable[[ServedNode], _Instance]) -> _Instance:

@@ -86,7 +86,8 @@ def is_tls_enabled() -> bool:
 
 REFUSES: Final = "refuses connections"  # verbatim
 HANGS: Final = "takes connections and does not answer"  # verbatim
-"""The two ways in which a node's HTTP API fails. Facts store these values, so they never change."""
+OVERLOADED: Final = "is overloaded with connections"  # verbatim
+"""The ways in which a node's HTTP API fails. Facts store these values, so they never change."""
 
 
 def base_url(address: str) -> str:

@@ -50,6 +50,8 @@ async def get_health(api: ApiContext, _subpath: str, request: HttpRequest) -> Ht
     reason = "it is shutting down"
     if isinstance(response, Fact) and isinstance(response.payload, SnapshotTaken):
         reason = not_ready_reason(response.payload)
+    if overload := api.overload_error():
+        reason = "it has too many HTTP connections"
     body = {
         "ok": True,
         "name": api.node.name,
@@ -57,6 +59,8 @@ async def get_health(api: ApiContext, _subpath: str, request: HttpRequest) -> Ht
         "ready": not reason,
         "waiting_on": reason,
     }
+    if parameters and overload:
+        return overload.to_response(**body)
     return json_response(body, 503 if parameters and reason else 200)
 
 
@@ -149,7 +153,10 @@ async def get_metrics(api: ApiContext, _subpath: str, request: HttpRequest) -> H
     state = (await submit_to_node(api.node, SnapshotQuery(), Fact)).payload
     assert isinstance(state, SnapshotTaken)
     registry = CollectorRegistry(auto_describe=False)
-    registry.register(NodeMetrics(state, api.node.totals, api.node.config.cluster))
+    is_overloaded = api.overload_error() is not None
+    registry.register(
+        NodeMetrics(state, api.node.totals, api.node.config.cluster, is_overloaded=is_overloaded)
+    )
     ProcessCollector(registry=registry)
     encode, content_type = choose_encoder(request.headers.get("accept", ""))
     return HttpResponse(200, encode(registry), content_type)
@@ -158,10 +165,13 @@ async def get_metrics(api: ApiContext, _subpath: str, request: HttpRequest) -> H
 class NodeMetrics:
     """A `prometheus_client` collector for a snapshot of one node's metrics."""
 
-    def __init__(self, state: SnapshotTaken, totals: NodeTotals, cluster: str) -> None:
+    def __init__(
+        self, state: SnapshotTaken, totals: NodeTotals, cluster: str, *, is_overloaded: bool = False
+    ) -> None:
         self._state = state
         self._totals = totals
         self._cluster = cluster
+        self._is_overloaded = is_overloaded
 
     def collect(self) -> Iterator[Metric]:
         yield from self._status_metrics()
@@ -190,7 +200,7 @@ class NodeMetrics:
         yield _gauge(
             "ready",
             "1 if the node is ready for clients, as reported by /healthz.",
-            not not_ready_reason(state),
+            not (self._is_overloaded or not_ready_reason(state)),
         )
         yield _gauge("disk_refusing", "1 if the last disk write failed.", bool(state.disk_error))
         yield _gauge(

@@ -348,6 +348,10 @@ async def _discard_incoming(ws: web.WebSocketResponse) -> None:
 
 
 CONNECTIONS_MAX: Final = 512
+RESERVED_REQUESTS_MAX: Final = 4
+"""Number of concurrent requests that each monitoring route serves above `CONNECTIONS_MAX`. The
+reserve counts requests, because a leaking client would also use up a reserve of connections.
+"""
 ROUTES: Final = (
     *routes_kv.ROUTES,
     *routes_rooms.ROUTES,
@@ -377,7 +381,11 @@ class HttpApi:
         self._on_refused = on_refused
         self._tokens = tokens
         self._tls = tls
-        self._context = ApiContext(node)
+        self._context = ApiContext(node, self._overload_error)
+        self._reserves = {
+            route.path: asyncio.Semaphore(RESERVED_REQUESTS_MAX)
+            for route in routes_monitoring.ROUTES
+        }
         self._server = HttpServer(self.handle, node.config.data.value_bytes_max, self._count_error)
         self._public = False
         self._exact = {
@@ -404,12 +412,25 @@ class HttpApi:
         await self._server.close()
 
     async def handle(self, request: HttpRequest) -> HttpResponse:
-        if self._server.connection_count > CONNECTIONS_MAX:
-            raise HttpError(
-                503,
-                "overload",
-                f"the node has more than {CONNECTIONS_MAX} HTTP connections. Try again later",
-            )
+        overload = self._overload_error()
+        if overload is None:
+            return await self._authorize_and_serve(request)
+        reserve = self._reserves.get(request.path)
+        if reserve is None or reserve.locked():
+            raise overload
+        async with reserve:
+            return await self._authorize_and_serve(request)
+
+    def _overload_error(self) -> HttpError | None:
+        if self._server.connection_count <= CONNECTIONS_MAX:
+            return None
+        return HttpError(
+            503,
+            "overload",
+            f"the node has more than {CONNECTIONS_MAX} HTTP connections. Try again later",
+        )
+
+    async def _authorize_and_serve(self, request: HttpRequest) -> HttpResponse:
         self._check_host_and_origin(request)
         route, parameter = self._match_route_and_parameter(request.path)
         tokens = None if route.right == "none" else self._tokens

@@ -14,7 +14,7 @@ from time import sleep
 from typing import Final, NamedTuple, TypeVar
 
 from cluster.analysis.node_clocks import clock_skew_or_zero_us, to_local_time
-from cluster.api.http_client import HANGS
+from cluster.api.http_client import HANGS, OVERLOADED
 from cluster.errors import ErrorText
 from cluster.facts import (
     ClockCompared,
@@ -30,7 +30,7 @@ from cluster.facts import (
 from cluster.runtime.clock import now
 from cluster.undecodable import UNDECODABLE
 from cluster.values.members import Address, Claim, MemberState, NodeId
-from tui.cli.errors import NoAnswerError
+from tui.cli.errors import NoAnswerError, OverloadError
 from tui.fold.fold import fold
 from tui.routes.opening import current_tunnel
 from tui.sources.live import has_usable_http_address, is_port_forwarded
@@ -140,11 +140,12 @@ def _fetch_snapshots_and_unreachable(
 def _health_check_error(send: RequestSender, address: str) -> ErrorText:
     """Send a health check to a node, and return how the check failed, such as a refused connection.
 
-    The result is empty if the node responds. It is also empty if this machine has no route to the
-    node.
+    The result is empty if the node is ready, or if this machine has no route to the node.
     """
     try:
-        send(address, "GET", "/healthz", b"", {})
+        send(address, "GET", "/healthz?ready=1", b"", {})
+    except OverloadError:
+        return OVERLOADED
     except NoAnswerError as error:
         return error.how
     return ""

@@ -58,6 +58,18 @@ class CommandError(Exception):
         self.by_address: dict[str, CommandError] = {}
         """The error of each address that was tried, if no node could be read."""
 
+    @property
+    def is_node_unavailable(self) -> bool:
+        """Whether the same query can succeed later, or on another node."""
+        return self.code == EXIT_UNREACHABLE or isinstance(self, OverloadError)
+
+
+class OverloadError(CommandError):
+    """Raised when a node rejects a request because it has too many connections or requests."""
+
+    def __init__(self, message: str) -> None:
+        super().__init__(message, EXIT_FAILURE, "rejected")
+
 
 class OptionError(CommandError):
     """Raised for arguments that the parser accepts, but that the command can't use."""

@@ -19,6 +19,7 @@ from tui.cli.errors import (
     CommandErrorKind,
     NoAnswerError,
     NotANodeError,
+    OverloadError,
     exit_on_error,
     with_address_errors,
 )
@@ -118,6 +119,8 @@ def to_command_error(address: str, error: ClientError) -> CommandError:
     if error.kind == "protocol":
         return NotANodeError(address)
     message = f"request to {address} failed ({error.code}): {error.detail}"
+    if error.code == "overload":
+        return OverloadError(f"{message.rstrip('.')}. Another node might respond.")
     if error.code in _QUORUM_ERRORS:
         from tui.keys import PROGRAM
 
@@ -385,7 +388,7 @@ class FailoverAddresses:
             try:
                 result = query(address)
             except CommandError as error:
-                if error.code != EXIT_UNREACHABLE:
+                if not error.is_node_unavailable:
                     raise
                 errors[address] = error
                 continue

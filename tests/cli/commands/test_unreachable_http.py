@@ -6,7 +6,7 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from cluster.api.http_client import HANGS, REFUSES
+from cluster.api.http_client import HANGS, OVERLOADED, REFUSES
 from cluster.facts import Fact, SnapshotTaken
 from cluster.runtime.clock import now
 from cluster.values.members import Address, Claim, MemberState, NodeId
@@ -21,7 +21,7 @@ from tui.status.health.checks.members import api_failure_text
 from tui.status.health.verdict import verdict
 
 
-@pytest.mark.parametrize("why", [REFUSES, HANGS])
+@pytest.mark.parametrize("why", [REFUSES, HANGS, OVERLOADED])
 def test_verdict_names_a_live_node_whose_http_api_fails(
     why: str,
 ) -> None:

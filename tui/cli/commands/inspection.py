@@ -16,7 +16,6 @@ from tui.cli.default_address import DEFAULT_ADDRESS_HELP, default_to_own_cluster
 from tui.cli.errors import (
     EXIT_FAILURE,
     EXIT_OK,
-    EXIT_UNREACHABLE,
     EXIT_USAGE,
     CommandError,
     OptionError,
@@ -223,7 +222,7 @@ def status_command(args: argparse.Namespace) -> ExitStatus:
     try:
         return _report_status(args)
     except CommandError as error:
-        if args.json and error.code == EXIT_UNREACHABLE:
+        if args.json and error.is_node_unavailable:
             from tui.cli.text.json_text import to_json
             from tui.cli.text.status_report import unreachable_status
             from tui.engines.registry import without_secrets
@@ -333,7 +332,7 @@ def _wait_until_healthy(args: argparse.Namespace) -> ExitStatus:
                 reason = reason or "The ring has changed since the previous poll."
             last_digest = digest
         except CommandError as error:
-            if error.code != EXIT_UNREACHABLE:
+            if not error.is_node_unavailable:
                 raise
             result, reason = error, str(error)
         healthy_polls = 0 if reason else healthy_polls + 1

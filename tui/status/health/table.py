@@ -1062,6 +1062,13 @@ RULES: Final[tuple[Rule, ...]] = (
         supersedes=("node-silent", "client-effect"),
     ),
     Rule(
+        "member-away/http-overloaded",
+        members.check_http_apis,
+        "critical",
+        "A node rejects every request, because it has too many HTTP connections.",
+        supersedes=("node-silent", "client-effect"),
+    ),
+    Rule(
         "followers/count",
         masters.check_master,
         "info",
