@@ -319,6 +319,7 @@ class Lab:
             "heal": self.links.heal,
             "wipe": self.wipe,
             "drain": self.drain,
+            "undrain": self.undrain,
             "leave": self.leave,
         }
         match fault.order, fault.nodes:
@@ -414,13 +415,21 @@ class Lab:
 
     async def drain(self, name: NodeId) -> OutcomeMessage:
         """Make a node move its partitions to other nodes, and return a status message."""
+        await self._set_draining(name, on=True)
+        return f"{name} is moving its partitions to other nodes."
+
+    async def undrain(self, name: NodeId) -> OutcomeMessage:
+        """Let a drained node own partitions again, and return a status message."""
+        await self._set_draining(name, on=False)
+        return f"{name} may own partitions again."
+
+    async def _set_draining(self, name: NodeId, *, on: bool) -> None:
         if self.nodes.process(name).paused:
             raise LabError(
-                f"{name} cannot drain while it is paused. Resume it first.", kind="paused"
+                f"{name} cannot move partitions while it is paused. Resume it first.", kind="paused"
             )
         address = self.nodes.get(name).http_address
-        await await_node_response(address, LocalApiClient(address).set_draining())
-        return f"{name} is moving its partitions to other nodes."
+        await await_node_response(address, LocalApiClient(address).set_draining(on=on))
 
     async def leave(self, name: NodeId) -> OutcomeMessage:
         """Make a node leave the cluster gracefully with SIGTERM, and return a status message."""

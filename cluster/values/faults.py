@@ -21,10 +21,10 @@ FaultKind = Literal[LastingFault, "start", "resume", "heal", "drain", "undrain"]
 """The name of a fault in facts and recordings."""
 FaultCommand = Literal[
     "kill", "start", "pause", "resume", "isolate", "cut", "partition", "heal", "lose", "slow",
-    "wipe", "add", "drain", "leave", "undo", "reconnect",
+    "wipe", "add", "drain", "leave", "undo", "reconnect", "undrain",
 ]  # fmt: skip
-"""The fault commands that users can run on a live cluster. `undo` reverts the latest command.
-`reconnect` heals every cut like `heal`, but `undo` can't revert it.
+"""The fault commands that users can run on a live cluster. `undo` reverts the latest command
+other than a drain. `reconnect` heals every cut like `heal`, but `undo` can't revert it.
 """
 ORDERS: Final[dict[str, FaultCommand]] = {order: order for order in get_args(FaultCommand)}
 
@@ -114,7 +114,7 @@ _ROWS: Final = (
           "move a node's data away and keep it running", ("lab", "simulator", "dashboard", "deck"),
           progress_text="draining {}"),
     Fault("undrain", "node", "drain", "owns partitions again", "let a drained node own keys again",
-          ("lab",)),
+          ("lab", "simulator"), progress_text="ending the drain of {}"),
     Fault("leave", "node", "join", "leaves", "move a node's data away and stop it",
           ("lab", "simulator", "dashboard", "deck"), makes_unresponsive=True, progress_text="asking {} to leave"),
     Fault("forget", "node", "start", "was forgotten", "kill a process and remove it from the cluster permanently",

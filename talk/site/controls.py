@@ -40,6 +40,7 @@ CONTROL_GROUPS: Final = (
             "pause": "Pause",
             "slow": "Slow down",
             "wipe": "Wipe the disk",
+            "drain": "Drain",
             "leave": "Make it leave",
         },
     ),

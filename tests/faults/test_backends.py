@@ -114,9 +114,10 @@ SCENARIOS = {
     ],
     "drain": [
         Step("pause n2", paused="2"),
-        *rejected("drain n2"),
+        *rejected("drain n2", "undrain n2"),
         Step("resume n2"),
         Step("drain n2"),
+        Step("undrain n2"),
     ],
 }
 

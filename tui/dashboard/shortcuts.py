@@ -29,6 +29,7 @@ from tui.keys import (
     PROGRAM,
     DashboardHost,
     is_available,
+    node_to_undrain,
     undo_fault_command,
 )
 from tui.names import SCREEN_TITLES, Action
@@ -95,6 +96,8 @@ class Shortcuts:
         order = (
             undo_fault_command(self.host.displayed_scene()) if action == "undo" else ORDERS[action]
         )
+        if order == "undrain":
+            selected = node_to_undrain(self.feed.view)
         fault = FaultAction(order)
         if fault.takes == "node" and selected is not None:
             fault = FaultAction(order, (selected,))

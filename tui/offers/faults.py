@@ -17,7 +17,7 @@ from tui.offers.model import Offer, OpenSubmenu, ReplaceCuts
 from tui.scene import Scene
 from tui.status.details.key_detail import key_hash_partition_and_owners
 from tui.status.state.coverage import most_common_ring
-from tui.status.state.system import has_left
+from tui.status.state.system import engine_info, has_left
 from tui.view.model import ClusterView
 
 SLOW_MS: Final = 500
@@ -67,7 +67,20 @@ def _typed_fault_offers(scene: Scene, node: NodeId) -> Iterator[Offer]:
         yield Offer(f"slow {node}", f"Slow {node} by {SLOW_MS} ms", "node", slow)
     yield wipe
     if "leave" not in active and len(_members(view)) > 1:
+        yield from _drain_offers(view, node)
         yield Offer(f"leave {node}", f"Make {node} leave", "node", FaultAction("leave", (node,)))
+
+
+def _drain_offers(view: ClusterView, node: NodeId) -> Iterator[Offer]:
+    """Yield the offer that drains a running node, or that reverts its drain."""
+    if engine_info(view) is not None:
+        return
+    drain, offer_id = view.nodes[node].drain, f"drain {node}"
+    has_other_owner = any(name != node and not view.nodes[name].drain for name in _members(view))
+    if drain is not None and not drain.leaving:
+        yield Offer(offer_id, f"Undo the drain of {node}", "node", FaultAction("undrain", (node,)))
+    elif drain is None and has_other_owner and view.nodes[node].architecture == "masterless":
+        yield Offer(offer_id, f"Drain {node}", "node", FaultAction("drain", (node,)))
 
 
 def cut_offers(scene: Scene) -> list[Offer]:

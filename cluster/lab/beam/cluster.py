@@ -44,6 +44,7 @@ UNSUPPORTED: Final = {
     "lose": "distribution uses TCP. Use slow or cut.",
     "wipe": "masterless doesn't know where the application stores data. Use kill.",
     "drain": "only the application can move its state. Use leave, which sends SIGTERM.",
+    "undrain": "only the application can move its state. Use start after leave.",
 }
 """The faults that have no meaning on BEAM nodes, each with the reason and an alternative."""
 _BOOT: Final = Path(__file__).with_name("boot.exs")

@@ -28,7 +28,7 @@ FIRST_NUMBER: Final = 1_000_000
 CUTS: Final[frozenset[LastingFault]] = frozenset({"cut", "partition", "isolate"})
 HELD_DOWN: Final[frozenset[LastingFault]] = frozenset({"kill", "wipe", "leave"})
 NEEDS_A_PROCESS: Final[frozenset[FaultCommand]] = frozenset(
-    {"drain", "kill", "leave", "pause", "resume"}
+    {"drain", "undrain", "kill", "leave", "pause", "resume"}
 )
 UNDO_MAX: Final = 100
 NODES_MAX: Final = 1_000
@@ -176,12 +176,15 @@ class ManualFaults:
         host = self._world.host(name)
         if host.node is None:
             raise FaultRefusedError(f"{name} is not running; restart it first", "not-running")
-        if host.paused and command in ("drain", "leave"):
+        if host.paused and command in ("drain", "undrain", "leave"):
             raise FaultRefusedError(f"{name} cannot {command} while it is paused", "paused")
         if command == "drain":
             # The node reports the progress of the drain in facts, so the response isn't needed.
             self._world.ask(name, DrainCommand(on=True), lambda _response: None)
             return f"started moving the partitions of {name} to other nodes"
+        if command == "undrain":
+            self._world.ask(name, DrainCommand(on=False), lambda _response: None)
+            return f"let {name} own partitions again"
         if command == "kill" or command == "leave":
             self._inject(command, name)
             return f"killed {name}" if command == "kill" else f"asked {name} to leave the cluster"
