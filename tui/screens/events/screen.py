@@ -11,7 +11,7 @@ from itertools import groupby
 from operator import attrgetter
 from typing import Final, NamedTuple
 
-from cluster.analysis.incidents.model import Incident, IncidentStage, StageName
+from cluster.analysis.incidents.model import IncidentStage, StageName
 from tui.draw.frame import Frame, NextColumn
 from tui.draw.panel import Box, first_fitting, fit, paint_panel, paste_with_click_targets
 from tui.glyphs import SETS
@@ -35,7 +35,7 @@ from tui.screens.panels.stages import (
     stage_symbol,
     stage_titles,
 )
-from tui.status.state.incident_accounts import incident_accounts
+from tui.status.state.incident_accounts import IncidentAccount, incident_accounts
 from tui.status.state.system import detected_before_first_poll
 from tui.status.text.event_rows import EventRow, format_log_line, most_informative_rows
 from tui.status.text.older_failures import missing_history_texts
@@ -226,7 +226,7 @@ def _paint_heading(
     frame: Frame,
     scene: Scene,
     box: Box,
-    incident: Incident | None,
+    incident: IncidentAccount | None,
     name: StageName | None,
 ) -> NextColumn:
     """Draw a rule that starts with a stage's chip and its duration."""
@@ -241,7 +241,7 @@ def _paint_heading(
     return frame.text(x, box.y, first_fitting([f" {note} "] * bool(note), box.right - x), "muted")
 
 
-def _stage_note(scene: Scene, incident: Incident, stage: IncidentStage) -> str:
+def _stage_note(scene: Scene, incident: IncidentAccount, stage: IncidentStage) -> str:
     if stage.overtaken:
         return "cut short"
     if stage.open:

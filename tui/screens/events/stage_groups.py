@@ -12,9 +12,9 @@ from operator import attrgetter, itemgetter
 from typing import Final, NamedTuple
 
 from cluster.analysis.incidents.member_views import CUTTING
-from cluster.analysis.incidents.model import Incident, IncidentStage, StageName
+from cluster.analysis.incidents.model import IncidentStage, StageName
 from tui.scene import Scene
-from tui.status.state.incident_accounts import incident_accounts
+from tui.status.state.incident_accounts import IncidentAccount, incident_accounts
 from tui.status.text.event_rows import (
     MERGE_US,
     SUSPICION_KINDS,
@@ -80,7 +80,7 @@ def group_by_stage(scene: Scene, rows: Sequence[EventRow]) -> list[StageGroup]:
 
 
 def without_other_incidents(
-    scene: Scene, rows: Sequence[EventRow], incident: Incident
+    scene: Scene, rows: Sequence[EventRow], incident: IncidentAccount
 ) -> list[EventRow]:
     """Return the rows of one incident, and those outside every incident that aren't routine."""
     incidents = incident_accounts(scene.view, scene.now)
@@ -121,12 +121,14 @@ def _groups_of_incident(scene: Scene, index: int, rows: Sequence[EventRow]) -> l
     return groups
 
 
-def _has_unreliable_links(incident: Incident) -> bool:
+def _has_unreliable_links(incident: IncidentAccount) -> bool:
     """Return whether lost or late packets make running nodes suspect each other again and again."""
     return incident.is_network_wide or (incident.fault in ("loss", "delay") and not incident.sides)
 
 
-def _incident_of(row: EventRow, incidents: Sequence[Incident], indexes: list[int]) -> int | None:
+def _incident_of(
+    row: EventRow, incidents: Sequence[IncidentAccount], indexes: list[int]
+) -> int | None:
     """Return the incident of the row's subject or reporter, or otherwise the latest open one."""
     unfinished = [i for i in reversed(indexes) if not 0 < incidents[i].ended < row.at]
     if _is_injection(row):
@@ -151,7 +153,7 @@ def _is_injection(row: EventRow) -> bool:
     return row.kind.startswith("fault.begin.") and row.kind not in _REPAIRS
 
 
-def _can_cause(fault: EventRow, incident: Incident) -> bool:
+def _can_cause(fault: EventRow, incident: IncidentAccount) -> bool:
     """Return whether a fault fits an incident. A command can inject several faults in turn, and the
     incident then begins with the last one.
     """
@@ -165,7 +167,9 @@ def _can_cause(fault: EventRow, incident: Incident) -> bool:
     return fault.lines[0].subject == incident.subject
 
 
-def _stage_of(row: EventRow, incident: Incident, stages: Sequence[IncidentStage]) -> StageName:
+def _stage_of(
+    row: EventRow, incident: IncidentAccount, stages: Sequence[IncidentStage]
+) -> StageName:
     """Return one of `stages`. Converged has no rows of its own."""
     begun = [stage for stage in stages[:-1] if stage.began and not stage.skipped] or stages[:1]
     kind = row.kind.rpartition(".")[0] if row.kind.startswith(("fault.", "link.")) else row.kind

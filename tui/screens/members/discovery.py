@@ -9,9 +9,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 
-from cluster.analysis.incidents.model import Incident
 from cluster.values.members import MemberState, NodeId, natural_sort_key
-from tui.status.state.incident_accounts import incident_accounts
+from tui.status.state.incident_accounts import IncidentAccount, incident_accounts
 from tui.view.format import joined
 from tui.view.model import Belief, ClusterView, informant
 
@@ -84,7 +83,7 @@ def discovery_steps(
     return [*sorted(earlier), last]
 
 
-def _detection_steps(incident: Incident, state: MemberState) -> list[DiscoveryStep]:
+def _detection_steps(incident: IncidentAccount, state: MemberState) -> list[DiscoveryStep]:
     """Return the steps before `state`. A step that didn't happen has the time 0."""
     subject, probe = incident.subject, incident.milestone("missed probe")
     silent, suspected = incident.stage("silent"), incident.stage("suspected")

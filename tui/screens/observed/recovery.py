@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from cluster.analysis.incidents.model import Incident, IncidentStage
+from cluster.analysis.incidents.model import IncidentStage
 from cluster.values.observed import NodeRecovery, ProcessMove, RecoveryStage, StageState
 from tui.draw.frame import Frame, StyledSpan, StyledText
 from tui.draw.panel import Box, paint_panel
@@ -15,6 +15,7 @@ from tui.screens.observed.table import Column, paint_paragraphs, paint_table
 from tui.screens.panels.parts import matches_filter
 from tui.screens.panels.stages import RECENT_US, is_total_outage
 from tui.screens.panels.wrapping import wrap
+from tui.status.state.incident_accounts import IncidentAccount
 from tui.status.state.observed import stage_progress_text
 from tui.status.state.system import poll_interval_us
 from tui.view.format import counted, duration
@@ -29,7 +30,7 @@ _SAME_TIME_US: Final = 500_000
 
 
 def find_recovery(
-    scene: Scene, incident: Incident | None, *, recent_only: bool
+    scene: Scene, incident: IncidentAccount | None, *, recent_only: bool
 ) -> NodeRecovery | None:
     """Return the recovery that belongs to an incident, or None if there is no matching recovery.
 

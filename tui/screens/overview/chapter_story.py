@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
-from cluster.analysis.incidents.model import Incident, IncidentStage, StageName
+from cluster.analysis.incidents.model import IncidentStage, StageName
 from cluster.config import MS
 from tui.scene import Scene
 from tui.screens.overview.chapters import CHAPTER_STAGES, Chapter, ChapterKind
@@ -22,6 +22,7 @@ from tui.status.details.incident_stages import incident_stages
 from tui.status.details.pictures import join_or_drain_picture, stage_picture
 from tui.status.details.pictures.model import StagePicture
 from tui.status.details.write_steps import Step
+from tui.status.state.incident_accounts import IncidentAccount
 from tui.status.state.masters import architecture_of
 from tui.view.format import duration
 from tui.view.memo import IdentityCache
@@ -90,7 +91,7 @@ _STORIES: Final = IdentityCache[ChapterStory](16)
 def chapter_story(scene: Scene, chapter: Chapter) -> ChapterStory | None:
     """Return the story of a chapter, or None if none of its stages was observed."""
     source = chapter.source
-    if not isinstance(source, Incident):
+    if not isinstance(source, IncidentAccount):
         picture = join_or_drain_picture(scene.view, source, highlighted_key(scene))
         section = Section(_WHOLE, steps=picture.brief_steps)
         return ChapterStory((section,), picture.caption, _titles(scene, chapter, source.subject))
@@ -107,7 +108,7 @@ def chapter_story(scene: Scene, chapter: Chapter) -> ChapterStory | None:
 
 
 def _pictures_so_far(
-    scene: Scene, chapter: Chapter, incident: Incident, stages: list[IncidentStage]
+    scene: Scene, chapter: Chapter, incident: IncidentAccount, stages: list[IncidentStage]
 ) -> dict[StageName, StagePicture]:
     """Return the pictures of the stages whose turn has come. The turns pass in real time."""
     speed = scene.simulated.speed if scene.simulated is not None else 1.0
@@ -131,7 +132,7 @@ def _pictures_so_far(
 def _combine(
     scene: Scene,
     chapter: Chapter,
-    source: Incident,
+    source: IncidentAccount,
     stages: list[IncidentStage],
     pictures: dict[StageName, StagePicture],
 ) -> ChapterStory:

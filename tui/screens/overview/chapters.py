@@ -12,11 +12,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final, Literal, NamedTuple
 
-from cluster.analysis.incidents.model import Incident, StageName
+from cluster.analysis.incidents.model import StageName
 from cluster.config import SECOND
 from tui.scene import Scene
 from tui.screens.panels.stages import recent_incident
-from tui.status.state.incident_accounts import incident_accounts
+from tui.status.state.incident_accounts import IncidentAccount, incident_accounts
 from tui.status.state.masters import architecture_of
 from tui.status.stories.last_failure import latest_news_at
 from tui.view.episodes.model import EpisodeId
@@ -49,7 +49,7 @@ class Chapter(NamedTuple):
     due: int
     ended: int
     """The end of the chapter's last stage, or 0 while a stage is running."""
-    source: Incident | EpisodeId
+    source: IncidentAccount | EpisodeId
     """An incident, or the episode of a join or a drain."""
     shown_at: int = 0
 
@@ -121,7 +121,7 @@ def _latest_other_fault(scene: Scene, chapters: list[Chapter]) -> int:
     return 0
 
 
-def _chapters(scene: Scene, incident: Incident | None) -> Iterator[Chapter]:
+def _chapters(scene: Scene, incident: IncidentAccount | None) -> Iterator[Chapter]:
     view = scene.view
     if incident is not None:
         yield from _incident_chapters(scene, incident)
@@ -132,7 +132,7 @@ def _chapters(scene: Scene, incident: Incident | None) -> Iterator[Chapter]:
             yield Chapter(episode_id.kind, episode_id.began, ended, episode_id)
 
 
-def _incident_chapters(scene: Scene, incident: Incident) -> Iterator[Chapter]:
+def _incident_chapters(scene: Scene, incident: IncidentAccount) -> Iterator[Chapter]:
     dead, hints = incident.stage("dead"), incident.stage("hints")
     rebuilt, back = incident.stage("rebuilt"), incident.stage("back")
     detected_at = dead.ended or back.began or incident.ended

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
-from cluster.analysis.incidents.model import Incident
 from cluster.values.members import NodeId
 from tui.scene import Scene
 from tui.screens.overview.chapter_story import Section, chapter_story, section_rows
@@ -26,7 +25,7 @@ from tui.status.details.caption.drawn import DrawnOperation, drawn_operation
 from tui.status.details.caption.moment import Caption
 from tui.status.details.key_copies import KeyCopies
 from tui.status.details.write_steps import Step, has_client, most_important, steps_of
-from tui.status.state.incident_accounts import unresolved_incidents
+from tui.status.state.incident_accounts import IncidentAccount, unresolved_incidents
 from tui.status.state.placement import PartitionLocation, locate_partition
 from tui.status.stories.sequence import CLIENT
 from tui.status.stories.story import CausalTrace, operation_kind, operation_result
@@ -212,7 +211,7 @@ def _is_replaced(scene: Scene, chapter: Chapter, traces: list[CausalTrace]) -> b
     replaced when a repair outdates that operation.
     """
     requests = [trace for trace in traces if trace.subject == "operation"]
-    incident = chapter.source if isinstance(chapter.source, Incident) else None
+    incident = chapter.source if isinstance(chapter.source, IncidentAccount) else None
     meets_fault = incident is not None and any(each.began > incident.began for each in requests)
     if chapter.kind == "hints" and meets_fault:
         return True  # This chapter has only counts, which stand in for a request.

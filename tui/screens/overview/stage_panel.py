@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-from cluster.analysis.incidents.model import Incident, StageName
+from cluster.analysis.incidents.model import StageName
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, first_fitting
 from tui.scene import Scene
@@ -30,6 +30,7 @@ from tui.status.details.key_copies import NO_COPIES, KeyCopies, snapshot_copies
 from tui.status.details.pictures import stage_picture
 from tui.status.details.pictures.model import StagePicture
 from tui.status.details.write_steps import Step
+from tui.status.state.incident_accounts import IncidentAccount
 
 _WIDTH_MIN: Final = 20
 _STEP_ROWS_MIN: Final = 2
@@ -42,7 +43,7 @@ def paint_stage_picture(
     frame: Frame,
     scene: Scene,
     box: Box,
-    incident: Incident,
+    incident: IncidentAccount,
     name: StageName,
     *,
     for_slide: bool = False,

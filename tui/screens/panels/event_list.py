@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Sequence
 from functools import partial
 from typing import Final
 
 from tui.draw.frame import Frame, StyledSpan
-from tui.draw.panel import Box, first_fitting, fit
+from tui.draw.panel import Box, first_fitting
 from tui.glyphs import SETS, Glyphs
 from tui.scene import Scene, format_clock
 from tui.screens.panels.parts import filtered_lines, link_for_event_line
+from tui.screens.panels.wrapping import fit_sentence
 from tui.status.text.event_briefs import brief_texts
 from tui.status.text.event_rows import EventRow, merge_lines
 from tui.view.memo import IdentityCache
@@ -20,10 +20,6 @@ from tui.view.text_width import text_width
 
 OFFSET_MAX_US: Final = 600_000_000
 """Largest offset from the start of an incident. Later rows show the clock time."""
-_CLAUSE_END: Final = re.compile(r", (?!\S+(?:,| and) )|: | \(")
-"""A colon, a parenthesis, or a comma that isn't inside a list of names."""
-_CLAUSE_MIN: Final = 18
-"""Columns from which the first clauses of a sentence can stand alone."""
 _SYMBOLS_FROM_WIDTH: Final = 36
 """Columns below which the sentences need the room of the state symbols."""
 _SHORTENED: Final = IdentityCache[str](64)
@@ -129,25 +125,7 @@ def paint_event_rows(
 
 def _shortened_text(row: EventRow, width: int) -> str:
     """Return the row's first clauses if they fit, and otherwise a wording for narrow panels."""
-    clauses = drop_clauses_to_fit(row.texts[-1], width)
+    clauses = fit_sentence(row.texts[-1], width)
     if not clauses.endswith("…"):
         return clauses
     return next((text for text in brief_texts(row.lines) if text_width(text) <= width), clauses)
-
-
-def drop_clauses_to_fit(text: str, width: int) -> str:
-    """Shorten a sentence to `width` columns by dropping its last clauses. If too little would
-    remain, truncate the sentence with an ellipsis instead.
-    """
-    if text_width(text) <= width:
-        return text
-    ends = [end.start() for end in _CLAUSE_END.finditer(text) if end.start() <= width]
-    # The part after a semicolon is advice, which can mislead unless it is complete.
-    advice = text.find("; ", 0, width + 2)
-    clauses = text[: advice if advice > 0 else max(ends, default=0)]
-    balanced = clauses.count("(") == clauses.count(")")
-    return (
-        clauses
-        if balanced and min(width // 3, _CLAUSE_MIN) < text_width(clauses) <= width
-        else fit(text, width)
-    )

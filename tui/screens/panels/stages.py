@@ -8,7 +8,6 @@ from typing import Final, Literal, NamedTuple
 from msgspec.structs import replace
 
 from cluster.analysis.incidents.model import (
-    Incident,
     IncidentStage,
     StageName,
 )
@@ -24,7 +23,11 @@ from tui.status.health.incidents import FAULT_PARTICIPLES
 from tui.status.health.statements import SHORT_NAMES_MAX, sorted_nodes
 from tui.status.state.agreement import member_agreement
 from tui.status.state.client_writes import read_back_result
-from tui.status.state.incident_accounts import incident_accounts, unresolved_incidents
+from tui.status.state.incident_accounts import (
+    IncidentAccount,
+    incident_accounts,
+    unresolved_incidents,
+)
 from tui.status.state.system import (
     detected_before_first_poll,
     down_since_first_poll,
@@ -81,7 +84,7 @@ _NETWORK_EXPLANATIONS: Final[dict[StageName, str]] = {
 # fmt: on
 
 
-def scene_incident(scene: Scene) -> Incident | None:
+def scene_incident(scene: Scene) -> IncidentAccount | None:
     """Return the leading incident, however long ago it ended."""
     speed = scene.simulated.speed if scene.simulated is not None else 1.0
     latest = leading_incident(scene.view, scene.now, speed)
@@ -92,7 +95,7 @@ def scene_incident(scene: Scene) -> Incident | None:
     return latest
 
 
-def displayed_incident(scene: Scene) -> Incident | None:
+def displayed_incident(scene: Scene) -> IncidentAccount | None:
     """Return the incident of the Recovery tab: the selected node's open one, or the leading one."""
     for incident in reversed(incident_accounts(scene.view, scene.now)):
         if not incident.ended and scene.selected in incident.subjects:
@@ -110,7 +113,7 @@ def is_total_outage(scene: Scene) -> bool:
     )
 
 
-def recent_incident(scene: Scene) -> Incident | None:
+def recent_incident(scene: Scene) -> IncidentAccount | None:
     """Return the incident that all panels of the Overview share.
 
     Once every incident is resolved, the last one stays only while it is the cluster's latest recent
@@ -135,7 +138,9 @@ def last_join_or_drain_at(scene: Scene) -> int:
     return max((each.began for each in episodes if each.kind in ("join", "drain")), default=0)
 
 
-def incident_unless_superseded(scene: Scene, incident: Incident | None) -> Incident | None:
+def incident_unless_superseded(
+    scene: Scene, incident: IncidentAccount | None
+) -> IncidentAccount | None:
     """Return the incident, or None if all incidents are over and a later fault is active. The finished
     stages would seem to describe that fault.
     """
@@ -157,7 +162,7 @@ def stage_texts(scene: Scene, name: StageName) -> StageTexts:
     return _TERMS_WITHOUT_SUSPICION.get(name, TERMS[name])
 
 
-def stage_explanation(scene: Scene, incident: Incident, name: StageName) -> str:
+def stage_explanation(scene: Scene, incident: IncidentAccount, name: StageName) -> str:
     explanation = stage_texts(scene, name).explanation.format(node=incident.subject)
     if incident.is_network_wide:
         return _NETWORK_EXPLANATIONS.get(name, explanation)
@@ -201,7 +206,7 @@ def current_stage_index(stages: list[IncidentStage]) -> int:
     return waiting[0] if waiting else max(begun, default=0)
 
 
-def ended_before_first_poll(scene: Scene, incident: Incident, stage: IncidentStage) -> bool:
+def ended_before_first_poll(scene: Scene, incident: IncidentAccount, stage: IncidentStage) -> bool:
     """Return whether a stage of failure detection was already over at the first poll."""
     return (
         stage.name in ("silent", "suspected", "dead")
@@ -245,7 +250,7 @@ _REMEDIES: Final[dict[str, tuple[Action, str, str]]] = {
 }
 
 
-def suggest_remedy(scene: Scene, incident: Incident) -> Remedy | None:
+def suggest_remedy(scene: Scene, incident: IncidentAccount) -> Remedy | None:
     """Return the action that the user must take to end an incident, such as restarting a node.
     Return None if no action is needed or the user can't take it now.
     """
@@ -275,7 +280,11 @@ _FAULT_LABELS: Final = {
 
 
 def fault_label(
-    scene: Scene, incident: Incident, others: Sequence[Incident] = (), *, is_dated: bool = False
+    scene: Scene,
+    incident: IncidentAccount,
+    others: Sequence[IncidentAccount] = (),
+    *,
+    is_dated: bool = False,
 ) -> str:
     """Return a label for the event that started an incident, such as "n3 killed". It also names the
     nodes of `others`. With `is_dated`, the caller can append the time at which the incident began.
@@ -288,7 +297,7 @@ def fault_label(
     return f"{joined(names, SHORT_NAMES_MAX)} {_failure_words(scene, incident, is_dated=is_dated)}"
 
 
-def _failure_words(scene: Scene, incident: Incident, *, is_dated: bool = False) -> str:
+def _failure_words(scene: Scene, incident: IncidentAccount, *, is_dated: bool = False) -> str:
     if words := _FAULT_LABELS.get("wipe" if incident.wiped else incident.fault):
         return words
     if incident.restarted:
@@ -299,13 +308,13 @@ def _failure_words(scene: Scene, incident: Incident, *, is_dated: bool = False) 
     return "found down" if is_undated else "went silent"
 
 
-def concurrent_failures(scene: Scene, incident: Incident) -> list[Incident]:
+def concurrent_failures(scene: Scene, incident: IncidentAccount) -> list[IncidentAccount]:
     """Return the other nodes' failures of the same kind that overlap a finished incident. An
     unfinished one is named with a few earlier failures, and only while all their nodes are down.
     """
     if incident.sides or incident.is_network_wide:
         return []
-    words, concurrent = _failure_words(scene, incident), list[Incident]()
+    words, concurrent = _failure_words(scene, incident), list[IncidentAccount]()
     for other in incident_accounts(scene.view, scene.now):
         if other.sides or other.is_network_wide or other.subject == incident.subject:
             continue

@@ -15,7 +15,11 @@ T = TypeVar("T")
 _UNIT_SPACE: Final = re.compile(r"(?<=\d) (?=(?:ms|s|min|h|[kMG]?B|%)(?![\w-]))")
 _NO_BREAK_SPACE: Final = "\N{NO-BREAK SPACE}"
 _FILLER: Final = "\0"
-_CLAUSE_END: Final = re.compile(r"[.;] |, (?:and|because) | \(|: ")
+_SENTENCE_END: Final = re.compile(r"[.;] ")
+_CLAUSE_END: Final = re.compile(r", (?!\S+(?:,| and| or) )|: | \(")
+"""A colon, a parenthesis, or a comma that isn't inside a list of names."""
+_CLAUSE_MIN: Final = 18
+"""Columns from which the first clauses of a sentence can stand alone."""
 _WORD_MIN: Final = 21
 """Columns below which a word isn't shortened."""
 
@@ -132,16 +136,20 @@ def fit_sentence(text: str, width: int) -> str:
     """Shorten the text to `width` columns.
 
     A very long word, such as a path or mistyped input, is first shortened in the middle. If that is
-    not enough, the last clauses are dropped. A clause is cut only as a last resort.
+    not enough, the last sentences are dropped whole, because half of a piece of advice can mislead.
+    Then the last clauses are dropped. A clause is cut only as a last resort.
     """
     word = max(text.split(" "), key=len)
-    if len(text) > width and len(word) > _WORD_MIN:
+    if len(text) > width and len(word) > max(_WORD_MIN, width // 3):
         half = (max(_WORD_MIN, len(word) - (len(text) - width)) - 1) // 2
         text = text.replace(word, f"{word[:half]}…{word[-half:]}", 1)
-    if text_width(text) > width:
-        for boundary in reversed(list(_CLAUSE_END.finditer(text))):
-            start = text[: boundary.start()]
+    if text_width(text) <= width:
+        return text
+    period = "." if text.endswith(".") else ""
+    for pattern in (_SENTENCE_END, _CLAUSE_END):
+        for boundary in reversed(list(pattern.finditer(text))):
+            start = text[: boundary.start()] + period
             is_balanced = start.count('"') % 2 == 0 and start.count("(") == start.count(")")
-            if is_balanced and min(width // 3, _WORD_MIN) < text_width(start) < width:
-                return f"{start}."
+            if is_balanced and min(width // 4, _CLAUSE_MIN) < text_width(start) <= width:
+                return start
     return fit(text, width)

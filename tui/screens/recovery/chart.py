@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
-from cluster.analysis.incidents.model import Incident, IncidentStage
+from cluster.analysis.incidents.model import IncidentStage
 from cluster.values.observed import NodeRecovery, RecoveryStage
 from tui.draw.axis import TICK_SPACING, TimeAxis, paint_ticks, tick_columns
 from tui.draw.frame import Frame, ScreenLink
@@ -31,10 +31,10 @@ from tui.screens.panels.stages import (
     stage_titles,
 )
 from tui.screens.panels.stages import format_stage_duration as stage_duration
+from tui.screens.panels.wrapping import fit_sentence
 from tui.screens.recovery.details import (
     describe_stage_status,
     format_past_durations,
-    truncate_at_comma,
 )
 from tui.screens.recovery.figures import (
     ImpactMetric,
@@ -49,7 +49,7 @@ from tui.status.details.stage_durations import (
     earlier_incidents_with_same_fault,
     stage_durations,
 )
-from tui.status.state.incident_accounts import incident_accounts
+from tui.status.state.incident_accounts import IncidentAccount, incident_accounts
 from tui.status.state.observed import stage_progress_text
 from tui.view.series import max_across_series
 
@@ -133,7 +133,7 @@ def paint_chart(
     frame: Frame,
     scene: Scene,
     box: Box,
-    incident: Incident | None,
+    incident: IncidentAccount | None,
     stages: list[IncidentStage],
     recovery: NodeRecovery | None = None,
     *,
@@ -314,12 +314,17 @@ def _paint_duration_and_limit(
 
 
 def _paint_stage_note(
-    frame: Frame, scene: Scene, box: Box, incident: Incident, stage: IncidentStage, limit_us: int
+    frame: Frame,
+    scene: Scene,
+    box: Box,
+    incident: IncidentAccount,
+    stage: IncidentStage,
+    limit_us: int,
 ) -> None:
     variants, role = describe_stage_status(scene, incident, stage)
     if exceeds_time_limit(scene, stage, limit_us):
         variants, role = [f"late: {text}" if text else "late" for text in variants], "warn"
-    text = first_fitting(variants, box.width) or truncate_at_comma(variants[-1], box.width)
+    text = first_fitting(variants, box.width) or fit_sentence(variants[-1], box.width)
     frame.text(box.x, box.y, text, role)
 
 
@@ -328,7 +333,7 @@ def _make_row_clickable(
     row: Box,
     columns: _Columns,
     stage: IncidentStage,
-    incident: Incident | None,
+    incident: IncidentAccount | None,
     *,
     selects: bool,
 ) -> None:

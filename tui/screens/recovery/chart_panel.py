@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from cluster.analysis.incidents.model import Incident, IncidentStage
+from cluster.analysis.incidents.model import IncidentStage
 from tui.draw.frame import Frame, StyledText
 from tui.draw.panel import Box, dim_legend_entries, paint_panel
 from tui.scene import Scene, format_clock
@@ -15,7 +15,7 @@ from tui.screens.panels.stages import (
 )
 from tui.screens.recovery.chart import paint_chart
 from tui.status.details.stage_durations import earlier_incidents_with_same_fault
-from tui.status.state.incident_accounts import incident_accounts
+from tui.status.state.incident_accounts import IncidentAccount, incident_accounts
 from tui.status.state.system import poll_interval_us
 from tui.view.format import counted, duration
 
@@ -23,7 +23,11 @@ BORDER_AND_HEADING_ROWS: Final = 3
 
 
 def paint_chart_panel(
-    frame: Frame, scene: Scene, box: Box, incident: Incident | None, stages: list[IncidentStage]
+    frame: Frame,
+    scene: Scene,
+    box: Box,
+    incident: IncidentAccount | None,
+    stages: list[IncidentStage],
 ) -> None:
     recovery = find_recovery(scene, incident, recent_only=False)
     omitted = paint_chart(frame, scene, box.inset(2, 1), incident, stages, recovery)
@@ -38,7 +42,7 @@ def paint_selectable_chart(
     frame: Frame,
     scene: Scene,
     box: Box,
-    incident: Incident | None,
+    incident: IncidentAccount | None,
     stages: list[IncidentStage],
     drawn: int,
     reserved_rows: int,
@@ -53,7 +57,7 @@ def paint_selectable_chart(
     return _omission_legend(omitted), _legend(scene, incident, stages)
 
 
-def _status(scene: Scene, incident: Incident | None) -> list[str]:
+def _status(scene: Scene, incident: IncidentAccount | None) -> list[str]:
     if incident is None:
         return ["no incident yet"]
     incidents = incident_accounts(scene.view, scene.now)
@@ -70,7 +74,7 @@ def _omission_legend(omitted: int) -> list[StyledText]:
 
 
 def _legend(
-    scene: Scene, incident: Incident | None, stages: list[IncidentStage]
+    scene: Scene, incident: IncidentAccount | None, stages: list[IncidentStage]
 ) -> list[StyledText]:
     notes: list[str] = []
     ends = [stage.ended for stage in stages if stage.ended] or [scene.now]

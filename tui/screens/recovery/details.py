@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import re
 from typing import Final
 
-from cluster.analysis.incidents.model import Incident, IncidentStage, StageName
+from cluster.analysis.incidents.model import IncidentStage, StageName
 from tui.draw.frame import StyledVariants
-from tui.draw.panel import first_fitting, fit
+from tui.draw.panel import first_fitting
 from tui.scene import Scene
 from tui.screens.panels.ring_state import master_role_name
 from tui.screens.panels.stages import suggest_remedy
@@ -16,13 +15,12 @@ from tui.status.details.stage_durations import (
 )
 from tui.status.state.agreement import DEAD, REMOVED, member_agreement
 from tui.status.state.assessment import assess
-from tui.status.state.incident_accounts import REPLACED
+from tui.status.state.incident_accounts import REPLACED, IncidentAccount
 from tui.status.state.masters import architecture_of
 from tui.status.state.system import engine_info, has_suspect_state
 from tui.status.text.incident_summary import stage_count_text_and_verb
 from tui.status.text.stage_text import describe_stage_blocker
 from tui.view.format import duration, with_verb
-from tui.view.text_width import text_width
 
 _BRIEF_WAITS: Final = {
     "reconnection": "waiting for a connection",
@@ -56,11 +54,9 @@ _NETWORK_ACHIEVEMENTS: Final[dict[StageName, str]] = {
     "suspected": "running nodes were suspected",
     "back": "all see each other as alive",
 }
-_PART_END: Final = re.compile(r", (?!\S+(?:,| and) )")
-"""A comma that isn't inside a list of names."""
 
 
-def netsplit_side_note(scene: Scene, incident: Incident, stage: IncidentStage) -> str:
+def netsplit_side_note(scene: Scene, incident: IncidentAccount, stage: IncidentStage) -> str:
     """Return a note that explains why not all nodes declare a node dead during a network split: the
     nodes on its own side can still reach it.
 
@@ -82,15 +78,9 @@ def netsplit_side_note(scene: Scene, incident: Incident, stage: IncidentStage) -
     return f"{with_verb(same_side, 'is', 'are')} on the same side"
 
 
-def truncate_at_comma(text: str, width: int) -> str:
-    """Drop comma-separated parts from the end until the text fits. The first part always stays."""
-    ends = [end.start() for end in _PART_END.finditer(text)]
-    if text_width(text) > width and ends:
-        text = text[: max((end for end in ends if end <= width), default=ends[0])]
-    return fit(text, width)
-
-
-def describe_stage_status(scene: Scene, incident: Incident, stage: IncidentStage) -> StyledVariants:
+def describe_stage_status(
+    scene: Scene, incident: IncidentAccount, stage: IncidentStage
+) -> StyledVariants:
     """Describe the result of a recovery stage, or what the stage is waiting for. Return the text in
     several lengths, and its colour role.
     """
@@ -128,7 +118,7 @@ def describe_stage_status(scene: Scene, incident: Incident, stage: IncidentStage
 
 
 def _finished_stage_texts(
-    scene: Scene, incident: Incident, stage: IncidentStage, amount: str
+    scene: Scene, incident: IncidentAccount, stage: IncidentStage, amount: str
 ) -> list[str]:
     if stage.overtaken:
         return [", ".join(filter(None, (amount, _interruption_text(stage, incident))))]
@@ -139,7 +129,9 @@ def _finished_stage_texts(
     return [*_achievement_texts(scene, stage, incident, amount), "finished"]
 
 
-def _skipped_stage_texts(scene: Scene, incident: Incident, stage: IncidentStage) -> list[str]:
+def _skipped_stage_texts(
+    scene: Scene, incident: IncidentAccount, stage: IncidentStage
+) -> list[str]:
     """Say why a stage didn't happen. A failed node either returns or is removed from the ring."""
     if stage.waiting_on == REPLACED:
         return [f"skipped: {incident.subject} was removed from the ring", "skipped: it was removed"]
@@ -151,7 +143,7 @@ def _skipped_stage_texts(scene: Scene, incident: Incident, stage: IncidentStage)
     return [stage.waiting_on or "not needed"]
 
 
-def _interruption_text(stage: IncidentStage, incident: Incident) -> str:
+def _interruption_text(stage: IncidentStage, incident: IncidentAccount) -> str:
     if incident.interrupted and stage.ended == incident.ended:
         return "until it failed again"
     if not incident.stage("back").began:
@@ -159,7 +151,7 @@ def _interruption_text(stage: IncidentStage, incident: Incident) -> str:
     return "until the heal" if incident.sides else "until it returned"
 
 
-def _polled_stage_text(stage: IncidentStage, incident: Incident, amount: str) -> str:
+def _polled_stage_text(stage: IncidentStage, incident: IncidentAccount, amount: str) -> str:
     """Describe a finished stage of an external system, whose polls show only who reported it."""
     if missed_at := _missed_probe_time(stage, incident):
         amount = f"probe missed at {missed_at}"
@@ -167,7 +159,7 @@ def _polled_stage_text(stage: IncidentStage, incident: Incident, amount: str) ->
     return ", ".join(filter(None, (amount, witness)))
 
 
-def _missed_probe_time(stage: IncidentStage, incident: Incident) -> str:
+def _missed_probe_time(stage: IncidentStage, incident: IncidentAccount) -> str:
     missed_at = incident.milestone("missed probe").at
     if stage.name != "silent" or not 0 < missed_at <= stage.ended:
         return ""
@@ -175,7 +167,7 @@ def _missed_probe_time(stage: IncidentStage, incident: Incident) -> str:
 
 
 def _achievement_texts(
-    scene: Scene, stage: IncidentStage, incident: Incident, amount: str
+    scene: Scene, stage: IncidentStage, incident: IncidentAccount, amount: str
 ) -> list[str]:
     """Describe what a finished stage of a masterless cluster achieved, in several lengths."""
     if stage.name == "hints" and amount and incident.removed and not incident.sides:

@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from cluster.analysis.incidents.model import Incident, IncidentStage, StageName
+from cluster.analysis.incidents.model import IncidentStage, StageName
 from cluster.config import SECOND, Config
 from cluster.membership.suspicion import suspicion_timeout_us
 from cluster.values.observed import RecoveryStage
@@ -21,6 +21,7 @@ from tui.screens.panels.forecast import reported_config
 from tui.screens.recovery.details import netsplit_side_note
 from tui.status.details.metrics import max_gossip_spread_us
 from tui.status.state.coverage import most_common_ring
+from tui.status.state.incident_accounts import IncidentAccount
 from tui.status.state.masters import architecture_of
 from tui.status.state.rates import (
     complete_slots,
@@ -38,7 +39,7 @@ SPANS_S: Final = (2, 3, 4, 5, 6, 8, 10, 12, 15, 20, 25, 30, 40, 50, 60, 80, 100,
 _GRAPH_COUNTS: Final = IdentityCache[int](2)
 
 
-def incident_time_axis(incident: Incident, now: int, x: int, width: int) -> TimeAxis:
+def incident_time_axis(incident: IncidentAccount, now: int, x: int, width: int) -> TimeAxis:
     """Return an axis that covers the incident and grows with it."""
     end = incident.ended or now
     elapsed = max(1, end - incident.began)
@@ -48,7 +49,9 @@ def incident_time_axis(incident: Incident, now: int, x: int, width: int) -> Time
     return TimeAxis(x, max(1, width), incident.began, span or ceil(elapsed / 60e6) * 60_000_000)
 
 
-def extend_incident_end(incident: Incident, stages_to_cover: tuple[RecoveryStage, ...]) -> Incident:
+def extend_incident_end(
+    incident: IncidentAccount, stages_to_cover: tuple[RecoveryStage, ...]
+) -> IncidentAccount:
     """Return a copy of the incident whose end time is extended to cover the measured stages.
 
     The end time is 0 if the incident hasn't ended or if a measured stage is still running.
@@ -88,7 +91,7 @@ def stage_time_limits_us(
     }
 
 
-def incident_limits_us(scene: Scene, incident: Incident | None) -> dict[StageName, int]:
+def incident_limits_us(scene: Scene, incident: IncidentAccount | None) -> dict[StageName, int]:
     fault = incident.fault if incident else "kill"
     if incident is not None and incident.is_network_wide:
         return {}  # Suspicions recur for as long as the fault lasts.
@@ -122,7 +125,7 @@ class ImpactMetric(NamedTuple):
 
 
 def impact_metrics(
-    scene: Scene, axis: TimeAxis, incident: Incident | None = None
+    scene: Scene, axis: TimeAxis, incident: IncidentAccount | None = None
 ) -> list[ImpactMetric]:
     """Return the metrics that show an incident's impact: degraded partitions, masters, stored hints
     and the write rate. The chart draws them below the recovery stages.
@@ -186,7 +189,7 @@ def _writes_metrics(scene: Scene, axis: TimeAxis) -> list[ImpactMetric]:
 
 
 def _hints_metric(
-    axis: TimeAxis, samples: list[ClusterSample], incident: Incident | None
+    axis: TimeAxis, samples: list[ClusterSample], incident: IncidentAccount | None
 ) -> ImpactMetric:
     """Return the graph of the hints for the failed node, with the count of its stage.
 
@@ -212,7 +215,7 @@ def _hints_metric(
 
 
 def _netsplit_metrics(
-    scene: Scene, axis: TimeAxis, samples: list[ClusterSample], incident: Incident
+    scene: Scene, axis: TimeAxis, samples: list[ClusterSample], incident: IncidentAccount
 ) -> list[ImpactMetric]:
     """Return additional chart rows that show the impact of a network split.
 
@@ -257,7 +260,7 @@ def _worst_value_series(
     return fill_gaps(columns[:end], ceil(POLLED_GAP_US * axis.width / axis.span_us)) + columns[end:]
 
 
-def graph_count(scene: Scene, incident: Incident | None) -> int:
+def graph_count(scene: Scene, incident: IncidentAccount | None) -> int:
     """Return the number of graphs that the chart of an incident has."""
     if incident is None:
         return 0

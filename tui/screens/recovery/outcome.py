@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from cluster.analysis.incidents.model import Incident, IncidentStage
+from cluster.analysis.incidents.model import IncidentStage
 from tui.draw.frame import Frame, ScreenLink, StyledSpan, StyledText, StyledVariants
 from tui.draw.panel import Box, paint_panel
 from tui.scene import Scene, format_clock
@@ -14,11 +14,10 @@ from tui.screens.panels.stages import (
     stage_explanation,
     stage_titles,
 )
-from tui.screens.panels.wrapping import wrap
-from tui.screens.recovery.details import truncate_at_comma
+from tui.screens.panels.wrapping import fit_sentence, wrap
 from tui.screens.recovery.sides import paint_lines
 from tui.status.state.client_writes import read_back_result
-from tui.status.state.incident_accounts import incident_accounts
+from tui.status.state.incident_accounts import IncidentAccount, incident_accounts
 from tui.status.state.node_states import node_states
 from tui.status.text.incident_summary import headline, missing_data_text, summary
 from tui.view.format import counted, duration
@@ -31,7 +30,7 @@ INTRODUCTION: Final = (
 
 
 def explanation_title_and_body(
-    scene: Scene, incident: Incident | None, stages: list[IncidentStage]
+    scene: Scene, incident: IncidentAccount | None, stages: list[IncidentStage]
 ) -> tuple[str, list[StyledSpan]]:
     """Explain the current stage or the outcome of an incident. Return a title and the paragraphs
     with their colour roles.
@@ -55,7 +54,7 @@ def explanation_title_and_body(
     return title, [(text, ""), *_explain_out_of_order_stages(scene, stages, titles), *others]
 
 
-def _describe_incident(scene: Scene, incident: Incident) -> str:
+def _describe_incident(scene: Scene, incident: IncidentAccount) -> str:
     """Summarize an incident. It counts as recovered only if the workload finds its writes."""
     read_back = read_back_result(scene.view)
     if incident.ended and incident.returned and read_back and read_back.state != "passed":
@@ -64,12 +63,14 @@ def _describe_incident(scene: Scene, incident: Incident) -> str:
     return headline(incident, scene.now, node_states(scene.view, scene.now))
 
 
-def outcome_lines(scene: Scene, incident: Incident | None, width: int) -> list[StyledVariants]:
+def outcome_lines(
+    scene: Scene, incident: IncidentAccount | None, width: int
+) -> list[StyledVariants]:
     """Return the outcome of a finished incident in one row, or nothing while it is open."""
     if incident is None or not incident.ended:
         return []
     outcome = summary(incident, scene.now, node_states(scene.view, scene.now))
-    text = truncate_at_comma(f"Outcome: {outcome}", width - 1)
+    text = fit_sentence(f"Outcome: {outcome}", width - 1)
     return [([f"{text}."], "bad" if missing_data_text(incident) else "")]
 
 
@@ -87,7 +88,11 @@ def _explain_out_of_order_stages(
 
 
 def paint_explanation(
-    frame: Frame, scene: Scene, box: Box, incident: Incident | None, stages: list[IncidentStage]
+    frame: Frame,
+    scene: Scene,
+    box: Box,
+    incident: IncidentAccount | None,
+    stages: list[IncidentStage],
 ) -> None:
     title, paragraphs = explanation_title_and_body(scene, incident, stages)
     paint_paragraphs(frame, paint_panel(frame, box, title), paragraphs)
@@ -105,11 +110,11 @@ def paint_paragraphs(frame: Frame, box: Box, paragraphs: list[StyledSpan]) -> No
     paint_lines(frame, box, lines)
 
 
-def other_incidents(scene: Scene, shown: Incident | None) -> list[Incident]:
+def other_incidents(scene: Scene, shown: IncidentAccount | None) -> list[IncidentAccount]:
     return [i for i in incident_accounts(scene.view, scene.now) if i != shown]
 
 
-def paint_incidents(frame: Frame, scene: Scene, box: Box, incidents: list[Incident]) -> None:
+def paint_incidents(frame: Frame, scene: Scene, box: Box, incidents: list[IncidentAccount]) -> None:
     """Draw the latest incidents that fit. A click on a time goes to the end of that incident."""
     for y, incident in enumerate(incidents[max(0, len(incidents) - box.height) :], start=box.y):
         x = frame.text(box.x, y, format_clock(scene, incident.began, 0), "faint")
@@ -122,10 +127,10 @@ def paint_incidents(frame: Frame, scene: Scene, box: Box, incidents: list[Incide
             brief = missing_data_text(incident)
         if text_width(text.partition(", ")[0]) > room:
             text = brief
-        frame.text(x + 2, y, truncate_at_comma(text, room), "" if incident.ended else "warn")
+        frame.text(x + 2, y, fit_sentence(text, room), "" if incident.ended else "warn")
 
 
-def incidents_legend(scene: Scene, incidents: list[Incident]) -> list[StyledText]:
+def incidents_legend(scene: Scene, incidents: list[IncidentAccount]) -> list[StyledText]:
     """Return the entries of a border that lists other incidents. Open incidents come first, and
     then the latest ones.
     """

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from cluster.analysis.incidents.model import Incident, IncidentStage
+from cluster.analysis.incidents.model import IncidentStage
 from cluster.values.members import MemberState, NodeId
 from tui.draw.frame import Frame, StyledVariants
 from tui.draw.panel import (
@@ -47,7 +47,7 @@ from tui.status.health.findings import assess_health
 from tui.status.state.agreement import member_agreement
 from tui.status.state.assessment import assess
 from tui.status.state.client_writes import read_back_result
-from tui.status.state.incident_accounts import unresolved_incidents
+from tui.status.state.incident_accounts import IncidentAccount, unresolved_incidents
 from tui.status.state.system import engine_info, has_suspect_state
 from tui.status.text.incident_summary import (
     missing_data_text,
@@ -79,7 +79,7 @@ def paint_incident_panel(
     frame: Frame,
     scene: Scene,
     box: Box,
-    incident: Incident | None,
+    incident: IncidentAccount | None,
     *,
     tab: ScreenName | None,
     drawn: int | None = None,
@@ -142,7 +142,7 @@ def paint_forecasts(
     frame: Frame,
     scene: Scene,
     box: Box,
-    incident: Incident | None,
+    incident: IncidentAccount | None,
     stages: list[IncidentStage],
     *,
     step: list[str] | None = None,
@@ -208,7 +208,7 @@ def _summarize_hidden_forecasts(forecasts: list[EventForecast], width: int) -> s
     return first_fitting([*texts, more.strip(" ()")], width)
 
 
-def _panel_status_label(scene: Scene, incident: Incident | None) -> StyledVariants:
+def _panel_status_label(scene: Scene, incident: IncidentAccount | None) -> StyledVariants:
     """Return the status text for the panel's border in several lengths, and its colour role."""
     if incident is None and _undetected_failed_node(scene):
         return ["not detected yet"], "warn"
@@ -249,7 +249,7 @@ def _undetected_failed_node(scene: Scene) -> NodeId | None:
     return name
 
 
-def _outcome_text_variants(scene: Scene, incident: Incident, mark: str) -> list[str]:
+def _outcome_text_variants(scene: Scene, incident: IncidentAccount, mark: str) -> list[str]:
     took = duration(incident.ended - incident.began)
     if incident.false_alarm:
         result = f"{mark}responded again after {took}"
@@ -300,7 +300,11 @@ def _paint_forecast(
 
 
 def _paint_next_step_advice(
-    frame: Frame, scene: Scene, box: Box, incident: Incident | None, stages: list[IncidentStage]
+    frame: Frame,
+    scene: Scene,
+    box: Box,
+    incident: IncidentAccount | None,
+    stages: list[IncidentStage],
 ) -> None:
     """Draw a line that tells the user what comes next. The line says what the cluster
     is waiting for, or suggests a keyboard shortcut. It is used when there are no forecasts.

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from cluster.analysis.incidents.model import Incident, IncidentStage
+from cluster.analysis.incidents.model import IncidentStage
 from tui.draw.frame import Button, Frame, StyledSpan, StyledText
 from tui.draw.panel import Box, first_fitting, paint_panel
 from tui.names import Action
@@ -21,6 +21,7 @@ from tui.screens.recovery.details import describe_stage_status
 from tui.screens.recovery.outcome import INTRODUCTION, paint_paragraphs
 from tui.screens.recovery.stage_selection import drawn_stage_index, selected_stage_index
 from tui.status.details.incident_stages import is_end_time_unknown
+from tui.status.state.incident_accounts import IncidentAccount
 from tui.view.format import capitalized
 from tui.view.text_width import text_width
 
@@ -35,7 +36,7 @@ def paint_picture_panel(
     frame: Frame,
     scene: Scene,
     box: Box,
-    incident: Incident | None,
+    incident: IncidentAccount | None,
     stages: list[IncidentStage],
     *,
     legend: list[StyledText],
@@ -72,7 +73,9 @@ def paint_picture_panel(
         paint_paragraphs(frame, inner, _explanation(scene, incident, stage, title))
 
 
-def _period_texts(scene: Scene, incident: Incident | None, stage: IncidentStage) -> list[str]:
+def _period_texts(
+    scene: Scene, incident: IncidentAccount | None, stage: IncidentStage
+) -> list[str]:
     """Describe when a stage ran, counted from the start of the incident."""
     if incident is None:
         return []
@@ -87,7 +90,7 @@ def _period_texts(scene: Scene, incident: Incident | None, stage: IncidentStage)
 
 
 def _explanation(
-    scene: Scene, incident: Incident | None, stage: IncidentStage, title: str
+    scene: Scene, incident: IncidentAccount | None, stage: IncidentStage, title: str
 ) -> list[StyledSpan]:
     if incident is None:
         text = capitalized(stage_texts(scene, stage.name).explanation.format(node="the node"))

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from cluster.analysis.incidents.model import Incident, IncidentStage
+from cluster.analysis.incidents.model import IncidentStage
 from tui.draw.frame import Frame, StyledVariants
 from tui.draw.panel import Box, paint_panel
 from tui.scene import Scene, has_stage_pictures
@@ -21,9 +21,10 @@ from tui.screens.observed.recovery import find_recovery, paint_external_recovery
 from tui.screens.panels.clients import clients_panel_height, paint_clients_panel
 from tui.screens.panels.forecast import upcoming_events
 from tui.screens.panels.stages import displayed_incident, incident_unless_superseded, stage_titles
+from tui.screens.panels.wrapping import fit_sentence
 from tui.screens.recovery.chart_panel import paint_chart_panel
 from tui.screens.recovery.checks import checks_legend, displayed_checks, paint_checks_panel
-from tui.screens.recovery.details import describe_stage_status, truncate_at_comma
+from tui.screens.recovery.details import describe_stage_status
 from tui.screens.recovery.outcome import (
     explanation_title_and_body,
     other_incidents,
@@ -40,6 +41,7 @@ from tui.screens.recovery.panel import (
 from tui.screens.recovery.picture_layout import paint_picture_layout
 from tui.screens.recovery.sides import paint_lines
 from tui.status.details.incident_stages import incident_stages
+from tui.status.state.incident_accounts import IncidentAccount
 
 FULL_WIDTH: Final = 100
 FULL_BODY_ROWS: Final = 26
@@ -110,7 +112,11 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
 
 
 def _paint_text_panels(
-    frame: Frame, scene: Scene, text: Box, incident: Incident | None, stages: list[IncidentStage]
+    frame: Frame,
+    scene: Scene,
+    text: Box,
+    incident: IncidentAccount | None,
+    stages: list[IncidentStage],
 ) -> None:
     others = other_incidents(scene, incident)
     if incident is not None and others and text.height >= 8:
@@ -134,7 +140,11 @@ def _fit_clients(wanted: int, spare: int) -> int:
 
 
 def _paint_compact_layout(
-    frame: Frame, scene: Scene, body: Box, incident: Incident | None, stages: list[IncidentStage]
+    frame: Frame,
+    scene: Scene,
+    body: Box,
+    incident: IncidentAccount | None,
+    stages: list[IncidentStage],
 ) -> None:
     """Draw the layout for small terminals: the chart and one combined panel.
 
@@ -166,7 +176,7 @@ def _paint_compact_layout(
 
 
 def _describe_stage_blockers(
-    scene: Scene, incident: Incident | None, stages: list[IncidentStage], width: int
+    scene: Scene, incident: IncidentAccount | None, stages: list[IncidentStage], width: int
 ) -> list[StyledVariants]:
     """Describe what an incident's recovery is waiting for. Only the last two waiting stages are
     described. This text is needed when the chart is too narrow to show such notes.
@@ -178,6 +188,6 @@ def _describe_stage_blockers(
         if not stage.settled and (stage.wait_code or stage.waiting_on):
             variants, role = describe_stage_status(scene, incident, stage)
             texts = [f"{title}: {text}" for text in variants]
-            texts.append(truncate_at_comma(texts[-1], width))
+            texts.append(fit_sentence(texts[-1], width))
             lines.append((texts, role if role == "accent" else "muted"))
     return lines[-2:]

@@ -6,12 +6,13 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.analysis.incidents.model import ALL_STAGES, Incident, IncidentStage, StageName
+from cluster.analysis.incidents.model import ALL_STAGES, IncidentStage, StageName
 from cluster.config import SECOND
 from tui.draw.frame import ScreenLink
 from tui.scene import Scene, StageSelection
 from tui.screens.panels.stages import current_stage_index, displayed_incident
 from tui.status.details.incident_stages import incident_stages
+from tui.status.state.incident_accounts import IncidentAccount
 from tui.status.stories.story_selection import STORY_TARGET, TraceSelection, apply_trace_click
 from tui.view.model import ClusterView
 
@@ -28,12 +29,12 @@ _STORIES: Final[dict[StageName, str]] = {
 """The entries of the Messages tab's story list that show the work of a stage."""
 
 
-def selection_of(incident: Incident | None, name: StageName) -> StageSelection:
+def selection_of(incident: IncidentAccount | None, name: StageName) -> StageSelection:
     return StageSelection(incident.began if incident is not None else 0, name)
 
 
 def selected_stage_index(
-    scene: Scene, incident: Incident | None, stages: list[IncidentStage]
+    scene: Scene, incident: IncidentAccount | None, stages: list[IncidentStage]
 ) -> int | None:
     """Return the index of the selected stage. A selection doesn't apply to another incident."""
     for index, stage in enumerate(stages):
@@ -42,7 +43,9 @@ def selected_stage_index(
     return None
 
 
-def drawn_stage_index(scene: Scene, incident: Incident | None, stages: list[IncidentStage]) -> int:
+def drawn_stage_index(
+    scene: Scene, incident: IncidentAccount | None, stages: list[IncidentStage]
+) -> int:
     """Return the index of the selected stage, or else of the stage that runs or ran last."""
     selected = selected_stage_index(scene, incident, stages)
     if selected is not None:

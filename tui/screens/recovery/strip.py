@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from cluster.analysis.incidents.model import Incident, IncidentStage
+from cluster.analysis.incidents.model import IncidentStage
 from cluster.values.observed import NodeRecovery, RecoveryStage
 from tui.draw.frame import Button, Frame, ScreenLink, StyledVariants
 from tui.draw.panel import (
@@ -50,6 +50,7 @@ from tui.screens.recovery.stage_selection import stage_click_target
 from tui.status.details.incident_stages import is_end_time_unknown
 from tui.status.state.assessment import assess
 from tui.status.state.client_writes import ReadBack, read_back_result
+from tui.status.state.incident_accounts import IncidentAccount
 from tui.status.state.observed import stage_progress_text
 from tui.status.text.incident_summary import (
     format_stage_item_count,
@@ -161,7 +162,7 @@ def _external_stage_captions(scene: Scene, stage: RecoveryStage) -> StyledVarian
 
 
 def _entries_and_current_index(
-    scene: Scene, incident: Incident | None, stages: list[IncidentStage]
+    scene: Scene, incident: IncidentAccount | None, stages: list[IncidentStage]
 ) -> tuple[list[_StageEntry], int]:
     entries = [
         _StageEntry(stage, title, stage_state(stage))
@@ -185,7 +186,7 @@ def paint_strip(
     frame: Frame,
     scene: Scene,
     box: Box,
-    incident: Incident | None,
+    incident: IncidentAccount | None,
     stages: list[IncidentStage],
     drawn: int | None = None,
 ) -> None:
@@ -231,7 +232,9 @@ def paint_strip(
         frame.add_hitbox(box.x, box.y, box.width, 1, link)
 
 
-def _read_back_entry(scene: Scene, incident: Incident | None, result: ReadBack) -> _StageEntry:
+def _read_back_entry(
+    scene: Scene, incident: IncidentAccount | None, result: ReadBack
+) -> _StageEntry:
     """Return the last stage of a recovery during which a user's workload runs."""
     state: StageState = "later"
     if result.state == "failed":
@@ -242,7 +245,7 @@ def _read_back_entry(scene: Scene, incident: Incident | None, result: ReadBack) 
 
 
 def _mark_and_captions(
-    scene: Scene, incident: Incident | None, entry: _StageEntry
+    scene: Scene, incident: IncidentAccount | None, entry: _StageEntry
 ) -> tuple[str, StyledVariants]:
     match stage := entry.stage:
         case IncidentStage():
@@ -257,7 +260,7 @@ def _mark_and_captions(
 
 
 def _stage_captions(
-    scene: Scene, incident: Incident | None, stage: IncidentStage
+    scene: Scene, incident: IncidentAccount | None, stage: IncidentStage
 ) -> StyledVariants:
     """Return the caption that appears under a stage, in several lengths, and its colour role."""
     if incident is None:
@@ -286,7 +289,9 @@ def _stage_captions(
     return tuple(each.when for each in starts if incident.subject in each.nodes), "muted"
 
 
-def _progress_captions(scene: Scene, incident: Incident, stage: IncidentStage) -> StyledVariants:
+def _progress_captions(
+    scene: Scene, incident: IncidentAccount, stage: IncidentStage
+) -> StyledVariants:
     """Return the duration and the count of a stage that has begun."""
     took, (amount, _) = stage_duration(scene, stage), stage_count_text_and_verb(stage)
     if stage.overtaken:

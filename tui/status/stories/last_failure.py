@@ -6,9 +6,12 @@ from functools import partial
 from typing import Final
 
 from cluster.analysis.incidents.false_reports import INJECTED
-from cluster.analysis.incidents.model import Incident
 from cluster.config import SECOND, TimeUs
-from tui.status.state.incident_accounts import incident_accounts, unresolved_incidents
+from tui.status.state.incident_accounts import (
+    IncidentAccount,
+    incident_accounts,
+    unresolved_incidents,
+)
 from tui.view.model import ClusterView
 
 FAILURE_MARKS: Final = ("fault", "suspect", "dead")
@@ -26,7 +29,7 @@ def last_failure_time(view: ClusterView, now: int) -> TimeUs | None:
     return max(starts, default=None)
 
 
-def leading_incident(view: ClusterView, now: int, speed: float = 1.0) -> Incident | None:
+def leading_incident(view: ClusterView, now: int, speed: float = 1.0) -> IncidentAccount | None:
     """Return the account of the incident that the tabs describe, or None if nothing has failed.
 
     The unresolved incident with the latest fault or return leads, but a mere suspicion displaces no
@@ -45,12 +48,12 @@ def leading_incident(view: ClusterView, now: int, speed: float = 1.0) -> Inciden
     return max(reversed(candidates), key=rank, default=None)
 
 
-def latest_news_at(incident: Incident) -> TimeUs:
+def latest_news_at(incident: IncidentAccount) -> TimeUs:
     """Return the time of the node's return or the heal, or else the time of the failure."""
     return incident.stage("back").began or incident.began
 
 
-def _rank(incident: Incident, stalled_before: TimeUs) -> tuple[bool, TimeUs]:
+def _rank(incident: IncidentAccount, stalled_before: TimeUs) -> tuple[bool, TimeUs]:
     if incident.sides or incident.is_network_wide:
         is_injected = bool(incident.fault)
     else:

@@ -7,8 +7,9 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
-from cluster.analysis.incidents.model import Incident, StageName
+from cluster.analysis.incidents.model import StageName
 from cluster.facts import Fact, MessageSent, OperationStarted
+from tui.status.state.incident_accounts import IncidentAccount
 from tui.status.stories.sequence import operation_label_variants
 from tui.status.stories.story import (
     SETTLED_US,
@@ -45,7 +46,7 @@ class TraceListEntry(NamedTuple):
     role: str
     story: CausalTrace | None = None
     """None for background traffic, whose latest example is found when the entry is opened."""
-    picture: tuple[Incident, StageName] | None = None
+    picture: tuple[IncidentAccount, StageName] | None = None
     """The stage of an incident that the entry draws in place of a trace."""
 
 

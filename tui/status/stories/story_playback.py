@@ -15,12 +15,11 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from cluster.analysis.incidents.model import Incident
 from cluster.facts import Fact, HintStored, OperationFinished, OperationStarted
 from cluster.outbox import format_key
 from cluster.values.members import MemberState
 from tui.status.state.agreement import is_live
-from tui.status.state.incident_accounts import incident_accounts
+from tui.status.state.incident_accounts import IncidentAccount, incident_accounts
 from tui.status.stories.affected_requests import (
     failed_requests,
     impaired_requests,
@@ -279,7 +278,7 @@ def _user_operation_traces(
 
 
 def _detection_trace(
-    saved: SavedTraces, incident: Incident, view: ClusterView, now: int
+    saved: SavedTraces, incident: IncidentAccount, view: ClusterView, now: int
 ) -> CausalTrace | None:
     """Return the trace that starts with the first report against a subject of the incident, or None
     if that report wasn't traced.

@@ -15,9 +15,9 @@ from cluster.values.observed import RecoveryStage
 from tests.tui.observed_cluster import NAMES, A, B, C, D, ObservedCluster, even_layout
 from tui.engines.poll import PolledState
 from tui.names import ScreenName
-from tui.screens.panels.event_list import drop_clauses_to_fit
 from tui.screens.panels.forecast import upcoming_events
 from tui.screens.panels.links import FIGURE
+from tui.screens.panels.wrapping import fit_sentence
 from tui.screens.registry import PAINTERS, paint_screen
 from tui.status.details.next_steps import required_action_texts
 from tui.status.health.alarms import alarms
@@ -253,7 +253,7 @@ def test_no_screen_shows_placeholders_or_masterless_terms(size: tuple[int, int])
 
 def test_a_shortened_event_never_keeps_half_of_its_advice() -> None:
     event = "The node serves no requests; when it has caught up, enable the node again"
-    assert drop_clauses_to_fit(event, 60) == "The node serves no requests"
+    assert fit_sentence(event, 60) == "The node serves no requests"
 
 
 def test_a_node_with_a_closed_client_port_still_counts_as_a_replica() -> None:

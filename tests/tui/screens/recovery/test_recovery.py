@@ -40,7 +40,7 @@ from tui.screens.chrome.painter import paint_chrome
 from tui.screens.panels.claims import check_guarantees
 from tui.screens.panels.forecast import upcoming_events
 from tui.screens.panels.stages import displayed_incident
-from tui.screens.recovery.details import truncate_at_comma
+from tui.screens.panels.wrapping import fit_sentence
 from tui.screens.recovery.figures import impact_metrics, incident_time_axis, stage_time_limits_us
 from tui.screens.recovery.screen import paint
 from tui.status.details.incident_stages import incident_stages
@@ -228,12 +228,9 @@ def test_nodes_cut_off_by_one_split_are_one_incident() -> None:
 
 
 def test_long_note_is_truncated_at_a_comma() -> None:
-    assert (
-        truncate_at_comma("late: no answer at 0.57 s, seen by n3", 30)
-        == "late: no answer at 0.57 s"
-    )
-    assert truncate_at_comma("no answer at all", 10) == "no answer…"
-    assert truncate_at_comma("3 hints, waiting for n1, n2, n3 and n5", 26) == "3 hints"
+    assert fit_sentence("late: no answer at 0.57 s, seen by n3", 30) == "late: no answer at 0.57 s"
+    assert fit_sentence("no answer at all", 10) == "no answer…"
+    assert fit_sentence("3 hints, waiting for n1, n2, n3 and n5", 26) == "3 hints"
 
 
 @pytest.mark.wording

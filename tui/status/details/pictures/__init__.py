@@ -11,9 +11,10 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final
 
-from cluster.analysis.incidents.model import Incident, IncidentStage, StageName
+from cluster.analysis.incidents.model import IncidentStage, StageName
 from tui.status.details.pictures import detection, hints, masters, partitions, rejoin
 from tui.status.details.pictures.model import Stage, StagePicture
+from tui.status.state.incident_accounts import IncidentAccount
 from tui.status.state.masters import architecture_of
 from tui.view.episodes.model import END, Episode, EpisodeId, episode_id_of
 from tui.view.memo import IdentityCache
@@ -37,7 +38,7 @@ _CACHE: Final = IdentityCache[StagePicture](32)
 
 
 def stage_picture(
-    view: ClusterView, incident: Incident, record: IncidentStage, key: str
+    view: ClusterView, incident: IncidentAccount, record: IncidentStage, key: str
 ) -> StagePicture:
     """Return the picture of a stage that has begun. `key` is the followed key, or an empty string."""
     episode_id = episode_id_of(incident)

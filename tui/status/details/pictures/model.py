@@ -6,12 +6,13 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from cluster.analysis.incidents.model import Incident, IncidentStage
+from cluster.analysis.incidents.model import IncidentStage
 from cluster.config import SECOND, ArchitectureName
 from cluster.values.members import NodeId
 from tui.status.details.caption.moment import Caption
 from tui.status.details.meaning import Meaning
 from tui.status.details.write_steps import Step
+from tui.status.state.incident_accounts import IncidentAccount
 from tui.view.episodes.model import (
     OBSERVATION_US,
     ClusterSnapshot,
@@ -67,7 +68,7 @@ class StagePicture(NamedTuple):
 class Stage(NamedTuple):
     view: ClusterView
     episode: Episode
-    incident: Incident | None
+    incident: IncidentAccount | None
     """None for a join or a drain."""
     record: IncidentStage
     key: str
