@@ -48,9 +48,10 @@ from tui.keys import BOUND, PROGRAM, resolve_action
 from tui.line_editor import ENTERS
 from tui.names import Action, Activity
 from tui.offers.available import available_offers
+from tui.offers.experiments import experiments_in
 from tui.offers.model import CANCEL, OFFER_TARGET, LessonCommand, Offer
 from tui.recording.timeline import has_state_to_draw
-from tui.scene import Scene
+from tui.scene import ExperimentName, Scene
 from tui.screens.overview.diagnosis_panel import paint_diagnosis_sheet
 from tui.screens.panels.wrapping import wrap
 from tui.screens.registry import paint_screen
@@ -90,6 +91,7 @@ class Dashboard:
         self.pointer = LinkNavigator(state, feed, keys, self.compare, self.perform_action)
         self.command_line = CommandLine(state, feed, keys, faults, self)
         self._first_click_target = ""
+        self._done_experiments: frozenset[ExperimentName] = frozenset()
         self.action_menu = ActionMenu(self)
         self._widget = widget
         self._saver = CaptureSaver(state.show_notice)
@@ -139,6 +141,7 @@ class Dashboard:
         self._pacer.mark_frame_painted()
         if width and height:
             self.frames += 1
+            self._done_experiments = self._done_experiments.union(experiments_in(self.feed.view))
             self.keys.save_message_traces(now)
             scene = self.scene(now)
             self.keys.inspector.update_polling(scene, tab_open=self.state.selection.screen == "key")
@@ -211,6 +214,7 @@ class Dashboard:
             draws_controls=self.draws_controls,
             offers_talk=self.options.talk_outline is not None,
             own_address=self.options.own_address(),
+            done_experiments=self._done_experiments,
         )
 
     def _screenshot_without_payloads(self, title: str) -> str:

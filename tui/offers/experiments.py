@@ -1,0 +1,77 @@
+"""Chooses the experiment that the demo suggests after a recovery.
+
+The Recovery panel, the menu and the shortcuts all read `next_experiment`, so the keys that the
+panel names perform the experiment that it describes.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final, NamedTuple
+
+from cluster.values.members import NodeId
+from tui.keys import BY_ACTION, is_available, node_to_restart
+from tui.names import TAB_DIGITS, ScreenName
+from tui.offers.faults import split_offers
+from tui.scene import ExperimentName, Scene
+from tui.status.state.incident_accounts import unresolved_incidents
+from tui.status.state.system import engine_info
+from tui.view.model import ClusterView
+
+_SOURCES: Final = ("demo", "sim")
+"""The dashboards that suggest experiments. Lessons and slides have their own order."""
+_SCREENS: Final[tuple[ScreenName, ...]] = ("home", "recovery")
+
+
+class Experiment(NamedTuple):
+    name: ExperimentName
+    text: str
+    """The suggestion, with each key enclosed in `|`."""
+    node: NodeId | None = None
+    """The node that the experiment's shortcut acts on."""
+
+
+def experiments_in(view: ClusterView) -> Iterator[ExperimentName]:
+    """Yield the experiments of which the view still has a record."""
+    for incident in view.incidents:
+        if incident.fault in ("kill", "wipe"):
+            yield "kill"
+        elif incident.fault == "pause":
+            yield "pause"
+        elif incident.fault == "partition" or incident.sides:
+            yield "split"
+    if any(episode.kind == "join" for episode in view.episodes.ids):
+        yield "add"
+
+
+def next_experiment(scene: Scene, screen: ScreenName = "home") -> Experiment | None:
+    """Return the first experiment that the user hasn't done, if `screen` suggests one now."""
+    done = scene.done_experiments.union(experiments_in(scene.view))
+    if screen not in _SCREENS or not (done or scene.view.incidents) or not _is_ready(scene):
+        return None
+    return next((each for each in _possible_experiments(scene) if each.name not in done), None)
+
+
+def _is_ready(scene: Scene) -> bool:
+    """Return whether the user controls the cluster, and it has recovered from every fault."""
+    view = scene.view
+    if scene.source not in _SOURCES or engine_info(view) is not None or scene.stepping is not None:
+        return False
+    if not scene.takes_keys or not is_available(BY_ACTION["add"], scene):
+        return False
+    has_fault = any(fault.kind not in ("join", "leave") for fault in view.casebook.lives.faults)
+    return not (has_fault or node_to_restart(view, None) or unresolved_incidents(view, scene.now))
+
+
+def _possible_experiments(scene: Scene) -> Iterator[Experiment]:
+    running = [name for name, node in scene.view.nodes.items() if node.process == "running"]
+    if len(running) > 1:
+        node = scene.selected if scene.selected in running else running[0]
+        yield Experiment("kill", f"Next, press |k| to kill {node}.", node)
+        if any(split_offers(scene)):
+            yield Experiment("split", "Next, press |o| and |Enter| to split the network.")
+        yield Experiment("pause", f"Next, press |p| to pause {node} without killing it.", node)
+    yield Experiment("add", "Next, press |a| to add a node and watch the ring change.")
+    if is_available(BY_ACTION["run"], scene) and not (scene.compare.found or scene.compare.playing):
+        keys = f"|{TAB_DIGITS['compare']}| and |Enter|"
+        yield Experiment("compare", f"Next, press {keys} to compare designs with a master.")
