@@ -22,6 +22,7 @@ defmodule Quiz.MergingRoom do
   A room on a frozen or unreachable node returns `:try_again` until
   the other nodes disconnect from it. That takes 45 to 75 seconds by
   default, so this design needs a `net_ticktime` of a few seconds.
+  All nodes must change it together, as the README describes.
   """
   use GenServer
   alias Quiz.{Groups, Placement, Replica, Rooms, Stray}
