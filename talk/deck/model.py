@@ -364,8 +364,9 @@ class Slide(Struct, frozen=True):
 
     @property
     def is_playground(self) -> bool:
-        """Whether the slide only starts a cluster for the dashboard, and shows no result itself."""
-        has_results = self.claims or diagrams_of(self) or slide_actions(self)
+        """Whether the slide only prepares a cluster and a key for the dashboard, and shows no result."""
+        only_writes = all(action.verb == "write" for action in slide_actions(self))
+        has_results = self.claims or diagrams_of(self) or not only_writes
         return self.need is not None and not has_results
 
 
