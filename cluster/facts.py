@@ -181,6 +181,8 @@ class SnapshotTaken(Struct, frozen=True, array_like=True, tag="snapshot"):
     """The peers that keep restarting (`cluster.membership.restarts`)."""
     is_joining: bool = False
     """Whether the node was started to join a cluster, and hasn't found another member yet."""
+    returned_empty: bool = False
+    """Whether this process started without the data directory that its peers remember."""
 
 
 class PulseReported(Struct, frozen=True, array_like=True, gc=False, tag="pulse"):
@@ -268,6 +270,8 @@ class PulseReported(Struct, frozen=True, array_like=True, gc=False, tag="pulse")
     """
     repeated_restarts: tuple[RepeatedRestarts, ...] = ()
     """The peers that keep restarting, as in `SnapshotTaken.repeated_restarts`."""
+    returned_empty: bool = False
+    """Whether this process started without the data directory that its peers remember."""
 
 
 class StallNoticed(Struct, frozen=True, array_like=True, tag="node.stall"):

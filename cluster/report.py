@@ -199,6 +199,7 @@ class NodeStatusReporter(Struct):
             discarded_writes=sources.coordinator.policy.discarded_writes(),
             repeated_restarts=sources.members.restarts.status_rows(self.out.now),
             is_joining=sources.members.is_joining,
+            returned_empty=sources.members.returned_empty,
         )
 
     def _take_operation_rates(self) -> OperationRates:
@@ -212,7 +213,8 @@ class NodeStatusReporter(Struct):
         """Emit the metrics report for the current interval, and start the next interval."""
         out, sources, measured = self.out, self.sources, self.measured
         out.set_timer(("pulse",), out.now + self.config.observe.pulse_period_us)
-        self.operations.add_delays(measured.lag_us, measured.commit_us)
+        round_trips = sources.members.take_round_trips_us()
+        self.operations.add_delays(measured.lag_us, measured.commit_us, round_trips.values())
         out.emit(
             PulseReported(
                 interval_us=out.now - self.pulsed_at,
@@ -241,7 +243,7 @@ class NodeStatusReporter(Struct):
                 room_code=sources.rooms.loaded_code_summary(),
                 topics=sources.topics.subscribers.topic_metrics(out.published, measured.missed),
                 bytes_by_kind=measured.bytes_by_kind,
-                round_trips=sources.members.take_round_trips_us(),
+                round_trips=round_trips,
                 disk_bytes=measured.disk_bytes,
                 disk_error=self.disk_error,
                 disk_full=self.disk_full,
@@ -255,6 +257,7 @@ class NodeStatusReporter(Struct):
                 other_clusters=sources.members.other_clusters.status_rows(),
                 discarded_writes=sources.coordinator.policy.discarded_writes(),
                 repeated_restarts=sources.members.restarts.status_rows(out.now),
+                returned_empty=sources.members.returned_empty,
             )
         )
         out.sent, out.received, self.dropped = {}, {}, {}

@@ -114,6 +114,8 @@ class Membership:
         """Callback that receives the new and the previous membership record of another member."""
         self.on_removed: Callable[[], None] = lambda: None
         """Callback for when this node learns that it was removed from the ring."""
+        self.returned_empty = False
+        """Whether a peer remembers an earlier disk of this member, which had not left."""
         self.on_earlier_disk: Callable[[int], None] = lambda _disk: None
         """Callback that receives an earlier `Claim.disk` of this node that a peer remembers."""
         self.on_forgotten: Callable[[], None] = lambda: None
@@ -353,6 +355,7 @@ class Membership:
             self._halt_if_disk_outdated(claim)
             return
         if claim.disk < own.disk and claim.epoch < own.disk:
+            self.returned_empty |= own.disk == own.epoch and claim.state is not MemberState.LEFT
             self.on_earlier_disk(claim.disk)
         removed = claim.state is MemberState.REMOVED and claim.precedence_key > self._last_removal
         if removed and own.state is MemberState.ALIVE:

@@ -174,7 +174,9 @@ class Host:
         self.lag_us = 0
         """Maximum timer delay since the last pulse."""
         self.commit_us = 0
-        """Duration of the latest disk commit that began since the last pulse."""
+        """Duration of the latest disk commit that ended since the last pulse."""
+        self.commit_began_at = 0
+        """Start time of the running disk commit, or 0 if there is none."""
         self.bytes_out = 0
 
     @property
@@ -321,7 +323,7 @@ class World:
         host.timers.clear()
         host.held.clear()
         host.unsent.clear()
-        host.held_datagrams = host.lag_us = host.bytes_out = 0
+        host.held_datagrams = host.lag_us = host.bytes_out = host.commit_began_at = 0
         host.paused, host.clogged, host.silent, host.halted = False, False, False, None
         disk = host.disk
         last_epoch = disk.epoch
@@ -553,6 +555,8 @@ class World:
             host.lag_us = late_us
         if timer == PULSE:
             disk_error = NO_SPACE if host.disk.full else ""
+            if host.commit_began_at:
+                host.commit_us = max(host.commit_us, self.now - host.commit_began_at)
             measurement = ProcessMeasured(
                 host.lag_us,
                 0,
@@ -658,12 +662,13 @@ class World:
         if host.boots == boot_id and host.node is not None and host.disk.try_begin_commit():
             fastest, slowest = host.disk.sync_us
             due = self.now + fastest + fast_randrange(self._disk_random, slowest - fastest + 1)
-            host.commit_us = due - self.now
+            host.commit_began_at = self.now
             self._order += 1
             heappush(self._heap, (due, self._order, None, host, boot_id, None, None, 0))
 
     def _finish_disk_commit(self, host: Host) -> None:
         token, refused = host.disk.finish_commit()
+        host.commit_us, host.commit_began_at = self.now - host.commit_began_at, 0
         if host.disk.has_queued_writes:
             self._begin_disk_commit(host, host.boots)
         if refused:

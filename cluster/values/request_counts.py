@@ -114,6 +114,8 @@ class RecentIntervals:
         count = max(SAMPLES_MIN, RECENT_US // period_us)
         self._lags_us: deque[int] = deque(maxlen=count)
         self._commits_us: deque[int] = deque(maxlen=count)
+        self._round_trips_us: deque[int] = deque(maxlen=count)
+        self._latest_commit_us = 0
 
     def add_requests(self, now: int, rates: OperationRates, counter: RequestCounter) -> None:
         keys, rooms = rates.key_requests, counter.valid_requests("rooms")
@@ -122,14 +124,17 @@ class RecentIntervals:
         self._rooms.add(now, rooms.tried, rooms.failed)
         self._errors.extend((now, error) for error in counter.errors.values())
 
-    def add_delays(self, lag_us: int, commit_us: int) -> None:
+    def add_delays(self, lag_us: int, commit_us: int, round_trips_us: Iterable[int]) -> None:
         """Record the delays of an interval. `commit_us` is 0 if the disk was idle."""
         self._lags_us.append(lag_us)
         self._commits_us.append(commit_us)
+        self._latest_commit_us = max(0, commit_us - lag_us)
+        self._round_trips_us.extend(round_trips_us)
 
     def summarize(self, now: int) -> RecentOperations:
         """Discard the expired counts, and return the totals of the others."""
         tried, failed, failed_lately = self._operations.totals(now)
+        has_round_trips = len(self._round_trips_us) >= SAMPLES_MIN
         return RecentOperations(
             tried,
             failed,
@@ -140,6 +145,8 @@ class RecentIntervals:
             median_lag_us=_median(self._lags_us),
             longest_lag_us=max(self._lags_us, default=0),
             median_commit_us=_median(filter(None, self._commits_us)),
+            latest_commit_us=self._latest_commit_us,
+            shortest_round_trip_us=min(self._round_trips_us) if has_round_trips else None,
         )
 
     def _leading_errors(self, now: int) -> tuple[ErrorCount, ...]:

@@ -107,6 +107,7 @@ def _with_reported_state(
         other_clusters=report.other_clusters,
         discarded_writes=report.discarded_writes,
         repeated_restarts=report.repeated_restarts,
+        returned_empty=report.returned_empty,
         recent=report.recent,
         path_problems=report.path_problems,
         room_code=report.room_code,
