@@ -62,8 +62,8 @@ def test_the_commands_that_a_piped_demo_prints_work(tmp_path: Path) -> None:
                 printed += line
             assert len(set(re.findall(r"127\.0\.0\.1:\d+", printed))) == 3
             assert "n3" in run_printed(r"\S+ status \S+")
-            # `incidents` exits with status 1 unless the recovery has finished.
-            assert re.search(r"n3.*Suspect.*Rejoin", run_printed(r"rec=.*"), re.DOTALL)
+            scripted = run_printed(r"\S+ demo --plain --inject .*")
+            assert re.search(r"n4.*Suspect.*Rejoin.*none still open", scripted, re.DOTALL)
             assert demo.poll() is None
             run_printed(r"kill \d+")
             demo.communicate(timeout=60)

@@ -26,6 +26,7 @@ if TYPE_CHECKING:
     from cluster.lab.fork_server import ForkServer
     from tui.app import OnView
     from tui.dashboard.options import LessonList
+    from tui.sources.demo_script import DemoScript
     from tui.web.dashboard_page import DashboardPage
 
 
@@ -49,6 +50,7 @@ class DemoLauncher(Struct, frozen=True, kw_only=True):
     page: DashboardPage | None = None
     on_view: OnView | None = None
     server: ForkServer | None = None
+    script: DemoScript | None = None
 
     def run(self, first: Activity = Activity.DEMO) -> ExitStatus:
         """Run each activity that the user chooses, and return the exit status of the last one."""
@@ -81,4 +83,5 @@ class DemoLauncher(Struct, frozen=True, kw_only=True):
                 talk_outline=teaching.talk_outline if teaching else None,
                 server=self.server,
                 listing=listing,
+                script=self.script,
             )

@@ -225,6 +225,13 @@ class FaultQueue:
         while self._is_forming():  # noqa: ASYNC110
             await asyncio.sleep(FORMING_POLL_S)
 
+    async def inject_in_turn(self, request: FaultRequest) -> Notice:
+        """Inject a scripted fault, even while the display shows the past. Raises LabError."""
+        if self.injector is None:
+            raise LabError(self.refusal)
+        async with self._lock:
+            return await self.injector.apply_fault(request)
+
     async def inject_from_browser(
         self, inject: Callable[[FaultInjector], Awaitable[str]]
     ) -> Notice:

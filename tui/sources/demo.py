@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Callable, Coroutine
 from contextlib import suppress
 from typing import Final
 
@@ -17,7 +18,7 @@ from cluster.demo_key.writer import (
     PlannedWrite,
     group_by_side,
 )
-from cluster.lab.demo import Demo
+from cluster.lab.demo import AUDIT_MAX, Demo
 from cluster.lab.lab_facts import OutcomeMessage
 from cluster.runtime import clock
 from cluster.runtime.tasks import TaskSet, cancel_and_wait
@@ -26,9 +27,11 @@ from cluster.values.members import Address, NodeId
 from tui.sources.copy_poller import LOCAL_INTERVAL_S, REQUEST_TIMEOUT_S, read_local_copy
 from tui.sources.http_keys import HttpKeyStore
 from tui.sources.live import FactSink, LiveSource
+from tui.status.state.incident_accounts import incident_accounts
 from tui.view.key_operation import KeyOperation
 from tui.view.model import ClusterView
 
+RECOVERY_POLL_S: Final = 0.5
 WRITE_TIMEOUT_S: Final = 6.0
 FIRST_WRITE_S: Final = 0.1
 """Seconds for which a fault waits after a new key's first write, so that it reaches all replicas."""
@@ -44,6 +47,8 @@ class DemoSource:
         options = demo.lab.options
         rotates = options.architecture == "masterless"
         self.writer = DemoKeyWriter(REAL_PREFIX, options.profile, rotates=rotates)
+        self.jobs: list[Callable[[], Coroutine[object, None, None]]] = [self.write_repeatedly]
+        """The functions that `run` runs concurrently once the nodes have started."""
         self._writes = TaskSet()
         self._planning = asyncio.Lock()
         self._clients: dict[Address, HttpApiClient] = {}
@@ -54,7 +59,7 @@ class DemoSource:
         tasks = [asyncio.create_task(self._live.run(sink), name="follow")]
         try:
             await self._demo.start()
-            tasks.append(asyncio.create_task(self.write_repeatedly(), name="demo key"))
+            tasks += [asyncio.create_task(job()) for job in self.jobs]
             finished, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_EXCEPTION)
             for task in finished:
                 task.result()
@@ -69,6 +74,19 @@ class DemoSource:
         finally:
             await cancel_and_wait(*self._writes)
             await asyncio.gather(*(client.close() for client in self._clients.values()))
+
+    async def audit_after_recoveries(self, view: Callable[[], ClusterView]) -> None:
+        """Read the writes back whenever the last open incident ends, until the task is cancelled."""
+        audited_end = 0
+        while True:
+            await asyncio.sleep(RECOVERY_POLL_S)
+            accounts = [each for each in incident_accounts(view(), clock.now()) if each.confirmed]
+            if not accounts or not all(each.ended for each in accounts):
+                continue
+            latest = max(accounts, key=lambda each: each.ended)
+            if latest.ended > audited_end and not latest.missing_partitions:
+                audited_end = latest.ended
+                await self._demo.check_lost_writes(AUDIT_MAX)
 
     def observe_key(self, key: str) -> None:
         """Report what each node stores for a key that the user has chosen."""

@@ -44,7 +44,7 @@ INVALID_ARGUMENTS = [
     (["--do", "5", "kill", "n4"], "Unknown node 'n4'. The nodes are: n1, n2, n3"),
     (["--do", "5", "ring"], "does not inject a fault"),
     (["--do", "5", "partition", "n1,n2,n3"], "nodes on both sides"),
-    (["--do", "9", "heal"], "the simulation ends after 9 s"),
+    (["--do", "9", "heal"], "the run ends after 9 s"),
     (["--check"], "cannot be used with --record"),
     (["--serve", "0"], "cannot be used with --serve"),
 ]

@@ -8,7 +8,7 @@ import asyncio
 import os
 import select
 import sys
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Coroutine, Sequence
 from contextlib import closing, suppress
 from typing import Final
 
@@ -22,6 +22,7 @@ from tui.cli.plain_log import PERIOD_S, PlainLog
 from tui.cli.text.layout import format_time
 from tui.fold.fold import fold
 from tui.keys import PROGRAM
+from tui.sources.demo_script import TIMEOUT_S, DemoScript, ScriptTarget
 from tui.sources.followed_demo import FollowedDemo, demo_news
 from tui.sources.live import FactSink, LiveSource, now_us
 from tui.sources.own_clusters import ClusterListing, OwnCluster
@@ -32,11 +33,8 @@ from tui.view.model import ClusterView
 
 INTERRUPTED: Final = 130
 FAILURE_EXAMPLE: Final = (
-    'rec="$(mktemp -d)/failure.rec" && '
-    f"{PROGRAM} sim --seed 1 --for 20 --inject 5 kill n3 --inject 10 start n3 "
-    f'--record "$rec" && {PROGRAM} incidents "$rec"'
-)  # verbatim
-"""A shell command that prints a simulated failure and its recovery."""
+    f"{PROGRAM} demo --plain --inject 2 kill n4 --inject 6 start n4"  # verbatim
+)
 
 LinePrinter = Callable[[str], None]
 
@@ -80,16 +78,24 @@ def _ignore(_fact: Fact) -> None:
 
 
 async def run_text_demo(
-    options: DemoOptions, print_line: LinePrinter, duration_s: float | None
+    options: DemoOptions,
+    print_line: LinePrinter,
+    duration_s: float | None,
+    script: DemoScript | None = None,
 ) -> ExitStatus:
     """Run the demo and print its events until Ctrl-C or for `duration_s` seconds.
 
-    After a timed run, read back every acknowledged write and return 1 if any is missing. May raise
-    `LabError`.
+    After a timed run, read back every acknowledged write and return 1 if any is missing. A `script`
+    ends the run itself, and keeps its own result. May raise `LabError`.
     """
     source = LiveSource()
     lab_facts: list[Fact] = []
     listing = ClusterListing("demo")
+    view = ClusterView()
+
+    def on_view(latest: ClusterView) -> None:
+        nonlocal view
+        view = latest
 
     def print_note(text: str) -> None:
         print_line(f"{format_time(now_us())}  --  {text}")
@@ -99,21 +105,16 @@ async def run_text_demo(
         listing.on_fact(fact)
         lab_facts.append(fact)
 
-    kind = options.architecture
-    count = counted(options.nodes, "node")
-    summary = f"seed {options.seed}, {count}, {options.profile} profile"
-    if (options.replicas or replication_factor_for(options.nodes)) == 1:
-        summary += f", {ONE_COPY}"
-    print_note(summary + (f", {kind}" if kind != "masterless" else ""))
-    print_note(_how_to_stop_text(duration_s))
-    print_note("The demo injects no faults. This line shows a simulated failure and its recovery:")
-    print_note(FAILURE_EXAMPLE)
+    _print_introduction(options, print_note, duration_s, is_scripted=script is not None)
     demo = Demo(options, on_fact)
+    target = ScriptTarget(demo, lambda: view, demo.apply_fault, print_note)
     source.start()
     with listen_for_stop_signals() as stopping, closing(listing):
-        endless = duration_s is None
+        endless = duration_s is None and script is None
         printing = asyncio.create_task(
-            _print_events(source, lab_facts, print_line, stopping, stop_on_epipe=endless)
+            _print_events(
+                source, lab_facts, print_line, stopping, stop_on_epipe=endless, on_view=on_view
+            )
         )
         starting = asyncio.create_task(demo.start())
         stopped = asyncio.create_task(stopping.wait())
@@ -125,10 +126,13 @@ async def run_text_demo(
                 addresses = (f"{node.name} {node.http_address}" for node in listing.nodes)
                 print_note(f"HTTP addresses: {', '.join(addresses)}")
                 print_note(f"To check this cluster, run: {PROGRAM} status {listing.first_address}")
-                await asyncio.wait((stopped, printing), timeout=duration_s, return_when=first)
+                if script is None:
+                    await asyncio.wait((stopped, printing), timeout=duration_s, return_when=first)
+                else:
+                    await _run_until_one_ends(script.run_to_end(target), stopped, printing)
             if printing.done():
                 printing.result()  # This raises if the output pipe was closed.
-            if stopping.is_set():
+            if stopping.is_set() or script is not None:
                 return INTERRUPTED if stopping.interrupted else 0
             await demo.workload.pause()
             audit = await demo.check_lost_writes()
@@ -141,8 +145,40 @@ async def run_text_demo(
             await asyncio.gather(printing, starting, stopped, return_exceptions=True)
 
 
-def _how_to_stop_text(duration_s: float | None) -> str:
+async def _run_until_one_ends(
+    work: Coroutine[object, None, None], *others: asyncio.Task[object]
+) -> None:
+    """Run `work`, but cancel it if one of the other tasks ends first."""
+    running = asyncio.create_task(work)
+    try:
+        await asyncio.wait((running, *others), return_when=asyncio.FIRST_COMPLETED)
+        if running.done():
+            running.result()
+    finally:
+        await cancel_and_wait(running)
+
+
+def _print_introduction(
+    options: DemoOptions, print_note: LinePrinter, duration_s: float | None, *, is_scripted: bool
+) -> None:
+    kind = options.architecture
+    count = counted(options.nodes, "node")
+    summary = f"seed {options.seed}, {count}, {options.profile} profile"
+    if (options.replicas or replication_factor_for(options.nodes)) == 1:
+        summary += f", {ONE_COPY}"
+    print_note(summary + (f", {kind}" if kind != "masterless" else ""))
+    print_note(_how_to_stop_text(duration_s, is_scripted=is_scripted))
+    if not is_scripted:
+        print_note(f"The demo injects no faults. To see a recovery, run: {FAILURE_EXAMPLE}")
+
+
+def _how_to_stop_text(duration_s: float | None, *, is_scripted: bool) -> str:
     interruption = f"press Ctrl-C or run `kill {os.getpid()}`"
+    if duration_s is None and is_scripted:
+        return (
+            f"The demo ends when its last fault has settled, or {TIMEOUT_S} s after that fault. "
+            f"To stop it earlier, {interruption}."
+        )
     if duration_s is None:
         return f"The demo runs until you {interruption}. Add --for SECONDS to set a time limit."
     return f"The demo runs for {duration_s:g} s. To stop it earlier, {interruption}."
@@ -167,6 +203,7 @@ async def _print_events(
     stopping: StopEvent,
     *,
     stop_on_epipe: bool = True,
+    on_view: Callable[[ClusterView], None] = lambda _view: None,
 ) -> None:
     """Print new cluster events four times per second, until a stop is requested. If `stop_on_epipe` is
     true, a closed output pipe raises `BrokenPipeError`.
@@ -182,4 +219,5 @@ async def _print_events(
         batch: Sequence[Fact] = [*launcher_facts, *source.drain()]
         launcher_facts.clear()
         view = fold(view, batch)
+        on_view(view)
         plain.print_new_events(view, time_to_display(view, now_us()))

@@ -62,7 +62,7 @@ def parse_fault_plan(
             ) from None
         if at_us >= duration_us:
             message = (
-                f"--inject {time_text} {text}: the simulation ends after {duration_us / 1e6:g} s. "
+                f"--inject {time_text} {text}: the run ends after {duration_us / 1e6:g} s. "
                 "Use an earlier time, or increase --for."
             )
             raise OptionError(message)
@@ -79,7 +79,7 @@ def record_simulation(
     from tui.cli.commands.record import file_creation_error, file_write_error, format_progress
     from tui.recording.writer import Recorder as Writing
 
-    faults = _parse_sim_faults(planned, setup.nodes)
+    faults = parse_fault_requests(planned, setup.nodes)
     if path.exists():
         raise CommandError(f"{path} already exists. Choose another file name.", EXIT_USAGE)
     session = Session(setup)
@@ -114,7 +114,8 @@ def record_simulation(
     return EXIT_OK
 
 
-def _parse_sim_faults(planned: list[PlannedFault], node_count: int) -> list[FaultRequest]:
+def parse_fault_requests(planned: list[PlannedFault], node_count: int) -> list[FaultRequest]:
+    """Parse the faults of a cluster that starts with `node_count` nodes. Raises `CommandError`."""
     from cluster.sim.faults import node_names
     from cluster.values.fault_actions import toggle_if_repeated
 
