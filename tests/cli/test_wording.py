@@ -229,7 +229,7 @@ WORDING: dict[str, tuple[Callable[[], list[str]], list[str]]] = {
         ),
         ["n4 is not responding, so its event history", "n1 has discarded 1,200 older events"],
     ),
-    "transfers-none": (lambda: transfers_text([]), ["No partition transfers are in progress"]),
+    "transfers-none": (lambda: transfers_text([]), ["No node reports a partition transfer"]),
     "plans": (
         plans_and_drain,
         [

@@ -20,11 +20,23 @@ from tui.cli.text.partitions import (
     plan_text,
     transfers_json,
     transfers_text,
+    unread_transfers_warning,
 )
 from tui.cli.text.status_report import build_status
 from tui.fold.fold import fold
 
 N4, N5 = NodeId("n4"), NodeId("n5")
+
+
+def test_transfers_name_the_members_that_were_not_read() -> None:
+    world = World(4)
+    world.until(world.agreed, 10)
+    assert unread_transfers_warning(view_of(world), world.now) == ""
+    world.kill("n2")
+    world.until(lambda: world.all_see("n2", MemberState.DEAD), 10)
+    world.kill("n4")
+    warning = unread_transfers_warning(view_of(world), world.now)
+    assert [name for name in world.hosts if name in warning] == ["n2", "n4"]
 
 
 def test_transfers_report_source_bytes_rate_and_state() -> None:

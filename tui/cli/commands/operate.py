@@ -22,7 +22,7 @@ from tui.cli.errors import (
 )
 from tui.cli.http_requests import cluster_view, send_command
 from tui.cli.options import add_address_alias, add_address_argument, add_node_address_option
-from tui.cli.output import print_result, redirect_to_devnull, say
+from tui.cli.output import print_result, redirect_to_devnull, say, warn
 from tui.cli.parser import Commands
 
 if TYPE_CHECKING:
@@ -93,7 +93,7 @@ def transfers_command(args: argparse.Namespace) -> ExitStatus:
     """
     from tui.cli.text.json_text import to_json
     from tui.cli.text.partitions import transfers_json as transfer_rows
-    from tui.cli.text.partitions import transfers_text
+    from tui.cli.text.partitions import transfers_text, unread_transfers_warning
 
     if args.act:
         if args.partition is None:
@@ -106,7 +106,9 @@ def transfers_command(args: argparse.Namespace) -> ExitStatus:
         done = "Cancelled" if args.act == "cancel" else "Resumed"
         say(f"{done} the transfer of partition {args.partition}.")
         return EXIT_OK
-    result = transfer_rows(*cluster_view(args.address))
+    view, now = cluster_view(args.address)
+    result = transfer_rows(view, now)
+    warn(unread_transfers_warning(view, now))
     return print_result(to_json(result) if args.json else transfers_text(result))
 
 

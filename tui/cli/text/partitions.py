@@ -18,6 +18,7 @@ from tui.cli.text.layout import format_table
 from tui.status.state.agreement import member_agreement
 from tui.status.state.assessment import assess
 from tui.status.state.coverage import most_common_ring
+from tui.status.state.node_states import node_states
 from tui.view.format import counted, joined, with_verb
 from tui.view.model import ClusterView
 
@@ -306,7 +307,7 @@ def _drain_json(row: DrainRow | None) -> dict[str, Any] | None:
 def transfers_text(node_transfers: list[dict[str, Any]]) -> list[str]:
     """Format one line per node, and one line per active or waiting transfer."""
     if not node_transfers:
-        return ["No partition transfers are in progress, and no hints are pending."]
+        return ["No node reports a partition transfer or a pending hint."]
     lines: list[str] = []
     for entry in node_transfers:
         parts: list[str] = []
@@ -330,6 +331,18 @@ def transfers_text(node_transfers: list[dict[str, Any]]) -> list[str]:
         if queued := sum(row["state"] == "queued" for row in entry["transfers"]):
             lines.append(f"      {counted(queued, 'partition')} queued for transfer")
     return lines
+
+
+def unread_transfers_warning(view: ClusterView, now: int) -> str:
+    """Name the members whose transfers are unknown, or return an empty string."""
+    states = node_states(view, now)
+    read = {name for name, node in view.nodes.items() if node.reported_at}
+    unread = [name for name, state in states.items() if name not in read and state.word != "left"]
+    if not unread:
+        return ""
+    return (
+        f"Cannot read the transfers and hints of {', '.join(unread)}. Run `status` for the cause."
+    )
 
 
 def _format_transfer(row: dict[str, Any]) -> str:
