@@ -201,7 +201,7 @@ class Driver:
             self._on_corruption,
             loop.call_later,
         )
-        await loop.create_datagram_endpoint(lambda: self._datagrams, sock=udp)
+        await self._datagrams.listen(udp)
         self._server = await loop.create_server(links.new_incoming_stream, sock=tcp)
 
     def on_dns_changed(self, event: DnsChanged) -> None:

@@ -22,6 +22,7 @@ from tests.real.hosts import (
     HostedCluster,
     Hosts,
     needs_hosts,
+    run,
     until_whole,
 )
 
@@ -119,3 +120,39 @@ def test_cluster_runs_on_ipv6(tmp_path: Path) -> None:
             seeds = ["--join", ready.gossip]
             windows.append(ready.window)
         asyncio.run(play())
+
+
+@needs_hosts
+@pytest.mark.parametrize("wildcard", ["0.0.0.0", "[::]"])
+@pytest.mark.parametrize("seeds", ["primary", "secondary"])
+def test_node_that_advertises_a_secondary_address_survives_a_restart(
+    tmp_path: Path, wildcard: str, seeds: str
+) -> None:
+    def start(host: int) -> Popen[bytes]:
+        listed = secondary if seeds == "secondary" else hosts.addresses
+        node = cluster.start(
+            host,
+            *("--gossip", f"{wildcard}:7400", "--advertise", f"{secondary[host]}:7400"),
+            *("--secret-file", str(secret), "--join", *(f"{each}:7400" for each in listed)),
+        )
+        running.enter_context(ended(node))
+        return node
+
+    async def play() -> None:
+        async with cluster:
+            await until_whole(cluster, STARTED_WITHIN_S)
+            for host, node in enumerate(nodes):
+                node.kill()
+                node.wait()
+                start(host)
+                await until_whole(cluster, STARTED_WITHIN_S)
+
+    secret = tmp_path / "secret"
+    secret.write_text("a secret that is used only in this test")
+    secondary = [f"10.99.0.{number}" for number in (101, 102, 103)]
+    with Hosts(3) as hosts, ExitStack() as running:
+        for name, address in zip(hosts.names, secondary, strict=True):
+            run("ip", "-n", name, "address", "add", f"{address}/24", "dev", "eth0")
+        cluster = HostedCluster(hosts, tmp_path, "demo")
+        nodes = [start(host) for host in range(3)]
+        hosts.from_hub(play)

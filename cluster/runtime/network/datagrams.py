@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import socket
 from typing import TYPE_CHECKING, Protocol, cast
 
 from cluster.config import PACKET_BYTES_MAX
@@ -14,6 +15,7 @@ from cluster.messages import (
 from cluster.runtime.network.addresses import (
     HostAndPort,
     format_address,
+    is_wildcard,
     parse_address,
     to_ipv4_mapped_host,
     unmap_ipv4_host,
@@ -28,6 +30,7 @@ from cluster.runtime.network.receivers import (
     PacketReceiver,
 )
 from cluster.runtime.network.sent_bytes import SentByteCounters
+from cluster.runtime.network.wildcard_udp import WildcardUdpSocket
 from cluster.values.members import NOBODY, Address, NodeId
 from cluster.wire import (
     DATAGRAM_MARK,
@@ -60,14 +63,22 @@ class UdpTransport(asyncio.DatagramProtocol):
     ) -> None:
         self._reachability = reachability or ReachabilityDetector()
         self._receiver = receiver
-        self._seal = None if keyring is None else keyring.datagrams(self._send_raw, name)
+        self._seal = None if keyring is None else keyring.datagrams(self._respond, name)
         self._faults = faults
         self.bytes_out = 0
         """Bytes sent since the caller last reset this counter."""
         self.sent_bytes = SentByteCounters()
-        self._transport: asyncio.DatagramTransport | None = None
+        self._transport: asyncio.DatagramTransport | WildcardUdpSocket | None = None
         self._bound_host = ""
         """The host that the socket is bound to."""
+
+    async def listen(self, sock: socket.socket) -> None:
+        """Start to receive and send datagrams on a bound socket."""
+        self._bound_host = sock.getsockname()[0]
+        if self._seal is not None and is_wildcard(self._bound_host):
+            self._transport = WildcardUdpSocket(sock, self.datagram_received)
+        else:
+            await asyncio.get_running_loop().create_datagram_endpoint(lambda: self, sock=sock)
 
     def send(self, to: NodeId, address: Address, packet: Packet) -> None:
         destination = parse_address(address)
@@ -98,7 +109,15 @@ class UdpTransport(asyncio.DatagramProtocol):
         sealed = data if self._seal is None else self._seal.encrypt(data, destination, to)
         self._send_raw(sealed, destination)
 
-    def _send_raw(self, data: bytes, destination: HostAndPort) -> None:
+    def _respond(self, data: bytes, destination: HostAndPort) -> None:
+        """Send the cipher's response to the datagram that it is decrypting. The peer stores this
+        node's boot ID under the source address, which must be the address that the peer has used.
+        """
+        self._send_raw(data, destination, is_response=True)
+
+    def _send_raw(
+        self, data: bytes, destination: HostAndPort, *, is_response: bool = False
+    ) -> None:
         transport = self._transport
         if transport is None or transport.is_closing():
             return
@@ -111,7 +130,10 @@ class UdpTransport(asyncio.DatagramProtocol):
             self._receiver.rejected("family", format_address(*destination), detail)
             return
         self.bytes_out += len(data)
-        transport.sendto(data, (host, port))
+        if is_response and isinstance(transport, WildcardUdpSocket):
+            transport.respond(data, (host, port))
+        else:
+            transport.sendto(data, (host, port))
 
     def refresh(self, *, changed: bool) -> None:
         """Update the encryption state. Call this periodically, with `changed` set if the secrets
