@@ -183,6 +183,8 @@ class SnapshotTaken(Struct, frozen=True, array_like=True, tag="snapshot"):
     """Whether the node was started to join a cluster, and hasn't found another member yet."""
     returned_empty: bool = False
     """Whether this process started without the data directory that its peers remember."""
+    founders: tuple[str, ...] = ()
+    """The node's `--founders`. Empty for earlier releases, which forget no member under a master."""
 
 
 class PulseReported(Struct, frozen=True, array_like=True, gc=False, tag="pulse"):

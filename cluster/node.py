@@ -63,6 +63,7 @@ from cluster.masters.fixed import PrimaryPolicy, SingleMaster
 from cluster.masters.forwarding import ForwardedRequests
 from cluster.masters.majority import Majority
 from cluster.masters.scrub import Scrubber
+from cluster.membership.founders import permanent_member_error
 from cluster.membership.holders import SavedHolders
 from cluster.membership.identity import ClusterIdentity
 from cluster.membership.join import MemberListSync
@@ -588,9 +589,10 @@ class Node:
         self._out.reply(request_id, None)
 
     def _forget_members(self, request_id: RequestId, names: tuple[NodeId, ...]) -> None:
-        unsupported = "members can't be forgotten in an architecture that depends on its founders"
+        architecture = self.config.architecture
         for name in names:
-            reason = self.members.format_forget_error(name) if self.policy.merges else unsupported
+            reason = permanent_member_error(architecture.kind, architecture.founders, name)
+            reason = reason or self.members.format_forget_error(name)
             if reason:
                 self._out.reply(request_id, Refusal(409, "not forgotten", reason))
                 return

@@ -13,6 +13,7 @@ The other architectures have no voters. Their list is empty, so they can't mix w
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from typing import Final
 from zlib import crc32
 
@@ -35,6 +36,18 @@ def format_voter_cli_flags(founders: tuple[NodeId, ...]) -> str:
     if not founders:
         return "an architecture other than majority"
     return f"--architecture majority --founders {','.join(founders)}"
+
+
+def permanent_member_error(architecture: str, founders: Collection[str], name: NodeId) -> str:
+    """Return the reason why an architecture never forgets a member, or "" if it can forget it."""
+    if architecture in ("single", "primary"):
+        return f"the members of a {architecture} cluster can't be forgotten. Restart {name} instead"
+    if architecture != "masterless" and name in founders:
+        return (
+            f"{name} is a founder, which a {architecture} cluster can't forget. Restart {name} "
+            "instead, with an empty data directory only if its disk is lost"
+        )
+    return ""
 
 
 class FoundingVoters:

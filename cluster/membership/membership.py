@@ -387,9 +387,12 @@ class Membership:
         data could bring back deleted keys.
 
         The node keeps running if the membership update is about its current run and the node can
-        see a majority of the ring. In that case, a minority wrongly declared the node lost.
+        see a majority of the ring. In that case, a minority wrongly declared the node lost. A forgotten
+        node that could be a master always stops, because its peers would drop the writes that it
+        acknowledges.
         """
-        if claim.epoch == self.own_claim.epoch and self.is_majority_alive():
+        must_stop = claim.is_forcibly_removed and self._out.config.architecture.kind == "failover"
+        if not must_stop and claim.epoch == self.own_claim.epoch and self.is_majority_alive():
             return
         if claim.is_forcibly_removed:
             problem = f"was forgotten (by a command on {claim.accuser})"

@@ -224,7 +224,7 @@ def test_node_that_crashes_right_after_its_first_start_can_restart() -> None:
     world.until(lambda: world.agreed() and len(world.live()) == 4, 10, "n4 to be back")
 
 
-def test_cluster_with_a_master_rejects_forget() -> None:
+def test_cluster_with_a_master_keeps_its_founders() -> None:
     kind = ArchitectureConfig("majority", ("n1", "n2", "n3"))
     world = World(3, config=replace(DEMO, architecture=kind))
     world.run(3)
@@ -233,3 +233,24 @@ def test_cluster_with_a_master_rejects_forget() -> None:
     assert isinstance(response, Refusal)
     assert (response.status, response.error) == (409, "not forgotten")
     assert world.node("n1").members.reason_cannot_forget(NodeId("n3")) is None
+
+
+def test_paused_master_that_was_forgotten_halts_when_it_resumes() -> None:
+    """The master still sees a majority. While it runs, it acknowledges writes that no peer accepts."""
+    founders = ("n1", "n2", "n3")
+    world = World(4, config=replace(DEMO, architecture=ArchitectureConfig("failover", founders)))
+    world.run(3)
+    for name in founders:
+        world.kill(name)
+    world.until(lambda: world.node("n4").policy.rule().leads, 10)
+    for name in founders:
+        world.start(name)
+    world.run(3)
+    assert world.node("n1").policy.rule().master == "n4"
+    world.pause("n4")
+    world.until(lambda: all(world.sees(name, "n4") is MemberState.DEAD for name in founders), 10)
+    assert forget(world, "n1", "n4") is None
+    world.run(3)
+    world.resume("n4")
+    world.run(0.2)
+    assert halt_kind(world, "n4") == "forgotten"

@@ -71,5 +71,6 @@ def test_wording_of_forget_in_a_cluster_with_a_master() -> None:
     assert isinstance(response, Refusal)
     assert (
         response.detail
-        == "members can't be forgotten in an architecture that depends on its founders"
+        == "n3 is a founder, which a majority cluster can't forget. Restart n3 instead, with an "
+        "empty data directory only if its disk is lost"
     )

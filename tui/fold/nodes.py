@@ -144,6 +144,7 @@ def apply_snapshot(node: NodeView, fact: Fact, payload: SnapshotTaken) -> NodeVi
         window=payload.http_address,
         started_at=payload.started_at,
         is_joining=payload.is_joining,
+        founders=payload.founders,
         beliefs=beliefs,
         heard=heard,
         ring=None if ringless else payload.ring,
