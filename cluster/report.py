@@ -199,13 +199,16 @@ class NodeStatusReporter(Struct):
             discarded_writes=sources.coordinator.policy.discarded_writes(),
             repeated_restarts=sources.members.restarts.status_rows(self.out.now),
             is_joining=sources.members.is_joining,
+            founders=self.config.architecture.founders,
             returned_empty=sources.members.returned_empty,
         )
 
     def _take_operation_rates(self) -> OperationRates:
         rates = self.sources.coordinator.operations.latencies.take_interval_rates()
         counter, self.out.requests = self.out.requests, RequestCounter()
-        rates = replace(rates, valid=counter.valid_requests("keys"))
+        rates = replace(
+            rates, valid=counter.valid_requests("keys"), errors=counter.errors_by_class()
+        )
         self.operations.add_requests(self.out.now, rates, counter)
         return rates
 

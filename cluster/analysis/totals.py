@@ -53,6 +53,8 @@ class NodeTotals(Struct):
     state_changes: Counter[str] = field(default_factory=Counter[str])
     """Number of times that a member changed to each state, in this node's view."""
     events: Counter[CountedEvent] = field(default_factory=Counter[CountedEvent])
+    request_errors: Counter[tuple[str, str]] = field(default_factory=Counter[tuple[str, str]])
+    """Number of error responses, by service and class."""
 
     def apply_fact(self, fact: Fact) -> None:
         payload = fact.payload
@@ -83,6 +85,8 @@ class NodeTotals(Struct):
         rates = report.rates
         self.operations.update(put=rates.puts, get=rates.gets)
         self.failed += rates.failed
+        for service, error_class, count in rates.errors:
+            self.request_errors[service, error_class] += count
         for kind, times in (("put", rates.put_times), ("get", rates.get_times)):
             histogram = self.durations[kind]
             for bucket, count in times.items():

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from functools import partial
+from itertools import product
 from typing import TYPE_CHECKING, Final, Literal, get_args
 
 from cluster.analysis.totals import CountedEvent, NodeTotals
@@ -23,6 +24,7 @@ from cluster.api.http import (
 from cluster.facts import Fact, SnapshotTaken
 from cluster.inputs import SnapshotQuery
 from cluster.values.members import MemberState, NodeId
+from cluster.values.request_errors import RequestService
 from cluster.values.snapshot import DurationBuckets, RoomState, bucket_midpoint_us
 
 if TYPE_CHECKING:
@@ -179,6 +181,7 @@ class NodeMetrics:
         yield from self._partition_metrics()
         yield from self._room_and_topic_metrics()
         yield from self._counter_metrics()
+        yield self._request_error_metric()
 
     def _status_metrics(self) -> Iterator[Metric]:
         from prometheus_client.core import GaugeMetricFamily
@@ -263,6 +266,19 @@ class NodeMetrics:
         pulse = self._totals.pulse
         subscribers = pulse.topics.subscribers if pulse else 0
         yield _gauge("topic_subscribers", "Number of topic subscribers on this node.", subscribers)
+
+    def _request_error_metric(self) -> Metric:
+        from prometheus_client.core import CounterMetricFamily
+
+        family = CounterMetricFamily(
+            f"{PREFIX}request_errors",
+            "Valid requests that failed (class failure), and invalid requests (class invalid).",
+            labels=("service", "class"),
+        )
+        # Every series starts at zero, because `rate` misses the first value of a new series.
+        for labels in product(get_args(RequestService), ("failure", "invalid")):
+            family.add_metric(labels, self._totals.request_errors[labels])
+        return family
 
     def _counter_metrics(self) -> Iterator[Metric]:
         from prometheus_client.core import HistogramMetricFamily

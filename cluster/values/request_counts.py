@@ -5,7 +5,7 @@ A count keeps only a code and a shortened key, because an error's message can qu
 
 from __future__ import annotations
 
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Iterable
 from typing import Final, NamedTuple
 
@@ -57,6 +57,13 @@ class RequestCounter:
             if error.service == service and not error.is_invalid:
                 failed += error.count
         return ValidRequests(self.served[service] + failed, failed, failed)
+
+    def errors_by_class(self) -> tuple[tuple[str, str, int], ...]:
+        """Return the counts for `OperationRates.errors`."""
+        counts: Counter[tuple[str, str]] = Counter()
+        for error in self.errors.values():
+            counts[error.service, "invalid" if error.is_invalid else "failure"] += error.count
+        return tuple((service, kind, count) for (service, kind), count in counts.items())
 
 
 def _add_count(totals: dict[_Reason, ErrorCount], error: ErrorCount) -> None:

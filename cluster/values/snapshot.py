@@ -209,6 +209,8 @@ class OperationRates(Struct, frozen=True, array_like=True, gc=False):
     """Histogram of read latencies."""
     valid: ValidRequests | None = None
     """The valid reads and writes. None for external systems and earlier releases."""
+    errors: tuple[tuple[str, str, int], ...] = ()
+    """The error responses of all services, as (`RequestService`, `ErrorClass`, count)."""
 
     @property
     def key_requests(self) -> ValidRequests:

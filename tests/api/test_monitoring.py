@@ -11,7 +11,7 @@ from prometheus_client.openmetrics.parser import text_string_to_metric_families 
 from prometheus_client.parser import text_string_to_metric_families as text_metrics
 
 from cluster.facts import Fact, SnapshotTaken
-from cluster.inputs import ForgetCommand, SnapshotQuery
+from cluster.inputs import ForgetCommand, RequestRefused, SnapshotQuery
 from cluster.messages import GetRequest, PutRequest
 from cluster.values.members import MemberState, NodeId
 from tests.api.fake_node import FakeNode, exchange, http, parse, window
@@ -64,6 +64,26 @@ async def test_metrics_report_operations_and_membership() -> None:
         _, headers, body = parse(await exchange(address, http("GET", "/metrics", **accept)))
         assert headers["content-type"].startswith("application/openmetrics-text")
         assert {f.name for f in open_metrics(body.decode())} >= {"masterless_operations"}
+
+
+async def test_request_errors_are_exported_by_service_and_class() -> None:
+    world, node = World(3), FakeNode()
+    world.until(world.agreed, 10, "a ring")
+    node.answer = lambda request: world.call("n1", request)
+    world.call("n1", GetRequest(b"absent"))
+    world.call("n1", GetRequest(b"cart", r=9))
+    for code in ("crashed", "no worker", "no such room"):
+        world.give(world.hosts["n1"], RequestRefused("rooms", code, b"party"))
+    world.run(1)
+    for fact in world.facts:
+        if fact.node == "n1":
+            node.totals.apply_fact(fact)
+    async with window(node) as address:
+        body = parse(await exchange(address, http("GET", "/metrics")))[2].decode()
+    (family,) = (f for f in text_metrics(body) if f.name == "masterless_request_errors")
+    counts = {(s.labels["service"], s.labels["class"]): s.value for s in family.samples}
+    assert (counts.pop(("keys", "invalid")), counts.pop(("rooms", "failure"))) == (1, 2)
+    assert list(counts.values()) == [0] * 4
 
 
 async def test_manual_lists_exactly_the_exported_metrics() -> None:

@@ -346,3 +346,5 @@ schemas:
     epoch: [integer, "The epoch of the node's process, which increases with each restart."]
     ready: [boolean, Whether the node is ready to serve clients.]
     waiting_on: [string, "The reason that the node is not ready, or an empty string."]
+    error: ["string?", "The code `overload`, if the request has `ready=1` and the node has too many connections."]
+    detail: ["string?", The message for `error`.]
