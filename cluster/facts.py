@@ -25,6 +25,7 @@ from cluster.config import ArchitectureName
 from cluster.values.evidence import Evidence
 from cluster.values.faults import Direction, FaultKind
 from cluster.values.findings import Finding
+from cluster.values.key_names import KeyName
 from cluster.values.members import Address, Claim, MemberState, NodeId
 from cluster.values.observed import (
     LinkTraffic,
@@ -319,6 +320,7 @@ class MessageSent(Struct, frozen=True, array_like=True, gc=False, tag="msg.send"
     """The key that a data message refers to, truncated for display."""
     about: NodeId = NodeId("")
     """The member that an indirect probe or a membership update refers to."""
+    key_name: KeyName | None = None
 
 
 class MessageReceived(Struct, frozen=True, array_like=True, gc=False, tag="msg.recv"):
@@ -591,6 +593,7 @@ class OperationStarted(Struct, frozen=True, array_like=True, tag="op.start"):
     """Whether a client sent the request to this node. Earlier releases don't report this."""
     is_sampled: bool = True
     """Whether sampling selected the operation. Otherwise, its client requested the trace."""
+    key_name: KeyName | None = None
 
 
 class OperationFinished(Struct, frozen=True, array_like=True, tag="op.end"):
@@ -610,6 +613,7 @@ class OperationFinished(Struct, frozen=True, array_like=True, tag="op.end"):
     """The `RefusalCode` of a rejected operation."""
     reason: str = ""
     """The message that the client received with a failure or an unknown outcome."""
+    key_name: KeyName | None = None
 
 
 class CopyStored(Struct, frozen=True, array_like=True, tag="op.stored"):
@@ -623,6 +627,7 @@ class SiblingsKept(Struct, frozen=True, array_like=True, tag="sibling.create"):
 
     key: str
     count: int
+    key_name: KeyName | None = None
 
 
 class HintStored(Struct, frozen=True, array_like=True, tag="hint.add"):
@@ -636,6 +641,7 @@ class HintStored(Struct, frozen=True, array_like=True, tag="hint.add"):
     target: NodeId
     key: str
     depth: int
+    key_name: KeyName | None = None
 
 
 class HintsDelivered(Struct, frozen=True, array_like=True, tag="hint.send"):
@@ -670,6 +676,7 @@ class ReadRepaired(Struct, frozen=True, array_like=True, tag="rr.repair"):
 
     key: str
     replicas: tuple[NodeId, ...]
+    key_name: KeyName | None = None
 
 
 class TreeCompared(Struct, frozen=True, array_like=True, tag="aae.exchange"):

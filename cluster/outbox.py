@@ -10,7 +10,6 @@ All components of a node share one outbox, which has no protocol state of its ow
 from __future__ import annotations
 
 from collections.abc import Callable
-from functools import lru_cache
 
 from cluster.config import HLC_AHEAD_US_MAX, SECOND, STALL_US, Config
 from cluster.effects import (
@@ -31,6 +30,7 @@ from cluster.effects import (
 from cluster.facts import Fact, FactId, MessageReceived, MessageSent, Payload
 from cluster.inputs import RequestId, TimerKey
 from cluster.messages import KINDS, BroadcastItem, Compound, Message, Packet
+from cluster.values.key_names import format_key, name_of_key, name_to_report
 from cluster.values.members import NOBODY, Address, Claim, NodeId
 from cluster.values.request_counts import RequestCounter
 from cluster.values.request_errors import RequestService
@@ -40,8 +40,6 @@ NUMBERS_PER_MS = 4_096
 per millisecond, so two boots never share a number.
 """
 
-ERROR_KEY_CHARACTERS_MAX = 100
-"""A failed request's key is longer than a traced one, because an operator needs it for the repair."""
 
 OnPersisted = Callable[[str], None]
 """Callback for a completed `Persist`. It receives the error message, or an empty string on success.
@@ -216,8 +214,10 @@ class Outbox:
             traced = self.try_use_trace_budget()
         fact_ids: tuple[FactId, ...] = ()
         if traced:
-            key_label = format_key(key) if key else ""
-            fact_ids = (self.emit(MessageSent(number, to, kind, 0, key_label, about)).id,)
+            report = MessageSent(
+                number, to, kind, 0, format_key(key), about, key_name=name_to_report(key)
+            )
+            fact_ids = (self.emit(report).id,)
         else:
             self.untraced += 1
         if piggyback_bytes:
@@ -290,8 +290,7 @@ class Outbox:
         self, service: RequestService, code: str, key: bytes, *, is_new_room: bool = False
     ) -> None:
         """Count an error response to a client of this node."""
-        key = key[: self.config.data.key_bytes_max]  # The cache of `format_key` retains it.
-        label = format_key(key, ERROR_KEY_CHARACTERS_MAX)
+        label = name_of_key(key).label
         self.requests.count_error(service, code, label, self.now, is_new_room=is_new_room)
 
     def deliver_to_listeners(self, item: BroadcastItem, listener_number: int = 0) -> None:
@@ -311,12 +310,3 @@ class Outbox:
     ) -> None:
         """Request that the driver stop this node."""
         self.effects.append(Halt(reason, failed, newer_epoch, older_copy, kind))
-
-
-@lru_cache(maxsize=4_096)
-def format_key(key: bytes, limit: int = 40) -> str:
-    """Format a key for display, with at most `limit` characters and no control characters."""
-    text = key[: 4 * (limit + 1)].decode("utf-8", "replace")  # A character has up to 4 bytes.
-    if not text.isprintable():
-        text = "".join(c if c.isprintable() else "·" for c in text)
-    return text if len(text) <= limit else text[: limit - 1] + "…"

@@ -30,7 +30,8 @@ from cluster.messages import (
     UpdateRequest,
     WriteResponse,
 )
-from cluster.outbox import Outbox, format_key
+from cluster.outbox import Outbox
+from cluster.values.key_names import format_key, name_to_report
 from cluster.values.members import NOBODY, NodeId
 from cluster.values.request_errors import operation_error
 from cluster.values.snapshot import DurationBuckets, OperationRates, duration_bucket_index
@@ -263,6 +264,7 @@ class OpenOperations:
                 owners,
                 from_client=not reply_to.node and not reply_to.internal,
                 is_sampled=is_sampled,
+                key_name=name_to_report(request.key),
             )
             op.causes = (self._out.emit(started).id,)
         return op
@@ -365,6 +367,7 @@ class OpenOperations:
                     duration,
                     error=response.error if isinstance(response, Refusal) else "",
                     reason="" if isinstance(response, ReadResponse) else response.detail,
+                    key_name=name_to_report(op.request.key),
                 )
             )
         if op.abandoned:

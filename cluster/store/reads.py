@@ -28,10 +28,11 @@ from cluster.config import DataConfig, DurationUs
 from cluster.facts import ReadRepaired
 from cluster.membership.membership import Membership
 from cluster.messages import GetRequest, ReadResponse, Refusal, ReplicaRead, ReplicaWrite
-from cluster.outbox import Outbox, format_key
+from cluster.outbox import Outbox
 from cluster.store.operations import OpenOperations, Operation
 from cluster.store.placement import Placement
 from cluster.store.replica import Replica
+from cluster.values.key_names import format_key, name_to_report
 from cluster.values.members import ALIVE, NOBODY, SUSPECT, NodeId
 from cluster.values.typed_records import is_reserved_type
 from cluster.values.versions import (
@@ -317,7 +318,7 @@ class Reads:
         if not stale_owners:
             return
         key = op.request.key
-        self._out.emit(ReadRepaired(format_key(key), tuple(stale_owners)))
+        self._out.emit(ReadRepaired(format_key(key), tuple(stale_owners), name_to_report(key)))
         for node in stale_owners:
             if node == self._out.name:
                 self._replica.write(op.partition, key, op.versions)

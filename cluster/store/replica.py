@@ -13,12 +13,13 @@ from cluster.config import TimeUs
 from cluster.effects import DiskWrite, DropRecord, PutRecord, Records, StoredHint
 from cluster.facts import HintStored, SiblingsKept
 from cluster.messages import DeleteRequest, PutRequest, Refusal, UpdateRequest, WriteResponse
-from cluster.outbox import OnPersisted, Outbox, format_key
+from cluster.outbox import OnPersisted, Outbox
 from cluster.store.hints import Hints
 from cluster.store.operations import WriteRequest
 from cluster.store.placement import Placement
 from cluster.store.tombstones import ReapedKeys
 from cluster.values.crdt import SetAdd
+from cluster.values.key_names import format_key, name_to_report
 from cluster.values.members import NOBODY, NodeId
 from cluster.values.receipt_history import ReceiptHistory
 from cluster.values.receipts import (
@@ -385,7 +386,9 @@ class Replica:
         """Report a conflict. Concurrent versions of a typed value are none, because reads merge them."""
         types = {sibling.content_type for sibling in versions.siblings if sibling.value is not None}
         if len(types) != 1 or not is_reserved_type(types.pop()):
-            self._out.emit(SiblingsKept(format_key(key), len(versions.siblings)))
+            self._out.emit(
+                SiblingsKept(format_key(key), len(versions.siblings), name_to_report(key))
+            )
 
     def _hint_targets(self, partition: int, hint_for: NodeId) -> tuple[NodeId, ...]:
         """Return the nodes to which this node must deliver a write later (hinted handoff). The
@@ -426,7 +429,8 @@ class Replica:
         self._out.persist(tuple(writes), on_stored)
 
     def _report_hint(self, target: NodeId, key: bytes) -> None:
-        self._out.emit(HintStored(target, format_key(key), self._hints.count_for_target(target)))
+        depth = self._hints.count_for_target(target)
+        self._out.emit(HintStored(target, format_key(key), depth, name_to_report(key)))
 
 
 def _find_higher_fencing_token(

@@ -1,0 +1,111 @@
+"""The names under which facts report keys.
+
+A fact's `key` is a short, lossy label (`format_key`), which every release reports and compares.
+Unless that label is certainly the key itself, the fact also has a `KeyName`. Read both fields
+through `key_label` and `is_about_key`, which also handle the facts of earlier releases.
+"""
+
+from __future__ import annotations
+
+import re
+from functools import lru_cache
+from typing import Final, Protocol
+
+from msgspec import Struct
+
+NAME_CHARACTERS_MAX: Final = 100
+SHORT_CHARACTERS_MAX: Final = 40
+_NOT_TEXT: Final = re.compile(r"[\x00-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069\udc80-\udcff]")
+"""Control characters, bidirectional controls, and the surrogates of invalid UTF-8."""
+
+
+class KeyName(Struct, frozen=True, array_like=True, gc=False):
+    """The first `NAME_CHARACTERS_MAX` characters of a key."""
+
+    text: str
+    """The characters themselves, or their escaped form if the key is binary."""
+    is_cut: bool = False
+    is_binary: bool = False
+    """Whether the characters include a control character or invalid UTF-8."""
+
+    @property
+    def label(self) -> str:
+        """The name for display, which differs for any two keys that aren't cut."""
+        text = self.text if self.is_binary else escape_key(self.text)
+        return f"{text}…" if self.is_cut else text
+
+
+class KeyReport(Protocol):
+    """A fact or a trace that concerns one key."""
+
+    @property
+    def key(self) -> str: ...
+
+    @property
+    def key_name(self) -> KeyName | None: ...
+
+
+def escape_key(text: str) -> str:
+    r"""Write a backslash as `\\`, a byte as `\xff`, and an invisible character as `\u200d`."""
+    if text.isprintable():
+        return text.replace("\\", "\\\\")
+    return "".join(map(_escape_character, text))
+
+
+def _escape_character(character: str) -> str:
+    if character.isprintable() and character != "\\":
+        return character
+    code = ord(character)
+    if 0xDC80 <= code <= 0xDCFF:
+        return f"\\x{code - 0xDC00:02x}"
+    if 0x80 <= code <= 0xFF:  # `ascii` would write this character like a byte.
+        return f"\\u{code:04x}"
+    return ascii(character)[1:-1]
+
+
+@lru_cache(maxsize=4_096)
+def format_key(key: bytes, limit: int = SHORT_CHARACTERS_MAX) -> str:
+    """Format a key for display, with at most `limit` characters and no control characters."""
+    text = key[: 4 * (limit + 1)].decode("utf-8", "replace")  # A character has up to 4 bytes.
+    if not text.isprintable():
+        text = "".join(c if c.isprintable() else "·" for c in text)
+    return text if len(text) <= limit else text[: limit - 1] + "…"
+
+
+def name_of_key(key: bytes) -> KeyName:
+    decoded = key[: 4 * (NAME_CHARACTERS_MAX + 1)].decode("utf-8", "surrogateescape")
+    text, is_cut = decoded[:NAME_CHARACTERS_MAX], len(decoded) > NAME_CHARACTERS_MAX
+    if _NOT_TEXT.search(text):
+        return KeyName(escape_key(text), is_cut, is_binary=True)
+    return KeyName(text, is_cut)
+
+
+@lru_cache(maxsize=4_096)
+def name_to_report(key: bytes) -> KeyName | None:
+    """Return a fact's `key_name`. A short ASCII key needs none, which keeps most facts small."""
+    if key.isascii() and b"\\" not in key and format_key(key) == key.decode():
+        return None
+    return name_of_key(key)
+
+
+def reported_name(report: KeyReport) -> KeyName:
+    """Return a report's name. An earlier release's label counts as cut or binary if it might be."""
+    if report.key_name is not None:
+        return report.key_name
+    label = report.key
+    is_cut = len(label) == SHORT_CHARACTERS_MAX and label.endswith("…")
+    is_binary = "·" in label or "\N{REPLACEMENT CHARACTER}" in label
+    return KeyName(label[:-1] if is_cut else label, is_cut, is_binary)
+
+
+def key_label(report: KeyReport) -> str:
+    """Return a report's key for display. Never hash the result, which can be cut or escaped."""
+    return report.key if report.key_name is None else report.key_name.label
+
+
+def is_about_key(report: KeyReport, key: str) -> bool:
+    """Return whether a report concerns a key, as far as the reported part of its name shows."""
+    encoded = key.encode(errors="replace")
+    if report.key_name is None:
+        return report.key == format_key(encoded)
+    return report.key_name == name_to_report(encoded)
