@@ -1898,6 +1898,12 @@ components:
         waiting_on:
           type: string
           description: The reason that the node is not ready, or an empty string.
+        error:
+          type: string
+          description: The code `overload`, if the request has `ready=1` and the node has too many connections.
+        detail:
+          type: string
+          description: The message for `error`.
       required:
       - ok
       - name

@@ -73,7 +73,7 @@ async def test_request_errors_are_exported_by_service_and_class() -> None:
     world.call("n1", GetRequest(b"absent"))
     world.call("n1", GetRequest(b"cart", r=9))
     for code in ("crashed", "no worker", "no such room"):
-        world.give(world.hosts["n1"], RequestRefused("rooms", code, b"party"))
+        world.give(world.hosts[N1], RequestRefused("rooms", code, b"party"))
     world.run(1)
     for fact in world.facts:
         if fact.node == "n1":

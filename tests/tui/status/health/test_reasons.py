@@ -77,7 +77,7 @@ def test_careless_client_gets_a_notice_and_changes_nothing_else() -> None:
     assert (report.fine, cluster_state(view, world.now)) == (True, "HEALTHY")
     assert not reason_to_delay_restart(view, world.now)
     assert re.search(rf"{forwarder} \D+{refused} .*too many siblings", report.verdict)
-    assert re.search("flags·.*context", report.advice[0])
+    assert re.search(r"flags\\x1b.*context", report.advice[0])
 
     old_release = with_node(view, forwarder, recent=RecentOperations(100, refused, refused))
     assert cluster_state(old_release, world.now) == "UNAVAILABLE"
