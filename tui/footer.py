@@ -19,7 +19,7 @@ from tui.keys import (
 from tui.names import Action, ScreenName
 from tui.offers.available import available_offers
 from tui.offers.model import Offer
-from tui.scene import Scene, has_stage_pictures
+from tui.scene import Scene, WalkStop, has_stage_pictures
 from tui.status.state.system import engine_info, reports_metric
 
 
@@ -83,6 +83,8 @@ def footer_actions(scene: Scene, screen: ScreenName) -> list[FooterAction]:
                 found.append(FooterAction(cap, labels, actions, rank, trailing))
         return found
 
+    if scene.walk is not None and screen == "home":
+        return [*_walk_actions(scene.walk), *available(_TRAILING, trailing=True)]
     if scene.stepping is not None and screen == "flow" and not scene.frozen:
         return [
             *_step_mode_actions(offers),
@@ -103,6 +105,15 @@ def footer_actions(scene: Scene, screen: ScreenName) -> list[FooterAction]:
         *_arrow_key_actions(scene, screen),
         *available(useful),
         *available(_TRAILING, trailing=True),
+    ]
+
+
+def _walk_actions(stop: WalkStop) -> list[FooterAction]:
+    onward = ("next stage", "next") if stop.index + 1 < stop.count else ("finish",)
+    return [
+        FooterAction("space →", onward, ("right",), 0),
+        FooterAction("←", ("previous",), ("left",), 0),
+        FooterAction("esc", ("return",), ("live",), 0),
     ]
 
 

@@ -429,7 +429,7 @@ class TutorialApp(MasterlessApp):
     # --- painting --------------------------------------------------------------------------------
 
     def scene(self, now: int) -> Scene:
-        scene = super().scene(now)
+        scene = replace(super().scene(now), is_lesson=True)
         if self.session is None:
             return scene
         state = self.session.state

@@ -41,11 +41,13 @@ from tui.dashboard.feed import FactSink, FactSource
 from tui.dashboard.heap import configure_gc
 from tui.draw.cluster_diagram import Arrow, ClusterDiagram
 from tui.draw.themes import AppearanceOptions
-from tui.names import TABS_BY_NAME
+from tui.names import TABS_BY_NAME, Action
 from tui.offers.model import Offer
-from tui.scene import Scene
+from tui.scene import Scene, WalkStop
+from tui.screens.overview.pictured_story import pictured_story
 from tui.screens.panels.cluster_picture.summary import NAMED_PARTITIONS_MAX
 from tui.screens.panels.followed import followed_copies
+from tui.screens.recovery.walk_panel import stop_title
 from tui.sources.simulated import SimSource
 from tui.status.health.findings import entry_of
 from tui.status.health.verdict import brief_verdict
@@ -68,6 +70,7 @@ _KILL: Final = PageButton("kill", "Kill a node", "bad")
 _SPLIT: Final = PageButton("split", "Split the network", "warn")
 _ADD: Final = PageButton("add", "Add a node")
 _RUN_COMPARISON: Final = PageButton("press run", "Run the comparison", "primary")
+_WALK_ACTIONS: Final[dict[str, Action]] = {"previous stage": "left", "next stage": "right"}
 _TUTORIAL: Final = PageButton("tutorial", "Start the tutorial", "primary")
 
 
@@ -142,6 +145,8 @@ class PageClusterApp(PageApp):
         status = replace(status, live=bool(status.verdict) and not self.source.rewinding_to)
         if (story := self._playing_story()) is not None:
             return _story_status(story, notice=status.notice)
+        if scene.walk is not None and self._shows_walk:
+            return _walk_status(scene, scene.walk, status)
         if scene.stepping is not None:
             self.shows_diagram = False  # Only the dashboard draws the waiting messages.
             card = plain_card("Step mode", scene.stepping.state.sentence, story="steps")
@@ -195,6 +200,8 @@ class PageClusterApp(PageApp):
             pass  # The page is still loading, and the simulation would refuse the story's fault.
         elif name in STORIES and self._can_play_story():
             self._play(STORIES[name])
+        elif name in _WALK_ACTIONS:
+            self.walk.try_handle_action(_WALK_ACTIONS[name])
         elif name == "kill":
             self._kill_a_node()
         elif name in ("dashboard", "picture"):
@@ -301,6 +308,19 @@ def _main_buttons(offers: list[Offer]) -> list[PageButton]:
     if "split" not in labels and "undo" in labels:
         split = PageButton("undo", labels["undo"])
     return [_KILL, split, replace(_ADD, disabled="add" not in labels), _TUTORIAL]
+
+
+def _walk_status(scene: Scene, stop: WalkStop, status: PageStatus) -> PageStatus:
+    """Describe a stop of the walk. The card repeats the caption, which a phone's picture lacks."""
+    caption = pictured_story(scene, followed_copies(scene)).caption
+    text = " ".join(caption.wordings[0]) if caption is not None else ""
+    main = main_buttons(
+        PageButton("previous stage", "Previous", disabled=not stop.index),
+        PageButton("next stage", "Next" if stop.index + 1 < stop.count else "Finish", "primary"),
+        PageButton("live", "Back to live"),
+    )
+    card, verdict = plain_card(stop_title(scene, stop), text), f"In the past: {status.verdict}"
+    return replace(status, verdict=verdict, card=card, groups=(main,), picture="terminal")
 
 
 def _story_status(story: StoryPlayer, notice: str) -> PageStatus:

@@ -53,7 +53,7 @@ CONTROL_GROUPS: Final = (
             "add": "Add a node",
             "step_mode": "Step mode",
             "freeze": "Freeze",
-            "replay": "Replay slowly",
+            "replay": "Replay",
             "live": "Back to live",
         },
     ),

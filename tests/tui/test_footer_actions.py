@@ -85,7 +85,7 @@ def test_no_key_is_bound_twice() -> None:
 
 
 @pytest.mark.slow
-async def test_s_restarts_the_stopped_node_and_r_replays_its_failure_slowly() -> None:
+async def test_s_restarts_the_stopped_node_and_r_walks_through_its_failure() -> None:
     hands = FakeHands()
     hands.go.set()
     app = dashboard(DEAD, hands, options=DashboardOptions(screen="events"))
@@ -94,13 +94,7 @@ async def test_s_restarts_the_stopped_node_and_r_replays_its_failure_slowly() ->
         await pilot.press("s")
         await see(pilot, lambda: hands.done == ["start n4"])
         app.perform_action("replay")
-        player = app.feed.playback.player
-        assert player.position is not None
-        assert (player.position.t, player.playing, player.speed_label) == (
-            KILLED - LEAD_US,
-            True,
-            "¼×",
-        )
+        assert app.displayed_scene().walk.stage == "silent"
         await pilot.press("L")
         assert app.feed.playback.is_following_live
 

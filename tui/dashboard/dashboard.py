@@ -36,6 +36,7 @@ from tui.dashboard.pointer import LinkNavigator
 from tui.dashboard.saving import CaptureSaver
 from tui.dashboard.selection import Selection
 from tui.dashboard.shortcuts import Shortcuts
+from tui.dashboard.stage_walk import StageWalk
 from tui.dashboard.state import DashboardState
 from tui.dashboard.stepping.controls import StepModeControls
 from tui.draw.frame import ClickRegion, Frame
@@ -54,6 +55,7 @@ from tui.recording.timeline import has_state_to_draw
 from tui.scene import ExperimentName, Scene
 from tui.screens.overview.diagnosis_panel import paint_diagnosis_sheet
 from tui.screens.panels.wrapping import wrap
+from tui.screens.recovery.stage_selection import STAGE_TARGET
 from tui.screens.registry import paint_screen
 from tui.screens.sheets.action_menu import MENU_PAGE_TARGET
 from tui.screens.sheets.help import paint_help
@@ -90,6 +92,7 @@ class Dashboard:
         self.compare = CompareController(state.request_repaint, state.show_notice)
         self.pointer = LinkNavigator(state, feed, keys, self.compare, self.perform_action)
         self.command_line = CommandLine(state, feed, keys, faults, self)
+        self.walk = StageWalk(state, feed)
         self._first_click_target = ""
         self._done_experiments: frozenset[ExperimentName] = frozenset()
         self.action_menu = ActionMenu(self)
@@ -202,6 +205,7 @@ class Dashboard:
             followed_process=selection.followed_process,
             traffic_row=selection.traffic_row,
             stage=selection.stage,
+            walk=self.walk.stop,
             tutorial=self.options.tutorial,
             has_logs=self.options.read_log is not None,
             finished_operations=self.keys.operations.finished,
@@ -292,7 +296,8 @@ class Dashboard:
         """
         if action == "tutorial" and not self.options.tutorial:
             action = "turn"  # Without a tutorial, `t` is the same as `T`.
-        action = resolve_action(action, self.state.selection.screen)
+        if not (action in ("left", "right") and self._shows_walk):
+            action = resolve_action(action, self.state.selection.screen)
         if action == "applications" and self.options.talk_outline is not None:
             action = "talk"  # The demo has no Erlang nodes, so `T` is free.
         if not (self.action_menu.is_open and self.action_menu.try_handle_action(action)):
@@ -308,7 +313,9 @@ class Dashboard:
             if self.draws_controls and self._lesson_list is None:
                 self.action_menu.try_handle_action(action)
         elif self._lesson_list is None or self.state.closing or action in ("quit", "suspend"):
-            if self.state.closing or not self.steps.try_handle_action(action):
+            if self.state.closing or not (
+                self._try_walk(action) or self.steps.try_handle_action(action)
+            ):
                 self.shortcuts.perform(action)
         elif action in ("back", "tutorial", "talk"):
             self._lesson_list = None
@@ -316,6 +323,19 @@ class Dashboard:
             self.switch_program()
         else:
             self._lesson_list.handle_action(action)
+
+    @property
+    def _shows_walk(self) -> bool:
+        is_covered = self.has_open_sheet or self._lesson_list is not None
+        return (
+            self.walk.stop is not None and self.state.selection.screen == "home" and not is_covered
+        )
+
+    def _try_walk(self, action: Action) -> bool:
+        if action == "replay":
+            return self.walk.try_open(self.displayed_scene())
+        is_for_sheet = self.has_open_sheet and action in ("back", "older", "newer")
+        return not is_for_sheet and self.walk.try_handle_action(action)
 
     def reset_history(
         self, view: ClusterView | None = None, *, keep_marks_until: TimeUs = 0
@@ -390,7 +410,9 @@ class Dashboard:
             menu.cancel_prompt()
             had_menu = menu.groups == NODE_GROUPS and name == self.state.selection.selected
             menu.close()
-            if had_menu or not self._try_offer_actions(hit, name):
+            if name.startswith(STAGE_TARGET) and self.state.selection.screen == "home":
+                self.walk.try_open(self.displayed_scene(), name.removeprefix(STAGE_TARGET))
+            elif had_menu or not self._try_offer_actions(hit, name):
                 self.pointer.handle_click(hit, message.x)
 
     def _try_offer_actions(self, hit: ClickRegion, name: str) -> bool:

@@ -203,7 +203,7 @@ async def test_a_truncated_history_shows_no_running_node_as_joining(architecture
 
 
 @pytest.mark.slow
-async def test_replay_is_not_offered_for_an_earlier_failure() -> None:
+async def test_slow_replay_is_not_offered_for_an_earlier_failure() -> None:
     attachment = attach_after("kill")
     scene, later = await attachment.scene(), attachment.snapshots[:1]
     buffer = LiveBuffer(initial_view=scene.view)
@@ -211,7 +211,7 @@ async def test_replay_is_not_offered_for_an_earlier_failure() -> None:
     playback = PlaybackController(buffer)
     assert SlowMotionReplay().start(playback, scene.view, scene.now) == BEFORE_START
     (replay,) = [key for key in KEYS if key.action == "replay"]
-    assert not replay.when(replace(scene, line=playback.status(scene.now)))
+    assert not replay.when(replace(scene, line=playback.status(scene.now), is_lesson=True))
 
 
 @pytest.mark.slow

@@ -23,6 +23,7 @@ from tui.view.format import StatusLine
 from tui.view.text_width import text_width
 
 ROW: Final = 1
+_PAST: Final = "PAST"
 _WORD_MIN_WIDTH: Final = 60
 """Terminal width from which the chip names the state. A narrower chip has only the symbol."""
 _HEIGHT_PER_ROW: Final = 8
@@ -58,6 +59,8 @@ def bar_height(scene: Scene, width: int, height: int) -> int:
     if width < _WORD_MIN_WIDTH:
         return 1
     width -= len(f" X {cluster_state(scene.view, scene.now)} ") + 2
+    if scene.walk is not None:
+        width -= len(f" {_PAST} ")
     return max(1, len(_wrap(_required_text(scene, width, height // _HEIGHT_PER_ROW), width)))
 
 
@@ -91,7 +94,8 @@ def paint_health_summary(
     for y in range(ROW, ROW + rows):
         frame.text(0, y, " " * frame.width, bg=bar)
     label = f"{symbol} {state}" if frame.width >= _WORD_MIN_WIDTH else symbol
-    x = paint_badge(frame, 0, ROW, label, role) + 1
+    x = paint_badge(frame, 0, ROW, _PAST, "title") if scene.walk is not None else 0
+    x = paint_badge(frame, x, ROW, label, role) + 1
     width = max(1, frame.width - x - 1)
     line = line or _verdict_in_rows(scene, screen, width, rows)
     text = line.text_for_width(width * rows)

@@ -30,6 +30,8 @@ Wordings = Sequence[str]
 
 def current_steps(scene: Scene) -> list[Wordings]:
     """Return the steps that apply now, in order. The demo has none, because it offers shortcuts."""
+    if scene.walk is not None:
+        return []
     view, now = scene.view, scene.now
     problems = assess_health(view, now).problems if needs_operator(scene) else ()
     urgent = [

@@ -102,7 +102,7 @@ def chapter_story(scene: Scene, chapter: Chapter) -> ChapterStory | None:
         return None
     return _STORIES.get_for_all(
         list(pictures.values()),
-        (chapter.kind, source.began, tuple(pictures)),
+        (chapter.kind, source.began, tuple(pictures), scene.walk is None),
         lambda: _combine(scene, chapter, source, stages, pictures),
     )
 
@@ -122,6 +122,8 @@ def _pictures_so_far(
             continue
         if stage.began:
             picture = stage_picture(scene.view, incident, stage, highlighted_key(scene))
+            if scene.walk is not None and scene.walk.stage == stage.name:
+                return {**pictures, stage.name: picture}
             if not picture.is_observed:
                 continue
             pictures[stage.name] = picture
@@ -149,6 +151,8 @@ def _combine(
         sections.append(section)
     # A stage that has nothing to show yet leaves the previous caption for longer.
     latest = max(reversed(pictures.values()), key=_has_work)
+    if scene.walk is not None:
+        latest = pictures.get(scene.walk.stage, latest)
     subject = "" if source.sides else source.subject
     return ChapterStory(tuple(sections), latest.caption, _titles(scene, chapter, subject))
 

@@ -69,6 +69,12 @@ def current_chapter(scene: Scene, operation_at: int) -> Chapter | None:
     return shown[-1] if shown else None
 
 
+def chapter_of_stage(incident: IncidentAccount, name: StageName) -> Chapter:
+    """Return the chapter that has a stage. Converged belongs to the return, if there was one."""
+    kinds = [kind for kind, names in CHAPTER_STAGES.items() if name in names]
+    return Chapter(kinds[-1] if incident.stage("back").began else kinds[0], 0, 0, incident)
+
+
 def shown_chapters(scene: Scene, since: int) -> list[Chapter]:
     """Return the chapters that have had their turn from a time on, oldest first."""
     incident = recent_incident(scene)

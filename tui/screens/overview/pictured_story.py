@@ -5,10 +5,18 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
+from msgspec.structs import replace
+
 from cluster.values.members import NodeId
-from tui.scene import Scene
+from tui.scene import Scene, WalkStop
 from tui.screens.overview.chapter_story import Section, chapter_story, section_rows
-from tui.screens.overview.chapters import Chapter, current_chapter, held_until, shown_chapters
+from tui.screens.overview.chapters import (
+    Chapter,
+    chapter_of_stage,
+    current_chapter,
+    held_until,
+    shown_chapters,
+)
 from tui.screens.overview.columns import ColumnLayout
 from tui.screens.overview.step_rows import condensed, evenly_spaced
 from tui.screens.panels.followed import (
@@ -31,6 +39,7 @@ from tui.status.stories.sequence import CLIENT
 from tui.status.stories.story import CausalTrace, operation_kind, operation_result
 from tui.status.stories.story_playback import PLAY_US, ROW_US, precedes_fault_or_repair
 from tui.status.stories.story_text import trace_title
+from tui.view.episodes.model import episode_id_of
 from tui.view.followed_key import TracedWrite
 from tui.view.format import latency
 from tui.view.key_operation import KeyOperation
@@ -155,6 +164,8 @@ def pictured_story(scene: Scene, copies: KeyCopies) -> PicturedStory:
     """Return the current chapter of an incident, or else the latest operation on the followed key,
     or else an example of the other traffic.
     """
+    if scene.walk is not None:
+        return _walked_story(scene, scene.walk)
     saved = retained_traces(scene)
     own = [each for each in saved.user_operations if is_trace_of_key(each, copies.key) and each.began <= scene.now]  # fmt: skip
     candidates = [(each, each.began) for each in own[-1:]]
@@ -191,6 +202,17 @@ def offers_rewrite(scene: Scene) -> bool:
     has_fault = view.casebook.lives.faults or unresolved_incidents(view, scene.now)
     injected_at = max((mark.at for mark in view.marks if mark.kind == "fault"), default=0)
     return bool(has_fault) and not view.is_stopped and view.followed.written_at < injected_at
+
+
+def _walked_story(scene: Scene, stop: WalkStop) -> PicturedStory:
+    """Return a chapter up to the walk's stage. Only the write that left a hint is taken from the
+    displayed moment, because a later write would contradict the cards.
+    """
+    incident = stop.incident
+    if stop.stage != "hints" or scene.view.episodes.find(episode_id_of(incident)) is None:
+        incident = stop.latest_incident
+        scene = replace(scene, view=stop.latest_view, followed_key=highlighted_key(scene))
+    return _chapter_story(scene, chapter_of_stage(incident, stop.stage)) or PicturedStory()
 
 
 def _chapter_story(scene: Scene, chapter: Chapter) -> PicturedStory | None:

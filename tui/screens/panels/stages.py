@@ -85,7 +85,9 @@ _NETWORK_EXPLANATIONS: Final[dict[StageName, str]] = {
 
 
 def scene_incident(scene: Scene) -> IncidentAccount | None:
-    """Return the leading incident, however long ago it ended."""
+    """Return the leading incident, however long ago it ended. A walk keeps its own incident."""
+    if scene.walk is not None and scene.walk.incident in incident_accounts(scene.view, scene.now):
+        return scene.walk.incident
     speed = scene.simulated.speed if scene.simulated is not None else 1.0
     latest = leading_incident(scene.view, scene.now, speed)
     if latest is None:

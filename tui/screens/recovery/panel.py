@@ -41,6 +41,7 @@ from tui.screens.panels.stages import (
 from tui.screens.panels.wrapping import wrap
 from tui.screens.recovery.sides import netsplit_summary_line
 from tui.screens.recovery.strip import paint_strip
+from tui.screens.recovery.walk_panel import paint_walk_panel, walk_offer
 from tui.status.details.incident_stages import incident_stages
 from tui.status.details.next_steps import diagnosed_step_texts, outlook_text, required_action_texts
 from tui.status.health.findings import assess_health
@@ -72,7 +73,10 @@ def paint_recovery_panel(
     frame: Frame, scene: Scene, box: Box, *, step: list[str] | None = None
 ) -> None:
     """Draw the stages of the current incident and the next event. The panel needs 4 or 5 rows."""
-    paint_incident_panel(frame, scene, box, recent_incident(scene), tab="recovery", step=step)
+    if scene.walk is not None:
+        paint_walk_panel(frame, scene, box, scene.walk)
+    else:
+        paint_incident_panel(frame, scene, box, recent_incident(scene), tab="recovery", step=step)
 
 
 def paint_incident_panel(
@@ -124,7 +128,7 @@ def paint_incident_panel(
         tab=tab,
         status=status,
         status_role=role,
-        legend=dim_legend_entries(legend),
+        legend=[*walk_offer(scene, incident if tab else None), *dim_legend_entries(legend)],
         border="warn" if role == "warn" else "border",
     )
     if inner.width and inner.height:
@@ -168,7 +172,7 @@ def next_step_lines(scene: Scene, width: int) -> list[str]:
     texts = _diagnosed_step_texts(scene)
     if not texts and not _has_countdown(scene):
         texts = required_action_texts(scene.view, scene.now)
-    if not texts:
+    if not texts or scene.walk is not None:
         return []
     wrapped = (wrap(text, max(1, width), break_on_hyphens=False) for text in texts)
     # A name or a command is never cut.

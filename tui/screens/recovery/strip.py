@@ -23,7 +23,7 @@ from tui.draw.panel import (
     first_fitting,
 )
 from tui.glyphs import SETS
-from tui.scene import Scene
+from tui.scene import Scene, can_walk
 from tui.screens.observed.recovery import (
     MANUAL,
     ROLES,
@@ -193,7 +193,7 @@ def paint_strip(
     """Draw the recovery stages side by side in the box's first row. If the box has a second row,
     draw each stage's caption there.
 
-    `drawn` is the index of the stage whose picture is shown. A click on a stage then selects it.
+    `drawn` is the index of the stage whose picture is shown.
     """
     if not box.height:
         return
@@ -210,13 +210,16 @@ def paint_strip(
     cells = _lay_out_stage_row(titles, marked, current if drawn is None else drawn, box.width)
     separator = "|" if scene.glyphs == "ascii" else "›"  # In ASCII, > marks the running stage.
     previous = -1
+    can_select = drawn is not None or (incident is not None and can_walk(scene))
     for index, offset, width in cells:
         x, state = box.x + offset, states[index]
         if index:
             frame.text(x - 1, box.y, separator if index == previous + 1 else "…", "faint")
         previous = index
+        if scene.walk is not None and state == "running":
+            state = "later"  # Stages overlap, but a walk highlights only one.
         role, background = (INVERTED.fg, INVERTED.bg) if index == drawn else _CHIP_ROLES[state]
-        if drawn is not None:
+        if can_select:
             frame.add_hitbox(x, box.y, width, box.height, stage_click_target(stages[index]))
         mark, (variants, caption_role) = _mark_and_captions(scene, incident, entries[index])
         label = f"{mark} {titles[index]}".strip().center(width)
@@ -227,7 +230,7 @@ def paint_strip(
             frame.text(x, box.y + 1, center(figure, width), caption_role, bold=state == "running")
     if cells and previous < len(entries) - 1:
         frame.text(box.x + cells[-1].x + cells[-1].width, box.y, "…", "faint")
-    if drawn is None:
+    if not can_select:
         link = ScreenLink("recovery", incident.subject) if incident else Button("recovery")
         frame.add_hitbox(box.x, box.y, box.width, 1, link)
 

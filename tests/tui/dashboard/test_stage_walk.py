@@ -1,0 +1,159 @@
+"""Tests the walk through the stages of an incident."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+from cluster.config import SECOND
+from cluster.facts import Fact, FaultInjected, ProcessObserved
+from cluster.sim.interactive.commands import SimCommand
+from tests.tui.headless import COLOUR
+from tests.tui.screens.overview.simulated import SimulatedCluster, cards
+from tui.dashboard.dashboard import Dashboard
+from tui.dashboard.feed import FactFeed
+from tui.dashboard.frame_widget import FrameView
+from tui.dashboard.options import DEFAULT_OPTIONS
+from tui.draw.frame import Frame
+from tui.draw.themes import initial_appearance
+from tui.keys import BOUND
+from tui.scene import Scene
+from tui.screens.overview.pictured_story import pictured_story
+from tui.screens.panels.followed import followed_copies
+from tui.screens.recovery.stage_selection import STAGE_TARGET
+
+DETECTION = ["silent", "suspected", "dead"]
+RETURN = ["back", "returned", "trees clean", "one view"]
+RESTART = "kill n4", 6, "start n4", 4
+OFFER = "to walk through the stages"
+INCIDENTS = {
+    "restart": ({}, RESTART, [*DETECTION, "hints", *RETURN]),
+    "rebuild": ({}, ("kill n4", 24), [*DETECTION, "hints", "rebuilt", "one view"]),
+    "false alarm": ({}, ("pause n4", 2, "resume n4", 4), ["silent", "suspected", "back"]),
+    "split": ({}, ("split n1,n2", 10, "heal", 6), [*DETECTION, "hints", *RETURN]),
+    "failover": ({"architecture": "majority", "partitions": 0}, ("kill n1", 8), [*DETECTION, "promoted"]),
+}  # fmt: skip
+
+
+class Viewer(SimulatedCluster):
+    """A dashboard with the history of a simulated cluster."""
+
+    def __init__(self, *, is_inspected: bool = False, **options: Any) -> None:
+        self.feed = FactFeed(lambda _: self.now, None, None)
+        self._hidden = (ProcessObserved, FaultInjected) if is_inspected else ()
+        appearance = initial_appearance(DEFAULT_OPTIONS.appearance, COLOUR)
+        self.dashboard = Dashboard(DEFAULT_OPTIONS, self.feed, appearance, FrameView(appearance))
+        self.dashboard.paint = lambda _: None
+        super().__init__(**{"profile": "interactive", "partitions": 8} | options)
+
+    def observed(self, fact: Fact) -> Fact | None:
+        if not isinstance(fact.payload, self._hidden):
+            self.feed.facts.append(fact)
+        return None
+
+    def send(self, command: SimCommand) -> bool:
+        is_finished = super().send(command)
+        self.feed.apply_all_facts()
+        return is_finished
+
+    @property
+    def scene(self) -> Scene:
+        return self.dashboard.displayed_scene()
+
+    def press(self, *keys: str) -> str | None:
+        """Press keys, and return the stage at which the walk then is."""
+        for key in keys:
+            self.dashboard.action_do(BOUND[key])
+        return self.scene.walk and self.scene.walk.stage
+
+    def click(self, stage: str) -> str | None:
+        (hit,) = [hit for hit in self.frame().hits if hit.target == STAGE_TARGET + stage]
+        self.dashboard.on_frame_view_chosen(FrameView.Chosen(hit, hit.x))
+        return self.press()
+
+    def frame(self, size: tuple[int, int] = (120, 36)) -> Frame:
+        return self.dashboard.frame(self.scene, *size)
+
+    def text(self) -> str:
+        return "\n".join(self.frame().lines())
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("is_inspected", [False, True])
+@pytest.mark.parametrize("kind", INCIDENTS)
+def test_walk_explains_each_stage_and_then_returns(kind: str, is_inspected: bool) -> None:
+    options, steps, expected = INCIDENTS[kind]
+    viewer = Viewer(is_inspected=is_inspected, **options).run(*steps)
+    assert OFFER in viewer.text()
+    captions = {}
+    stage = viewer.press("r")
+    while stage:
+        captions[stage] = pictured_story(viewer.scene, followed_copies(viewer.scene)).caption
+        assert captions[stage].meanings, stage
+        for size in ((80, 24), (120, 36)):
+            assert viewer.frame(size).lines()[1].startswith(" PAST ")
+        stage = viewer.press("space")
+    assert list(captions) == expected
+    assert len(set(captions.values())) == len(expected)
+    assert not viewer.scene.frozen
+
+
+def test_each_stop_has_the_opinions_and_the_cards_of_its_moment() -> None:
+    viewer = Viewer().run(*RESTART)
+
+    def opinions() -> set[str]:
+        peers = (node for node in viewer.scene.view.nodes.values() if node.name != "n4")
+        return {node.beliefs["n4"].state.label for node in peers}
+
+    assert (viewer.press("r"), opinions()) == ("silent", {"alive"})
+    assert (viewer.press("space"), opinions()) == ("suspected", {"suspect"})
+    assert (viewer.press("right"), opinions()) == ("dead", {"dead"})
+    assert viewer.click("hints") == "hints"
+    assert "tea" in cards(viewer.frame())["n4"][1]
+    assert viewer.click("returned") == "returned"
+    assert "eggs" in cards(viewer.frame())["n4"][1]
+    assert viewer.click("rebuilt") == "returned"
+    viewer.run("kill n2", 1)
+    assert viewer.press("left") == "back"
+    assert viewer.scene.walk.incident.subject == "n4"
+
+
+def test_arrows_select_nodes_only_outside_the_walk() -> None:
+    viewer = Viewer().run("kill n4", 2)
+    assert OFFER not in viewer.text()  # The countdown to the rebuild is running.
+    assert viewer.press("r", "left", "right", "question_mark", "escape") == "suspected"
+    for key in ("escape", "L"):
+        assert (viewer.press("r", key), viewer.scene.frozen) == (None, False)
+    assert viewer.scene.selected is None
+    assert viewer.press("right") is None
+    assert viewer.scene.selected is not None
+    viewer.press("6", "r", "escape")
+    assert viewer.dashboard.state.selection.screen == "events"
+
+
+def test_walk_has_no_advice_and_the_diagnosis_is_about_the_present() -> None:
+    viewer = Viewer(is_inspected=True).run("kill n4", 7)
+    assert "What to do" in viewer.text()
+    assert viewer.click("hints") == "hints"
+    assert "What to do" not in viewer.text()
+    assert (viewer.press("A"), viewer.scene.frozen) == (None, False)
+
+
+def test_failure_before_the_history_opens_on_the_recovery_tab() -> None:
+    viewer = Viewer().run("kill n4", 2)
+    viewer.feed.reset(viewer.feed.view, keep_marks_until=0)
+    assert viewer.run(1).press("r") is None
+    selection = viewer.dashboard.state.selection
+    assert (selection.screen, selection.stage.name) == ("recovery", "silent")
+
+
+def test_recording_has_every_stage_from_any_position_and_returns_there() -> None:
+    viewer = Viewer().run(*RESTART)
+    playback = viewer.feed.playback
+    playback.timeline.growing = False
+    for seconds_before_end in (11, 8):
+        playback.seek(viewer.now - seconds_before_end * SECOND, viewer.now)
+        origin = playback.player
+        assert viewer.press("r", *["space"] * 7) == "one view"
+        assert (viewer.press("space"), playback.player) == (None, origin)

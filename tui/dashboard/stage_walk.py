@@ -1,0 +1,129 @@
+"""Walks through the stages of an incident, by pausing the playback at one moment of each."""
+
+from __future__ import annotations
+
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
+
+from tui.dashboard.feed import FactFeed
+from tui.dashboard.selection import open_screen
+from tui.dashboard.state import DashboardState
+from tui.names import Action, ScreenName
+from tui.recording.playback import Player
+from tui.recording.stage_moments import account_at, find_account, stage_moment, walked_stages
+from tui.scene import Scene, WalkStop, can_walk
+from tui.screens.panels.stages import displayed_incident, scene_incident
+from tui.screens.recovery.stage_selection import selection_of
+from tui.status.state.incident_accounts import IncidentAccount, incident_accounts
+from tui.view.model import ClusterView
+
+NO_HISTORY: Final = "The history starts after this failure. ← and → show its stages."
+NOT_BEGUN: Final = "That stage hasn't happened."
+_STEPS: Final[dict[Action, int]] = {"freeze": 1, "right": 1, "newer": 1, "left": -1, "older": -1}
+
+
+class _Route(NamedTuple):
+    incident: IncidentAccount
+    view: ClusterView
+    """The view that knows most about the incident."""
+    now: int
+    origin: Player
+    origin_screen: ScreenName
+
+
+class _Visit(NamedTuple):
+    route: _Route
+    player: Player
+    stop: WalkStop
+
+
+class StageWalk:
+    def __init__(self, state: DashboardState, feed: FactFeed) -> None:
+        self._state, self._feed = state, feed
+        self._latest: _Visit | None = None
+
+    @property
+    def _visit(self) -> _Visit | None:
+        """The current stop with its route. Any other move of the playback ends the walk."""
+        latest = self._latest
+        return latest if latest and latest.player is self._feed.playback.player else None
+
+    @property
+    def stop(self) -> WalkStop | None:
+        return visit.stop if (visit := self._visit) else None
+
+    def try_open(self, scene: Scene, stage_name: str = "") -> bool:
+        """Show the named stage, or else the first. Return False if there is no incident to walk."""
+        route = visit.route if (visit := self._visit) else self._plan(scene)
+        if route is None or not (stages := walked_stages(route.incident)):
+            return False
+        index = next((i for i, each in enumerate(stages) if stage_name in ("", each.name)), None)
+        if index is None:
+            self._state.show_notice(NOT_BEGUN)
+        elif route.incident.began >= self._feed.playback.timeline.begin_us:
+            self._show(route, index)
+        else:
+            selection = open_screen(self._state.selection, "recovery")
+            if selection.selected not in route.incident.subjects:
+                selection = replace(selection, selected=None)  # It could have another incident.
+            stage = selection_of(route.incident, stages[index].name)
+            self._state.selection = replace(selection, stage=stage)
+            self._state.show_notice(NO_HISTORY)
+        return True
+
+    def try_handle_action(self, action: Action) -> bool:
+        """Handle a shortcut that moves within the walk or ends it. Other tabs keep their keys."""
+        if (visit := self._visit) is None:
+            return False
+        is_shown = self._state.selection.screen == "home"
+        if is_shown and action in _STEPS:
+            index = max(0, visit.stop.index + _STEPS[action])
+            if index < visit.stop.count:
+                self._show(visit.route, index)
+            else:
+                self._leave(visit.route)
+            return True
+        is_return = action == "live" or (is_shown and action == "back")
+        if is_return or action == "diagnosis":  # Advice must be about the present.
+            self._leave(visit.route)
+        return is_return
+
+    def _plan(self, scene: Scene) -> _Route | None:
+        """Choose the displayed incident. Before any failure, choose the history's first incident."""
+        if not can_walk(scene):
+            return None
+        playback, screen = self._feed.playback, self._state.selection.screen
+        timeline = playback.timeline
+        view, now, origin = self._feed.view, self._feed.live_time(), Player()
+        if not timeline.growing:
+            view, now, origin = timeline.view(timeline.count), timeline.end_us, playback.player
+        shown = displayed_incident(scene) if screen == "recovery" else scene_incident(scene)
+        if shown is None:
+            incident = next(iter(incident_accounts(view, now)), None)
+        elif (incident := find_account(view, now, shown)) is None:
+            incident, view, now = shown, scene.view, scene.now
+        return _Route(incident, view, now, origin, screen) if incident is not None else None
+
+    def _show(self, route: _Route, index: int) -> None:
+        playback, stages = self._feed.playback, walked_stages(route.incident)
+        moment = stage_moment(playback.timeline, route.incident, stages[index], route.now)
+        playback.restore_player(Player(moment))
+        stop = WalkStop(
+            stage=stages[index].name,
+            index=index,
+            count=len(stages),
+            incident=account_at(*self._feed.shown_view_and_time(), route.incident),
+            latest_incident=route.incident,
+            latest_view=route.view,
+        )
+        self._latest = _Visit(route, playback.player, stop)
+        self._state.selection = open_screen(self._state.selection, "home")
+        self._state.show_notice("")
+
+    def _leave(self, route: _Route) -> None:
+        self._latest = None
+        self._feed.playback.restore_player(route.origin)
+        if self._state.selection.screen == "home":
+            self._state.selection = open_screen(self._state.selection, route.origin_screen)
+        self._state.show_notice("")

@@ -1,0 +1,80 @@
+"""Finds the moment in the history that shows a recovery stage best.
+
+A stage that waits is shown just before its end, and a stage that does work is shown with its result.
+Reports arrive late and out of order, so the end of a stage is searched by position, not by time.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from typing import Final
+
+from msgspec.structs import replace
+
+from cluster.analysis.incidents.model import IncidentStage
+from cluster.config import SECOND
+from tui.recording.playback import TimelinePosition
+from tui.recording.timeline import FactTimeline
+from tui.status.state.incident_accounts import IncidentAccount, incident_accounts
+from tui.view.episodes.model import OBSERVATION_US, episode_id_of
+from tui.view.model import ClusterView
+
+_WAITS: Final = ("silent", "suspected")
+_REPAIRS: Final = ("rebuilt", "returned", "trees clean", "one view")
+_REPORT_DELAY_US: Final = 2 * SECOND
+_RESTART_US: Final = SECOND
+"""Time before the end of Hinted handoff at which the failed node is still away."""
+
+
+def walked_stages(incident: IncidentAccount) -> list[IncidentStage]:
+    return [stage for stage in incident.stages if stage.began and not stage.skipped]
+
+
+def find_account(view: ClusterView, now: int, incident: IncidentAccount) -> IncidentAccount | None:
+    """Return another view's account of an incident, or None if that view doesn't have it."""
+    wanted = episode_id_of(incident)
+    return next((a for a in incident_accounts(view, now) if episode_id_of(a) == wanted), None)
+
+
+def account_at(view: ClusterView, now: int, incident: IncidentAccount) -> IncidentAccount:
+    """Return an incident as it was at an earlier time, even if it was recognized only later."""
+    if (known := find_account(view, now, incident)) is not None:
+        return known
+
+    def so_far(stage: IncidentStage) -> IncidentStage:
+        if 0 < stage.ended < now:
+            return stage
+        return IncidentStage(stage.name, stage.began if stage.began < now else 0)
+
+    return replace(incident, stages=tuple(map(so_far, incident.stages)), ended=0)
+
+
+def stage_moment(
+    timeline: FactTimeline, incident: IncidentAccount, stage: IncidentStage, now: int
+) -> TimelinePosition:
+    """Return the position that shows a stage. A running stage is shown at the time `now`."""
+    at = stage.ended
+    if not at or stage.name == "hints":
+        at = max(stage.began, at - _RESTART_US) if at else now
+        return TimelinePosition(timeline.seq_at_time(at), at)
+    seq = _position_of_end(timeline, incident, stage)
+    if stage.name in _WAITS or stage.overtaken:
+        seq -= 1
+    elif stage.name in _REPAIRS:  # The cards are polled, so they change later.
+        copies = timeline.view_at(at + OBSERVATION_US).followed.copies.values()
+        at = max([at, *(copy.caught_up_at for copy in copies)])
+        seq = max(seq, timeline.seq_at_time(at))
+    return TimelinePosition(max(seq, timeline.first_drawable_seq()), at)
+
+
+def _position_of_end(
+    timeline: FactTimeline, incident: IncidentAccount, stage: IncidentStage
+) -> int:
+    def has_ended(seq: int) -> bool:
+        view = timeline.view(seq)
+        account = find_account(view, view.at, incident)
+        return view.at >= stage.ended if account is None else bool(account.stage(stage.name).ended)
+
+    first = timeline.seq_at_time(stage.ended - 1)
+    last = timeline.seq_at_time(stage.ended + _REPORT_DELAY_US)
+    return first + bisect_left(range(first, last), True, key=has_ended)
