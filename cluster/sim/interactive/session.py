@@ -93,7 +93,7 @@ LARGE: Final = 100
 """Cluster size from which nodes use the LAN profile instead of the demo profile."""
 PARTITIONS: Final = ((20, 64), (100, 256), (1_000, 512))
 """Partition counts by cluster size, as (maximum number of nodes, partitions)."""
-WATCHED_ALL: Final = 40
+WATCHED_ALL: Final = 64
 """Largest cluster in which every node's facts are reported."""
 WATCHED: Final = 32
 """Number of evenly spaced nodes to report in a larger cluster. Processing their views of a thousand
