@@ -49,6 +49,9 @@ class DemoSource:
         self.writer = DemoKeyWriter(REAL_PREFIX, options.profile, rotates=rotates)
         self.jobs: list[Callable[[], Coroutine[object, None, None]]] = [self.write_repeatedly]
         """The functions that `run` runs concurrently once the nodes have started."""
+        self._audit: asyncio.Task[object] | None = None
+        self._audit_after = 0
+        """The time of the latest fault or audited recovery. Only a later recovery needs an audit."""
         self._writes = TaskSet()
         self._planning = asyncio.Lock()
         self._clients: dict[Address, HttpApiClient] = {}
@@ -77,16 +80,19 @@ class DemoSource:
 
     async def audit_after_recoveries(self, view: Callable[[], ClusterView]) -> None:
         """Read the writes back whenever the last open incident ends, until the task is cancelled."""
-        audited_end = 0
         while True:
             await asyncio.sleep(RECOVERY_POLL_S)
             accounts = [each for each in incident_accounts(view(), clock.now()) if each.confirmed]
             if not accounts or not all(each.ended for each in accounts):
                 continue
             latest = max(accounts, key=lambda each: each.ended)
-            if latest.ended > audited_end and not latest.missing_partitions:
-                audited_end = latest.ended
-                await self._demo.check_lost_writes(AUDIT_MAX)
+            if latest.ended > self._audit_after and not latest.missing_partitions:
+                self._audit_after = latest.ended
+                self._audit = asyncio.create_task(self._demo.check_lost_writes(AUDIT_MAX))
+                try:
+                    await asyncio.wait([self._audit])
+                finally:
+                    await cancel_and_wait(self._audit)
 
     def observe_key(self, key: str) -> None:
         """Report what each node stores for a key that the user has chosen."""
@@ -104,6 +110,9 @@ class DemoSource:
 
     async def apply_fault(self, request: FaultRequest) -> OutcomeMessage:
         """Inject or end a fault."""
+        # An audit that continued into a split would miss the writes of the other side.
+        self._audit_after = clock.now()
+        await cancel_and_wait(self._audit)
         async with self._planning:
             await self._switch_key_if_missed(requested_fault(request))
             self.writer.expect_fault()

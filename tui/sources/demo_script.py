@@ -19,7 +19,9 @@ from cluster.values.fault_actions import FaultRequest, requested_fault
 from tui.scene import Scene
 from tui.screens.panels.forecast import upcoming_events
 from tui.status.health.cluster_state import cluster_state
-from tui.status.state.incident_accounts import incident_accounts
+from tui.status.state.assessment import assess
+from tui.status.state.incident_accounts import incident_accounts, unresolved_incidents
+from tui.view.format import counted
 from tui.view.model import ClusterView
 
 if TYPE_CHECKING:
@@ -71,9 +73,8 @@ class DemoScript:
             await self._try_inject_faults(target)
             await asyncio.Event().wait()
         finally:
-            audit = target.demo.workload.totals.audit
-            if audit is not None and audit.lost:
-                self.errors.append(f"{audit.lost:,} of {audit.checked:,} audited writes are lost")
+            if count := assess(target.view(), clock.now()).lost_writes:
+                self.errors.append(f"the latest audit did not find {counted(count, 'write')}")
 
     async def run_to_end(self, target: ScriptTarget) -> None:
         """Inject the faults, wait for the end of the run, and read back every acknowledged write."""
@@ -125,7 +126,12 @@ class DemoScript:
             return
         self.audit_text = str(audit)
         if audit.unreadable_keys:
-            self.errors.append("the audit could not read back every acknowledged write")
+            error = "the audit could not read back every acknowledged write"
+            if unresolved_incidents(target.view(), clock.now()):
+                error += (
+                    ". The cluster had not recovered, so the writes might only be out of reach."
+                )
+            self.errors.append(error)
 
     async def _sleep_until(self, at_s: float) -> None:
         await asyncio.sleep(self._began_s + at_s - asyncio.get_running_loop().time())

@@ -8,6 +8,7 @@ from cluster.analysis.incidents.model import IncidentStage
 from tui.draw.frame import Frame, ScreenLink, StyledSpan, StyledText, StyledVariants
 from tui.draw.panel import Box, paint_panel
 from tui.scene import Scene, format_clock
+from tui.screens.panels.claims import NO_WRITE_LOST, GuaranteeResult
 from tui.screens.panels.stages import (
     current_stage_index,
     fault_label,
@@ -15,6 +16,7 @@ from tui.screens.panels.stages import (
     stage_titles,
 )
 from tui.screens.panels.wrapping import fit_sentence, wrap
+from tui.screens.recovery.checks import displayed_checks
 from tui.screens.recovery.sides import paint_lines
 from tui.status.state.client_writes import read_back_result
 from tui.status.state.incident_accounts import IncidentAccount, incident_accounts
@@ -61,6 +63,14 @@ def _describe_incident(scene: Scene, incident: IncidentAccount) -> str:
         took = duration(incident.ended - incident.began)
         return f"{fault_label(scene, incident)}: the membership settled after {took}"
     return headline(incident, scene.now, node_states(scene.view, scene.now))
+
+
+def audit_after(scene: Scene, incident: IncidentAccount) -> GuaranteeResult | None:
+    """Return the result of the built-in workload's audit, if one has run since the incident ended."""
+    if not 0 < incident.ended <= scene.view.audited_at:
+        return None
+    checks = displayed_checks(scene)
+    return next((c for c in checks if c.text == NO_WRITE_LOST and c.mark != "pending"), None)
 
 
 def outcome_lines(
