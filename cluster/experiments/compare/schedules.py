@@ -12,7 +12,8 @@ read a key and then write it with the context of that read. Many clients share a
 also get read-only requests. Writers of a hot key take turns if `Load.turns` is true.
 
 Clients avoid nodes that refuse connections, and temporarily avoid a node after a timeout. Each
-operation is attempted once, and a response that arrives after the timeout is ignored.
+operation is attempted once, and a response that arrives after the timeout is ignored. If a read fails,
+its write is never sent, and counts as failed. Otherwise, an outage would reduce the measured load.
 """
 
 from __future__ import annotations
@@ -326,6 +327,9 @@ class ScheduledClients(KeyClients):
             heappush(self._idle_clients, client)
 
         def write_after_read(read: KeyOperation) -> None:
+            if read.read is None and not planned.reads_only:
+                abandoned = self.history.begin_operation(client, "write", planned.key, read.invoked)
+                self.log.end(abandoned, "failed", self.now)
             if read.read is None or not writes:
                 finish_request(read)
                 return

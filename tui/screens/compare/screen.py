@@ -13,7 +13,6 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.analysis.percentages import format_percent
 from cluster.config import ArchitectureName
 from cluster.experiments.compare.results import (
     ARCHITECTURES,
@@ -55,7 +54,6 @@ from tui.status.state.system import engine_info
 NAME: Final = 11
 """Width in columns of the architecture names."""
 HEAD: Final = {
-    "succeeded": 10,
     "outage": 8,
     "lost writes": 13,
     "stale reads": 13,
@@ -82,7 +80,7 @@ _TABLE_WIDTH: Final = NAME + sum(HEAD.values())
 _DESIGNS: Final[dict[ArchitectureName, str]] = {
     "single": "one server",
     "primary": "a master with workers",
-    "failover": "a master with standbys",
+    "failover": "a master with followers",
     "majority": "an elected master",
     "masterless": "equal nodes",
 }
@@ -197,10 +195,9 @@ def _paint_fault_schedule_list(frame: Frame, scene: Scene, box: Box) -> None:
 
 
 def _describe_run_settings(comparison: Comparison) -> TextVariants:
-    """Return descriptions of how a comparison was run, from longest to shortest."""
+    """Return a status that says how a comparison was run."""
     kind = "real processes" if comparison.real else "simulated"
-    seed = f"seed {comparison.seed}"
-    return f"{seed}, {comparison.rate_per_s:.0f} operations/s each, {kind}", f"{seed}, {kind}"
+    return (f"seed {comparison.seed}, {kind}",)
 
 
 def _wrapped_definition(term: str, scene: Scene, width: int, max_rows: int) -> list[str]:
@@ -364,14 +361,9 @@ def _paint_time_axis(frame: Frame, scene: Scene, axis: TimeAxis, y: int) -> None
 def result_cells(row: ArchitectureResult) -> list[StyledSpan]:
     """Return the text and the colour role of each measurement, in the column order of `HEAD`."""
     measures = row.measures
-    share = measures.total.success_rate
     lost = f"{measures.lost_count:,} of {measures.acknowledged:,}"
     both = measures.dual_master_us
     return [
-        (
-            "–" if share is None else format_percent(share, 1),
-            "" if share and share > 0.99 else "warn",
-        ),
         (outage_text(row) or "none", ""),
         (lost, "bad" if measures.lost_count else ""),
         (f"{measures.stale_count:,}", "warn" if measures.stale_count else ""),
@@ -398,11 +390,7 @@ def _paint_results(
     status = f"{SETS[scene.glyphs].yes} no acknowledged write lost" if complete else ""
     if losing:
         status = f"{SETS[scene.glyphs].no} {', '.join(losing)} lost writes"
-    notes = [
-        "succeeded: over the whole run",
-        "outage: the longest one",
-        "moved: partition replicas",
-    ]
+    notes = ["outage: the longest one", "moved: partition replicas"]
     legend = dim_legend_entries("clients don't retry", *notes * (row_height > 1))
     role = "bad" if losing else "good"
     inner = paint_panel(frame, box, "Results", status=(status,), status_role=role, legend=legend)

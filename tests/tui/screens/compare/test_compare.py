@@ -204,7 +204,7 @@ def test_only_a_design_without_any_problem_has_a_green_conclusion() -> None:
 def test_latency_is_no_outage_and_a_handover_is_no_violation() -> None:
     good = row("masterless")
     cells = result_cells(replace(good, measures=replace(good.measures, dual_master_us=974)))
-    assert (cells[1], cells[4]) == (("none", ""), ("<1 ms", ""))
+    assert (cells[0], cells[3]) == (("none", ""), ("<1 ms", ""))
 
 
 @pytest.mark.wording
@@ -226,8 +226,8 @@ def test_no_size_raises() -> None:
 
 def test_violations_are_highlighted() -> None:
     roles = [role for _, role in result_cells(row("failover"))]
-    assert roles[2] == "bad"
-    assert roles[4] == "bad"
+    assert roles[1] == "bad"
+    assert roles[3] == "bad"
     assert "bad" not in [role for _, role in result_cells(row("masterless"))]
 
 
