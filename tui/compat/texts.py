@@ -1,23 +1,27 @@
-"""Old functions that describe keys, next steps and external systems."""
+"""Old functions that describe keys, traces, next steps and external systems."""
 
 from __future__ import annotations
 
-from collections import defaultdict
+from collections import Counter, defaultdict
+from collections.abc import Set
 from itertools import groupby
 from typing import Final, NamedTuple
 
-from cluster.facts import OperationStarted
+from cluster.facts import FactId, MessageSent, OperationStarted
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from cluster.values.snapshot import EngineInfo, ReportedFigure
 from cluster.values.versions import Context, ReplicaJson
 from tui.status.details.key_detail import is_mergeable, merge_causal_contexts, missing_values_reason
 from tui.status.details.next_steps import required_action_texts
+from tui.status.stories.story import CausalTrace
+from tui.status.stories.story_text import message_name
 from tui.status.stories.trace_index import TraceIndex
 from tui.status.text.finding_text import describe_finding
 from tui.view.followed_key import includes
 from tui.view.format import StatusLine, counted, joined
 from tui.view.key_inspection import CopyRelation, KeyCopy, KeyInspection
+from tui.view.message_rates import message_family_of
 from tui.view.model import ClusterView
 from tui.view.trace import Trace
 
@@ -162,3 +166,30 @@ def problem_text(finding: Finding, age: str = "") -> str:
     no owner".
     """
     return describe_finding(finding, age)
+
+
+def count_overwritten_values(copies: tuple[KeyCopy, ...]) -> int:
+    """Return the number of values that were written to the key but that no replica stores any more."""
+    stored = {(s.actor, s.counter) for copy in copies if copy.held for s in copy.held.siblings}
+    return max(0, sum(merge_causal_contexts(copies).values()) - len(stored))
+
+
+def message_counts_text(story: CausalTrace) -> str:
+    """Format the number of messages of each kind in a trace, such as "write 2   ack 2"."""
+    totals = Counter(message_name(arrow.kind) for arrow in story.arrows)
+    return "   ".join(f"{name} {count}" for name, count in totals.items())
+
+
+def hidden_messages_text(
+    index: TraceIndex, story: CausalTrace, shown_ids: Set[FactId] = frozenset()
+) -> str:
+    """Describe the unrelated messages that a trace diagram omits, with a count for each category.
+    Messages in `shown_ids` are not counted.
+    """
+    drawn = {step.id for step in story.steps} | shown_ids
+    last = max(step.fact.at for step in story.steps)
+    totals: Counter[str] = Counter()
+    for fact in index.facts_between(story.began, last):
+        if isinstance(fact.payload, MessageSent):
+            totals[message_family_of(fact.payload.kind)] += fact.id not in drawn
+    return "  ".join(f"{family} {count}" for family, count in sorted(totals.items()) if count)

@@ -248,7 +248,8 @@ def logarithmic_axis_for_rows(lowest_power: float, peak: float, rows: int) -> Va
     decades = log10(max(10.0, peak / 10.0**lowest_power))
     decades_per_tick = ceil(decades / gaps)
     spacing = floor(gaps * decades_per_tick / decades)
-    ticks = tuple(10.0 ** (lowest_power + n * decades_per_tick) for n in range(gaps // spacing + 1))
+    last_tick = min(gaps // spacing, ceil(decades / decades_per_tick))
+    ticks = tuple(10.0 ** (lowest_power + n * decades_per_tick) for n in range(last_tick + 1))
     high = lowest_power + gaps * decades_per_tick / spacing
     return ValueAxis(lowest_power, high, ticks, decades=True)
 

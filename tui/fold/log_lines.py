@@ -74,7 +74,7 @@ from tui.status.text.event_log import (
     transport_fault_text,
 )
 from tui.status.text.finding_text import describe_finding, uncapitalize
-from tui.view.format import Phrase, counted, duration, format_bytes, joined, latency
+from tui.view.format import Phrase, counted, duration, joined, latency
 from tui.view.model import LAB, OBSERVER, Belief, informant
 
 MANY_HINTS: Final = 50
@@ -497,15 +497,14 @@ def describe_room_fenced(payload: NameFenced, *_: object) -> Phrase:
 
 
 def describe_room_start(payload: RoomStarted, *_: object) -> Phrase:
-    room, took = payload.room, latency(payload.took_us)
-    state = f"{format_bytes(payload.bytes)} of state" if payload.bytes else "no state"
+    room, state = payload.room, "its state" if payload.bytes else "no state"
     texts = {
         "opened": f"opened {room}",
-        "crashed": f"restarted {room} after a crash, with {state}, in {took}",
+        "crashed": f"restarted {room} after a crash, with {state}",
         "escalated": f"restarted {room} and its supervisor, with {state}",
-        "died": f"took over {room}, with {state}, in {took}",
-        "moved": f"received {room}, with {state}, in {took}",
-        "merged": f"merged the instances of {room}, with {state}",
+        "died": f"took over {room}, with {state}",
+        "moved": f"received {room}, with {state}",
+        "merged": f"merged the instances of {room}",
     }
     return Phrase(texts[payload.why], "good")
 
@@ -528,10 +527,7 @@ def describe_room_exit(payload: RoomExited, *_: object) -> Phrase:
 
 
 def describe_room_move(payload: RoomMoved, *_: object) -> Phrase:
-    forwarded = f", {counted(payload.waited, 'message')} forwarded" if payload.waited else ""
-    return Phrase(
-        f"moved {payload.room} to {payload.to}: {latency(payload.lost_us)} of downtime{forwarded}"
-    )
+    return Phrase(f"moved {payload.room} to {payload.to}")
 
 
 def describe_supervisor_escalation(payload: SupervisorEscalated, *_: object) -> Phrase:

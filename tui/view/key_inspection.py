@@ -56,11 +56,9 @@ class ListedKey(Struct, frozen=True):
 
 
 class KeyRanking(Struct, frozen=True):
-    """The busiest keys, and the size of the sample that they were found in."""
+    """The busiest keys at one time."""
 
     keys: tuple[ListedKey, ...]
-    traces: int
-    period_us: int
     at: int
 
 

@@ -117,7 +117,7 @@ def test_handoff_moves_the_room_and_records_its_downtime() -> None:
     assert flight.ended
     assert flight.lost_us == 4_000
     assert view.rooms.by_name["room-7"].lost_us == 4_000
-    assert {"room-7", "n2:", "4.0", "2"} <= set(view.events[-1].text.split())
+    assert {"room-7", "n2"} <= set(view.events[-1].text.split())
 
 
 def test_handoff_facts_are_accepted_in_any_order() -> None:
@@ -407,9 +407,7 @@ def test_log_lines_about_rooms_have_this_wording() -> None:
     lost = (N1, NameLost("room-7", token, N2))
     lines = {
         "opened room-7": view_after(started(N1, 1)),
-        "moved room-7 to n2: 4.0 ms of downtime, 2 messages forwarded": view_after(
-            started(N1, 1), moved
-        ),
+        "moved room-7 to n2": view_after(started(N1, 1), moved),
         "stopped a duplicate of room-7 after a merge on n2": view_after(started(N1, 1), lost),
         "rooms restarted on 4 nodes, 1.5 s after it was killed, the last after 2.0 s": view_at(
             HOME_AGAIN, thousand

@@ -8,8 +8,6 @@ from msgspec.structs import replace
 from cluster.config import SECOND
 from cluster.values.members import NodeId
 from tests.tui.screens.overview.simulated import SimulatedCluster
-from tui.screens.members.screen import paint as paint_members
-from tui.screens.rooms.screen import paint as paint_rooms
 from tui.status.details.key_copies import key_copies
 from tui.view.series import node_series, operations_per_second
 
@@ -24,22 +22,6 @@ def test_only_a_silent_node_has_gaps_in_a_short_sparkline(columns):
     assert set(series.pop(NodeId("n4"))[-columns // 4 :]) == {None}
     for values in series.values():
         assert None not in values[columns // 10 :]
-
-
-@pytest.mark.wording
-@pytest.mark.parametrize("fault", ["split n4,n5", "isolate n5"])
-def test_a_disagreement_is_named_after_the_split_of_its_incident(fault):
-    cluster = SimulatedCluster().run(fault, 7)
-    assert cluster.view.incidents[-1].sides
-    shown = "\n".join(paint_members(cluster.scene, 200, 55).lines())
-    assert "network split" in shown.partition("Disagreements")[2]
-
-
-@pytest.mark.wording
-def test_rooms_tab_does_not_deny_a_failure_before_rooms_restart():
-    cluster = SimulatedCluster(rooms=12, answers_per_s=4).run(3, "split n2,n4", 1)
-    shown = "\n".join(paint_rooms(cluster.scene, 120, 36).lines())
-    assert "No failure has restarted a room yet." in shown
 
 
 @pytest.mark.wording

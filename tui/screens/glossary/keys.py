@@ -10,7 +10,7 @@ from tui.screens.glossary.entry import E
 _KEY: Final[tuple[ScreenName, ...]] = ("key",)
 
 ENTRIES: Final = (
-    E(("Busiest keys", "estimated share of requests", "sample of", "no recent traces"),
+    E(("Busiest keys", "estimated share of requests"),
       "The followed key, and the keys with the most requests. The shares are estimated from the traced requests.",
       screens=_KEY),
     E(("prefix", "binary key", "several partitions"),

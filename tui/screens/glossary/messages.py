@@ -69,8 +69,6 @@ ENTRIES: Final = (
     E(("True time scale", "One row per moment", "Details"),
       "Each message is a slope from its departure to its arrival, so the delays are visible.", screens=_FLOW),
     E(("summary",), "The outcome of this story.", screens=_FLOW),
-    E(("in view",), "The messages of this story that are drawn.", screens=_FLOW),
-    E(("not drawn",), "Traced messages from the same period that belong to other stories.", screens=_FLOW),
     E(("selected",), "The step that you selected.", screens=_FLOW),
     E(("cause",), "The step that caused the selected step.", screens=_FLOW),
     E(("effect",), "The first step that the selected step caused.", screens=_FLOW),

@@ -1,6 +1,6 @@
 """The last panel of the Keys tab: the followed key, and the keys with the most requests.
 
-╭ Busiest keys estimated share of requests ──── a sample of 143 requests in 8 s ─╮
+╭ Busiest keys estimated share of requests ──────────────────────────────────────╮
 │ ◆ cart                                               2%  replicas n1 n2 n4     │
 │   stock/tea                                         37%  replicas n5 n1 n3     │
 │   session/eu-west-1/customer/0000000000… (prefix)   12%  several partitions    │
@@ -13,7 +13,6 @@ from __future__ import annotations
 
 from typing import Final
 
-from cluster.config import SECOND
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, RemainingBox, first_fitting, fit, paint_panel
 from tui.scene import Scene
@@ -22,7 +21,7 @@ from tui.status.details.busiest_keys import rank_keys
 from tui.status.details.key_detail import KEY_TARGET
 from tui.status.state.system import engine_info
 from tui.view.format import counted, join_spaced
-from tui.view.key_inspection import KeyInspection, KeyLabelKind, KeyRanking, ListedKey
+from tui.view.key_inspection import KeyInspection, KeyLabelKind, ListedKey
 from tui.view.key_operation import truncate_label
 from tui.view.text_width import text_width
 
@@ -54,26 +53,12 @@ def paint_key_list(
     if is_external:
         inner = paint_panel(frame, box, "Keys", subtitle="looked up")
     else:
-        inner = paint_panel(
-            frame,
-            box,
-            "Busiest keys",
-            subtitle="estimated share of requests",
-            status=_describe_sample(ranking),
-        )
+        inner = paint_panel(frame, box, "Busiest keys", subtitle="estimated share of requests")
     if rows:
         _paint_rows(frame, scene, inner, rows, inspection.typing or inspection.key)
     elif inner.height:
         frame.text(inner.x, inner.y, fit(_empty_list_text(scene), inner.width), "muted")
     return rest
-
-
-def _describe_sample(ranking: KeyRanking) -> tuple[str, ...]:
-    if not ranking.traces:
-        return ("no recent traces",)
-    sample = f"sample of {counted(ranking.traces, 'request')}"
-    seconds = max(1, round(ranking.period_us / SECOND))
-    return f"{sample} in {seconds} s", sample, "a sample"
 
 
 def _empty_list_text(scene: Scene) -> str:

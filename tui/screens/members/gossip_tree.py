@@ -3,8 +3,7 @@
 It draws a tree only if one node passed the change on to another. Otherwise, it lists the steps by which
 the nodes found out, or for an external system only the order in which they did.
 
-Observed times are those that the nodes reported, counted from the first node that knew. The prediction
-(`tui.status.details.metrics`) models gossip alone, with the fan-out and period of the nodes' profile.
+The times are those that the nodes reported, counted from the first node that knew.
 """
 
 from __future__ import annotations
@@ -13,17 +12,15 @@ from typing import Final, NamedTuple
 
 from msgspec import Struct
 
-from cluster.values.members import MemberState, NodeId
-from tui.draw.frame import Frame, ScreenLink, StyledText
+from cluster.values.members import NodeId
+from tui.draw.frame import Frame, ScreenLink
 from tui.draw.panel import Box, TextVariants, first_fitting, paint_badge, paint_panel
 from tui.glyphs import SETS, convert_for_glyph_set
-from tui.scene import Scene, format_clock
+from tui.scene import Scene
 from tui.screens.members.discovery import describe_sources, discovery_steps
-from tui.screens.panels.forecast import reported_config
 from tui.screens.panels.matrix_tiles import node_labels
 from tui.screens.panels.parts import state_glyph
 from tui.screens.panels.wrapping import wrap
-from tui.status.details.metrics import GossipForecast, gossip_forecast
 from tui.status.state.agreement import MemberViews, member_agreement, suspected_by_majority
 from tui.status.state.incident_accounts import incident_accounts
 from tui.status.state.node_states import node_state
@@ -33,7 +30,7 @@ from tui.status.state.system import (
     poll_interval_us,
 )
 from tui.status.text.event_log import member_status_text
-from tui.view.format import counted, duration, join_spaced, latency
+from tui.view.format import counted, join_spaced, latency
 from tui.view.memo import IdentityCache
 from tui.view.model import Belief, informant
 from tui.view.text_width import text_width
@@ -142,8 +139,7 @@ def paint_gossip_tree_panel(frame: Frame, scene: Scene, box: Box) -> None:
     status = [member_status_text(name, reported) for name in names]
     if node_state(scene.view, change.subject, scene.now).label != reported.label:
         status = [f"{name} marked {reported.label}" for name in names]  # This is only an opinion.
-    legend = _tree_legend(scene, change, branches) if is_tree or is_external else []
-    inner = paint_panel(frame, box, title, status=status, status_role=role, legend=legend)
+    inner = paint_panel(frame, box, title, status=status, status_role=role)
     if inner.height < 1 or inner.width < _TIME_WIDTH + 12:
         return
     labels = node_labels(scene, 8 if inner.width < 60 else 20)
@@ -181,7 +177,7 @@ def _tree_caption(change: MembershipChange, branches: list[_GossipTreeRow]) -> s
 
 
 def _paint_discovery(frame: Frame, scene: Scene, box: Box, change: MembershipChange) -> None:
-    """Draw the latest steps that fit, each with its time."""
+    """Draw the latest steps that fit."""
     steps = discovery_steps(scene.view, scene.now, change.subject, change.holders)
     blocks = [(step, wrap(step.text, box.width)) for step in steps]
     while len(blocks) > 1 and sum(1 + len(lines) for _, lines in blocks) > box.height:
@@ -191,7 +187,6 @@ def _paint_discovery(frame: Frame, scene: Scene, box: Box, change: MembershipCha
     for step, lines in blocks:
         if y + len(lines) < box.bottom:
             paint_badge(frame, box.x, y, step.title, "gossip")
-            frame.text_right(box.right, y, format_clock(scene, step.at, 2), "muted")
             y += 1
         frame.write_lines(box.x, y, lines[: max(0, box.bottom - y)])
         y += len(lines) + gap
@@ -206,22 +201,6 @@ def _paint_caption_if_fits(frame: Frame, box: Box, text: str) -> None:
     lines = wrap(text, max(1, box.width))
     if len(lines) <= box.height:
         frame.write_lines(box.x, box.y, lines, "muted")
-
-
-def _tree_legend(
-    scene: Scene, change: MembershipChange, branches: list[_GossipTreeRow]
-) -> list[StyledText]:
-    count = len(change.holders)
-    took_us = max(belief.since for belief in change.holders.values()) - change.earliest_report.since
-    interval_us = poll_interval_us(scene.view, change.earliest_report.since)
-    took = f"< {duration(interval_us)}" if took_us < interval_us else latency(took_us)
-    total = count + len(change.unaware)
-    reached = f"{count} of {total}" if change.unaware else f"{count} in {took}"
-    entries: list[StyledText] = [[("reached ", "muted"), (reached, "")]]
-    has_one_origin = sum(not branch.prefix for branch in branches) == 1  # The model assumes this.
-    if has_one_origin and (comparison := compare_spread_with_prediction(scene)) is not None:
-        entries.append([("predicted ", "muted"), (latency(comparison.spread.time_to_all_us), "")])
-    return entries
 
 
 def _gossip_tree_rows(change: MembershipChange) -> list[_GossipTreeRow]:
@@ -284,44 +263,3 @@ def _gossip_source_label(row: _GossipTreeRow) -> TextVariants:
         return _ORIGINS.get(via, ("detected locally", "detected"))
     channel = {"pushpull": "state sync", "probe": "probe"}.get(via, "gossip")
     return f"{channel} from {sender}", channel
-
-
-class GossipSpreadComparison(Struct, frozen=True):
-    """How fast a membership change actually spread by gossip, together with the predicted speed."""
-
-    observed_us: tuple[int, ...]
-    """The time at which each node learned the change, counted from the first node."""
-    spread: GossipForecast
-    elapsed_us: int
-    """The time since the first node learned the change."""
-
-    @property
-    def has_reached_all_nodes(self) -> bool:
-        return len(self.observed_us) == self.spread.node_count
-
-    @property
-    def time_to_reach_half_us(self) -> int:
-        """The time by which half of the nodes had learned of the change, or -1 if fewer than half
-        have learned of it.
-        """
-        half = (self.spread.node_count + 1) // 2 - 1
-        return self.observed_us[half] if half < len(self.observed_us) else -1
-
-
-def compare_spread_with_prediction(scene: Scene) -> GossipSpreadComparison | None:
-    """Compare the observed spread of the latest membership change with the predicted spread.
-
-    Return None if there is no change or the nodes' configuration profile is unknown.
-    """
-    change, config = latest_membership_change(scene), reported_config(scene)
-    if change is None or config is None:
-        return None
-    start = change.earliest_report.since
-    nodes = len(change.holders) + len(change.unaware)
-    # A suspect node still receives gossip, so it is one more possible target. A dead node is not.
-    targets = nodes - 1 + (change.earliest_report.state <= MemberState.SUSPECT)
-    spread = gossip_forecast(nodes, targets, config.membership)
-    if spread is None:
-        return None
-    observed = tuple(belief.since - start for belief in change.holders.values())
-    return GossipSpreadComparison(observed, spread, max(0, scene.now - start))

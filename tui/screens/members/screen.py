@@ -23,8 +23,6 @@ _TREE_HEIGHT_MIN: Final = 7
 _TABLE_FROM: Final = Box(0, 0, 80, 18)
 """Size from which the tab always has the table, even if the gossip tree must then be narrow."""
 _NARROW_TREE_WIDTHS: Final = range(28, 42)
-_HISTORY_FROM_HEIGHT: Final = 36
-"""Rows from which the past disagreements are listed below the gossip tree."""
 _PANEL_HEIGHT_MIN: Final = 4
 
 
@@ -86,7 +84,5 @@ def _paint_latest_member_change(frame: Frame, scene: Scene, box: Box) -> None:
     """
     if engine_info(scene.view) is not None and latest_membership_change(scene) is None:
         paint_disagreements_panel(frame, scene, box)
-        return
-    tree, history = box.split_bottom(box.height // 3 if box.height >= _HISTORY_FROM_HEIGHT else 0)
-    paint_gossip_tree_panel(frame, scene, tree)
-    paint_disagreements_panel(frame, scene, history)
+    else:
+        paint_gossip_tree_panel(frame, scene, box)

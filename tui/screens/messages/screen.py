@@ -31,7 +31,6 @@ from tui.screens.panels.followed import find_own_read
 from tui.status.stories.sequence import has_client_request
 from tui.status.stories.story import (
     CausalTrace,
-    ConcurrentGossip,
     TraceFilter,
     TraceStep,
     concurrent_gossip,
@@ -39,8 +38,6 @@ from tui.status.stories.story import (
 from tui.status.stories.story_selection import displayed_trace, update_saved_traces
 from tui.status.stories.story_text import (
     describe_step,
-    hidden_messages_text,
-    message_counts_text,
     summary_sentences,
     trace_title,
 )
@@ -77,7 +74,7 @@ def _paint_time_scaled_trace(frame: Frame, scene: Scene, trace: CausalTrace, box
     summary = [("summary", " ".join(summary_sentences(trace, find_own_read(scene, trace))), "")]
     is_wide = box.width >= 100
     step_rows = 3 if trace.find_step(scene.story_selection.step) is not None else int(is_wide)
-    text_rows = len(summary) + step_rows + (2 if is_wide else 1) + 2
+    text_rows = len(summary) + step_rows + 2
     box, below = box.split_bottom(text_rows if box.height - text_rows >= 8 else 0)
     content = box.inset(1, 1)
     if content.height < 2 or content.width < 20:
@@ -96,7 +93,7 @@ def _paint_time_scaled_trace(frame: Frame, scene: Scene, trace: CausalTrace, box
     legend = dim_legend_entries(*_diagram_footnotes(scene, trace, picture))
     paint_panel(frame, box, title, subtitle=trace_title(trace), status=[status], legend=legend)
     details = paint_panel(frame, below, "Details")
-    lines = summary + _details_panel_lines(scene, trace, traces, gossip, box.width)
+    lines = summary + _details_panel_lines(scene, trace, box.width)
     for y, (heading, text, role) in zip(range(details.y, details.bottom), lines, strict=False):
         frame.text(details.x, y, heading, "muted")
         frame.text(details.x + 10, y, fit(text, details.width - 10), role)
@@ -109,6 +106,8 @@ def _diagram_footnotes(scene: Scene, trace: CausalTrace, layout: TraceLayout) ->
     notes = [f"started at {format_clock(scene, trace.began)}"]
     if scene.story_selection.only is not None:
         notes.append(f"only {scene.story_selection.only.display_text}")
+    if trace.more:
+        notes.append("later steps are omitted")
     if layout.folded:
         notes.append(f"no room for {join_spaced(layout.folded)}")
     participants = trace.participants
@@ -132,9 +131,7 @@ def _paint_no_matching_trace(frame: Frame, scene: Scene, box: Box, topic: TraceF
 LabelledLine = tuple[str, str, str]
 
 
-def _details_panel_lines(
-    scene: Scene, trace: CausalTrace, traces: TraceIndex, gossip: list[ConcurrentGossip], width: int
-) -> list[LabelledLine]:
+def _details_panel_lines(scene: Scene, trace: CausalTrace, width: int) -> list[LabelledLine]:
     """Return the lines of the Details panel."""
     step = trace.find_step(scene.story_selection.step)
     lines: list[LabelledLine] = []
@@ -150,18 +147,6 @@ def _details_panel_lines(
         lines.append(("effect", _describe_effects(trace, step), ""))
     elif width >= 100:
         lines.append(("symbols", _symbol_legend(scene, trace), "muted"))
-    drawn = message_counts_text(trace)
-    rest = hidden_messages_text(traces, trace, {item.sent.id for item in gossip}) or "none"
-    if scene.story_selection.gossip:
-        drawn += f"   dimmed: gossip {len(gossip)}"
-    more = f"   and {counted(trace.more, 'later step')}" if trace.more else ""
-    if width >= 100:
-        lines.append(("in view", f"{drawn or 'no messages'}{more}", ""))
-        lines.append(("not drawn", f"{rest} (other messages traced in this period)", "muted"))
-    else:
-        more += f" and gossip {len(gossip)}" if scene.story_selection.gossip else ""
-        lines.append(("in view", f"{counted(len(trace.arrows), 'message')}{more}"
-                                 f"   not drawn: {rest}", "muted"))  # fmt: skip
     return lines
 
 

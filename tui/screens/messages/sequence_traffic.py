@@ -15,6 +15,7 @@ from tui.status.state.rates import (
     current_rate,
     format_rate,
 )
+from tui.status.state.system import engine_info
 from tui.status.text.external_systems import unavailable_reason
 from tui.view.format import (
     abbreviate_name,
@@ -70,18 +71,18 @@ def paint_traffic_panel(frame: Frame, scene: Scene, box: Box) -> None:
         rest = counted(len(nodes) - content.height + 2, "more node")
         frame.text(content.x, content.bottom - 1, rest, "muted")
         nodes = nodes[: content.height - 2]
-    _paint_traffic_table(frame, content, nodes, scene.now)
+    _paint_traffic_table(frame, scene, content, nodes)
 
 
-def _paint_traffic_table(frame: Frame, box: Box, nodes: list[NodeView], now: int) -> None:
+def _paint_traffic_table(frame: Frame, scene: Scene, box: Box, nodes: list[NodeView]) -> None:
     if not nodes:
         return
     room = min(_NAME_COLUMNS_MAX, box.width // 3)
     short = abbreviate_names([node.name for node in nodes], room)
     names = [short.get(node.name) or abbreviate_name(node.name, room) for node in nodes]
     columns = [Column("node", [(name, "title") for name in names])]
-    rows = [_figures(node, now) for node in nodes]
-    for heading in rows[0]:
+    rows = [_figures(node, scene.now) for node in nodes]
+    for heading in rows[0] if engine_info(scene.view) is not None else ("messages/s", "ops/s"):
         if any(texts := [row[heading] for row in rows]):
             cells = [(text, "") if text else ("–", "faint") for text in texts]
             columns.append(Column(heading, cells, right=True))

@@ -2,28 +2,21 @@
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from cluster.config import SECOND
 from tui.draw.axis import TimeAxis, tick_interval_us
-from tui.draw.frame import Frame, StyledText
+from tui.draw.frame import Frame
 from tui.draw.panel import first_fitting
 from tui.glyphs import SETS, event_symbol_and_colour
 from tui.scene import Scene, format_clock
 from tui.status.state.incident_accounts import incident_accounts
-from tui.view.format import counted
 from tui.view.model import TimelineMark
 from tui.view.text_width import text_width
 
 _TICK_COLUMNS_MIN: Final = 13
-_NOUNS: Final = {
-    "fault": ("fault", "faults"),
-    "heal": ("fix", "fixes"),
-    "dead": ("death", "deaths"),
-    "back": ("return", "returns"),
-}
+_KINDS: Final = ("fault", "heal", "dead", "back")
 """The kinds of marks that a chart shows."""
 
 
@@ -59,7 +52,7 @@ def _visible_faults(scene: Scene, axis: TimeAxis) -> list[TimelineMark]:
         if incident.fault:
             explained.add(("dead", incident.stage("dead").began))
             explained.add(("back", incident.stage("back").ended))
-    marks = (m for m in scene.view.marks if m.kind in _NOUNS and (m.kind, m.at) not in explained)
+    marks = (m for m in scene.view.marks if m.kind in _KINDS and (m.kind, m.at) not in explained)
     return sorted((m for m in marks if axis.began <= m.at <= scene.now), key=lambda mark: mark.at)
 
 
@@ -73,58 +66,25 @@ def paint_fault_lines(frame: Frame, scene: Scene, axis: TimeAxis, rows: range) -
 
 
 def paint_fault_labels(frame: Frame, scene: Scene, axis: TimeAxis, *, y: int, right: int) -> None:
-    """Name the faults in row `y`. Faults that are too close share one label."""
-    groups = [[mark] for mark in _visible_faults(scene, axis)]
-    if groups:
-        frame.text(axis.x, y, SETS[scene.glyphs].line * axis.width, "rule")
-    placed: list[tuple[int, StyledText]] = []
-    while (index := len(placed)) < len(groups):
-        left = placed[-1][0] + _width(placed[-1][1]) + 1 if placed else axis.x - 1
-        is_last = index == len(groups) - 1
-        limit = right if is_last else _x(axis, groups[index + 1][0].at)
-        if label := _place_label(scene, groups[index], axis, range(left, limit)):
-            placed.append(label)
-        elif not is_last:
-            groups[index] += groups.pop(index + 1)
-        elif placed:
-            placed.pop()
-            groups[index - 1] += groups.pop()
-        else:
-            break
-    for x, spans in placed:
-        frame.write_spans(x, y, spans)
-
-
-def _place_label(
-    scene: Scene, marks: Sequence[TimelineMark], axis: TimeAxis, free: range
-) -> tuple[int, StyledText] | None:
-    """Return the column and text of a label that starts at the first mark or ends at the last mark."""
-    start, end = _x(axis, marks[0].at), _x(axis, marks[-1].at) + 1
-    if start < free.start or end > free.stop:
-        return None
+    """Mark the faults in row `y`, and name those that have room, starting with the latest."""
     glyphs = SETS[scene.glyphs]
-    for names in _label_variants(marks):
-        label = [(f" {text},", event_symbol_and_colour(glyphs, kind)[1]) for kind, text in names]
-        label[-1] = f"{label[-1][0].removesuffix(',')} ", label[-1][1]
-        width = 1 + _width(label)
-        if start + width <= free.stop:
-            return start, [event_symbol_and_colour(glyphs, marks[0].kind), *label]
-        if end - width >= free.start:
-            return end - width, [*label, event_symbol_and_colour(glyphs, marks[-1].kind)]
-    return None
-
-
-def _label_variants(marks: Sequence[TimelineMark]) -> Iterator[list[tuple[str, str]]]:
-    """Yield the labels of a group of marks as (kind, text) pairs, starting with the most detailed."""
-    yield [(mark.kind, mark.label) for mark in marks]
-    counts = Counter(mark.kind for mark in marks)
-    if len(marks) > len(counts) == 1:
-        yield [(marks[-1].kind, f"{marks[-1].label} and {len(marks) - 1} more")]
-    yield [(kind, counted(count, *_NOUNS[kind])) for kind, count in counts.items()]
-
-
-def _width(spans: StyledText) -> int:
-    return sum(text_width(text) for text, _ in spans)
+    marks = {_x(axis, mark.at): mark for mark in _visible_faults(scene, axis)}
+    if marks:
+        frame.text(axis.x, y, glyphs.line * axis.width, "rule")
+    free = set(range(axis.x - 1, right)) - marks.keys()
+    for x, mark in reversed(marks.items()):
+        symbol, role = event_symbol_and_colour(glyphs, mark.kind)
+        frame.text(x, y, symbol, role)
+        label = f" {mark.label} "
+        width = text_width(label)
+        # The further cell keeps a label apart from the next mark.
+        if free.issuperset(cells := range(x + 1, x + width + 2)):
+            frame.text(x + 1, y, label, role)
+        elif free.issuperset(cells := range(x - width - 1, x)):
+            frame.text(x - width, y, label, role)
+        else:
+            continue
+        free.difference_update(cells)
 
 
 # --- empty periods --------------------------------------------------------------------------------

@@ -14,7 +14,6 @@ from tui.draw.panel import Box, fit, paint_panel
 from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.panels.matrix_tiles import node_labels
-from tui.screens.panels.members_table import LATE_US
 from tui.screens.panels.parts import state_glyph
 from tui.status.details.node_detail import LinkTraffic, link_traffic
 from tui.status.state.agreement import is_live
@@ -22,6 +21,8 @@ from tui.status.state.system import reports_metric
 from tui.view.format import age, counted
 from tui.view.model import NodeView
 
+LATE_US: Final = 1_500_000
+"""Time without a message from a node after which the delay is highlighted."""
 _WIDE: Final = 52
 
 

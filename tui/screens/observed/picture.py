@@ -35,7 +35,6 @@ from tui.screens.panels.cluster_picture.panel import (
     diagram_node_labels,
     paint_border,
     paint_cluster_diagram,
-    paint_ring_panel,
 )
 from tui.screens.panels.cluster_picture.ring_status import (
     FAILING_ARC,
@@ -52,6 +51,7 @@ from tui.screens.panels.cluster_picture.summary import (
 )
 from tui.screens.panels.outdated import degraded_label, outdated_status
 from tui.screens.panels.ring_state import node_initials, node_labels, ring_state, shorten
+from tui.screens.ring.band_panel import paint_band_panel
 from tui.status.state.observed import (
     NOT_INSPECTED,
     KeyPlacement,
@@ -108,7 +108,7 @@ def paint_cluster_panel(frame: Frame, scene: Scene, box: Box) -> None:
         )
         paint_cluster_diagram(frame, scene, box.inset(1, 1), summary, None, arrows=arrows)
     else:
-        paint_ring_panel(frame, scene, box)
+        paint_band_panel(frame, scene, box)
 
 
 def _paint_process_owners(frame: Frame, scene: Scene, box: Box) -> None:

@@ -5,7 +5,6 @@ from __future__ import annotations
 from string import ascii_letters
 from typing import Final, NamedTuple
 
-from cluster.config import SECOND
 from cluster.values.members import MemberState, NodeId
 from tui.draw.frame import Frame, StyledText, StyledVariants
 from tui.draw.panel import Box, first_fitting, fit, paint_panel
@@ -19,7 +18,7 @@ from tui.status.state.agreement import MemberViews, disagrees_with_majority, mem
 from tui.status.state.coverage import has_left
 from tui.status.state.masters import architecture_of
 from tui.status.state.member_views import agreeing_peer_counts
-from tui.status.state.system import engine_info, has_suspect_state
+from tui.status.state.system import has_suspect_state
 from tui.view.format import abbreviate_name, abbreviate_names, join_spaced
 from tui.view.model import NodeView
 from tui.view.text_width import clip, fitting_suffix, text_width
@@ -28,8 +27,6 @@ FIXED_ROWS: Final = 3
 """Rows of the panel besides the tiles: the border and the column names."""
 _FIXED_COLUMNS: Final = 10
 """Columns of a narrow panel besides the tiles: the border and the row names."""
-_REFUTATION_US: Final = 10 * SECOND
-"""How long a node's incarnation is shown after it has refuted a suspicion."""
 _TILE_WIDTH_MAX: Final = 20
 _TILE_HEIGHT_MAX: Final = 8
 _NAME_MAX: Final = 16
@@ -42,7 +39,6 @@ class _Tile(NamedTuple):
     """Variants of the label, longest first."""
     role: str
     fill: str = ""
-    incarnation: int = 0
     differs: bool = False
 
 
@@ -174,10 +170,6 @@ def _matrix_legend(
         entries.append((glyphs.joining, "joining", "unknown"))
     if any(membership.majority_state(name) is MemberState.LEFT for name in nodes):
         entries.append((glyphs.left, "muted", "left"))
-    numbered = [name for name in nodes if one_tile_per_node and _shows_incarnation(scene, name)]
-    if any(row[name].incarnation for row in rows for name in numbered if name in row):
-        # The explanation is an entry of its own, so that a narrow panel omits only that.
-        entries += [("#", "", "incarnation"), ("#", "", "rises to refute a suspicion")]
     return [[(symbol, role), (f" {word}", "muted")] for symbol, role, word in entries]
 
 
@@ -217,13 +209,6 @@ def _differs_from_its_side(observer: NodeView, peer: NodeId, membership: MemberV
     return disagrees_with_majority(observer, opinions[peer])
 
 
-def _shows_incarnation(scene: Scene, name: NodeId) -> bool:
-    """Return whether a node's column shows its incarnation, which matters only at a refutation."""
-    refuted_at = scene.view.nodes[name].refuted_at
-    is_recent = refuted_at > 0 and scene.now - refuted_at < _REFUTATION_US
-    return (is_recent or name == scene.selected) and engine_info(scene.view) is None
-
-
 def _peer_state_tile(
     scene: Scene, observer: NodeView, peer: NodeId, membership: MemberViews
 ) -> _Tile:
@@ -236,14 +221,13 @@ def _peer_state_tile(
     odd = _differs_from_its_side(observer, peer, membership)
     belief = observer.beliefs.get(peer)
     if belief is None:
-        return _Tile((f"{glyphs.joining} unknown", glyphs.joining), "joining", "bar.bg", 0, odd)
+        return _Tile((f"{glyphs.joining} unknown", glyphs.joining), "joining", "bar.bg", odd)
     symbol, role = state_glyph(glyphs, belief.state)
     # Without colour, all fills look alike, so only the problems are filled.
     plain = role not in _FILLS or (role == "alive" and not scene.colour)
     role, fill = (role, "bar.bg") if plain else _FILLS[role]
-    incarnation = belief.incarnation if _shows_incarnation(scene, peer) else 0
     word = belief.state.name.lower()
-    return _Tile((f"{symbol} {word}", symbol), role, fill, incarnation, odd)
+    return _Tile((f"{symbol} {word}", symbol), role, fill, odd)
 
 
 def _paint_tile(frame: Frame, scene: Scene, grid: _Grid, x: int, y: int, tile: _Tile) -> None:
@@ -258,14 +242,7 @@ def _paint_tile(frame: Frame, scene: Scene, grid: _Grid, x: int, y: int, tile: _
             frame.text(x, middle + reach + 1, "▀" * width, tile.fill)
             if rows > 2:
                 frame.text(x, y, "▄" * width, tile.fill)
-    labels = tile.labels
-    if tile.incarnation:
-        number = f"#{tile.incarnation}"
-        if reach and len(number) <= width:
-            frame.text(x + (width - len(number)) // 2, middle + 1, number, tile.role, bg=tile.fill)
-        else:
-            labels = (*(f"{label} {number}" for label in labels), *labels)
-    label = first_fitting(labels, width)
+    label = first_fitting(tile.labels, width)
     bold = tile.role in ("title", "badge")
     frame.text(x + (width - len(label)) // 2, middle, label, tile.role, bg=tile.fill, bold=bold)
     if tile.differs:

@@ -21,7 +21,6 @@ from tui.screens.panels.cluster_picture.panel import (
     diagram_legend,
     paint_border,
     paint_cluster_diagram,
-    paint_ring_panel,
     ring_disagreement_legend,
 )
 from tui.screens.panels.cluster_picture.summary import ClusterSummary, summarise_cluster
@@ -69,8 +68,8 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
 
 
 def _paint_compact_layout(frame: Frame, scene: Scene, body: Box) -> None:
-    """Draw the Ring tab for slides and small screens. A slide shows the cluster picture with
-    message arrows. If there is room, the tab also shows the number of replicas per node.
+    """Draw the Ring tab for slides and small screens. If there is room, the tab also shows the
+    number of replicas per node.
     """
     state = ring_state(scene)
     rows = min(len(state.states), 8) + 3
@@ -78,10 +77,7 @@ def _paint_compact_layout(frame: Frame, scene: Scene, body: Box) -> None:
         picture, details = body.split_left(min(body.width * 11 // 20, 2 * body.height + 14))
     else:
         picture, details = body.split_bottom(rows if body.height >= rows + 13 else 0)
-    if scene.source == ON_STAGE:
-        paint_ring_panel(frame, scene, picture, tab=None)
-    else:
-        paint_band_panel(frame, scene, picture, None, location=highlighted_location(scene))
+    paint_band_panel(frame, scene, picture, None, location=highlighted_location(scene))
     if state.has_slices:
         paint_ownership(frame, scene, details, highlighted_location(scene))
     else:

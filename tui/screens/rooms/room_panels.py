@@ -15,22 +15,19 @@ from tui.glyphs import SETS
 from tui.scene import Scene, format_clock
 from tui.screens.panels.parts import TONE_ROLE, matches_filter
 from tui.screens.panels.wrapping import wrap
-from tui.status.details.room_lanes import current_room_moves, locate_room
+from tui.status.details.room_lanes import locate_room
 from tui.status.health.rooms import (
     check_rooms,
     is_instance_running,
     is_recovering,
     room_host_liveness,
 )
-from tui.status.state.agreement import member_agreement
-from tui.view.format import counted, duration, format_bytes, join_spaced, joined, latency
+from tui.status.state.agreement import is_live, member_agreement
+from tui.view.format import counted, duration, join_spaced, joined
 from tui.view.memo import IdentityCache
 from tui.view.rooms import RoomInstance, RoomsRecovery, RoomView
 
-HANDOFFS_US: Final = 60_000_000
-"""Microseconds for which a completed handoff counts towards the statistics."""
 _EVENTS_MAX: Final = 64
-_MINUTE_US: Final = 60_000_000
 _SORTED_ROOMS: Final = IdentityCache[list[RoomView]](2)
 _RECENT_FACTS: Final = IdentityCache[list[Fact]](2)
 
@@ -119,10 +116,9 @@ def paint_room_list(frame: Frame, scene: Scene, box: Box) -> None:
     )
     if not shown:
         return
-    node_x, state_x = inner.right - 34, inner.right - 21
+    node_x, state_x = inner.right - 25, inner.right - 12
     for x, heading in ((inner.x, "room"), (node_x, "node"), (state_x, "state")):
         frame.text(x, inner.y, heading, "muted")
-    frame.text_right(inner.right, inner.y, "uptime", "muted")
     up = room_host_liveness(view, scene.now, member_agreement(view, scene.now))
     duplicates = _duplicated_room_names(scene)
     for y, room in enumerate(shown, inner.y + 1):
@@ -145,15 +141,6 @@ def paint_room_list(frame: Frame, scene: Scene, box: Box) -> None:
         where = first_fitting((joined(hosts), join_spaced(hosts)), 12) or join_spaced(hosts, 1)
         frame.text(node_x, y, fit(where, 12), bg=bg)
         frame.text(state_x, y, text, role, bg=bg)
-        if running and place.since and place.state != "failed":
-            frame.text_right(
-                inner.right, y, _format_uptime(scene.now - place.since), "muted", bg=bg
-            )
-
-
-def _format_uptime(us: int) -> str:
-    """Format an uptime in one unit, so that it fits into its column."""
-    return duration(us - us % _MINUTE_US if us >= _MINUTE_US else us)
 
 
 # --- the selected room -----------------------------------------------------------------------------
@@ -165,11 +152,8 @@ def paint_room_panel(frame: Frame, scene: Scene, box: Box) -> None:
     room = view.rooms.by_name.get(scene.room)
     if room is None:
         return
-    status = f"last handoff: {latency(room.lost_us)} down" if room.lost_us >= 0 else ""
     legend = [[("token: grows at each start; the highest wins", "muted")]]
-    inner = paint_panel(
-        frame, box, room.name, subtitle=room.behaviour, status=(status,), legend=legend
-    )
+    inner = paint_panel(frame, box, room.name, subtitle=room.behaviour, legend=legend)
     up = room_host_liveness(view, now, member_agreement(view, now))
     lines: list[StyledText] = [
         [
@@ -181,22 +165,18 @@ def paint_room_panel(frame: Frame, scene: Scene, box: Box) -> None:
                 duplicate=room.name in _duplicated_room_names(scene),
             ),
             (f" to {place.to}" if place.state == "moving" else "", "accent"),
-            (f" {duration(now - place.since)}" if place.since else "", "muted"),
             (f"  token {place.token.number}", ""),
             (" (outdated)" if place.superseded_at else "", "warn"),
-            (f"  {format_bytes(place.bytes)}" if place.bytes else "", "muted"),
         ]
         for place in room.instances
     ]
     if not lines:
-        period = f"has run this room for {duration(now - room.since)}"
-        lines.append([(f"No node {period if room.since else 'runs this room'}.", "bad")])
+        lines.append([("No node runs this room.", "bad")])
     if (home := locate_room(view, room.name, now)) is not None:
         at_home = any(place.node == home.node for place in room.instances)
         lines.append([
             ("home ", "muted"),
             (home.node, "title"),
-            (f", partition {home.partition} of {home.partitions}", "muted"),
             ("" if at_home else "  not there yet", "warn"),
         ])  # fmt: skip
     _paint_lines(
@@ -208,22 +188,15 @@ def paint_room_panel(frame: Frame, scene: Scene, box: Box) -> None:
 
 
 def paint_moves_panel(frame: Frame, scene: Scene, box: Box) -> None:
-    """Draw the Moves panel, which shows rooms that are moving between nodes and their downtime. The
-    panel also lists recoveries from failures and recent room events.
-    """
+    """Draw the recoveries from failures, and the recent events of the rooms."""
     inner = paint_panel(frame, box, "Moves", subtitle="and recoveries")
-    recoveries = [
-        recovery for recovery in scene.view.rooms.recoveries
-        if recovery.began <= scene.now and (recovery.times or recovery.basis != "believed dead")
-    ]  # fmt: skip
     lines = [
-        line for line in (_describe_active_moves(scene), _describe_handoff_downtime(scene)) if line
+        _format_recovery(scene, recovery, inner.width)
+        for recovery in reversed(scene.view.rooms.recoveries)
+        if recovery.began <= scene.now and not _kept_running(scene, recovery)
     ]
-    lines += [_format_recovery(scene, recovery, inner.width) for recovery in reversed(recoveries)]
-    if not recoveries:
-        lines.append([("No failure has restarted a room yet.", "muted")])
     _paint_lines(frame, inner, lines)
-    _, rest = inner.split_top(len(lines) + 1)
+    _, rest = inner.split_top(len(lines) + bool(lines))
     by_name = scene.view.rooms.by_name
 
     def recent_facts() -> list[Fact]:
@@ -236,22 +209,12 @@ def paint_moves_panel(frame: Frame, scene: Scene, box: Box) -> None:
     )
 
 
-def _describe_active_moves(scene: Scene) -> StyledText:
-    moves = current_room_moves(scene.view, scene.now)
-    routes = ", ".join(f"{source} to {to} ({len(rooms)})" for (source, to), rooms in moves.items())
-    return [("moving: ", "muted"), (routes, "accent")] if routes else []
-
-
-def _describe_handoff_downtime(scene: Scene) -> StyledText:
-    downtimes = sorted(
-        move.lost_us for move in scene.view.rooms.latest_moves.values()
-        if move.kind == "handoff" and move.lost_us >= 0 and 0 <= scene.now - move.ended < HANDOFFS_US
-    )  # fmt: skip
-    if not downtimes:
-        return []
-    median, worst = latency(downtimes[(len(downtimes) - 1) // 2]), latency(downtimes[-1])
-    figures = f"p50 {median}, max {worst}" if len(downtimes) > 1 else worst
-    return [(f"{counted(len(downtimes), 'handoff')} in 60 s, downtime ", "muted"), (figures, "")]
+def _kept_running(scene: Scene, recovery: RoomsRecovery) -> bool:
+    """Return whether a node only seemed dead, as in a split, so that its rooms never stopped."""
+    node = scene.view.nodes.get(recovery.node)
+    if node is None or recovery.basis != "believed dead":
+        return False
+    return node.started_at < recovery.began and is_live(node, scene.now)
 
 
 def _format_recovery(scene: Scene, recovery: RoomsRecovery, width: int) -> StyledText:
@@ -263,8 +226,6 @@ def _format_recovery(scene: Scene, recovery: RoomsRecovery, width: int) -> Style
     ]
     if restarted >= recovery.rooms:
         line += [(f"'s {rooms}", ""), (f" restarted within {duration(recovery.worst_us)}", "good")]
-    elif recovery.basis == "believed dead":
-        line.append((f" was unreachable: {restarted:,} of {rooms} restarted", "muted"))
     else:
         role = "warn" if is_recovering(scene.view, scene.now, recovery) else "muted"
         line.append((f"'s {rooms}: {restarted:,} restarted", role))

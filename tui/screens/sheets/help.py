@@ -75,6 +75,10 @@ _REPLACED_IN_STEP_MODE: Final[tuple[Action, ...]] = (
     "turn", "only",
 )  # fmt: skip
 """The shortcuts of the Messages tab that have another effect, or none, in step mode."""
+_CONDITIONAL: Final[tuple[Action, ...]] = (
+    "applications", "write", "next_ring", "step_mode", "drop", "hold", "log", "talk", "turn",
+)  # fmt: skip
+"""The shortcuts that are listed only while they have an effect."""
 FIRST: Final[tuple[Action, ...]] = (
     "next_node", "node", "write", "kill", "start", "talk", "undo", "replay", "explain", "freeze",
     "back",
@@ -98,7 +102,6 @@ def paint_help(frame: Frame, scene: Scene, screen: ScreenName) -> None:
 
 def _is_shortcut_available(key: Key, scene: Scene, screen: ScreenName) -> bool:
     """Return whether a shortcut can work on this screen, for this viewer and this cluster."""
-    conditional = "applications", "write", "next_ring", "step_mode", "drop", "hold", "log", "talk"
     return (
         bool(key.help)
         and screen in key.screens
@@ -116,7 +119,7 @@ def _is_shortcut_available(key: Key, scene: Scene, screen: ScreenName) -> bool:
         and is_supported(key.action, scene)
         and (scene.can_inject_faults or not key.injects_fault)
         and not (scene.foreign and key.needs_process_control)
-        and (key.action not in conditional or key.when(scene))
+        and (key.action not in _CONDITIONAL or key.when(scene))
     )
 
 

@@ -52,8 +52,6 @@ def rank_keys(view: ClusterView, now: int) -> KeyRanking:
     busiest = sorted(requests, key=lambda key: (-requests[key], key))[:RANKED_MAX]
     return KeyRanking(
         keys=tuple(_listed_key(by_key[key], requests[key] / total, ring) for key in busiest),
-        traces=sum(map(len, by_node.values())),
-        period_us=now - since,
         at=now,
     )
 

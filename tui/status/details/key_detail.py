@@ -28,7 +28,7 @@ from cluster.values.snapshot import RingTable
 from cluster.values.versions import Context, ReplicaJson, SiblingJson, join_contexts, node_of_actor
 from tui.status.stories.trace_index import TraceIndex
 from tui.view.followed_key import FollowedKey
-from tui.view.format import StatusLine, Tone, after_latency, counted, join_spaced
+from tui.view.format import StatusLine, Tone, counted, join_spaced
 from tui.view.key_inspection import KeyCopy, KeyInspection
 from tui.view.key_operation import printable_text
 from tui.view.trace import Trace
@@ -180,12 +180,6 @@ def truncate_key(key: str) -> str:
     return key if len(key) <= KEY_CHARS_MAX else f"{key[: KEY_CHARS_MAX - 1]}…"
 
 
-def count_overwritten_values(copies: tuple[KeyCopy, ...]) -> int:
-    """Return the number of values that were written to the key but that no replica stores any more."""
-    written = sum(merge_causal_contexts(copies).values())
-    return max(0, written - len(_siblings_by_version(copies)))
-
-
 def _siblings_by_version(copies: tuple[KeyCopy, ...]) -> dict[tuple[str, int], SiblingJson]:
     return {(s.actor, s.counter): s for c in copies if c.held for s in c.held.siblings}
 
@@ -241,12 +235,12 @@ def _event_for_fact(fact: Fact) -> KeyEvent | None:
             if siblings < 2:
                 return None
             return KeyEvent(at, node, f"{node} returned {siblings} siblings to a read", "warn")
-        case OperationFinished(kind=kind, outcome=outcome, replicas=replicas, took_us=took):
+        case OperationFinished(kind=kind, outcome=outcome, replicas=replicas):
             tone: Tone = "plain" if outcome in ("ok", "absent") else "warn"
             result = _OUTCOMES.get(outcome, outcome)
             request = "" if kind == "put" else f" to the {kind}"
             acknowledgements = f", acknowledged by {join_spaced(replicas)}" if replicas else ""
-            text = f'{node} replied "{result}"{request} {after_latency(took)}'
+            text = f'{node} replied "{result}"{request}'
             return KeyEvent(at, node, text + acknowledgements, tone)
         case SiblingsKept(count=count):
             return KeyEvent(

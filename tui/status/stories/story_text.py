@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Set
 from typing import Final
 
 from msgspec.structs import replace
@@ -11,7 +9,6 @@ from msgspec.structs import replace
 from cluster.facts import (
     CopyStored,
     Fact,
-    FactId,
     FaultHealed,
     FaultInjected,
     HintsDelivered,
@@ -40,7 +37,6 @@ from tui.status.stories.story import (
     operation_result,
     reported_member_states,
 )
-from tui.status.stories.trace_index import TraceIndex
 from tui.status.text.event_log import fault_fact_text
 from tui.view.format import (
     StatusLine,
@@ -53,7 +49,6 @@ from tui.view.format import (
     latency,
 )
 from tui.view.key_operation import KeyOperation, describe_operation
-from tui.view.message_rates import message_family_of
 
 _ON_ARRIVAL: Final = {
     "replicawrite": "stores",
@@ -66,7 +61,7 @@ _ON_ARRIVAL: Final = {
 """The label for a node's action when a message arrives, by message kind."""
 
 
-def _message_name(kind: str) -> str:
+def message_name(kind: str) -> str:
     return labels_for_message_kind(kind).labels[0]
 
 
@@ -123,10 +118,10 @@ def describe_step(step: TraceStep, story: CausalTrace) -> str:
     fact = step.fact
     match fact.payload:
         case MessageSent(to=to, kind=kind, key=key, about=about):
-            parts = (_message_name(kind), key, f"about {about}" if about else "")
+            parts = (message_name(kind), key, f"about {about}" if about else "")
             return f"{fact.node} → {to}   {' '.join(filter(None, parts))}, {_message_delivery_text(step, story)}"
         case MessageReceived(sender=sender, kind=kind):
-            return f"{fact.node} receives “{_message_name(kind)}” from {sender}"
+            return f"{fact.node} receives “{message_name(kind)}” from {sender}"
         case OperationStarted(kind=kind, key=key, owners=owners):
             return f"{fact.node} receives {kind} {key}; replicas: {join_spaced(owners)}"
         case OperationFinished(replicas=replicas, took_us=took) as result:
@@ -260,24 +255,3 @@ def _summarize_failure_detection(trace: CausalTrace) -> tuple[Tone, list[str]]:
             f"{least}{counted(len(times), 'node')} marked {about} as {state.label}{within}."
         )
     return tone, parts or [f"{about} was suspected."]
-
-
-def message_counts_text(story: CausalTrace) -> str:
-    """Format the number of messages of each kind in a trace, such as "write 2   ack 2"."""
-    totals = Counter(_message_name(arrow.kind) for arrow in story.arrows)
-    return "   ".join(f"{name} {count}" for name, count in totals.items())
-
-
-def hidden_messages_text(
-    index: TraceIndex, story: CausalTrace, shown_ids: Set[FactId] = frozenset()
-) -> str:
-    """Describe the unrelated messages that a trace diagram omits, with a count for each category.
-    Messages in `shown_ids` are not counted.
-    """
-    drawn = {step.id for step in story.steps} | shown_ids
-    last = max(step.fact.at for step in story.steps)
-    totals: Counter[str] = Counter()
-    for fact in index.facts_between(story.began, last):
-        if isinstance(fact.payload, MessageSent):
-            totals[message_family_of(fact.payload.kind)] += fact.id not in drawn
-    return "  ".join(f"{family} {count}" for family, count in sorted(totals.items()) if count)

@@ -80,7 +80,7 @@ def test_long_key_is_a_prefix_with_the_replicas_of_the_whole_key(size):
     line = next(line for line in frame.lines() if "session/" in line)
     assert "(prefix)" in line
     assert set(line.strip("│ ").split()[-3:]) == nodes_that_store(cluster, LONG_KEY)
-    assert any("sample of" in line for line in frame.lines())
+    assert any("estimated share" in line for line in frame.lines())
     followable = {hit.target for hit in frame.hits if str(hit.target).startswith(KEY_TARGET)}
     assert followable == {KEY_TARGET + key for key in ("hot", "warm", "watched")}
 

@@ -27,9 +27,11 @@ from tests.tui.story import (
     split_story,
 )
 from tui.draw.frame import Frame, ScreenLink, style_by_id
+from tui.draw.panel import Box
 from tui.fold.fold import fold
 from tui.glyphs import ascii_only
 from tui.scene import Scene
+from tui.screens.members.disagreements import paint_disagreements_panel
 from tui.screens.members.gossip_tree import latest_membership_change
 from tui.screens.members.screen import paint
 from tui.view.format import abbreviate_names
@@ -83,8 +85,14 @@ def test_the_news_is_the_latest_change() -> None:
     assert (news.subject, next(iter(news.holders.values())).state.label) == ("n4", "alive")
 
 
+def disagreements_text(scene: Scene) -> str:
+    frame = Frame(72, 14)
+    paint_disagreements_panel(frame, scene, Box(0, 0, 72, 14))
+    return text(frame)
+
+
 def test_join_is_labelled_with_the_joining_nodes() -> None:
-    shown = text(paint(scene_at(QUIET), 200, 55))
+    shown = disagreements_text(scene_at(QUIET))
     assert "n3 n4 n5 join" in shown
     assert replace(scene_at(QUIET), selected=None).selected is None
 
@@ -131,18 +139,6 @@ def test_each_side_of_a_split_marks_the_other_side_as_dead() -> None:
     assert not any("▐" in row for row in rows.values())
 
 
-def test_incarnation_appears_only_after_a_refutation_or_for_the_selected_node() -> None:
-    def has_number(scene: Scene) -> bool:
-        return "#" in "".join(paint(scene, 120, 36).lines()[2:-2])
-
-    cluster = SimulatedCluster(3).run("pause n2", 2, "resume n2", 1)
-    assert cluster.view.nodes[NodeId("n2")].incarnation
-    assert has_number(cluster.scene)
-    cluster.run(10)
-    assert not has_number(cluster.scene)
-    assert has_number(replace(cluster.scene, selected=NodeId("n2")))
-
-
 @pytest.mark.parametrize(
     ("moment", "fills"), [(QUIET, set()), (SUSPECTED, {"warn"}), (DEAD, {"bad"})]
 )
@@ -184,7 +180,7 @@ def test_a_disagreement_in_a_split_is_named_after_the_split() -> None:
     scene = scene_at(KILLED + 5 * SECOND, split_story)
     accused = tuple(scene.view.nodes)[:4]
     period = replace(scene.view.disagreements[-1], text="n1 n2 n3 n4 are cut off", cut_off=accused)
-    shown = text(paint(replace(scene, view=replace(scene.view, disagreements=(period,))), 200, 55))
+    shown = disagreements_text(replace(scene, view=replace(scene.view, disagreements=(period,))))
     assert re.search(r"\d\d:\d\d network split ", shown)
     assert "are cut off" not in shown
 

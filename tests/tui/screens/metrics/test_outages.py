@@ -93,7 +93,7 @@ def test_the_site_draws_the_same_charts(outage: Scene, monkeypatch: pytest.Monke
 @given(
     st.lists(st.tuples(st.integers(0, 50_000), st.booleans()), max_size=12), st.sampled_from(SIZES)
 )
-def test_every_marker_is_named_or_counted(
+def test_each_label_names_one_marker_and_touches_no_other(
     faults: list[tuple[int, bool]], size: tuple[int, int]
 ) -> None:
     marks = tuple(
@@ -106,4 +106,6 @@ def test_every_marker_is_named_or_counted(
     )
     scene = scene_at(QUIET)
     row = paint(replace(scene, view=replace(scene.view, marks=marks)), *size).lines()[3]
-    assert row.count("node") + sum(map(int, re.findall(r"\d+", row))) == len(marks)
+    labels = re.findall("✕ node killed [ ─]|[ ─] node killed ✕|[^ ─✕] node started [ ─]|[ ─] node started [^ ─✕]", row)  # fmt: skip
+    assert len(labels) == row.count("node")
+    assert labels or len(marks) != 1

@@ -20,6 +20,7 @@ from tui.draw.frame import Frame, style_by_id
 from tui.draw.panel import Box
 from tui.scene import Scene
 from tui.screens.observed.picture import paint_cluster_panel
+from tui.screens.panels.cluster_picture.panel import paint_ring_panel
 from tui.screens.panels.ring_state import node_initials
 from tui.screens.registry import paint_screen
 from tui.status.state.placement import recent_ring_change
@@ -31,7 +32,8 @@ FIVE, SIX = (table(tuple(names(count))) for count in (5, 6))
 def panel(scene: Scene, width: int = 58, height: int = 27) -> Frame:
     """Draw the ring diagram without the marker that shows a key's position."""
     frame = Frame(width, height)
-    paint_cluster_panel(frame, replace(scene, followed_key=""), Box(0, 0, width, height))
+    paint = paint_cluster_panel if scene.view.observed.rings else paint_ring_panel
+    paint(frame, replace(scene, followed_key=""), Box(0, 0, width, height))
     return frame
 
 

@@ -136,7 +136,7 @@ def test_the_name_of_a_node_has_the_colour_of_its_state() -> None:
 
 def test_without_values_the_running_owners_of_a_key_are_tagged() -> None:
     frame = panel(cluster_of(5, "n3"))
-    assert [name for name in names(5) if "◆ owner" in node_text(frame, name)] == ["n4", "n5"]
+    assert [name for name in names(5) if "◆ replica" in node_text(frame, name)] == ["n4", "n5"]
 
 
 def test_nodes_regroup_by_side_in_a_split() -> None:
@@ -225,9 +225,7 @@ def test_redis_lookup_shows_the_slot_and_admits_doubt_where_ranges_meet() -> Non
 
 
 @pytest.mark.wording
-def test_shares_forecast_who_takes_over_and_show_transfers() -> None:
-    gains = re.findall(r"\d+ \+(\d+)", text(paint(cluster_of(5, "n3"), 120, 36)))
-    assert sum(map(int, gains)) == share_of("n3") * 64
+def test_notes_show_transfers() -> None:
     assert "n1 is receiving" in text(paint(scene_at(KILLED + 9_600_000, removed_story), 120, 36))
 
 

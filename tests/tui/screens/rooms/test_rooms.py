@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from cluster.facts import Fact
 from cluster.values.members import NodeId
-from tests.tui.narrator import MS, N4, SECOND, START
+from tests.tui.narrator import MS, N4, START
 from tests.tui.picture import assert_golden_body, assert_known_roles
 from tests.tui.rooms_story import (
     CALM,
@@ -186,7 +186,6 @@ def test_line_connects_the_source_and_target_lanes_of_a_move() -> None:
     calm, moving = paint(scene("calm"), 120, 36), paint(scene("drained"), 120, 36)
     assert "◂" not in text(calm)
     assert "◂" in lane(moving, "n5")
-    assert "moving: n4 to n5" in text(moving)
     still = paint(scene("drained", motion=False), 120, 36)
     assert text(still).count("◂") == text(moving).count("◂")
 
@@ -208,24 +207,22 @@ def test_selected_room_shows_its_node_token_and_recent_events() -> None:
     assert "room-6 quiz" in shown
     assert "n5 ● running" in shown
     assert "token 2" in shown
-    assert "partition" in shown
+    assert "home n" in shown
     assert "took over room-6" in shown
     assert shown.count("claimed room-6 with token 2") == 1, "only the room's own panel has tokens"
 
 
 @pytest.mark.wording
-def test_screen_summarizes_restarts_and_handoffs() -> None:
+def test_screen_summarizes_restarts() -> None:
     shown = text(paint(scene_at(HOME_AGAIN, fallen), 120, 36))
     assert "n4's 7 rooms restarted within 2.0 s" in shown
-    shown = text(paint(scene_at(KILLED + SECOND, drained), 120, 36))
-    assert "7 handoffs in 60 s, downtime p50 9.0 ms, max 12 ms" in shown
 
 
 @pytest.mark.wording
 @pytest.mark.parametrize("size", [(120, 36), (200, 55)])
 def test_rooms_are_listed_only_if_the_tiles_have_no_names(size: tuple[int, int]) -> None:
-    assert "uptime" not in text(paint(scene("twins"), *size))
-    assert "uptime" in text(paint(scene_at(CALM, thousand), *size))
+    assert "╭ Rooms" not in text(paint(scene("twins"), *size))
+    assert "╭ Rooms" in text(paint(scene_at(CALM, thousand), *size))
 
 
 def test_no_node_has_its_own_colour() -> None:

@@ -21,13 +21,13 @@ from cluster.values.members import NodeId
 from cluster.values.versions import ReplicaJson, SiblingJson
 from tests.tui.picture import assert_golden_body, assert_known_roles
 from tests.tui.story import DEAD, MS, SECOND, Teller, opening, scene_at
+from tui.compat.texts import count_overwritten_values
 from tui.fold.fold import fold
 from tui.scene import Scene
 from tui.screens.keys.screen import paint
 from tui.status.details.key_detail import (
     KEY_CHARS_MAX,
     KEY_EVENTS_MAX,
-    count_overwritten_values,
     key_history,
     truncate_key,
 )
@@ -96,12 +96,11 @@ def test_key_history_matches_golden_file(width: int, height: int) -> None:
 
 @pytest.mark.wording
 def test_wording_of_the_history() -> None:
-    assert any("2 older values replaced" in row for row in shown(scene()))
     lines = key_history(copies(), trace(), KEY, DEAD)
     assert [line.text for line in lines] == [
         'n1 wrote "red" as version n1:3',
         "n1 stored a hint for n4",
-        'n1 replied "saved" after 2.3 ms, acknowledged by n1 n5',
+        'n1 replied "saved", acknowledged by n1 n5',
         'n5 wrote "green" as version n5:1',
         "n5 keeps concurrent writes as 2 siblings",
         "n1 returned 2 siblings to a read",
@@ -156,12 +155,11 @@ def test_the_history_of_a_busy_key_is_bounded() -> None:
 
 
 @pytest.mark.wording
-def test_long_history_drops_its_oldest_events_with_a_note() -> None:
+def test_long_history_drops_its_oldest_events() -> None:
     doing: list[tuple[int, NodeId, Payload]] = [
         (WRITTEN + i * MS, N1, ReadRepaired(KEY, (N5,))) for i in range(3 * KEY_EVENTS_MAX)
     ]
     rows = shown(scene(doing), 80, 24)
-    assert any("earlier events" in row for row in rows)
     (last,) = [row for row in rows if "12:15:05.319" in row]
     assert "n1 ran read repair on n5" in last
 

@@ -25,6 +25,7 @@ from cluster.values.members import MemberState, NodeId
 from tests.tui.status.diagnoses import figures
 from tests.tui.story import DEAD, busy_death, story, view_at
 from tests.tui.traced import accusation, operations, told, view
+from tui.compat.texts import hidden_messages_text, message_counts_text
 from tui.fold.fold import fold
 from tui.status.stories.story import STEPS_MAX, CausalTrace, build_trace, default_trace, trace_roots
 from tui.status.stories.story_selection import (
@@ -36,8 +37,6 @@ from tui.status.stories.story_selection import (
 )
 from tui.status.stories.story_text import (
     describe_step,
-    hidden_messages_text,
-    message_counts_text,
     step_label,
     summarize_trace,
     trace_title,

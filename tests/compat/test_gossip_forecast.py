@@ -13,17 +13,11 @@ from msgspec.structs import replace
 from cluster.config import DEMO
 from cluster.values.members import NodeId
 from tests.tui.story import DEAD, MS, SECOND, SUSPECTED, scene_at
+from tui.compat.gossip import NODES_MAX, compare_spread_with_prediction, gossip_forecast
 from tui.scene import Scene
-from tui.screens.members.gossip_tree import compare_spread_with_prediction
-from tui.screens.members.screen import paint
-from tui.status.details.metrics import NODES_MAX, gossip_forecast
 from tui.view.model import ClusterView
 
 GOSSIP = DEMO.membership
-
-
-def screen_text(scene: Scene, width: int = 120, height: int = 36) -> str:
-    return "\n".join(paint(scene, width, height).lines())
 
 
 def played(nodes: int, rng: Random) -> list[int]:
@@ -86,33 +80,19 @@ def test_no_forecast_for_a_single_node_or_too_many_nodes() -> None:
     assert gossip_forecast(NODES_MAX + 1, NODES_MAX, GOSSIP) is None
 
 
-@pytest.mark.wording
-def test_observed_times_are_shown_beside_predicted_times() -> None:
+def test_observed_times_are_counted_from_the_first_node() -> None:
     scene = scene_at(SUSPECTED)
     found = compare_spread_with_prediction(scene)
     assert found is not None
     assert found.observed_us == (0, 62 * MS, 84 * MS)
     assert found.time_to_reach_half_us == 62 * MS
     assert not found.has_reached_all_nodes
-    shown = screen_text(scene)
-    assert "reached 3 of 4  predicted 122 ms" in shown
-    assert "reached 4 in 122 ms" in screen_text(scene_at(DEAD))
 
 
-@pytest.mark.wording
-def test_narrow_screen_shows_a_one_line_summary() -> None:
-    line = "reached 4 in 122 ms  predicted 50 ms"
-    assert line in screen_text(scene_at(DEAD), 80, 24)
-    assert "reached 3 of 4  predicted 122 ms" in screen_text(scene_at(SUSPECTED), 80, 24)
-
-
-@pytest.mark.wording
 def test_without_a_profile_or_news_nothing_is_predicted() -> None:
     scene = scene_at(DEAD)
     nodes = {name: replace(node, profile="") for name, node in scene.view.nodes.items()}
     unknown = replace(scene, view=replace(scene.view, nodes=nodes))
     assert compare_spread_with_prediction(unknown) is None
-    assert "predicted" not in screen_text(unknown)
-    assert "reached 4 in 122 ms" in screen_text(unknown)
     alone = {NodeId("n1"): scene.view.nodes[NodeId("n1")]}
     assert compare_spread_with_prediction(Scene(ClusterView(nodes=alone), DEAD + SECOND)) is None
