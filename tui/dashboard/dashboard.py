@@ -298,8 +298,8 @@ class Dashboard:
             action = "turn"  # Without a tutorial, `t` is the same as `T`.
         if not (action in ("left", "right") and self._shows_walk):
             action = resolve_action(action, self.state.selection.screen)
-        if action == "applications" and self.options.talk_outline is not None:
-            action = "talk"  # The demo has no Erlang nodes, so `T` is free.
+        if action in ("applications", "turn") and self.options.talk_outline is not None:
+            action = "talk"  # The demo has no Erlang nodes, and `:turn` still rotates.
         if not (self.action_menu.is_open and self.action_menu.try_handle_action(action)):
             self.perform_action(action)
         self.state.dirty = True
