@@ -25,7 +25,6 @@ from talk.deck.model import (
     Step,
     Wait,
 )
-from talk.stage.director import SKIP_CONFIRM_US
 from tests.talk.stage.decks import Board, so
 
 NAMES = ("a", "b", "c")
@@ -107,7 +106,9 @@ def walk(board: Board) -> set[int]:
         if at_the_end(board):
             return seen
         board.space()
-        board.passes(SKIP_CONFIRM_US // 4)
+        board.passes(10 * SECOND)
+        if "late" in board.states:
+            board.true = set(NAMES)  # Space never abandons a wait.
         seen.add(board.director.slide.number)
     raise AssertionError(f"not at the end after {most} keys")
 
