@@ -1,0 +1,31 @@
+"""Tests of the notes with which `--lint` points out probable misspellings."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from talk.cli import bundled_outline
+from talk.cli_files import lint_deck_file
+from talk.deck.misspellings import find_misspellings
+
+
+@pytest.mark.parametrize("mark", ["[Spcae]", "[space: next]", "[Space next]", "[Spce: next]"])
+def test_lint_mentions_misspellings_and_still_succeeds(
+    mark: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    path = tmp_path / "deck.md"
+    path.write_text(
+        "<!--\ntalk:\n  duration: 1min\n  node_choice: chosn\n-->\n\n"
+        "Title\n===\n\nWords.\n<!--\ntalk:\n  plan: 9s\n-->\n"
+        f"<!--\nspeaker_note: |\n  See [1], [sic] and [space](url). [Space: fine] {mark}\n-->\n"
+    )
+    assert lint_deck_file(path) == 0
+    setting, step, _speaking_time = capsys.readouterr().out.splitlines()
+    assert "chosn" in setting
+    assert mark in step
+
+
+def test_bundled_talk_has_no_misspellings() -> None:
+    assert not list(find_misspellings(bundled_outline().deck))
