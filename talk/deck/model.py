@@ -329,6 +329,8 @@ class Slide(Struct, frozen=True):
     """Path of the file that `line` refers to. A deck can consist of several files."""
     part: str = ""
     """Name of the part of the talk that this slide starts."""
+    note_steps: tuple[int, ...] = ()
+    """For each paragraph of the notes, the step that the last pause before it reveals."""
 
     def cue_steps(self, step_type: type[_StepT]) -> list[_StepT]:
         """Return the steps of one type from all of the slide's cues, in order."""
@@ -366,7 +368,7 @@ class Slide(Struct, frozen=True):
     def is_playground(self) -> bool:
         """Whether the slide only prepares a cluster and a key for the dashboard, and shows no result."""
         only_writes = all(action.verb == "write" for action in slide_actions(self))
-        has_results = self.claims or diagrams_of(self) or not only_writes
+        has_results = self.claims or diagrams_of(self) or self.cue_steps(Say) or not only_writes
         return self.need is not None and not has_results
 
 

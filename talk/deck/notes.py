@@ -1,8 +1,8 @@
 """Divides a slide's speaker notes into one passage for each step.
 
 A key press is written as `[Space]` or, with a reminder of its effect, as `[Space: kill n3]`. Decks
-of earlier releases use a stage direction such as `(Space.)` instead. If the notes don't mark every
-key press, each step has all of the notes.
+of earlier releases use a stage direction such as `(Space.)` instead. Notes without marks follow the
+pauses that separate them. In any other case, each step has all of the notes.
 """
 
 from __future__ import annotations
@@ -36,7 +36,11 @@ def step_count(slide: Slide) -> int:
 
 
 def note_paragraphs(slide: Slide) -> tuple[str, ...]:
-    paragraphs = (" ".join(each.split()) for each in slide.notes.split("\n\n"))
+    return split_paragraphs(slide.notes)
+
+
+def split_paragraphs(notes: str) -> tuple[str, ...]:
+    paragraphs = (" ".join(each.split()) for each in notes.split("\n\n"))
     return tuple(filter(None, paragraphs))
 
 
@@ -69,7 +73,25 @@ def passages(slide: Slide) -> list[Passage]:
     if len(found) == step_count(slide):
         return found
     all_parts = tuple(part for passage in found for part in passage.parts)
+    if len(found) == 1 and len(set(slide.note_steps)) > 1:
+        return _passages_between_pauses(slide, all_parts)
     return [Passage(_spoken(slide.notes), all_parts)] * step_count(slide)
+
+
+def _passages_between_pauses(slide: Slide, all_parts: tuple[tuple[int, int], ...]) -> list[Passage]:
+    """Give each step the notes that follow its pause or, if there are none, the previous notes."""
+    opening_cues = (cue for cue in slide.cues if cue.trigger.kind == "enter")
+    holds_before_text = sum(isinstance(step, Hold) for cue in opening_cues for step in cue.steps)
+    paragraphs = note_paragraphs(slide)
+    found: list[Passage] = []
+    passage = Passage("", ())
+    for key_presses in range(step_count(slide)):
+        revealed = max(0, key_presses - holds_before_text)
+        if numbers := [n for n, step in enumerate(slide.note_steps) if step == revealed]:
+            text = _spoken("\n\n".join(paragraphs[number] for number in numbers))
+            passage = Passage(text, tuple(part for part in all_parts if part[0] in numbers))
+        found.append(passage)
+    return found
 
 
 def passage_after(slide: Slide, key_presses: int) -> Passage:

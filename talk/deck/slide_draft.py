@@ -27,6 +27,7 @@ from talk.deck.model import (
     Slide,
     Wait,
 )
+from talk.deck.notes import split_paragraphs
 from talk.deck.vocabulary import BEAM
 
 STAGES: Final = 7
@@ -82,7 +83,9 @@ class SlideDraft:
         self._lives: list[Diagram] = []
         self._cues: list[Cue] = []
         self._claims: list[DeckClaim] = []
-        self._notes: list[str] = []
+        self._pause_step = 0
+        self._notes: dict[int, list[str]] = {}
+        """The lines of the notes, by the step that the last pause before them reveals."""
         self._plain_comments: list[tuple[DeckSource, int]] = []
         self._need: ClusterSpec | None = None
         self._settings: dict[str, DeckSetting] = {}
@@ -166,6 +169,7 @@ class SlideDraft:
             case "pause":
                 self._pause_pending = False
                 self._step += 1
+                self._pause_step = self._step
             case "incremental_lists":
                 self._incremental = self._parse_boolean(value, item.line, item.name)
             case "column_layout":
@@ -177,7 +181,8 @@ class SlideDraft:
             case "jump_to_middle" | "skip_slide":
                 self._flags.add(item.name)
             case "speaker_note":
-                self._notes += [line.rstrip() for line in value.strip().split("\n")]
+                lines = self._notes.setdefault(self._pause_step, [])
+                lines += [line.rstrip() for line in value.strip().split("\n")]
             case name if name == PLAIN_COMMENT:
                 self._plain_comments.append((self._source, item.line))
             case _:
@@ -302,6 +307,7 @@ class SlideDraft:
         titles = (*self._titles, "", "")
         settings = self._settings
         plan, appendix = settings.get("plan"), settings.get("appendix")
+        notes = {step: "\n".join(lines) for step, lines in self._notes.items()}
         return Slide(
             number,
             titles[0],
@@ -311,7 +317,7 @@ class SlideDraft:
             tuple(self._lives),
             tuple(self._cues),
             tuple(self._claims),
-            "\n".join(self._notes),
+            "\n\n".join(notes.values()),
             self._need,
             self._integer_setting("stage", STAGES),
             self._integer_setting("question", QUESTIONS_MAX),
@@ -326,6 +332,7 @@ class SlideDraft:
             self._widths,
             self.path,
             str(settings["part"].value) if "part" in settings else "",
+            note_steps=tuple(step for step, text in notes.items() for _ in split_paragraphs(text)),
         )
 
     def _footnotes_with_reveal_steps(self) -> list[Block]:

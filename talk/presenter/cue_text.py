@@ -105,8 +105,6 @@ def _current_step_status(
     match run.state:
         case "failed":
             return "failed", run.message or "the step failed"
-        case "skipped":
-            return "skipped", "skipped"
         case "holding":
             return "now", "press space"
         case "waiting" | "late":
@@ -155,6 +153,9 @@ def describe_space_bar_action(director: DeckRunner) -> str:
     reveals_static_text = director.slide.is_static and director.step < director.slide.steps
     if director.preparing and not reveals_static_text:
         return "no effect until the cluster is ready"
+    if (awaited := director.awaited_cue) is not None:
+        step_text = describe_step(awaited.step) if awaited.step is not None else "a cue"
+        return f"no effect during “{step_text}”"
     runs = director.runs
     for run in runs:
         if run.state == "holding":
@@ -167,11 +168,6 @@ def describe_space_bar_action(director: DeckRunner) -> str:
         if run.state == "pending" and (director.is_revisit or run.cue.trigger.kind == "key"):
             steps = run.cue.steps
             return f"run: {_describe_next_action(steps)}" if steps else "start a cue"
-    for run in runs:
-        if run.state in ("running", "waiting", "late"):
-            step_text = describe_step(run.step) if run.step is not None else "a cue"
-            verb = "skip" if director.skips_on_key else "press twice to skip"
-            return f"{verb} “{step_text}”"
     return describe_next_slide(director)
 
 

@@ -5,6 +5,9 @@ prepare a cluster, perform an action or switch to the recording. The director do
 evaluates conditions through `TimeAndState.met`, so the same deck runs on real processes, in virtual
 time and from a recording, and tests can use random decks and keys.
 
+A key press never shortens or overtakes a running cue, because later actions and claims depend on its
+waits and sleeps. Only going to another slide abandons a cue.
+
 On stage, `talk.stage.navigation` shows earlier slides without moving the director. If the director
 itself returns to a slide, the cues wait for a key press, so that no fault is repeated automatically.
 """
@@ -12,6 +15,7 @@ itself returns to a slide, the cues wait for a key press, so that no fault is re
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from math import ceil
 from typing import Final, Literal
 
 from msgspec import Struct
@@ -41,8 +45,8 @@ from talk.stage.claims import END, describe_predicate, rename_predicate_nodes
 
 # --- inputs and commands ---------------------------------------------------------------------------
 
-CueState = Literal["pending", "running", "waiting", "holding", "late", "done", "failed", "skipped"]
-OVER: Final[frozenset[CueState]] = frozenset({"done", "failed", "skipped"})
+CueState = Literal["pending", "running", "waiting", "holding", "late", "done", "failed"]
+OVER: Final[frozenset[CueState]] = frozenset({"done", "failed"})
 
 
 class TimeAndState(Struct, frozen=True):
@@ -154,7 +158,7 @@ class CueProgress(Struct, frozen=True):
 
     @property
     def has_ended(self) -> bool:
-        """Whether the cue has finished, failed or been skipped."""
+        """Whether the cue has finished or failed."""
         return self.state in OVER
 
     @property
@@ -168,27 +172,24 @@ class CueProgress(Struct, frozen=True):
         return self.state == "holding" and not any(isinstance(s, Act | Wait | Sleep) for s in left)
 
     @property
-    def is_setting_up(self) -> bool:
-        """Whether this is an opening cue that is about to change the cluster, and isn't overdue."""
-        if self.cue.trigger.kind != "enter" or self.state not in ("pending", "running", "waiting"):
-            return False
-        for step in self.cue.steps[self.at :]:
-            if isinstance(step, Hold | Sleep):
-                break
-            if isinstance(step, Act) and step.verb not in HARMLESS:
-                return True
-        return False
+    def is_overdue_commentary(self) -> bool:
+        """Whether the cue is overdue, and waits only in order to change the display.
+
+        Its condition might be the effect of a later cue, which therefore must be able to start.
+        """
+        left = self.cue.steps[self.at + 1 :]
+        only_displays = all(isinstance(step, Say | Show | Freeze) for step in left)
+        return self.state == "late" and bool(left) and only_displays
 
 
 HARMLESS: Final = frozenset({"play", "put", "audit", "beam"})
 """Actions after which the cluster can be reused without a reset."""
-SKIP_CONFIRM_US: Final = 30 * SECOND
-"""Microseconds within which a second key press skips a running cue."""
-SKIP_WARNING: Final = "press again to continue without waiting"
+SKIP_HINT: Final = "Tab skips the slide"
+_AWAITED_WIDTH_MAX: Final = 41
+"""Characters that a footer of 80 columns has left for the awaited condition."""
 AT_LAST_SLIDE: Final = "this is the last slide"
 AT_FIRST_SLIDE: Final = "this is the first slide"
-TOO_SOON: Final = "please wait: the nodes are still starting"
-SETTING_UP: Final = "please wait: the slide is being set up"
+TOO_SOON: Final = f"nodes are starting; {SKIP_HINT}"
 TIMEOUT_FACTOR: Final = 2
 """Multiple of a wait's timeout after which an unattended run fails the cue."""
 TURN_MAX: Final = 64
@@ -211,6 +212,10 @@ def _rename_step_nodes(step: Step, replacements: Mapping[str, str]) -> Step:
             return replace(step, predicate=rename_predicate_nodes(predicate, replacements))
         case _:
             return step
+
+
+def _seconds_left(duration_us: int) -> str:
+    return f"{max(1, ceil(duration_us / SECOND))} s more"
 
 
 class DeckRunner:
@@ -251,7 +256,7 @@ class DeckRunner:
         self._revisited = False
         self._return_index: int | None = None
         """Index of the main-sequence slide to return to after a question or the appendix."""
-        self._skip_warned_at: int | None = None
+        self._was_key_early = False
         self._orders: list[StageCommand] = []
 
     @property
@@ -300,8 +305,7 @@ class DeckRunner:
     @property
     def is_finished(self) -> bool:
         """Whether the slide has reached the end of its last step. A playground has no result to await."""
-        may_skip = self.skips_on_key or self.slide.is_playground
-        is_waiting = any(map(self._is_under_way, self.runs)) and not may_skip
+        is_waiting = any(map(self._is_under_way, self.runs)) and not self.slide.is_playground
         return not (self.has_more_steps or self.preparing or is_waiting)
 
     @property
@@ -325,9 +329,35 @@ class DeckRunner:
         return presses
 
     @property
-    def skips_on_key(self) -> bool:
-        """Whether a key press has already asked to skip the running cue."""
-        return self._skip_warned_at is not None
+    def awaited_cue(self) -> CueProgress | None:
+        """The cue that must finish or reach a `hold` before a key press can advance the talk."""
+        if self.preparing or self.is_off_script or self.is_finished:
+            return None
+        if self.step < self.slide.steps or self._first_cue_index_with_state("holding") is not None:
+            return None
+        pending = self._next_keypress_cue_index()
+        for run in filter(self._is_under_way, self.runs):
+            is_independent = run.cue.trigger.kind in ("after", "at") or run.is_overdue_commentary
+            if pending is None or not is_independent:
+                return run
+        return None
+
+    def wait_notice(self, now: int) -> str:
+        """Say what the slide waits for, if a key press came too early or the wait is overdue."""
+        run = self.awaited_cue
+        if run is None or not (self._was_key_early or run.state == "late"):
+            return ""
+        step = run.step
+        if run.state == "pending":
+            awaited = _seconds_left(self.entered + run.cue.trigger.delay_us - now)
+        elif isinstance(step, Wait):
+            prose = describe_predicate(step.predicate)
+            awaited = prose if len(prose) <= _AWAITED_WIDTH_MAX else step.predicate.text
+        elif isinstance(step, Sleep):
+            awaited = _seconds_left(run.step_began + step.us - now)
+        else:
+            awaited = step.command_text if isinstance(step, Act) else "the next picture"
+        return f"waiting ({awaited}); {SKIP_HINT}"
 
     @property
     def next_automatic_actions(self) -> list[Act]:
@@ -456,7 +486,7 @@ class DeckRunner:
         return self._take_pending_commands()
 
     def step_forward(self, moment: TimeAndState) -> list[StageCommand]:
-        """Advance the talk by one step. Do the first of these that is possible:
+        """Advance the talk by one step. Unless a cue is awaited, do the first of these that is possible:
 
         - Resume a script (cue) that is waiting for a key press.
         - Reveal more text.
@@ -488,48 +518,27 @@ class DeckRunner:
         holding = self._first_cue_index_with_state("holding")
         if self.restarts_on_key:
             self._open_slide(self.place, moment, new_cluster=True)
+        elif (awaited := self.awaited_cue) and not self._did_rehearsal_move_on(awaited, moment):
+            self._was_key_early = True
         elif holding is not None:
             self._advance_cue(holding, moment)
         elif self.step < self.slide.steps:
             self.step += 1
         elif (pending := self._next_keypress_cue_index()) is not None:
-            self._start_cue_unless_early(pending, moment)
-        elif (busy := self._first_cue_index_with_state("running", "waiting", "late")) is not None:
-            self._request_cue_skip(busy, moment)
+            self._start_cue(pending, moment)
         elif (following := self._next_slide_index()) is not None:
             returns = following == self._return_index and not is_in_main_sequence(self.slide)
             self._open_slide(following, moment, is_revisit=returns)
         else:
             self.notice = AT_LAST_SLIDE
 
-    def _start_cue_unless_early(self, cue_index: int, moment: TimeAndState) -> None:
-        """Start a cue, unless it would overtake the setup, for example by crashing an unopened room."""
-        is_early = any(run.is_setting_up for run in self.runs[:cue_index])
-        if is_early and not moment.is_replay_waiting_for(self.runs[cue_index]):
-            self.notice = SETTING_UP
-        else:
-            self._start_cue(cue_index, moment)
-
-    def _request_cue_skip(self, cue_index: int, moment: TimeAndState) -> None:
-        """Handle a key press during a running cue. The first press shows a warning, and the second
-        skips the cue.
-        """
-        if (
-            self._skip_warned_at is None
-            or not 0 <= moment.now - self._skip_warned_at <= SKIP_CONFIRM_US
-        ):
-            self._skip_warned_at = moment.now
-            self.notice = SKIP_WARNING
-            return
-        self._skip_warned_at = None
-        self._end_cue(cue_index, "skipped", moment)
-        self._step_forward(moment)
-
-    def _cancel_skip_request(self) -> None:
-        """Forget a first key press, because the wait that it referred to is over."""
-        self._skip_warned_at = None
-        if self.notice == SKIP_WARNING:
-            self.notice = ""
+    def _did_rehearsal_move_on(self, awaited: CueProgress, moment: TimeAndState) -> bool:
+        """Return whether a recording has paused for the next cue, so that `awaited` can't finish first."""
+        pending, step = self._next_keypress_cue_index(), awaited.step
+        if pending is None or awaited.state == "pending" or not isinstance(step, Wait):
+            return False
+        is_unmet = not step.predicate.beam and not moment.met(step.predicate)
+        return is_unmet and moment.is_replay_waiting_for(self.runs[pending])
 
     def _next_slide_index(self) -> int | None:
         """Return the index of the next slide, or None at the end.
@@ -593,7 +602,6 @@ class DeckRunner:
         self.preparing = False
         self.prepare_error = self.notice = ""
         self.entered = now
-        self._skip_warned_at = None
         for number, run in enumerate(self.runs):
             if run.state != "pending" and not run.has_ended:
                 state = "waiting" if run.state == "late" else run.state
@@ -625,7 +633,6 @@ class DeckRunner:
         # Ignore a result that belongs to an earlier slide.
         if cue_index < len(self.runs) and self.runs[cue_index].state == "running":
             self.runs[cue_index] = replace(self.runs[cue_index], message=message)
-            self._cancel_skip_request()
             if not succeeded:
                 self.notice = message
                 self._end_cue(cue_index, "failed", moment)
@@ -718,7 +725,7 @@ class DeckRunner:
         self.caption = ""
         self.frozen = False
         self.live = slide.diagrams[0] if slide.diagrams else None
-        self._skip_warned_at = None
+        self._was_key_early = False
         self.visit += 1
         if self.is_off_script:
             self.manual_changes, self.need, self._is_cluster_spoiled = 0, None, True
@@ -750,7 +757,6 @@ class DeckRunner:
         events from the previous slide.
         """
         self.entered = moment.now
-        self._skip_warned_at = None
         self._orders.append(SlideEntered(self.place))
 
     # --- cues ------------------------------------------------------------------------------------
@@ -818,11 +824,7 @@ class DeckRunner:
         return None
 
     def _take_pending_commands(self) -> list[StageCommand]:
-        if (
-            self._first_cue_index_with_state("running", "waiting", "late") is None
-        ):  # No cue is left to skip.
-            self._cancel_skip_request()
-        if self.notice == SETTING_UP and not any(run.is_setting_up for run in self.runs):
-            self.notice = ""
+        if self.awaited_cue is None:
+            self._was_key_early = False
         orders, self._orders = self._orders, []
         return orders

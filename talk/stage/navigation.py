@@ -101,17 +101,28 @@ class Navigator:
 
     def jump(self, slide_index: int) -> None:
         """Go to a slide. It runs only if the talk hasn't passed it, or if it answers a question."""
-        director = self._talk.director
-        slide_index = max(0, min(slide_index, len(director.deck.slides) - 1))
-        slide = director.deck.slides[slide_index]
-        is_behind = is_in_main_sequence(slide) and slide_index <= director.main_index
-        has_picture = slide_index in self._pictures or slide.is_static
-        picture = self._pictures.get(slide_index)
-        is_finished = is_in_main_sequence(slide) and picture is not None and picture.is_complete
-        if slide_index == director.place or is_finished or (is_behind and has_picture):
+        slide_index = max(0, min(slide_index, len(self._talk.deck.slides) - 1))
+        if slide_index == self._talk.director.place or self.jumps_to_picture(slide_index):
             self._look_back(slide_index)
         else:
             self._open(slide_index)
+
+    def jumps_to_picture(self, slide_index: int) -> bool:
+        """Return whether `jump` would show only a picture of a slide, which then isn't running."""
+        director = self._talk.director
+        slide, picture = director.deck.slides[slide_index], self._pictures.get(slide_index)
+        if slide_index == director.place or not is_in_main_sequence(slide):
+            return False
+        if slide_index <= director.main_index:
+            return picture is not None or slide.is_static
+        return picture is not None and picture.is_complete
+
+    def skip_slide(self) -> None:
+        """Go to the next slide, even if the displayed slide is unfinished."""
+        following = self._talk.displayed_director.next_slide
+        self._talk.show_notice(AT_LAST_SLIDE if following is None else "")
+        if following is not None:
+            self.jump(following.number - 1)
 
     def restart(self) -> None:
         """Run the displayed slide from its beginning on a new cluster."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from math import ceil
+import re
 from typing import Final
 
 from talk.deck.notes import passage_after, passages, step_count
@@ -15,6 +15,8 @@ from tui.view.text_width import text_width
 
 _ROWS_MIN: Final = 3
 _LINE_WIDTH_MAX: Final = 114
+_SENTENCE: Final = re.compile(r"""\S.*?(?:[.!?]["'”’)]*(?= [^a-z]| n\d)|[。！？]|$) ?""")
+"""Pattern for one sentence. Only a node's name starts one in lower case, unlike the word after "e.g."."""
 _NO_NOTES: Final = "The speaker's notes appear here. This step has none, so press Space."
 
 
@@ -26,32 +28,51 @@ def notes_height(stage: SlideScene, width: int, height: int) -> int:
     return max(_ROWS_MIN, min(longest, height - ROOMY - FOOT))
 
 
+def notes_pages(stage: SlideScene, width: int, height: int) -> list[list[str]]:
+    """Return the lines of each page of the step's notes. Only a sentence that is longer than a page
+    continues on the next one.
+    """
+    rows, line_width = notes_height(stage, width, height), _line_width(width)
+    text = passage_after(stage.slide, stage.key_presses).text or _NO_NOTES
+    page_texts: list[str] = []
+    for sentence in _SENTENCE.findall(text):
+        if page_texts and len(wrap(page_texts[-1] + sentence, line_width)) <= rows:
+            page_texts[-1] += sentence
+        else:
+            page_texts.append(sentence)
+    pages: list[list[str]] = []
+    for page_text in page_texts:
+        lines = wrap(page_text, line_width)
+        pages += [lines[first : first + rows] for first in range(0, len(lines), rows)]
+    return pages
+
+
 def paint_notes(frame: Frame, stage: SlideScene, rows: int) -> StyledText:
     """Draw one page of the notes, and return their keys for the footer's rule."""
     width = _line_width(frame.width)
-    lines = wrap(passage_after(stage.slide, stage.key_presses).text or _NO_NOTES, width)
-    pages = ceil(len(lines) / rows)
-    page = (stage.notes_page or 0) % pages
+    pages = notes_pages(stage, frame.width, frame.height)
+    page = (stage.notes_page or 0) % len(pages)
     left, rule_y = (frame.width - width) // 2, frame.height - FOOT
     for y in range(rule_y - rows, rule_y):
         frame.text(0, y, " " * frame.width, bg="bar.bg")
         frame.text(left - 2, y, "│", "accent", bg="bar.bg")
-    for y, line in enumerate(lines[page * rows :][:rows], rule_y - rows):
+    for y, line in enumerate(pages[page], rule_y - rows):
         frame.text(left, y, line, "plain", bg="bar.bg")
 
     keys: StyledText = [(" e", "accent"), (" hide", "muted")]
-    if page + 1 < pages:
-        keys = [(" ↓ more  ", "notice"), *keys]
-    elif page:
-        keys = [(" ↓", "accent"), (" top  ", "muted"), *keys]
-    space = [("Running… then " if stage.is_busy else "", "notice"), ("Space: ", "accent")]
+    if page:
+        keys = [(" ↑", "accent"), (" back  ", "muted"), *keys]
+    action, must_wait = _next_action(stage), stage.is_busy
+    if page + 1 < len(pages):
+        action, must_wait = f"page {page + 2} of {len(pages)}", False
+    space = [("Running… then " if must_wait else "", "notice"), ("Space: ", "accent")]
     room = frame.width - 2 * LEFT - sum(text_width(text) for text, _ in (*space, *keys))
-    action = fit(_next_action(stage), room - 1) + " "
+    action = fit(action, room - 1) + " "
     return [*space, (action, "title"), ("─" * (room - text_width(action)), "rule"), *keys]
 
 
 def _line_width(width: int) -> int:
-    return min(_LINE_WIDTH_MAX, width - 2 * LEFT)
+    return max(1, min(_LINE_WIDTH_MAX, width - 2 * LEFT))
 
 
 def _next_action(stage: SlideScene) -> str:

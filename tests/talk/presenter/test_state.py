@@ -99,17 +99,12 @@ async def test_cue_steps_report_their_start_duration_and_limit() -> None:
         assert cues[2].state == "now"
 
 
-async def test_abandoned_wait_is_marked_as_skipped() -> None:
+async def test_early_presses_leave_a_wait_running() -> None:
     other = "```cue\non key\nwait deaths >= 99 within 60s\n```\n"
     async with presented(deck=small(other)) as talk:
-        await talk.press("next")
-        for _ in range(5):
+        for _ in range(6):
             await talk.press("next")
-        cues = talk.moment().cues
-        assert cues[1].state == "skipped"
-        assert cues[1].detail
-        assert [line.state for line in cues[2:5]] == ["skipped"] * 3
-        assert cues[5].state == "now", "the other cue still waits"
+        assert [line.state for line in talk.moment().cues] == ["done", "now", "next", *["then"] * 3]
 
 
 @pytest.mark.slow
@@ -261,7 +256,7 @@ async def test_presenter_hints_have_this_wording() -> None:
             "reveal: So nobody can announce it.",
             "run: kill n3",
         ]
-        assert "press twice to skip" in hints[3]
+        assert "no effect during" in hints[3]
         await talk.pass_time(3 * SECOND)
         assert talk.moment().space == "continue: freeze the diagram"
         assert talk.moment().cues[1].detail.endswith("s, limit 10 s")

@@ -74,7 +74,7 @@ async def test_view_renders_at_any_size_with_the_key_hint() -> None:
                 assert (frame.width, frame.height) == (width, height)
                 assert_known_roles(frame)
                 if width >= 40 and height >= 8:
-                    assert "press twice to skip" in "\n".join(frame.lines()), (width, height)
+                    assert "no effect during" in "\n".join(frame.lines()), (width, height)
 
 
 @pytest.mark.wording

@@ -11,7 +11,8 @@ import pytest
 from textual.events import Key
 
 from cluster.config import MS
-from talk.stage.app import NOT_RUNNING, QUIT_GUARD_S, StageApp, StageOptions
+from talk.stage.app import QUIT_GUARD_S, StageApp, StageOptions
+from talk.stage.dashboard import NOT_RUNNING
 from talk.stage.performance import OFF_SCRIPT, RunningTalk
 from talk.stage.simulated import SimulatedBackend
 from tests.talk.small_decks import read
@@ -197,7 +198,7 @@ async def test_rehearsal_is_read_only() -> None:
 async def test_slide_without_a_running_cluster_says_where_the_dashboard_works() -> None:
     async with open_stage(start=2) as stage:
         await stage.press("D")
-        assert stage.app.slide_scene().notice.endswith("D works on slide 4")
+        assert stage.app.slide_scene().notice.endswith("4, Enter, D")
         await stage.press("left", "D")
         assert (stage.app.dashboard, stage.app.slide_scene().notice) == (None, NOT_RUNNING)
         await stage.press("N", "D")

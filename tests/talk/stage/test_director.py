@@ -24,8 +24,7 @@ from talk.deck.model import (
 from talk.stage.director import (
     AT_FIRST_SLIDE,
     AT_LAST_SLIDE,
-    SKIP_CONFIRM_US,
-    SKIP_WARNING,
+    SKIP_HINT,
     TIMEOUT_FACTOR,
     TOO_SOON,
     TURN_MAX,
@@ -69,27 +68,28 @@ def test_space_reveals_the_steps_then_starts_the_cue_then_advances() -> None:
     assert board.director.notice == AT_LAST_SLIDE
 
 
-def test_early_space_does_not_overtake_the_actions_that_set_up_a_slide() -> None:
-    setup = cue(SUSPECT, Act("fill", ("room-1", "heir")), Sleep(SECOND))
-    board = on(slide(1, setup, cue(KILL, on=KEY), need=FIVE))
-    board.space()
-    board.true.add("suspected")
-    board.passes()
-    board.space()
-    assert board.states == ["running", "pending"]
-    assert board.director.notice
-    board.did()
-    assert not board.director.notice
-    board.space()
-    assert board.states == ["waiting", "running"]
+@pytest.mark.parametrize("step", [SUSPECT, Sleep(60 * SECOND), Act("put", ("9",))])
+def test_early_space_does_not_overtake_the_setup_even_if_it_is_overdue(step: Step) -> None:
+    board = on(slide(1, cue(step), cue(KILL, on=KEY), need=FIVE))
+    for _ in range(3):
+        board.space()
+        board.passes(4 * SECOND)
+    assert board.states[1] == "pending"
 
 
-@pytest.mark.parametrize("steps", [(SUSPECT, KILL), (Sleep(60 * SECOND), KILL)])
-def test_overdue_or_timed_cue_does_not_block_the_next_cue(steps: tuple[Step, ...]) -> None:
-    board = on(slide(1, cue(*steps), cue(Hold(), on=KEY), need=FIVE))
+def test_cues_that_only_react_do_not_block_the_next_cue() -> None:
+    timed = cue(Say("later"), on=CueTrigger("after", 60 * SECOND))
+    board = on(slide(1, cue(SUSPECT, Say("suspected")), timed, cue(KILL, on=KEY), need=FIVE))
     board.passes(4 * SECOND)
     board.space()
-    assert board.states[1] == "holding"
+    assert board.acts == ["kill n4"]
+
+
+def test_recording_in_which_the_speaker_overtook_a_wait_still_plays() -> None:
+    board = on(slide(1, cue(SUSPECT), cue(KILL, on=KEY), need=FIVE))
+    board.stands = "kill n4"
+    board.space()
+    assert board.acts == ["kill n4"]
 
 
 def test_cue_runs_its_steps_in_order_and_waits_for_conditions() -> None:
@@ -160,42 +160,26 @@ def test_unattended_wait_fails_without_a_fallback() -> None:
     assert not board.fallbacks
 
 
-def test_skipping_a_wait_needs_two_key_presses() -> None:
-    board = on(slide(1, cue(KILL, SUSPECT), need=FIVE), slide(2))
+def test_early_space_names_each_wait_until_the_step_has_finished() -> None:
+    board = on(slide(1, cue(KILL, SUSPECT, Sleep(2 * SECOND), Hold(), KILL), need=FIVE), slide(2))
+    notice = board.director.wait_notice
+    assert not notice(board.now)
+    board.space()
+    assert "kill n4" in notice(board.now)
     board.did()
-    board.space()
-    assert board.states == ["waiting"]
-    assert board.director.notice == SKIP_WARNING
-    board.passes(SKIP_CONFIRM_US + 1)
-    board.space()
-    assert board.states in (["waiting"], ["late"]), "the first key is forgotten by now"
-    board.passes(SKIP_CONFIRM_US // 2)
-    board.space()
-    assert board.director.slide.number == 2
-
-
-def test_skip_warning_clears_when_the_wait_completes() -> None:
-    board = on(slide(1, cue(KILL, SUSPECT), need=FIVE), slide(2))
-    board.did()
-    board.space()
+    assert "suspected" in notice(board.now)
     board.true.add("suspected")
     board.passes()
-    assert board.states == ["done"]
-    assert board.director.notice == ""
+    assert "2 s" in notice(board.now)
+    board.passes(2 * SECOND)
+    board.space()
+    assert (board.states, notice(board.now)) == (["running"], "")
 
 
-def test_impatient_key_press_does_not_count_towards_skipping_a_later_step() -> None:
-    board = on(slide(1, cue(KILL, SUSPECT, Hold(), KILL), need=FIVE), slide(2))
-    board.space()
-    board.did()
-    assert board.director.notice == ""
-    board.space()
-    board.true.add("suspected")
-    board.passes()
-    assert (board.states, board.director.notice) == (["holding"], "")
-    board.space()
-    board.space()
-    assert (board.states, board.director.notice) == (["running"], SKIP_WARNING)
+def test_overdue_wait_names_the_way_out_without_a_key_press() -> None:
+    board = on(slide(1, cue(SUSPECT), need=FIVE, live=True), slide(2))
+    board.passes(4 * SECOND)
+    assert SKIP_HINT in board.director.wait_notice(board.now)
 
 
 def test_returning_to_a_text_slide_requests_no_cluster() -> None:
@@ -219,17 +203,6 @@ def test_initial_text_slide_prepares_the_next_cluster() -> None:
     board.space()
     assert board.director.slide.number == 3
     assert [order.need.nodes for order in board.prepares] == [3]
-
-
-def test_clock_reset_does_not_confirm_a_skip() -> None:
-    board = on(slide(1, cue(Hold()), need=FIVE), slide(2, cue(SUSPECT), need=ClusterSpec(nodes=3)))
-    board.space()
-    board.space()
-    board.now = 5 * SECOND  # The clock goes backward, as it does when a new simulation starts.
-    board.prepared()
-    board.passes()
-    board.space()
-    assert board.states == ["waiting"]
 
 
 def test_going_back_reveals_all_steps_and_runs_no_action() -> None:

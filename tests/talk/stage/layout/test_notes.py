@@ -52,9 +52,24 @@ def test_pages_show_every_word_once_and_then_start_again() -> None:
     pages = [notes_and_keys(replace(scene, notes_page=page)) for page in range(4)]
     assert [len(notes) for notes, _ in pages] == [3] * 4
     assert re.findall(r"word\d+", str(pages[:3])) == words
-    assert ["↓ more" in keys for _, keys in pages[:3]] == [True, True, False]
+    assert ["Space: page" in keys for _, keys in pages[:3]] == [True, True, False]
     assert pages[3] == pages[0]
     assert " ".join(notes_and_keys(scene, 120, 36)[0]).split() == words
+
+
+def test_each_page_ends_with_a_sentence() -> None:
+    sentence = "n1 waits for two replicas, e.g. its neighbours, and only then does it say “Got it”."
+    for page in range(3):
+        notes, _ = notes_and_keys(replace(scene_with(f"{sentence} " * 6), notes_page=page))
+        assert " ".join(notes) == f"{sentence} {sentence}"
+
+
+def test_unmarked_notes_follow_the_pauses_that_separate_them() -> None:
+    steps = ("A\n<!-- speaker_note: One. -->", "B", "C\n<!-- speaker_note: Three. -->")
+    slide = read("Title\n===\n\n" + "\n<!-- pause -->\n".join(steps)).slides[0]
+    scenes = (replace(scene_with(NOTES), slide=slide, key_presses=presses) for presses in range(3))
+    assert [notes_and_keys(scene)[0][0] for scene in scenes] == ["One.", "One.", "Three."]
+    assert notes_and_keys(scene_with("For the whole slide."))[0][0] == "For the whole slide."
 
 
 def test_optional_paragraph_is_shown_without_its_marker() -> None:
