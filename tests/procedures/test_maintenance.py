@@ -5,7 +5,15 @@ from __future__ import annotations
 import pytest
 
 from cluster.config import PROFILES, SECOND
-from tests.procedures.cases import MAJORITY, MASTERLESS, ONE_NODE, ONE_REPLICA, THREE_NODES, runs_on
+from tests.procedures.cases import (
+    FAILOVER,
+    MAJORITY,
+    MASTERLESS,
+    ONE_NODE,
+    ONE_REPLICA,
+    THREE_NODES,
+    runs_on,
+)
 from tests.procedures.deployment import Deployment
 from tests.procedures.real import RealDeployment
 
@@ -80,6 +88,19 @@ def test_drain_a_node_and_undo_it(nodes: Deployment) -> None:
         nodes.check()
 
 
+@runs_on(MASTERLESS._replace(size=4))
+def test_drain_warns_only_if_too_few_nodes_remain(
+    nodes: Deployment, capsys: pytest.CaptureFixture[str]
+) -> None:
+    for name, is_too_few in (("n4", False), ("n3", True)):
+        assert nodes.command("plan", nodes.address("n1"), "--drain", name) == is_too_few
+        last_line = capsys.readouterr().out.splitlines()[-1]
+        assert nodes.command("drain", nodes.address(name)) == 0
+        warning = capsys.readouterr().err
+        assert (bool(warning), last_line in warning) == (is_too_few, is_too_few)
+        nodes.wait()
+
+
 @runs_on(MASTERLESS)
 def test_cancel_and_resume_a_transfer(nodes: Deployment) -> None:
     nodes.kill("n3")
@@ -110,6 +131,50 @@ def test_forget_a_node_and_reuse_its_name(nodes: Deployment) -> None:
     nodes.start("n3")
     nodes.wait("n3")
     assert "n3" in nodes.snapshot("n1")["ring"]["members"]
+    nodes.check()
+
+
+@runs_on(FAILOVER, MAJORITY)
+def test_forget_an_added_node_under_a_master(
+    nodes: Deployment, capsys: pytest.CaptureFixture[str]
+) -> None:
+    nodes.start("n4")
+    nodes.wait("n4")
+    nodes.kill("n4")
+    nodes.forget("n4")
+    assert ("AT RISK" in capsys.readouterr().out) == (nodes.setup.architecture == "failover")
+    nodes.wait()
+    nodes.write()
+    nodes.stop(*nodes.names)
+    nodes.start(*nodes.names)
+    nodes.wait()
+    nodes.start("n4")
+    assert nodes.wait_for_exit("n4") == "forgotten"
+    nodes.wait()
+    nodes.check()
+    nodes.wipe("n4")
+    nodes.start("n4")
+    nodes.wait("n4")
+    nodes.check(*nodes.names, "n4")
+
+
+@runs_on(FAILOVER)
+def test_forgotten_node_returns_as_a_master(nodes: Deployment) -> None:
+    """The name `a4` sorts first, so the founders would discard their writes to follow a member."""
+    nodes.start("n4", options="--name a4")
+    nodes.wait("n4")
+    nodes.kill("n4")
+    nodes.forget("a4")
+    nodes.isolate("n4")
+    nodes.start("n4", options="--name a4")
+    nodes.until(lambda: nodes.snapshot("n4")["rule"]["leads"])
+    with nodes.client("n4") as client:
+        client.put("stale", b"only on a4")
+    nodes.expected["stale"] = None
+    nodes.write("n1")
+    nodes.heal()
+    assert nodes.wait_for_exit("n4") == "forgotten"
+    nodes.wait()
     nodes.check()
 
 

@@ -132,13 +132,31 @@ def plan_command(args: argparse.Namespace) -> ExitStatus:
 
 
 def drain_command(args: argparse.Namespace) -> ExitStatus:
+    warnings = [] if args.undo else _drain_warnings(args.address)
     send_command(args.address, "POST", "/command", {"command": "undrain" if args.undo else "drain"})
+    for text in warnings:
+        warn(f"warning: {text} To cancel the drain, run: {args.prog} drain {args.address} --undo")
     say(
         "Drain cancelled. The node will own partitions again."
         if args.undo
         else f"Drain started. To follow its progress, run: {args.prog} transfers {args.address}"
     )
     return EXIT_OK
+
+
+def _drain_warnings(node_address: str) -> list[str]:
+    """Return the warnings of `plan` for the drain of a node. A drain proceeds even without a plan."""
+    from cluster.store.ring import PlanError
+    from tui.cli.text.partitions import plan_rebalance, plan_warnings
+
+    try:
+        name = send_command(node_address, "GET", "/snapshot", result_field="node")
+        view, now = cluster_view(node_address)
+        return plan_warnings(plan_rebalance(view, now, joins=(), drains=(name,)))
+    except CommandError:
+        return []
+    except PlanError as error:
+        return [f"{error}."] if error.code == "no-members" else []
 
 
 def forget_command(args: argparse.Namespace) -> ExitStatus:

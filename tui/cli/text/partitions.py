@@ -11,6 +11,7 @@ from typing import Any, Final
 import msgspec
 
 from cluster.config import RingConfig
+from cluster.membership.founders import permanent_member_error
 from cluster.store.ring import PlanError, Ring, RingPlan, build_ring, plan_ring_change
 from cluster.values.members import MemberState, NodeId, natural_sort_key
 from cluster.values.snapshot import DrainRow, TransferRow
@@ -18,9 +19,10 @@ from tui.cli.text.layout import format_table
 from tui.status.state.agreement import member_agreement
 from tui.status.state.assessment import assess
 from tui.status.state.coverage import most_common_ring
+from tui.status.state.masters import architecture_of
 from tui.status.state.node_states import node_states
 from tui.view.format import counted, joined, with_verb
-from tui.view.model import ClusterView
+from tui.view.model import ClusterView, NodeView
 
 ALIVE, SUSPECT = MemberState.ALIVE, MemberState.SUSPECT
 SLACK: Final = RingConfig().load_slack
@@ -80,18 +82,37 @@ def plan_text(plan: RingPlan) -> list[str]:
         rows.append([share.node, *(str(count) for count in counts), keys])
     keys = "an unknown number of keys" if plan.keys is None else counted(plan.keys, "key")
     moves = counted(len(plan.moves), "partition replica")
-    lines = [
+    return [
         f"If {' and '.join(changes)}:",
         *format_table(rows),
         f"{moves} would move, containing {keys}.",
         f"The most loaded node has {plan.balance_before:.2f} times the mean number of "
         f"replicas now, and would have {plan.balance_after:.2f} times the mean.",
+        *plan_warnings(plan),
     ]
-    if plan.short_after:
-        partitions = counted(plan.short_after, "partition")
-        note = " (some already do)" if plan.short_before else ", because too few nodes would remain"
-        lines.append(f"{partitions} would have fewer than {plan.owners_wanted} replicas{note}.")
-    return lines
+
+
+def plan_warnings(plan: RingPlan) -> list[str]:
+    if not plan.short_after:
+        return []
+    partitions = counted(plan.short_after, "partition")
+    note = " (some already do)" if plan.short_before else ", because too few nodes would remain"
+    return [f"{partitions} would have fewer than {plan.owners_wanted} replicas{note}."]
+
+
+def _require_removable(running: list[NodeView], name: NodeId) -> None:
+    """Raise `PlanError` unless the architecture and the release of each node can forget a member."""
+    outdated: list[NodeId] = []
+    for node in running:
+        if error := permanent_member_error(node.architecture, node.founders, name):
+            raise PlanError(error)
+        if node.architecture != "masterless" and not node.founders:
+            outdated.append(node.name)
+    if outdated:
+        raise PlanError(
+            f"cannot forget {name}, because versions before 0.10.0 don't support that under a "
+            f"master. Upgrade {joined(outdated, len(outdated))} first."
+        )
 
 
 def node_removal_preview(view: ClusterView, now: int, names: tuple[NodeId, ...]) -> dict[str, Any]:
@@ -99,14 +120,12 @@ def node_removal_preview(view: ClusterView, now: int, names: tuple[NodeId, ...])
     permanently. Raises `PlanError` if they can't be removed.
     """
     membership = member_agreement(view, now)
-    if kinds := {node.architecture for node in view.nodes.values()} - {"masterless"}:
-        raise PlanError(
-            f"cannot forget nodes of a {min(kinds)} cluster, because its membership is fixed. Restart the nodes instead."
-        )
+    running = [view.nodes[name] for name in membership.observers]
     for name in names:
         if name not in view.nodes:
             known = " ".join(view.nodes)
             raise PlanError(f"unknown node {name} (known nodes: {known})")
+        _require_removable(running, name)
         if name in membership.observers or membership.majority_state(name) in (ALIVE, SUSPECT):
             raise PlanError(
                 f"cannot forget {name} because it is still running. Stop it first, or make it "
@@ -115,12 +134,18 @@ def node_removal_preview(view: ClusterView, now: int, names: tuple[NodeId, ...])
     ring = most_common_ring(view.nodes, now)
     if ring is None:
         raise PlanError("no node has reported its hash ring yet")
-    on_ring = tuple(name for name in names if name in ring.members)
+    architecture = architecture_of(view)
+    on_ring: tuple[NodeId, ...] = ()
+    if architecture == "masterless":  # Under a master, every node has every partition.
+        on_ring = tuple(name for name in names if name in ring.members)
     moves = plan_rebalance(view, now, (), on_ring) if on_ring else None
     quorum = max(node.write_quorum for node in view.nodes.values())
     enough = ring.replicas - quorum + 1
     gone = {ring.members.index(name) for name in on_ring}
     left = [len(set(owners) - gone) for owners in ring.owners]
+    behind = [p for p, owners in enumerate(left) if 0 < owners < min(enough, ring.replicas)]
+    if architecture == "failover":
+        behind = list(range(ring.partitions))
     without_owner = {p for p, owners in enumerate(left) if not owners}
     for observer in membership.observers:
         for loss in view.nodes[observer].lost_partitions or ():
@@ -132,10 +157,9 @@ def node_removal_preview(view: ClusterView, now: int, names: tuple[NodeId, ...])
         "keys": moves.keys if moves else 0,
         "partitions": ring.partitions,
         "without_owner": sorted(without_owner),
-        "maybe_behind": [
-            p for p, owners in enumerate(left) if 0 < owners < enough and owners < ring.replicas
-        ],
+        "maybe_behind": behind,
         "of_ring": [len(on_ring), len(ring.members)],
+        "architecture": architecture,
         "done": False,
     }
 
@@ -146,7 +170,10 @@ def format_removal_preview(preview: dict[str, Any]) -> list[str]:
     lost, behind = len(preview["without_owner"]), len(preview["maybe_behind"])
     gone, members = preview["of_ring"]
     lines = [f"Effects of permanently removing {names}:"]
-    if gone:
+    architecture = preview.get("architecture", "masterless")
+    if architecture != "masterless":
+        lines.append("  No data will move, because every node stores every partition.")
+    elif gone:
         keys = "an unknown number of keys"
         if preview["keys"] is not None:
             keys = counted(preview["keys"], "key")
@@ -161,7 +188,12 @@ def format_removal_preview(preview: dict[str, Any]) -> list[str]:
             f"  LOST: {lost} of {preview['partitions']} partitions have no other replica. "
             "Their keys will be lost, except for those that other nodes stored as hints."
         )
-    if behind:
+    if architecture == "failover":
+        lines.append(
+            f"  AT RISK: {names} might hold the only copy of acknowledged writes, because any "
+            "node can become master, and a master acknowledges a write before it replicates it."
+        )
+    elif behind:
         lines.append(
             f"  AT RISK: {counted(behind, 'partition')} {'has' if behind == 1 else 'have'} "
             "so few other replicas that acknowledged writes might be lost."
@@ -173,9 +205,8 @@ def format_removal_preview(preview: dict[str, Any]) -> list[str]:
             "writes that they acknowledged during the split will be lost."
         )
     lines.append(
-        "  Tombstones will be purged without waiting for the removed nodes, so their data "
-        "directories can never be used again. A removed node can rejoin with an empty data "
-        "directory."
+        "  The data directory of a removed node can never be used again, because it could bring "
+        "back deleted keys. The node can rejoin with an empty data directory."
     )
     return lines
 
