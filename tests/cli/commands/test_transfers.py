@@ -5,7 +5,9 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
+from msgspec.structs import replace
 
+from cluster.config import DEMO, ArchitectureConfig
 from cluster.inputs import DrainCommand, ForgetCommand, TransferCommand
 from cluster.store.ring import PlanError
 from cluster.values.members import MemberState, NodeId
@@ -159,3 +161,20 @@ def test_forget_reports_lost_partitions_and_removes_the_nodes() -> None:
     live = fold(before, world.facts)
     assert list(live.nodes) == ["n1", "n2", "n3"]
     assert all(incident.ended for incident in live.incidents)
+
+
+def test_forget_under_a_master_rejects_founders_and_earlier_releases() -> None:
+    architecture = ArchitectureConfig("failover", ("n1", "n2", "n3"))
+    world = World(4, config=replace(DEMO, architecture=architecture))
+    n2, n3, n4 = map(NodeId, ("n2", "n3", "n4"))
+    world.run(3)
+    world.kill(n3)
+    world.kill(n4)
+    world.until(lambda: all(world.all_see(name, MemberState.DEAD) for name in (n3, n4)), 10)
+    view = view_of(world)
+    assert node_removal_preview(view, world.now, (n4,))["maybe_behind"]
+    with pytest.raises(PlanError, match=r"\bn3\b"):
+        node_removal_preview(view, world.now, (n4, n3))
+    mixed = replace(view, nodes={**view.nodes, n2: replace(view.nodes[n2], founders=())})
+    with pytest.raises(PlanError, match=r"\bn2\b"):
+        node_removal_preview(mixed, world.now, (n4,))

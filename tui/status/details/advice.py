@@ -9,6 +9,7 @@ from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from cluster.client.routing import silence_causes
+from cluster.membership.founders import permanent_member_error
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from tui.status.details.discards import discard_advice
@@ -101,7 +102,7 @@ def _recovery_advice(
 ) -> Iterator[AdviceStep]:
     """Yield advice on restoring the unavailable nodes, or on removing them permanently.
 
-    Under a master, an empty disk or a removal can lose data, so the advice includes neither.
+    Under a master, an empty disk can lose data, so the advice doesn't include one.
     """
     states, reporting = node_states(view, now), member_agreement(view, now).observers
     misconfigured = {
@@ -151,6 +152,17 @@ def _recovery_advice(
             )
     if not has_master:
         yield from _replacement_advice(assess(view, now), lost, can_restart=can_restart)
+    elif added := _added_nodes(assess(view, now), lost):
+        yield _forget_advice(added)
+
+
+def _added_nodes(assessment: Assessment, names: Sequence[NodeId]) -> list[NodeId]:
+    """Return those of the nodes that a cluster with a master can forget."""
+    for node in assessment.live_nodes:
+        if node.founders:
+            kind, founders = node.architecture, node.founders
+            return [name for name in names if not permanent_member_error(kind, founders, name)]
+    return []
 
 
 def _separated_nodes(view: ClusterView, now: int) -> list[NodeId]:
@@ -233,7 +245,6 @@ def _restart_advice(view: ClusterView, lost: Sequence[NodeId]) -> AdviceStep:
 def _replacement_advice(
     assessment: Assessment, lost: Sequence[NodeId], *, can_restart: bool
 ) -> Iterator[AdviceStep]:
-    names, pronoun = joined(lost, len(lost)), "it" if len(lost) == 1 else "them"
     if can_restart:
         yield AdviceStep(
             "If a node then reports that its data.mdb is damaged, follow the steps in that message "
@@ -244,7 +255,12 @@ def _replacement_advice(
         yield AdviceStep(
             f"{step} {_empty_start_warning(assessment, lost)}".strip(), applies_now=False
         )
-    yield AdviceStep(
+    yield _forget_advice(lost)
+
+
+def _forget_advice(lost: Sequence[NodeId]) -> AdviceStep:
+    names, pronoun = joined(lost, len(lost)), "it" if len(lost) == 1 else "them"
+    return AdviceStep(
         f"If {names} will never return, use `forget` to remove {pronoun} from the cluster."
     )
 
