@@ -92,3 +92,29 @@ def test_ctrl_c_ends_a_plain_demo_silently(tmp_path: Path) -> None:
     assert process.returncode == 130
     assert errors == ""
     assert list(tmp_path.iterdir()) == []
+
+
+@pytest.mark.slow
+@pytest.mark.wording
+@pytest.mark.parametrize(
+    ("arguments", "status", "report"),
+    [
+        ("--nodes 4 --inject 1 kill n2", 0, "Re-replicate.*none still open.*are readable"),
+        ("--nodes 3 --inject 0 kill n2 --for 4", 0, "1 of 1 incident still open.*are readable"),
+        ("--nodes 1 --inject 2 wipe n1 --inject 3 start n1 --for 6", 1, "are unreadable"),
+    ],
+)
+def test_a_scripted_demo_ends_with_its_stages_and_an_audit(
+    arguments: str, status: int, report: str, tmp_path: Path
+) -> None:
+    ran = subprocess.run(
+        [*COMMAND, "demo", *arguments.split()],
+        capture_output=True,
+        text=True,
+        timeout=200,
+        check=False,
+        env={**os.environ, "TMPDIR": str(tmp_path)},
+    )
+    assert ran.returncode == status, ran.stderr
+    assert re.search(report, ran.stdout.partition("\n\n")[2], re.DOTALL), ran.stdout
+    assert list(tmp_path.iterdir()) == []

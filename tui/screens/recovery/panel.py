@@ -24,7 +24,7 @@ from tui.draw.panel import (
 from tui.glyphs import SETS
 from tui.keys import BY_ACTION, is_available, node_to_restart
 from tui.names import ScreenName
-from tui.offers.faults import split_offers
+from tui.offers.experiments import next_experiment
 from tui.scene import Scene
 from tui.screens.observed.recovery import (
     find_recovery,
@@ -39,6 +39,7 @@ from tui.screens.panels.stages import (
     suggest_remedy,
 )
 from tui.screens.panels.wrapping import wrap
+from tui.screens.recovery.outcome import audit_after
 from tui.screens.recovery.sides import netsplit_summary_line
 from tui.screens.recovery.strip import paint_strip
 from tui.screens.recovery.walk_panel import paint_walk_panel, walk_offer
@@ -235,7 +236,12 @@ def _panel_status_label(scene: Scene, incident: IncidentAccount | None) -> Style
     if incident.ended and (missing := missing_data_text(incident, is_total=bool(others))):
         return [f"{label} · {missing}", missing], "bad"
     if incident.ended:
-        return _outcome_text_variants(scene, incident, mark), role if incident.returned else "muted"
+        texts = _outcome_text_variants(scene, incident, mark)
+        if audit := audit_after(scene, incident):
+            if audit.mark != "yes":
+                return [f"{label} · {audit.brief}", audit.brief], "bad"
+            texts = [*(f"{text} · {audit.brief}" for text in texts), *texts]
+        return texts, role if incident.returned else "muted"
     age = f"{duration(scene.now - incident.began)} ago"
     if others:
         return [f"{label}, the last {age}", label, age], "warn"
@@ -266,7 +272,7 @@ def _outcome_text_variants(scene: Scene, incident: IncidentAccount, mark: str) -
         result = f"{mark}returned after {duration(outage)}"
         if recovery and mark:
             both = f"{result}, recovered {duration(recovery)} later"
-            brief = f"{mark}recovered {duration(recovery)} after its return"
+            brief = f"{mark}back, recovered {duration(recovery)} later"
             return [f"{fault_label(scene, incident)} · {both}", both, brief, f"{mark}recovered"]
     elif incident.removed:
         result = f"removed after {duration(incident.removed_at - incident.began)}"
@@ -332,6 +338,8 @@ def _paint_next_step_advice(
         variants = ["Waiting for the audit, which reads the writes back.", "Waiting for the audit."]
     elif older := missing_history_texts(scene.view, scene.now):
         variants = older
+    elif experiment := next_experiment(scene):
+        variants = [experiment.text, "Nothing is scheduled."]
     else:
         state = "Nothing is scheduled." if scene.view.incidents else "Nothing has failed."
         unresolved = unresolved_incidents(scene.view, scene.now)
@@ -367,9 +375,6 @@ def _suggest_action_when_idle(scene: Scene) -> TextVariants:
         return ["Press |w| to write a key."] if can_write else []
     if scene.tutorial and not scene.view.incidents:
         return [f"{step}, or |t| for the tutorial." for step in steps]
-    if scene.view.incidents and any(split_offers(scene)):
-        with_split = [f"{step}, or |o| to split the network." for step in steps]
-        return [*with_split, *(f"{step}." for step in steps)]
     with_write = [f"{step}, or |w| to write a key." for step in steps] if can_write else []
     return [*with_write, *(f"{step}." for step in steps)]
 

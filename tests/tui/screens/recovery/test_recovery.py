@@ -356,6 +356,6 @@ def test_a_split_with_two_masters_charts_both_sides_and_the_masters() -> None:
 @pytest.mark.wording
 @pytest.mark.parametrize("size", SIZES)
 def test_after_a_recovery_a_split_is_suggested(size: tuple[int, int]) -> None:
-    suggestion = "o  to split the network"
+    suggestion = "o  and  Enter  to split the network"
     assert suggestion in text(paint(scene_at(RECOVERED), *size))
     assert suggestion not in text(paint(scene_at(RECOVERED, can_inject_faults=False), *size))
