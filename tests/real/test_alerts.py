@@ -1,0 +1,167 @@
+"""Runs the rule file of `monitoring.md` in a real Prometheus that scrapes real nodes."""
+
+from __future__ import annotations
+
+import json
+import re
+import shutil
+import socket
+import subprocess
+import time
+from collections.abc import Callable, Generator
+from contextlib import ExitStack, closing, contextmanager, suppress
+from http.client import HTTPConnection
+from pathlib import Path
+from urllib.parse import quote
+
+import pytest
+
+import masterless
+from cluster.api.server import CONNECTIONS_MAX
+from cluster.runtime.system import raise_open_file_limit
+from masterless import LocalCluster
+from tests.loopback import free_address
+
+pytestmark = [
+    pytest.mark.real,
+    pytest.mark.slow,
+    pytest.mark.skipif(shutil.which("prometheus") is None, reason="Prometheus is not installed"),
+]
+PAGE = Path(__file__).parents[2] / "docs/operations/monitoring.md"
+CONFIGURATION, RULES = re.findall(r"```yaml\n(.*?)```", PAGE.read_text("utf-8"), re.DOTALL)
+PATIENCE_S = 90
+BROKEN_ROOM = """
+from masterless import JsonRoom
+
+class Broken(JsonRoom):
+    name = "broken"
+
+    def handle_call(self, state, message, room):
+        raise ZeroDivisionError
+"""
+
+
+def until(condition: Callable[[], object]) -> None:
+    deadline = time.monotonic() + PATIENCE_S
+    while not condition():
+        assert time.monotonic() < deadline, "the condition was not met in time"
+        time.sleep(0.2)
+
+
+class Prometheus:
+    def __init__(self) -> None:
+        self.address = free_address()
+
+    def query(self, expression: str) -> list[dict[str, str]]:
+        """Return the labels of the matching series. There are none while the server starts."""
+        connection = HTTPConnection(self.address, timeout=PATIENCE_S)
+        with closing(connection), suppress(ConnectionRefusedError):
+            connection.request("GET", f"/api/v1/query?query={quote(expression)}")
+            response = connection.getresponse()
+            if response.status != 503:
+                return [each["metric"] for each in json.load(response)["data"]["result"]]
+        return []
+
+    def alerts(self) -> set[str]:
+        """Return the firing alerts, except for stalls, which a busy machine really has."""
+        series = self.query('ALERTS{alertstate="firing"}')
+        return {each["alertname"].removeprefix("Masterless") for each in series} - {"NodeStalls"}
+
+    def expect(self, *alerts: str) -> None:
+        """Wait until exactly these alerts fire. The deadline is shorter than the window of
+        `RequestsFail`, so a wrong alert of that rule can't expire.
+        """
+        since = time.time()  # noqa: TID251
+        until(lambda: self.query(f"timestamp(evaluated) > {since}"))
+        until(lambda: self.alerts() == set(alerts))
+
+
+@contextmanager
+def monitored(addresses: tuple[str, ...], folder: Path) -> Generator[Prometheus]:
+    """Run Prometheus with the manual's files. Only the targets, intervals and delays differ."""
+    configuration = re.sub(r"targets: .*", f"targets: {json.dumps(addresses)}", CONFIGURATION)
+    configuration = configuration.replace("15s", "1s") + "global: {evaluation_interval: 1s}\n"
+    (folder / "prometheus.yml").write_text(configuration)
+    rules = re.sub(r"for: \w+", "for: 1s", RULES) + "      - {record: evaluated, expr: '1'}\n"
+    (folder / "masterless-alerts.yml").write_text(rules)
+    server = Prometheus()
+    command = ["prometheus", "--config.file=prometheus.yml", "--storage.tsdb.path=series"]
+    command += [f"--web.listen-address={server.address}", "--log.level=error"]
+    with subprocess.Popen(command, cwd=folder) as process:
+        try:
+            until(lambda: len(server.query("masterless_ready == 1")) == len(addresses))
+            yield server
+        finally:
+            process.kill()
+
+
+def test_unchanged_files_are_valid_and_a_faulty_machine_fires(tmp_path: Path) -> None:
+    (tmp_path / "prometheus.yml").write_text(CONFIGURATION)
+    (tmp_path / "masterless-alerts.yml").write_text(RULES)
+    subprocess.run(["promtool", "check", "config", "prometheus.yml"], cwd=tmp_path, check=True)
+    tests = []
+    for series, alert in (
+        ("masterless_disk_refusing", "MasterlessDiskRejectsWrites"),
+        ("masterless_event_loop_lag_seconds", "MasterlessNodeStalls"),
+    ):
+        checks = [
+            {"eval_time": "0m", "alertname": alert, "exp_alerts": []},
+            {"eval_time": "1m", "alertname": alert, "exp_alerts": [{}]},
+        ]
+        inputs = [{"series": series, "values": "0 1"}]
+        tests.append({"interval": "1m", "input_series": inputs, "alert_rule_test": checks})
+    suite = {"rule_files": ["masterless-alerts.yml"], "tests": tests}
+    (tmp_path / "suite.yml").write_text(json.dumps(suite))
+    subprocess.run(["promtool", "test", "rules", "suite.yml"], cwd=tmp_path, check=True)
+
+
+def test_cluster_without_targets_fires(tmp_path: Path) -> None:
+    with monitored((), tmp_path) as prometheus:
+        prometheus.expect("NoNodeReady")
+
+
+def test_each_outage_fires_but_no_mistake_of_a_client_does(tmp_path: Path) -> None:
+    with (
+        LocalCluster(3, architecture="majority") as cluster,
+        monitored(cluster.addresses, tmp_path) as prometheus,
+    ):
+        client = cluster.client("n1")
+        client.put("cart", b"tea")
+        client.request("PUT", "/kv/cart", b"rice", {"If-None-Match": "*"}, accept=(412,))
+        client.request("GET", "/kv/absent", accept=(404,))
+        client.request("GET", "/kv/cart?r=9", accept=range(400, 500))
+        until(lambda: prometheus.query('masterless_request_errors_total{class="invalid"} > 0'))
+        assert prometheus.query("masterless_operations_failed_total > 0")
+        prometheus.expect()
+        cluster.kill("n3")
+        prometheus.expect("NodeDown")
+        cluster.kill("n2")
+        prometheus.expect("NodeDown", "KeysWithoutQuorum", "NodeNotReady", "NoNodeReady")
+        cluster.kill("n1")
+        prometheus.expect("NodeDown", "NoNodeReady")
+
+
+def test_split_overload_and_failing_room_fire(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    (tmp_path / "rooms.py").write_text(BROKEN_ROOM)
+    raise_open_file_limit()
+    with (
+        LocalCluster(3, rooms=tmp_path / "rooms.py") as cluster,
+        monitored(cluster.addresses, tmp_path) as prometheus,
+    ):
+        host, _, port = cluster.address("n2").rpartition(":")
+        with ExitStack() as pool:
+            for _ in range(CONNECTIONS_MAX + 1):
+                pool.enter_context(socket.create_connection((host, int(port))))
+            prometheus.expect("NodeNotReady")
+            for address in cluster.addresses:
+                assert masterless.main(["status", address, "--json"]) == 1
+                assert "overload" in capsys.readouterr().out
+        prometheus.expect()
+        room = ("room", cluster.address("n1"), "party")
+        assert masterless.main([*room, "open", "--behaviour", "broken"]) == 0
+        assert masterless.main([*room, "call", "{}"]) == 1
+        prometheus.expect("RequestsFail")
+        cluster.split("n3")
+        until(lambda: prometheus.alerts() >= {"NodeDown", "KeysWithoutQuorum", "NodeNotReady"})
