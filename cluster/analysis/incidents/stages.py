@@ -38,6 +38,7 @@ from cluster.facts import (
 )
 from cluster.values.faults import FAULTS
 from cluster.values.members import ALIVE, NOBODY, MemberState, NodeId
+from cluster.values.snapshot import TreeComparison
 
 
 def advance_incident_stages(incident: Incident, cluster: ObservedCluster, fact: Fact) -> Incident:
@@ -457,14 +458,7 @@ def _update_anti_entropy_stage(update: IncidentUpdate) -> None:
     since = max(update["back"].ended, update["returned"].ended)
     live = [name for name in cluster.nodes if name in cluster.live_nodes]
     stale = [n for n in live if cluster.node(n).reported_at <= since]
-    pairs = [
-        (name, comparison)
-        for name in live
-        for comparison in cluster.node(name).trees
-        if comparison.shared
-        and update.incident.separates(name, comparison.peer)
-        and cluster.is_live(comparison.peer)
-    ]
+    pairs = _latest_comparisons(update, live)
     if not pairs:
         if stale:
             _mark_awaiting_reports(update, "trees clean", stale)
@@ -485,6 +479,24 @@ def _update_anti_entropy_stage(update: IncidentUpdate) -> None:
         _mark_awaiting_reports(update, "trees clean", stale)
     else:
         update.end_stage("trees clean", update.fact.at, update.fact.node)
+
+
+def _latest_comparisons(
+    update: IncidentUpdate, live: list[NodeId]
+) -> list[tuple[NodeId, TreeComparison]]:
+    """Return the latest comparison of each pair that the incident separated, with the node that
+    reported it. A comparison counts for both nodes, although only one of them might record it.
+    """
+    latest: dict[frozenset[NodeId], tuple[NodeId, TreeComparison]] = {}
+    for name in live:
+        for each in update.cluster.node(name).trees:
+            is_separated = update.incident.separates(name, each.peer)
+            if not (each.shared and is_separated and update.cluster.is_live(each.peer)):
+                continue
+            pair = frozenset((name, each.peer))
+            if pair not in latest or latest[pair][1].at < each.at:
+                latest[pair] = name, each
+    return list(latest.values())
 
 
 def _mark_awaiting_reports(update: IncidentUpdate, stage: StageName, nodes: list[NodeId]) -> None:

@@ -74,9 +74,6 @@ def anti_entropy(stage: Stage) -> StagePicture:
     repairs = stage.reports("repaired")
     pairs = {(each.node, each.peer): each for each in (*repairs, *stage.reports("compared"))}
     comparisons = [each for each in pairs.values() if each.node]
-    if stage.record.wait_code == "tree-comparison":  # The stage needs the reports of both nodes.
-        awaited = set(stage.record.wait_nodes)
-        comparisons = [each for each in comparisons if awaited.isdisjoint((each.node, each.peer))]
     if not comparisons:
         if not stage.is_running:
             return unobserved("comparison", "a comparison")
