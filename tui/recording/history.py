@@ -165,13 +165,17 @@ def timeline_events(view: ClusterView) -> dict[EventLine, None]:
     return dict.fromkeys(event for event in view.events if event.kind.startswith(_EVENT_KINDS))
 
 
+def dropped_incidents(before: Sequence[Incident], after: Sequence[Incident]) -> list[Incident]:
+    """Return the finished incidents that a full log has dropped to make room for newer ones."""
+    oldest = min((each.began for each in after if each.ended), default=0)
+    current = {(each.subject, each.began) for each in after}
+    ended = (each for each in before if each.ended and each.began <= oldest)
+    return [each for each in ended if (each.subject, each.began) not in current]
+
+
 def _add_view(history: RecordedHistory, view: ClusterView) -> None:
     if view.incidents is not history.view.incidents:
-        oldest = min((each.began for each in view.incidents if each.ended), default=0)
-        current = {(each.subject, each.began) for each in view.incidents}
-        ended = (each for each in history.incidents if each.ended and each.began <= oldest)
-        dropped = [each for each in ended if (each.subject, each.began) not in current]
-        history.incidents = [*dropped, *view.incidents]
+        history.incidents = [*dropped_incidents(history.incidents, view.incidents), *view.incidents]
         undated = (each for each in view.incidents if detected_before_first_poll(view, each))
         history.undated.update((each.subject, each.began) for each in undated)
     for recovery in view.observed.recoveries:

@@ -338,6 +338,17 @@ class ObservedCluster(Struct, frozen=True, dict=True):
         """
         return not self.node(subject).epoch and not self.is_down_for_all(subject)
 
+    def unobserved_members(self) -> list[NodeId]:
+        """Return the members of a masterless cluster that only their peers have reported."""
+        if any(self.nodes[name].external for name in self.live_nodes):
+            return []
+        return [
+            name
+            for name, opinions in self.by_subject.opinions.items()
+            if not self.node(name).epoch
+            and any(each.state is not MemberState.LEFT for each in opinions.values())
+        ]
+
     def hint_counts_by_holder(self, subject: NodeId) -> dict[NodeId, int]:
         """Return the number of hints that each live node stores for `subject`."""
         holders = self.by_subject.hint_holders & self.live_nodes

@@ -201,6 +201,14 @@ class Incident(Struct, frozen=True):
     """
     restarted: bool = False
     """Whether a masterless node returned as a new process. The restart might have been planned."""
+    began_earlier: bool = False
+    """Whether every witness has started since the failure, so that `began` is only a bound."""
+    lacks_witnesses: bool = False
+    """Whether the reports of a running member were missing at the end. The counts and the duration
+    of the recovery are then lower bounds.
+    """
+    has_unknown_sides: bool = False
+    """Whether a running member is in none of `sides`, because its reports are missing."""
 
     @property
     def subjects(self) -> tuple[NodeId, ...]:

@@ -57,6 +57,7 @@ _OPENING: Final = frozenset((
     SuspicionRaised,
 ))  # fmt: skip
 """Payload types that can open or reopen the incident of a member."""
+_NEW_STAGES: Final = tuple(IncidentStage(name) for name in STAGES)
 
 
 def open_incidents(
@@ -65,6 +66,8 @@ def open_incidents(
     """Return the incidents after those that a fact opens, reopens or replaces. The fact must already
     have been applied to `cluster`. If nothing changes, the result is the same object.
     """
+    if isinstance(fact.payload, PulseReported | SnapshotTaken) and any(map(_is_undated, incidents)):
+        incidents = tuple(_dated_by_witnesses(each, cluster) for each in incidents)
     if isinstance(fact.payload, PulseReported):
         return _open_after_status_report(incidents, cluster, fact)
     if type(fact.payload) not in _OPENING:
@@ -74,6 +77,27 @@ def open_incidents(
         incidents = open_fault_of_every_link(incidents, cluster)
     incidents = open_split(incidents, cluster, fact)
     return _open_member_incidents(incidents, cluster, fact)
+
+
+def _is_undated(incident: Incident) -> bool:
+    return incident.began_earlier and not incident.ended and not incident.stage("back").began
+
+
+def _dated_by_witnesses(incident: Incident, cluster: ObservedCluster) -> Incident:
+    """Start an undated incident at the last contact that any live node remembers, if one does."""
+    if not _is_undated(incident):
+        return incident
+    heard_at = _last_contact(cluster, incident.subject)
+    if not heard_at:
+        return incident
+    if heard_at >= incident.began:
+        return replace(incident, began_earlier=False)
+    return replace(incident, began=heard_at, began_earlier=False, stages=_NEW_STAGES)
+
+
+def _last_contact(cluster: ObservedCluster, name: NodeId) -> TimeUs:
+    contacts = (cluster.node(peer).last_heard.get(name, 0) for peer in cluster.live_nodes)
+    return max(contacts, default=0)
 
 
 def _open_after_status_report(
@@ -151,7 +175,8 @@ def _open_fault_incident(
     began = (
         node.answered_at if not fault_kind and not node.reachable and node.answered_at else fact.at
     )
-    return _add_incident(incidents, cluster, fact, subject, node.epoch, began, fault_kind)
+    incident = Incident(subject, node.epoch, began, fault_kind, _NEW_STAGES)
+    return _add_incident(incidents, cluster, fact, incident)
 
 
 def _open_suspicion_incident(
@@ -183,14 +208,21 @@ def _open_suspicion_incident(
         cause = None  # A cut link doesn't explain why the observer has no report of the member.
     began = cluster.last_heard_at(suspect, fact.node, opinion.since)
     if cause is not None and cause.at <= opinion.since:
-        began = cause.at
+        # A lasting fault, such as a delay, can cause one incident after another.
+        ends = [each.ended for each in incidents if each.is_failure_of(suspect)]
+        began = max([cause.at, *ends])
     began = min([began, *[o.suspected_at or o.since for o in views.values() if o.reports_failure]])
     if cause is None or cause.kind in CUTTING:
         began = max(began, _last_contact_in_split(incidents, cluster, suspect))
     if existing is not None:
         began = max(began, _member_returned_at(existing))
     fault = cause.kind if cause is not None else ""
-    return _add_incident(incidents, cluster, fact, suspect, opinion.epoch, began, fault)
+    reporter = cluster.node(fact.node)
+    is_dated = fault or existing or reporter.external or reporter.last_heard.get(suspect)
+    incident = Incident(
+        suspect, opinion.epoch, began, fault, _NEW_STAGES, began_earlier=not is_dated
+    )
+    return _add_incident(incidents, cluster, fact, _dated_by_witnesses(incident, cluster))
 
 
 def _is_symptom_of_network(
@@ -216,7 +248,7 @@ def _last_contact_in_split(
     split = latest_split_incident(incidents)
     if split is None or split.ended:
         return 0
-    return max(cluster.node(peer).last_heard.get(name, 0) for peer in cluster.live_nodes)
+    return _last_contact(cluster, name)
 
 
 def _is_known_to_be_removed(incidents: tuple[Incident, ...], name: NodeId, epoch: int) -> bool:
@@ -258,28 +290,19 @@ def _has_failed_again(
 
 
 def _add_incident(
-    incidents: tuple[Incident, ...],
-    cluster: ObservedCluster,
-    fact: Fact,
-    failed_node: NodeId,
-    boot_epoch: int,
-    began_at: TimeUs,
-    fault_kind: str,
+    incidents: tuple[Incident, ...], cluster: ObservedCluster, fact: Fact, incident: Incident
 ) -> tuple[Incident, ...]:
     """Open an incident for a member, and close that member's previous incident if it is still open.
 
     Do nothing if the failure is reported only by nodes that have failed themselves.
     """
-    stages = tuple(IncidentStage(name) for name in STAGES)
-    incident = Incident(
-        failed_node, boot_epoch, began_at, fault_kind, stages, confirmed=fault_kind in INJECTED
-    )
+    incident = replace(incident, confirmed=incident.fault in INJECTED)
     failing = members_with_open_incident(incidents)
     if is_suspected_only_by_failed_nodes(incident, incidents, failing, cluster):
         return incidents
     closed = tuple(
-        close_previous_incident(i, cluster, fact, boot_epoch)
-        if i.is_failure_of(failed_node) and not i.ended
+        close_previous_incident(i, cluster, fact, incident.epoch)
+        if i.is_failure_of(incident.subject) and not i.ended
         else i
         for i in incidents
     )

@@ -25,7 +25,7 @@ from cluster.analysis.incidents.model import (
     open_network_incident,
     unhealed_split_incident,
 )
-from cluster.analysis.incidents.sides import Split, find_split
+from cluster.analysis.incidents.sides import Split, find_split, with_unobserved_members
 from cluster.analysis.incidents.unreliable_links import CONTACT_US, count_culprits
 from cluster.analysis.incidents.update import (
     UNNOTICED_US,
@@ -114,9 +114,12 @@ def open_split(
     incident = next((i for i in absorbed if i.sides), None)
     if incident is not None and not split.is_injected and _is_merging(incident, cluster, fact.at):
         return incidents
+    sides = with_unobserved_members(cluster, split.sides)
+    unplaced = set(cluster.unobserved_members()).difference(*sides)
+    is_partial = any(map(cluster.runs_unobserved, unplaced))
     if incident is None:
         incident = _new_split_incident(split, absorbed, cluster, fact)
-    elif incident.sides == split.sides and len(related) == 1:
+    elif (incident.sides, incident.has_unknown_sides) == (sides, is_partial) and len(related) == 1:
         return incidents
     kept: list[Incident] = []
     for each in incidents:
@@ -124,9 +127,9 @@ def open_split(
             kept.append(each)
         elif each not in absorbed:  # The split interrupts a recovery from an earlier fault.
             kept.append(close_previous_incident(each, cluster, fact, each.epoch))
-    subject = split.sides[-1][0]
-    epoch = cluster.node(subject).epoch
-    return (*kept, replace(incident, subject=subject, epoch=epoch, sides=split.sides))
+    subject = sides[-1][0]
+    incident = replace(incident, subject=subject, epoch=cluster.node(subject).epoch)
+    return (*kept, replace(incident, sides=sides, has_unknown_sides=is_partial))
 
 
 def _can_change_sides(cluster: ObservedCluster, fact: Fact) -> bool:

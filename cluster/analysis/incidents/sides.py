@@ -305,6 +305,28 @@ def _sides_reached_by(
     return [group for group in reached if not group <= accused | severed] or reached
 
 
+def with_unobserved_members(cluster: ObservedCluster, sides: SplitSides) -> SplitSides:
+    """Add each member without reports to the only side that reached it, if there is one. A node's
+    history is lost with its process, and that must not change the sides of an earlier split.
+    """
+    unobserved = cluster.unobserved_members()
+    severed = _severed_peers(cluster.cuts, cluster.live_nodes.union(unobserved))
+    completed = {side: set(side) for side in sides}
+    for name in unobserved:
+        opinions = cluster.status_by_observer(name)
+        heard_at = max(cluster.nodes[peer].last_heard.get(name, 0) for peer in opinions)
+        # An accusation shows a broken link only if some node has heard from the member since then.
+        in_contact = {
+            peer
+            for peer, each in opinions.items()
+            if not each.reports_failure or heard_at <= (each.suspected_at or each.since)
+        }
+        reached = [side for side in sides if in_contact.intersection(side) - severed[name]]
+        if len(reached) == 1:
+            completed[reached[0]].add(name)
+    return _in_name_order(sorted(completed.values(), key=_largest_first))
+
+
 def _largest_first(side: Collection[NodeId]) -> tuple[int, object]:
     return -len(side), min(map(natural_sort_key, side))
 

@@ -188,7 +188,11 @@ class IncidentUpdate:
             false_alarm=self.false_alarm,
             confirmed=self.confirmed,
             restarted=old.restarted or self._returns_as_new_process(),
+            lacks_witnesses=bool(self.ended) and self._lacks_witnesses(),
         )
+
+    def _lacks_witnesses(self) -> bool:
+        return any(map(self.cluster.runs_unobserved, self.cluster.unobserved_members()))
 
     def _returns_as_new_process(self) -> bool:
         old, node = self.incident, self.cluster.node(self.subject)

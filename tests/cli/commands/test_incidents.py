@@ -97,6 +97,7 @@ def test_json_has_the_documented_keys() -> None:
         "impacts",
         "damage",
         "history_begins_at",
+        "active_alarms",
         "older_failures",
         "loss",
     } == set(report)

@@ -69,13 +69,12 @@ def test_picture_names_the_key_only_if_the_receiver_is_seen_to_have_it() -> None
 
 
 def test_reports_beyond_the_limit_are_still_counted() -> None:
-    many = [
-        Report("hints delivered", NodeId(f"n{index}"), 1, NodeId("n0"), count=2)
-        for index in range(1, 500)
-    ]
+    names = [NodeId(f"n{index}") for index in range(25)]
+    many = [Report("hints delivered", node, 1, peer, count=2) for node in names for peer in names]
     reports = with_reports(EPISODE, many).reports
-    assert len(reports) == REPORTS_PER_KIND_MAX + 1
+    assert len(reports) <= REPORTS_PER_KIND_MAX + len(names)
     assert sum(each.count for each in reports) == 2 * len(many)
+    assert {each.node for each in reports} == set(names)
 
 
 def test_reports_of_a_large_rebuild_leave_room_for_those_of_the_return() -> None:

@@ -18,7 +18,7 @@ from typing import Literal
 from msgspec import Struct
 from msgspec.structs import replace
 
-from cluster.analysis.incidents.log import IncidentLog, update_incident_log
+from cluster.analysis.incidents.log import INCIDENTS_MAX, IncidentLog, update_incident_log
 from cluster.analysis.incidents.model import (
     Incident,
     IncidentStage,
@@ -37,6 +37,7 @@ from tui.fold.outcomes import reported_as_missing, with_missing_data
 from tui.recording.history import (
     Impact,
     RecordedHistory,
+    dropped_incidents,
     merged_impacts,
     notable_impacts,
     observed_stages,
@@ -44,6 +45,7 @@ from tui.recording.history import (
 )
 from tui.sources.history import history_start, with_former_masters
 from tui.status.details.discards import discard_findings
+from tui.status.health.findings import assess_health
 from tui.status.health.secrets import find_secret_mismatch
 from tui.status.health.statements import sorted_nodes
 from tui.status.state.agreement import member_agreement
@@ -60,7 +62,6 @@ State = Literal["pending", "open", "done", "overtaken", "skipped"]
 """State of a recovery stage. `overtaken` means that a later event ended the stage before it
 completed.
 """
-CAUSES_SHOWN = 2
 _DETECTION = ("silent", "suspected", "dead")
 
 
@@ -137,6 +138,10 @@ class IncidentDocument(Struct, frozen=True):
     account: AccountDocument | None = None
     might_be_split: bool = False
     """Whether the node's own history, which tells a network split from a failure, is missing."""
+    began_earlier: bool = False
+    """This field and the next two are those of `Incident`, and say which histories are missing."""
+    lacks_witnesses: bool = False
+    has_unknown_sides: bool = False
 
 
 class IncidentsDocument(Struct, frozen=True):
@@ -165,14 +170,19 @@ class IncidentsDocument(Struct, frozen=True):
     """The members that are down, and that failed before `history_begins_at`."""
     loss: str = ""
     """A description of the discarded writes that the nodes report until an operator accepts the loss."""
+    active_alarms: list[str] = []
+    """The impact of each alarm that is active now, or was at the end of a recording."""
 
 
 def _incidents_of(history: FailureHistory) -> list[Incident]:
-    log = IncidentLog()
+    """Return all incidents of a history, including those for which a log has no room."""
+    log, oldest = IncidentLog(), list[Incident]()
     for fact in history.facts:
         updated = update_incident_log(log, fact)
+        if len(updated.incidents) == INCIDENTS_MAX and updated.incidents is not log.incidents:
+            oldest += dropped_incidents(log.incidents, updated.incidents)
         log = with_missing_data(log, updated, partial(reported_as_missing, updated.lives))
-    return list(log.incidents)
+    return [*oldest, *log.incidents]
 
 
 def history_of_running_nodes(history: FailureHistory, now: int) -> RecordedHistory:
@@ -204,6 +214,7 @@ def recorded_incidents_document(history: RecordedHistory, damage: str) -> Incide
         incidents=documents,
         impacts=history.impacts,
         damage=damage,
+        active_alarms=[each.impact for each in history.problems if not each.ended],
     )
 
 
@@ -212,6 +223,8 @@ def build_incidents_document(history: FailureHistory, now: int) -> IncidentsDocu
     view = fold(ClusterView(), [f for f in history.facts if isinstance(f.payload, SnapshotTaken)])
     secret = find_secret_mismatch(view, member_agreement(view, now), now)
     recorded = history_of_running_nodes(history, now)
+    # The last reports can be seconds old, because the command has waited for silent nodes.
+    health = assess_health(recorded.view, recorded.view.at)
     incidents = _listed_accounts(recorded)
     documents: list[IncidentDocument] = []
     for incident in incidents:
@@ -230,6 +243,7 @@ def build_incidents_document(history: FailureHistory, now: int) -> IncidentsDocu
         history_begins_at=history_start(history.facts),
         older_failures=absent_without_incident(view, now, incidents),
         loss=" ".join(f"{finding.impact}." for finding in discard_findings(view, now)),
+        active_alarms=[each.impact for each in health.problems],
     )
 
 
@@ -272,6 +286,9 @@ def _incident_document(account: IncidentAccount, view: ClusterView, now: int) ->
         discarded=incident.discarded,
         restarted=incident.restarted,
         account=AccountDocument(not account.ended, account.ended, stages),
+        began_earlier=incident.began_earlier,
+        lacks_witnesses=incident.lacks_witnesses,
+        has_unknown_sides=incident.has_unknown_sides,
     )
 
 
@@ -324,7 +341,7 @@ def incidents_text(document: IncidentsDocument, stage_titles: DeclaredTitles = (
     """
     lines = [document.cause, ""] if document.cause else []
     listed = [i for i in document.incidents if not i.sides or i.subject == i.sides[-1][0]]
-    lines += _repeated_failure_lines(listed)
+    lines += _summary_lines(listed)
     for incident in listed:
         lines += [
             f"{format_time(incident.began)}  {incident.summary}",
@@ -344,26 +361,30 @@ def incidents_text(document: IncidentsDocument, stage_titles: DeclaredTitles = (
         lines.append(f"{still_open} of {counted(len(listed), 'incident')} still open.")
     else:
         lines.append(f"{counted(len(listed), 'incident')} recorded, none still open.")
-    if document.incidents and not document.open and not all(i.ended for i in document.impacts):
-        lines.append("An alarm was still active at the end of the recording.")
+    label = "Active alarm" if document.history_begins_at else "Alarm at the end of the recording"
+    lines += [f"{label}: {impact}." for impact in dict.fromkeys(document.active_alarms)]
     return lines + missing_history_lines(document)
 
 
-def _repeated_failure_lines(incidents: Sequence[IncidentDocument]) -> list[str]:
-    """Return a summary of the node failures that weren't injected, if there are several."""
-    failures = [each for each in incidents if not (each.fault or each.sides or each.false_alarm)]
-    if len(failures) < REPEATS_MIN:
+def _summary_lines(incidents: Sequence[IncidentDocument]) -> list[str]:
+    """Count the listed incidents by their kind and by their node, if there are several."""
+    if len(incidents) < REPEATS_MIN:
         return []
-    span = duration(max(each.began + each.took_us for each in failures) - failures[0].began)
-    counts = Counter(each.subject for each in failures).most_common()
-    by_node = ", ".join(f"{count} of {name}" for name, count in counts)
-    nouns = Counter(map(_failure_noun, failures))
-    totals = " and ".join(counted(count, noun) for noun, count in nouns.items())
-    return [f"Summary: {totals} in {span} ({by_node}).", ""]
+    span = duration(max(each.began + each.took_us for each in incidents) - incidents[0].began)
+    subjects = Counter("" if each.sides else each.subject for each in incidents).most_common()
+    by_node = ", ".join(f"{count} of {name or 'the network'}" for name, count in subjects)
+    totals = [counted(n, noun) for noun, n in Counter(map(_failure_noun, incidents)).items()]
+    return [f"Summary: {', '.join(totals)} in {span} ({by_node}).", ""]
 
 
 def _failure_noun(incident: IncidentDocument) -> str:
-    if incident.restarted:
+    if incident.sides:
+        return "network split"
+    if not incident.subject:
+        return "network fault"
+    if incident.false_alarm:
+        return "false alarm"
+    if incident.restarted and not incident.fault:
         return "restart"
     return "unexplained silence" if incident.might_be_split else "node failure"
 
@@ -399,16 +420,18 @@ def _timeline_rows(incident: IncidentDocument, titles: DeclaredTitles) -> list[s
     past = [(m.at, _milestone_row(incident, m)) for m in incident.milestones if m.at]
     past += [(s.began, _stage_row(incident, s, titles)) for s in incident.stages if s.began]
     past.sort(key=lambda row: row[0])
-    return format_table([
-        ["", "stage", "began", "took", "witness", "because of"],
+    rows = format_table([
+        ["", "stage", "began", "took", "witness", "details"],
         *(row for _, row in past),
         *(_stage_row(incident, s, titles) for s in incident.stages if not s.began and s.state != "skipped"),
     ])  # fmt: skip
+    if incident.lacks_witnesses:
+        rows.append("  Some nodes' events are missing, so these stages might be incomplete.")
+    return rows
 
 
 def _milestone_row(incident: IncidentDocument, milestone: MilestoneDocument) -> list[str]:
-    counts = f", {milestone.count} in total" if milestone.count > 1 else ""
-    details = _format_causes(milestone.causes) + counts
+    details = f"{milestone.count} in total" if milestone.count > 1 else ""
     offset = _format_time_offset(incident, milestone.at)
     return ["", f"· {milestone.name}", offset, "", milestone.witness, details]
 
@@ -419,7 +442,7 @@ def _format_time_offset(incident: IncidentDocument, time_us: int) -> str:
 
 def _lacks_suspicion(incident: IncidentDocument) -> bool:
     """Return whether the history shows only the result of the failure's detection."""
-    return any(
+    return incident.began_earlier or any(
         s.name == "suspected" and s.state == "done" and not s.took_us for s in incident.stages
     )
 
@@ -436,20 +459,14 @@ def _stage_row(
 
 
 def _stage_details(stage: RecoveryStageDocument) -> str:
-    """Describe the events that caused a stage, or what the stage is waiting for."""
+    """Describe what a stage has done, or what the stage is waiting for."""
     if stage.state in ("open", "pending"):
         waiting = f"waiting for {stage.waiting_on}" if stage.waiting_on else "waiting"
         if amount := format_stage_item_count(IncidentStage(stage.name, count=stage.count)):
             return f"{amount}, {waiting}"
         return waiting if stage.state == "open" or stage.waiting_on else ""
-    parts = [_format_causes(stage.causes)]
     counts = IncidentStage(stage.name, count=stage.count, missing=stage.missing)
-    parts.append(format_stage_item_count(counts))
+    parts = [format_stage_item_count(counts)]
     if stage.state == "overtaken":
         parts.append("overtaken")
     return ", ".join(part for part in parts if part)
-
-
-def _format_causes(causes: Sequence[FactId]) -> str:
-    shown = causes[:CAUSES_SHOWN]
-    return " and ".join(f"event {seq} of {node}" for node, _, seq in shown)

@@ -25,7 +25,7 @@ from cluster.facts import (
 from cluster.values.members import MemberState, NodeId
 from tui.fold.episodes.examples import with_indirect_probes, with_latest_write
 from tui.fold.episodes.followed_key import with_observed_copy, with_transfer
-from tui.fold.episodes.reports import REPORTED_KINDS, reports_from, with_reports
+from tui.fold.episodes.reports import REPORTED_KINDS, counted_hints, reports_from, with_reports
 from tui.fold.episodes.scope import Scope
 from tui.fold.episodes.snapshots import are_states_known, latest_writes_only, take_snapshot
 from tui.status.state.system import external_system_info_of
@@ -100,7 +100,9 @@ class EpisodeRecorder:
             episode = self._active.get(scope.id) or self._reactivate(scope.id)
             if episode is None:
                 episode, has_new = _start_episode(state, scope, fact), True
-            self._active[scope.id] = _with_progress(episode, state, scope, _incident_of(before, scope.id))  # fmt: skip
+            earlier = _incident_of(before, scope.id)
+            episode = with_reports(episode, counted_hints(fact, scope, earlier))
+            self._active[scope.id] = _with_progress(episode, state, scope, earlier)
         if has_new or len(incidents) < len(before):
             current = set(map(episode_id_of, incidents))
             self._keep(lambda each: each in current or each.kind in ("join", "drain"))

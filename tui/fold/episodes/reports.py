@@ -7,6 +7,7 @@ from typing import Final, get_args
 
 from msgspec.structs import replace
 
+from cluster.analysis.incidents.model import Incident
 from cluster.facts import (
     DrainEnded,
     Fact,
@@ -30,7 +31,7 @@ from tui.view.episodes.model import REPORTS_PER_KIND_MAX, Episode, Report, Repor
 from tui.view.model import informant
 
 _MembershipPayload = ProbeMissed | MemberChanged | SuspicionRefuted | DrainEnded
-_DataPayload = HintsDelivered | TransferFinished | PartitionFilled | TreeCompared | PulseReported
+_DataPayload = TransferFinished | PartitionFilled | TreeCompared | PulseReported
 _MasterPayload = MasterChosen | TermBegan | TermEnded | WritesDiscarded
 REPORTED_KINDS: Final = frozenset(get_args(_MembershipPayload | _DataPayload | _MasterPayload))
 """The payload types that can become a report."""
@@ -93,9 +94,6 @@ def _data_reports(fact: Fact, payload: _DataPayload, scope: Scope) -> Iterator[R
     match payload:
         case PulseReported():
             yield from _comparisons(fact, payload, scope)
-        case HintsDelivered(target=target, delivered=count):
-            if count and scope.concerns(node, target) and not scope.has_ended("returned", at):
-                yield Report("hints delivered", node, at, target, count=count)
         case TransferFinished():
             if receives_partitions(scope, fact):
                 yield Report("transferred", node, at, payload.source, count=1)
@@ -106,6 +104,17 @@ def _data_reports(fact: Fact, payload: _DataPayload, scope: Scope) -> Iterator[R
             is_in_time = scope.is_after_return(at) and not scope.has_ended("trees clean", at)
             if count and is_in_time and scope.connects(node, peer):
                 yield Report("repaired", *_pair(node, peer, at), count=count)
+
+
+def counted_hints(fact: Fact, scope: Scope, before: Incident | None) -> list[Report]:
+    """Return a report of the hints that a fact has added to the total of its incident."""
+    if not isinstance(fact.payload, HintsDelivered) or scope.incident is None or before is None:
+        return []
+    count = scope.incident.stage("returned").count - before.stage("returned").count
+    if not count:
+        return []
+    report = Report("hints delivered", fact.node, fact.at, fact.payload.target, count=count)
+    return [replace(report, is_after_return=scope.is_after_return(fact.at), last_at=fact.at)]
 
 
 def receives_partitions(scope: Scope, fact: Fact) -> bool:
@@ -169,10 +178,10 @@ def _with_report(reports: tuple[Report, ...], new: Report) -> tuple[Report, ...]
         if _are_similar(old, new):
             merged = _merge(old, new)
             return reports if merged is old else (*reports[:index], merged, *reports[index + 1 :])
-    if len(same_kind) < REPORTS_PER_KIND_MAX or not new.node:
+    if len(same_kind) < REPORTS_PER_KIND_MAX or new.kind in _ONE_PER_NODE or not new.peer:
         return (*reports, new)
     if new.kind in _ADDED_UP:
-        return _with_report(reports, replace(new, node=NOBODY, peer=NOBODY))
+        return _with_report(reports, replace(new, peer=NOBODY))
     return reports
 
 

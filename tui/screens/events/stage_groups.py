@@ -65,7 +65,7 @@ def group_by_stage(scene: Scene, rows: Sequence[EventRow]) -> list[StageGroup]:
         if index is None:
             outside.append(row)
         elif row.kind != "load.count" or row.tone != "good":  # A routine audit has no stage.
-            by_incident.setdefault(index, []).append(row)
+            by_incident.setdefault(_first_of_series(incidents, index), []).append(row)
     timed = [(row.at, StageGroup(None, None, [row])) for row in outside]
     for index, own in by_incident.items():
         at = _latest_fault_time(own)
@@ -77,6 +77,17 @@ def group_by_stage(scene: Scene, rows: Sequence[EventRow]) -> list[StageGroup]:
         else:
             groups.append(group)
     return groups
+
+
+def _first_of_series(incidents: Sequence[IncidentAccount], index: int) -> int:
+    """Return the first of the consecutive suspicions of a node that one fault of its links caused."""
+    for earlier in reversed(range(index)):
+        incident, previous = incidents[index], incidents[earlier]
+        if not _has_unreliable_links(incident) or incident.stage("dead").began:
+            break
+        if previous.subject == incident.subject and previous.ended >= incident.began:
+            index = earlier
+    return index
 
 
 def without_other_incidents(

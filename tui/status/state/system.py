@@ -139,6 +139,8 @@ def down_since_first_poll(view: ClusterView, incident: Incident) -> bool:
     """Return whether the node was already unresponsive at the first poll, so that the time of its
     failure is unknown.
     """
+    if incident.began_earlier:
+        return True
     # An earlier start is known if a peer reports when it last heard from the node.
     is_undated = abs(incident.began - first_poll_at(view)) <= FIRST_POLLS_US
     if is_undated and never_responded(view, incident.subject):

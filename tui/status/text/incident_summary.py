@@ -61,13 +61,18 @@ def outage_and_recovery_us(incidents: Sequence[Incident]) -> tuple[int, int]:
     return returned - incidents[0].began, max(incident.ended for incident in incidents) - returned
 
 
+def _at_least(is_bound: bool) -> str:
+    return "at least " if is_bound else ""
+
+
 def hint_outcome_texts(incidents: Sequence[Incident], scope: str = "") -> list[str]:
     """Describe what happened to the hints that were stored for the failed nodes of these incidents.
     `scope` follows each count, as in "3 hints for n4".
     """
+    bound = _at_least(any(each.lacks_witnesses for each in incidents))
 
     def hints(count: int) -> str:
-        return f"{counted(count, 'hint')} {scope}".rstrip()
+        return f"{bound}{counted(count, 'hint')} {scope}".rstrip()
 
     moved = sum(i.stage("hints").count for i in incidents if i.removed and not i.sides)
     stored = sum(i.stage("hints").count for i in incidents if not i.removed and not i.sides)
@@ -111,6 +116,8 @@ def headline(incident: Incident, now: int, states: NodeStates = NO_STATES) -> st
     if incident.is_network_wide:
         scope = "all" if incident.fault else "many"
         return f"{capitalized(fault_label(incident))} between {scope} nodes: {outcome}"
+    if incident.has_unknown_sides:
+        return f"Network split with unknown sides: {outcome}"
     return f"{join_spaced(incident.subjects)} {fault_label(incident)}: {outcome}"
 
 
@@ -172,6 +179,10 @@ def _network_fault_summary(incident: Incident, now: int) -> str:
     return ", ".join(filter(None, (missing_data_text(incident), outcome)))
 
 
+def _time_until(incident: Incident, at: int) -> str:
+    return _at_least(incident.began_earlier) + duration(at - incident.began)
+
+
 def summary(incident: Incident, now: int, states: NodeStates = NO_STATES) -> str:
     if incident.is_network_wide:
         return _network_fault_summary(incident, now)
@@ -179,31 +190,33 @@ def summary(incident: Incident, now: int, states: NodeStates = NO_STATES) -> str
         return f"unreachable for {duration(now - incident.began)}"
     if not incident.ended:
         label = incident_state_label(incident, states)
-        if label != incident_state_label(incident):  # No stage records when this state began.
-            return f"{label}, {duration(now - incident.began)} after the failure"
+        # No stage records when such a state began.
+        if label != incident_state_label(incident) or incident.began_earlier:
+            return f"{label}, {_time_until(incident, now)} after the failure"
         return f"{label} for {duration(now - _state_start_us(incident))}"
-    total = duration(incident.ended - incident.began)
+    total, bound = _time_until(incident, incident.ended), _at_least(incident.lacks_witnesses)
     if incident.false_alarm:
         noticed = incident.stage("suspected").began
         return f"{'not declared dead' if noticed else 'undetected'}, over after {total}"
     missing = incident.discarded or incident.missing_partitions
     parts = [missing_data_text(incident)]  # A narrow list drops the last parts.
-    if declared := time_to_declare_dead_us(incident):
+    if not incident.began_earlier and (declared := time_to_declare_dead_us(incident)):
         parts.append(f"declared dead after {duration(declared)}")
     if not incident.returned and not incident.interrupted:
-        if not missing:
-            parts.append(format_stage_item_count(incident.stage("rebuilt")))
+        if not missing and (rebuilt := format_stage_item_count(incident.stage("rebuilt"))):
+            parts.append(bound + rebuilt)
         if incident.removed:
-            removal = duration(incident.removed_at - incident.began)
-            parts.append(f"removed from the ring after {removal}")
+            parts.append(
+                f"removed from the ring after {_time_until(incident, incident.removed_at)}"
+            )
         else:
             parts.append(f"ended after {total}")
     elif incident.interrupted:
         parts.append(f"rejoined and failed again after {total}")
     else:
         away, recovery = outage_and_recovery_us([incident])
-        parts.append(f"returned after {duration(away)}")
+        parts.append(f"returned after {_time_until(incident, incident.began + away)}")
         parts += hint_outcome_texts([incident])
         if recovery and not missing and incident.stage("one view").ended:
-            parts.append(f"recovered after another {duration(recovery)}")
+            parts.append(f"recovered after {bound}another {duration(recovery)}")
     return ", ".join(part for part in parts if part)

@@ -12,8 +12,8 @@ from cluster.values.versions import Context
 from tui.view.followed_key import FollowedKey
 
 REPORTS_PER_KIND_MAX: Final = 64
-"""Maximum number of reports of one kind before the return, and again after it. Further facts are
-added up in a report without a node.
+"""Maximum number of pairs of nodes with a report of one kind, before the return and again after it.
+Each node's further facts are added up in a report without a peer.
 """
 OBSERVATION_US: Final = 1_250_000
 """Longest delay between a change of the followed key and its observation."""

@@ -172,7 +172,7 @@ def _hint_counts(stage: Stage) -> StagePicture:
 def catch_up(stage: Stage) -> StagePicture:
     """Draw the delivery of the hints, and the replicas that a removed node copies back."""
     delivered = stage.reports("hints delivered", across_return=True)
-    pairs = {(each.node, each.peer): each for each in delivered if each.node}
+    pairs = {(each.node, each.peer): each for each in delivered if each.peer}
     carried = [e for e in stage.deliveries if e.kind == "hint" and (e.source, e.target) in pairs]
     arrivals = catch_up_arrivals(stage)
     # A node can receive several hints for the key, of which a later one replaces the others.

@@ -40,7 +40,7 @@ def missing_replicas(stage: Stage) -> list[Meaning]:
 
 def transfer_example(stage: Stage) -> list[Step]:
     """Return the transfer that carried the followed key, or else the first transfer."""
-    transfers = [each for each in stage.reports("transferred") if each.node]
+    transfers = [each for each in stage.reports("transferred") if each.peer]
     if rows := key_transfer_rows(stage):
         return rows[:1]
     labels = "copy a replica", "copy"

@@ -73,7 +73,7 @@ def anti_entropy(stage: Stage) -> StagePicture:
     """Draw the comparisons of hash trees, and the number of keys that each of them repaired."""
     repairs = stage.reports("repaired")
     pairs = {(each.node, each.peer): each for each in (*repairs, *stage.reports("compared"))}
-    comparisons = [each for each in pairs.values() if each.node]
+    comparisons = [each for each in pairs.values() if each.peer]
     if not comparisons:
         if not stage.is_running:
             return unobserved("comparison", "a comparison")
@@ -112,7 +112,8 @@ def _comparison_row(comparison: Report, repairs: Sequence[Report]) -> Step:
 
 def _anti_entropy_result(stage: Stage, repaired: Meaning, latest_at: int) -> Step:
     keys = counted(repaired.count, "key") if repaired.count else "no key"
-    nodes = who(repaired.nodes)
+    # An episode keeps only some pairs of a large cluster, so their nodes can't be counted.
+    nodes = who(repaired.nodes) if len(repaired.nodes) <= 3 else "the replicas"
     if not stage.is_complete:
         result = f"{keys} repaired so far"
         texts = f"{nodes} compare their data: {result}", result, f"{keys} repaired"

@@ -1,0 +1,96 @@
+"""A node's history is lost with its process. The past then stays the same, or is given as a bound."""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+
+from cluster.analysis.incidents import log
+from cluster.analysis.incidents.member_views import affected_member
+from cluster.config import PROFILES, SECOND
+from cluster.facts import Fact, MemberChanged, SnapshotTaken
+from cluster.values.members import MemberState
+from tests.tui.truth.late_observer import LateObserver, Schedule
+from tui.api.simulation import Simulation
+from tui.cli.text import incidents
+from tui.cli.text.incidents import IncidentsDocument, build_incidents_document, incidents_text
+
+SPLIT = [("split", "n1", "n2"), 5, ("heal",), 4]
+
+
+def restart(name: str) -> list:
+    return [("kill", name), 2, ("start", name), 3]
+
+
+def listed(observer: LateObserver) -> IncidentsDocument:
+    return build_incidents_document(observer.failure_history(), observer.now)
+
+
+@pytest.mark.parametrize("restarted", [["n1"], ["n4"], ["n1", "n2", "n4"]])
+def test_restart_of_a_peer_does_not_reset_a_downtime(restarted: list[str]) -> None:
+    simulation = Simulation(4, seed=1, config=PROFILES["lan"])
+    simulation.kill("n3")
+    killed_at = simulation._world.now
+    simulation.run(40)
+    for name in restarted:
+        simulation.kill(name)
+        simulation.start(name)
+    simulation.run(20)
+    (incident,) = simulation.status().incidents
+    assert incident.began_earlier == (len(restarted) == 3)
+    assert incident.began_earlier or abs(incident.began - killed_at) < 5 * SECOND
+
+
+@pytest.mark.parametrize("killed", [("n3", "n4"), ("n1", "n5")])
+def test_split_keeps_its_sides_when_its_witnesses_die(killed: tuple[str, ...]) -> None:
+    observer = LateObserver(Schedule([*SPLIT, *(("kill", name) for name in killed), 2]))
+    for found in (listed(observer).incidents, observer.dashboard().incidents):
+        splits = {(each.sides, each.has_unknown_sides) for each in found if each.sides}
+        assert splits == {((("n3", "n4", "n5"), ("n1", "n2")), False)}
+
+
+def test_sides_are_unknown_if_an_unread_node_reached_both() -> None:
+    observer = LateObserver(Schedule([("split", "n1"), 8], nodes=3))
+    history = observer.failure_history()
+    # Remove the history of n3, and what n1 has reported about its state.
+    facts = [each for each in history.facts if each.node != "n3" and not _accuses_n3(each)]
+    document = build_incidents_document(history._replace(facts=facts), observer.now)
+    assert [each.has_unknown_sides for each in document.incidents if each.sides] == [True]
+
+
+def _accuses_n3(fact: Fact) -> bool:
+    payload = fact.payload
+    if isinstance(payload, MemberChanged) and payload.claim.state is MemberState.ALIVE:
+        return False
+    return isinstance(payload, SnapshotTaken) or affected_member(payload) == "n3"
+
+
+@pytest.mark.wording
+def test_recovery_without_a_witness_is_a_lower_bound() -> None:
+    observer = LateObserver(Schedule(restart("n3"), nodes=3))
+    (whole,) = listed(observer).incidents
+    observer.play(restart("n2"))
+    partial = listed(observer).incidents[0]
+    assert partial.ended <= whole.ended
+    assert "at least" not in whole.summary
+    assert "recovered after at least" in partial.summary
+
+
+def test_list_has_more_incidents_than_a_log_keeps(monkeypatch) -> None:
+    for module in (log, incidents):
+        monkeypatch.setattr(module, "INCIDENTS_MAX", 2)
+    observer = LateObserver(Schedule(4 * restart("n3"), nodes=3))
+    assert len(listed(observer).incidents) == 4
+
+
+@pytest.mark.wording
+def test_summary_counts_the_whole_list_and_names_the_alarm() -> None:
+    observer = LateObserver(Schedule([*SPLIT, *restart("n5"), ("kill", "n4"), 2]))
+    document = listed(observer)
+    lines = incidents_text(document)
+    assert lines[0].startswith("Summary: 1 network split, 1 restart, 1 node failure in ")
+    assert "1 of 3 incidents still open." in lines
+    assert any(re.match("Active alarm: .*n4", line) for line in lines)
+    assert not re.search(r"event \d", " ".join(lines))
+    assert any(stage.causes for stage in document.incidents[-1].stages)
