@@ -33,7 +33,7 @@ from tui.view.model import ClusterView
 
 INTERRUPTED: Final = 130
 FAILURE_EXAMPLE: Final = (
-    f"{PROGRAM} demo --plain --inject 2 kill n4 --inject 6 start n4"  # verbatim
+    f"{PROGRAM} demo --plain --inject 2 kill n4 --inject 9 start n4"  # verbatim
 )
 
 LinePrinter = Callable[[str], None]
