@@ -71,8 +71,8 @@ ROOMS_MAX: Final = 1_000
 NODES_SHOWN: Final = 5
 """Default number of nodes in an interactive simulation."""
 ROOMS_SHOWN: Final = 8
-WATCHED_ALL: Final = 40
-"""As in `cluster.sim.interactive.session`."""
+FULL_WORKLOAD_NODES_MAX: Final = 40
+"""Largest cluster that gets rooms and the demo key by default. A change would alter seeded runs."""
 LARGE: Final = 100
 """As in `cluster.sim.interactive.session`."""
 SEEDS_MAX: Final = 1_000_000
@@ -379,8 +379,8 @@ def watch_or_record_simulation(
     from tui.sources.simulated import SimError
 
     nodes = args.nodes or NODES_SHOWN
-    # A large simulation observes only some nodes, so its room list would be incomplete.
-    rooms = args.rooms if args.rooms is not None else ROOMS_SHOWN if nodes <= WATCHED_ALL else 0
+    has_full_workload = nodes <= FULL_WORKLOAD_NODES_MAX
+    rooms = args.rooms if args.rooms is not None else ROOMS_SHOWN if has_full_workload else 0
     lasting_us = int((args.lasting or (600.0 if recorded is None else 60.0)) * 1_000_000)
     setup = Setup(
         seed=args.seed if args.seed is not None else fresh_seed(),
@@ -392,7 +392,7 @@ def watch_or_record_simulation(
         profile="interactive" if recorded is None and nodes < LARGE else None,
         replicas=replicas_from_args(args, nodes) or 3,
         partitions=args.partitions or 0,
-        background_writes=nodes <= WATCHED_ALL,
+        background_writes=has_full_workload,
     )
     if recorded is not None:
         from tui.cli.commands.sim_recording import parse_fault_plan, record_simulation
