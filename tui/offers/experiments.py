@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final, NamedTuple
 
+from cluster.config import SECOND
 from cluster.values.members import NodeId
 from tui.keys import BY_ACTION, is_available, node_to_restart
 from tui.names import TAB_DIGITS, ScreenName
@@ -21,6 +22,8 @@ from tui.view.model import ClusterView
 _SOURCES: Final = ("demo", "sim")
 """The dashboards that suggest experiments. Lessons and slides have their own order."""
 _SCREENS: Final[tuple[ScreenName, ...]] = ("home", "recovery")
+_MERGE_SHOWN_US: Final = 8 * SECOND
+"""Time for which the result of a healed split keeps the row of the suggestion."""
 
 
 class Experiment(NamedTuple):
@@ -58,6 +61,8 @@ def _is_ready(scene: Scene) -> bool:
     if scene.source not in _SOURCES or engine_info(view) is not None or scene.stepping is not None:
         return False
     if not scene.takes_keys or not is_available(BY_ACTION["add"], scene):
+        return False
+    if any(each.sides and scene.now < each.ended + _MERGE_SHOWN_US for each in view.incidents):
         return False
     has_fault = any(fault.kind not in ("join", "leave") for fault in view.casebook.lives.faults)
     return not (has_fault or node_to_restart(view, None) or unresolved_incidents(view, scene.now))

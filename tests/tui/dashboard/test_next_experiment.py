@@ -16,7 +16,7 @@ SUGGESTION = re.compile(r"Next, press  (\S)  (?:and  (Enter) )?")
 
 
 async def follow_suggestion(user: SimulatedUser) -> None:
-    for _ in range(20):
+    for _ in range(12):
         if match := SUGGESTION.search(user.screen()):
             await user.press(*(key.lower() for key in match.groups() if key), seconds=4)
             return
