@@ -29,6 +29,7 @@ import msgspec
 from msgspec import Struct
 
 from cluster.facts import Fact, MessageReceived, MessageSent
+from cluster.values.key_names import key_label
 
 JepsenEnd = Literal["ok", "fail", "info"]
 """Outcome of an operation: `ok` if it took effect, `fail` if it didn't, and `info` if unknown."""
@@ -326,7 +327,8 @@ def _is_receive_before_send(fact: Fact, pending_sends: set[MessageId]) -> bool:
 def _describe_event(fact: Fact) -> str:
     payload = fact.payload
     match payload:
-        case MessageSent(number, to, kind, key=key, about=about):
+        case MessageSent(number, to, kind, about=about):
+            key = key_label(payload)
             recipient = to or "an address"
             details = (f" of {key}" if key else "") + (f" about {about}" if about else "")
             return f"sends {kind} {number} to {recipient}{details}"

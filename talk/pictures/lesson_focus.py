@@ -6,7 +6,7 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from cluster.outbox import format_key
+from cluster.values.key_names import is_about_key
 from talk.deck.model import Diagram
 from tui.scene import Scene
 from tui.screens.panels.followed import retained_traces
@@ -107,7 +107,7 @@ def _is_discussed(trace: CausalTrace | None, focus: Focus) -> bool:
         return False
     if trace.subject != "operation":
         return focus.probes
-    return bool(focus.key) and trace.key == format_key(focus.key.encode())
+    return bool(focus.key) and is_about_key(trace, focus.key)
 
 
 def lesson_verdict(scene: Scene, width: int) -> StatusLine:

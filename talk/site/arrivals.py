@@ -10,7 +10,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.outbox import format_key
+from cluster.values.key_names import is_about_key
 from cluster.values.members import NodeId
 from tui.draw.cluster_diagram import Arrow, ClusterDiagram
 from tui.scene import Scene
@@ -26,8 +26,8 @@ def request_arrows(scene: Scene, since: int = 0) -> tuple[Arrow, ...]:
     """Return all messages that the latest request for the followed key has caused so far, without
     the delay of a replay. There are none if the request began before `since` or a fault.
     """
-    key = format_key(highlighted_key(scene).encode(errors="replace"))
-    traces = [trace for trace in retained_traces(scene).user_operations if trace.key == key]
+    key = highlighted_key(scene)
+    traces = [trace for trace in retained_traces(scene).user_operations if is_about_key(trace, key)]
     if not traces or traces[-1].began < since:
         return ()
     selection = replace(scene.story_selection, pictured=traces[-1], step=None)

@@ -11,7 +11,7 @@ from tui.names import Action, ScreenName
 from tui.recording.playback import Player
 from tui.screens.chrome.layout import body_box
 from tui.screens.recovery.stage_selection import drawn_stage_messages, with_story_of_drawn_stage
-from tui.status.details.key_detail import KEY_TARGET, truncate_key
+from tui.status.details.key_detail import KEY_TARGET
 from tui.status.stories.story import TraceFilter
 
 if TYPE_CHECKING:
@@ -311,7 +311,7 @@ class LinkNavigator:
             self._state.show_notice("No key is selected yet. Press / to find a key.")
             return
         selection = self._state.selection
-        topic = TraceFilter("operation", truncate_key(key))
+        topic = TraceFilter("operation", key)
         trace = replace(selection.look, story=None, step=None, only=topic, picture="")
         self._push_history("flow")
         self._state.selection = replace(selection, screen="flow", look=trace, help=False)

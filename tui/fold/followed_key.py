@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from cluster.config import MS, ArchitectureName
 from cluster.facts import CopyObserved, Fact, KeyFollowed, OperationFinished, OperationStarted
-from cluster.outbox import format_key
+from cluster.values.key_names import is_about_key
 from cluster.values.members import NodeId
 from cluster.values.versions import Context, ReplicaJson, join_contexts
 from tui.view.followed_key import FollowedKey, ObservedCopy, TracedWrite, includes, key_switch_text
@@ -38,7 +38,7 @@ def start_write(followed: FollowedKey, fact: Fact, started: OperationStarted) ->
     """Return the state after a node received a request. Only a client's put of the key counts."""
     if started.kind != "put" or fact.causes or not followed.key:
         return followed
-    if started.key != format_key(followed.key.encode(errors="replace")):
+    if not is_about_key(started, followed.key):
         return followed
     writes = (*followed.writes, TracedWrite(fact.node, started.number, fact.at))
     return replace(followed, written_at=fact.at, writes=writes[-WRITES_MAX:])
@@ -47,7 +47,7 @@ def start_write(followed: FollowedKey, fact: Fact, started: OperationStarted) ->
 def finish_write(followed: FollowedKey, node: NodeId, result: OperationFinished) -> FollowedKey:
     """Return the state after a node responded to a request."""
     writes = followed.writes
-    if not writes or result.key != format_key(followed.key.encode(errors="replace")):
+    if not writes or not is_about_key(result, followed.key):
         return followed
     for index in reversed(range(len(writes))):
         write = writes[index]

@@ -11,6 +11,7 @@ from typing import Literal
 import msgspec
 from msgspec import Struct
 
+from cluster.values.key_names import escape_key
 from cluster.values.members import NodeId
 from cluster.values.versions import ReplicaJson
 
@@ -41,7 +42,7 @@ class KeyReadResult(Struct, frozen=True):
 
 
 KeyLabelKind = Literal["whole", "prefix", "masked"]
-"""Whether a trace has the whole key, only its beginning, or placeholders for unprintable bytes."""
+"""Whether a trace has the whole key, only its beginning, or the escaped form of a binary key."""
 
 
 class ListedKey(Struct, frozen=True):
@@ -53,6 +54,11 @@ class ListedKey(Struct, frozen=True):
     """The estimated fraction of all requests, or None if the key isn't among the busiest keys."""
     replicas: tuple[NodeId, ...] = ()
     """The key's replicas. The tuple is empty if the label covers keys of several partitions."""
+
+    @property
+    def label(self) -> str:
+        """The key for display. Unless the key is whole, `key` is already escaped."""
+        return escape_key(self.key) if self.kind == "whole" else self.key
 
 
 class KeyRanking(Struct, frozen=True):

@@ -17,6 +17,7 @@ from cluster.analysis.incidents.sides import find_split, is_split_by_cuts
 from cluster.analysis.incidents.update import UNNOTICED_US, IncidentUpdate
 from cluster.analysis.incidents.wait_text import format_names
 from cluster.facts import HintsDelivered, NameWon, PartitionFilled, SiblingsKept
+from cluster.values.key_names import key_label
 from cluster.values.members import ALIVE, NOBODY, MemberState, NodeId
 from cluster.values.rooms import room_name_from_key
 
@@ -41,7 +42,7 @@ def with_merge_conflict(incident: Incident, payload: SiblingsKept | NameWon) -> 
         return replace(incident, merged_rooms=tuple(rooms)[:CONFLICTS_MAX])
     if room_name_from_key(payload.key.encode(errors="replace")) is not None:
         return incident  # The merge of the room resolves the siblings of its checkpoint.
-    keys = dict.fromkeys((*incident.sibling_keys, payload.key))
+    keys = dict.fromkeys((*incident.sibling_keys, key_label(payload)))
     return replace(incident, sibling_keys=tuple(keys)[:CONFLICTS_MAX])
 
 

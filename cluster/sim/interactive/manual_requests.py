@@ -22,12 +22,12 @@ from cluster.messages import (
     UpdateRequest,
     WriteResponse,
 )
-from cluster.outbox import format_key
 from cluster.sim.simulator import World
 from cluster.sim.stepping.focus import UserRequest
 from cluster.sim.stepping.stepper import Stepper
 from cluster.store.ring import partition_of
 from cluster.values.crdt import CounterAdd
+from cluster.values.key_names import format_key
 from cluster.values.members import NodeId
 from cluster.values.receipts import derive_write_id
 from cluster.values.versions import Versions

@@ -6,7 +6,7 @@ import json
 from typing import Final
 
 from cluster import messages as m
-from cluster.outbox import format_key
+from cluster.values.key_names import format_key
 from cluster.values.members import MemberState
 from cluster.values.steps import MessageKind
 from cluster.values.typed_records import type_and_value

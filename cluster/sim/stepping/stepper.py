@@ -13,7 +13,6 @@ from typing import Final
 
 from cluster.config import MS
 from cluster.facts import Fact, MemberChanged
-from cluster.outbox import format_key
 from cluster.sim.simulator import World
 from cluster.sim.stepping.contents import format_state, format_values, message_fields
 from cluster.sim.stepping.explanation import StepEvents, explain_step
@@ -26,6 +25,7 @@ from cluster.sim.stepping.gate import (
     StepRefusedError,
 )
 from cluster.values.faults import DELAY_MS_MAX
+from cluster.values.key_names import format_key
 from cluster.values.steps import (
     ANY,
     CLIENT,

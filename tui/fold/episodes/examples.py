@@ -9,7 +9,6 @@ from msgspec.structs import replace
 
 from cluster.config import MS, SECOND
 from cluster.facts import Fact, HintStored, MessageReceived, MessageSent, ProbeMissed
-from cluster.outbox import format_key
 from cluster.values.members import NodeId
 from tui.fold.episodes.reports import with_reports
 from tui.fold.episodes.scope import Scope
@@ -106,7 +105,7 @@ def with_latest_write(
 
 
 def _facts_of_write(index: TraceIndex, key: str, began: int, now: int) -> list[Fact]:
-    only_key = TraceFilter("operation", format_key(key.encode(errors="replace")))
+    only_key = TraceFilter("operation", key)
     for root in trace_roots(index, began, 1, only_key):
         if root.at == began:
             facts = [step.fact for step in build_trace(index, root, now).steps]

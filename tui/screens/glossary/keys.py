@@ -14,7 +14,7 @@ ENTRIES: Final = (
       "The followed key, and the keys with the most requests. The shares are estimated from the traced requests.",
       screens=_KEY),
     E(("prefix", "binary key", "several partitions"),
-      "A trace shortens a long key and masks unprintable bytes, so this row can stand for several keys.", screens=_KEY),
+      "A trace cuts a key after 100 characters, so a prefix can cover several keys. A binary key is escaped.", screens=_KEY),
     E(("looked up",), "The keys that you have looked up in this dashboard.", screens=_KEY),
     E(("Copies", "replica", "role", "stored on", "stores"),
       "Each card shows what its node stores. The replicas are the nodes that own this key's partition.", screens=_KEY),

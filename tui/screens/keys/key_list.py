@@ -70,12 +70,12 @@ def _empty_list_text(scene: Scene) -> str:
 def _paint_rows(frame: Frame, scene: Scene, box: Box, rows: list[ListedKey], selected: str) -> None:
     position = next((number for number, row in enumerate(rows) if row.key == selected), 0)
     first = max(0, position - box.height + 1)
-    widest = max(text_width(row.key + _REMARKS[row.kind]) for row in rows) + 2
+    widest = max(text_width(row.label + _REMARKS[row.kind]) for row in rows) + 2
     key_width = min(widest, max(box.width // 2, box.width - _SHARE_WIDTH - _REPLICAS_WIDTH_MIN))
     for y, row in enumerate(rows[first : first + box.height], box.y):
         is_selected = row.key == selected
         remark = _REMARKS[row.kind]
-        name = truncate_label(row.key, max(2, key_width - 2 - len(remark)))
+        name = truncate_label(row.label, max(2, key_width - 2 - len(remark)))
         text = f"{'◆' if is_selected else ' '} {name}"
         end = frame.text(box.x, y, text, "accent" if is_selected else "", bold=is_selected)
         frame.text(end, y, remark, "muted")

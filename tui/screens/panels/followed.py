@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from cluster.facts import OperationStarted
-from cluster.outbox import format_key
+from cluster.values.key_names import is_about_key, key_label
 from cluster.values.members import NodeId
 from tui.draw.cluster_diagram import Arrow
 from tui.draw.frame import CONTROL_REPLACEMENTS
@@ -72,7 +72,7 @@ def diagram_with_values(scene: Scene, trace: CausalTrace) -> SequenceDiagram:
 
 
 def is_trace_of_key(trace: CausalTrace, key: str) -> bool:
-    return bool(key) and trace.key == format_key(key.encode(errors="replace"))
+    return bool(key) and is_about_key(trace, key)
 
 
 def _written_value(scene: Scene, trace: CausalTrace) -> str:
@@ -112,7 +112,7 @@ def find_own_read(scene: Scene, trace: CausalTrace) -> KeyOperation | None:
         read = fact.payload
         if not isinstance(read, OperationStarted) or fact.at == trace.began:
             continue
-        if (fact.node, read.kind, read.key) == (own.node, "get", trace.key):
+        if (fact.node, read.kind, key_label(read)) == (own.node, "get", trace.key):
             return None
     # Only the entry in the history says whether the read was stale.
     request = (own.kind, own.key, own.node, own.at)

@@ -12,12 +12,13 @@ from typing import Final
 
 from cluster.config import SECOND
 from cluster.facts import OperationStarted
+from cluster.values.key_names import KeyName, reported_name
 from cluster.values.members import NodeId
 from cluster.values.snapshot import RingTable
 from tui.status.state.coverage import most_common_ring
 from tui.status.state.placement import locate_partition
 from tui.status.stories.trace_index import TraceIndex
-from tui.view.key_inspection import KeyLabelKind, KeyRanking, ListedKey
+from tui.view.key_inspection import KeyRanking, ListedKey
 from tui.view.model import ClusterView, NodeView
 
 PERIOD_US: Final = 10 * SECOND
@@ -30,7 +31,7 @@ def rank_keys(view: ClusterView, now: int) -> KeyRanking:
     """Return the keys with the most requests in the last seconds, busiest first."""
     index = TraceIndex(view.trace, now - PERIOD_US)
     by_node: dict[NodeId, list[OperationStarted]] = defaultdict(list)
-    by_key: dict[str, list[OperationStarted]] = defaultdict(list)
+    by_key: dict[KeyName, list[OperationStarted]] = defaultdict(list)
     since = now
     for fact in index.operation_starts():
         started = fact.payload
@@ -39,17 +40,17 @@ def rank_keys(view: ClusterView, now: int) -> KeyRanking:
         # On nodes of earlier releases, only its cause reveals a forwarded operation.
         if started.from_client and not fact.causes:
             by_node[fact.node].append(started)
-            by_key[started.key].append(started)
+            by_key[reported_name(started)].append(started)
             since = min(since, fact.at)
 
     requests = dict.fromkeys(by_key, 0.0)
     for name, traces in by_node.items():
         weight = _requests_per_sampled_trace(view.nodes.get(name), traces, since)
         for started in traces:
-            requests[started.key] += weight if started.is_sampled else 1
+            requests[reported_name(started)] += weight if started.is_sampled else 1
     ring = most_common_ring(view.nodes, now)
     total = sum(requests.values())
-    busiest = sorted(requests, key=lambda key: (-requests[key], key))[:RANKED_MAX]
+    busiest = sorted(requests, key=lambda key: (-requests[key], key.text))[:RANKED_MAX]
     return KeyRanking(
         keys=tuple(_listed_key(by_key[key], requests[key] / total, ring) for key in busiest),
         at=now,
@@ -80,13 +81,7 @@ def _listed_key(traces: list[OperationStarted], share: float, ring: RingTable | 
         replicas = ()
     elif ring is not None and latest.partition < ring.partitions:
         replicas = locate_partition(ring, latest.partition).replicas
-    return ListedKey(latest.key, label_kind(latest.key), share, replicas)
-
-
-def label_kind(label: str) -> KeyLabelKind:
-    """Return how much of a key is left in the label that `format_key` has made of it."""
-    if label.endswith("…"):
-        return "prefix"
-    if "·" in label or "\N{REPLACEMENT CHARACTER}" in label:
-        return "masked"
-    return "whole"
+    name = reported_name(latest)
+    if name.is_cut or name.is_binary:
+        return ListedKey(name.label, "prefix" if name.is_cut else "masked", share, replicas)
+    return ListedKey(name.text, "whole", share, replicas)

@@ -163,7 +163,7 @@ def key_history(
     followed: FollowedKey | None = None,
 ) -> list[KeyEvent]:
     """Return the known events of a key up to `now`, oldest first."""
-    facts = TraceIndex(trace).facts_for_key(truncate_key(key))
+    facts = TraceIndex(trace).facts_about(key)
     lines = [_event_for_fact(fact) for fact in facts if fact.at <= now]
     by_time = attrgetter("at", "node", "dot")
     events = sorted(filter(None, lines), key=by_time)[-KEY_EVENTS_MAX:]

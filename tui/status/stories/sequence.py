@@ -30,6 +30,7 @@ from cluster.facts import (
     ReadRepaired,
     SiblingsKept,
 )
+from cluster.values.key_names import key_label
 from cluster.values.members import Claim, MemberState, NodeId
 from tui.status.state.system import engine_info
 from tui.status.stories.copy_rows import CopyRows
@@ -271,7 +272,7 @@ class _OperationRowBuilder:
                     yield from self._note_rows(fact)
 
     def _request_row(self, fact: Fact, request: OperationStarted) -> SequenceRow:
-        labels = operation_label_variants(request.kind, request.key)
+        labels = operation_label_variants(request.kind, key_label(request))
         if value := self._values.written:
             labels = (f"{labels[0]} = {value}", *with_value((request.kind,), value))
         placement: tuple[str, ...] = ()

@@ -30,6 +30,7 @@ from cluster.facts import (
     ProbeMissed,
     SuspicionRaised,
 )
+from cluster.values.key_names import KeyName, is_about_key, key_label
 from cluster.values.members import MemberState, NodeId
 from tui.status.stories.trace_index import TraceIndex, suspected_member
 from tui.view.memo import IdentityCache
@@ -74,6 +75,13 @@ class TraceFilter(Struct, frozen=True):
     @property
     def display_text(self) -> str:
         return self.name if self.subject == "operation" else f"failures of {self.name}"
+
+    def selects_operation(self, start: Fact) -> bool:
+        """Return whether `name` is an operation's key, or the label of that key."""
+        started = start.payload
+        if self.subject != "operation" or not isinstance(started, OperationStarted):
+            return False
+        return is_about_key(started, self.name) or key_label(started) == self.name
 
 
 class TraceStep(Struct, frozen=True):
@@ -122,10 +130,12 @@ class CausalTrace(Struct, frozen=True):
     about: NodeId
     """The node where an operation or an exchange starts, or the accused member."""
     key: str
+    """The operation's key for display. Compare it through `is_about_key`."""
     steps: tuple[TraceStep, ...]
     arrows: tuple[MessageArrow, ...]
     more: int = 0
     """Number of steps that were omitted because they exceed `STEPS_MAX`."""
+    key_name: KeyName | None = None
 
     @property
     def began(self) -> TimeUs:
@@ -195,9 +205,10 @@ def build_trace(index: TraceIndex, root: Fact, now: int) -> CausalTrace:
     the event `root`.
     """
     subject: StoryKind
-    about, key = root.node, ""
+    about, key, key_name = root.node, "", None
     if isinstance(root.payload, OperationStarted):
-        subject, key, facts = "operation", root.payload.key, _root_and_caused_facts(index, root)
+        key, key_name = key_label(root.payload), root.payload.key_name
+        subject, facts = "operation", _root_and_caused_facts(index, root)
     elif isinstance(root.payload, MessageSent):
         subject, facts = "exchange", _root_and_caused_facts(index, root)
     else:
@@ -233,7 +244,14 @@ def build_trace(index: TraceIndex, root: Fact, now: int) -> CausalTrace:
                 causes, inferred = tuple(f.id for f in known[-1:]), bool(known)
         steps.append(TraceStep(fact, causes, inferred))
     return CausalTrace(
-        subject, root.id, about, key, tuple(steps), tuple(arrows), len(facts) - len(kept)
+        subject,
+        root.id,
+        about,
+        key,
+        tuple(steps),
+        tuple(arrows),
+        more=len(facts) - len(kept),
+        key_name=key_name,
     )
 
 
@@ -348,8 +366,7 @@ def trace_roots(
     for fact in index.operation_starts():
         if len(roots) >= limit:
             break
-        key = fact.payload.key if isinstance(fact.payload, OperationStarted) else None
-        matches = matching is None or (matching.subject == "operation" and matching.name == key)
+        matches = matching is None or matching.selects_operation(fact)
         if fact.at <= now and matches and not any(index.causes(fact)):
             roots.append(fact)
     accusations: dict[NodeId, Fact] = {}

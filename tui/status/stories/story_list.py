@@ -9,6 +9,7 @@ from typing import Final, NamedTuple
 
 from cluster.analysis.incidents.model import StageName
 from cluster.facts import Fact, MessageSent, OperationStarted
+from cluster.values.key_names import key_label
 from tui.status.state.incident_accounts import IncidentAccount
 from tui.status.stories.sequence import operation_label_variants
 from tui.status.stories.story import (
@@ -142,6 +143,6 @@ def _background_trace_roots(
             for fact in index.operation_starts()
             if isinstance(request := fact.payload, OperationStarted)
             and (request.kind == "get") == (kind == "read")
-            and (request.kind, request.key) not in own
+            and (request.kind, key_label(request)) not in own
         )
     return (fact for fact in facts if fact.at <= now - SETTLED_US and not fact.causes)

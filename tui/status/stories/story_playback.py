@@ -16,7 +16,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from cluster.facts import Fact, HintStored, OperationFinished, OperationStarted
-from cluster.outbox import format_key
+from cluster.values.key_names import is_about_key
 from cluster.values.members import MemberState
 from tui.status.state.agreement import is_live
 from tui.status.state.incident_accounts import IncidentAccount, incident_accounts
@@ -267,7 +267,7 @@ def _user_operation_traces(
     saved_traces: tuple[CausalTrace, ...], index: TraceIndex, now: int, key: str
 ) -> tuple[CausalTrace, ...]:
     latest = {(operation_kind(story), story.key): story for story in saved_traces}
-    topic = TraceFilter("operation", format_key(key.encode(errors="replace")))
+    topic = TraceFilter("operation", key)
     for root in reversed(trace_roots(index, now, USER_STORIES_MAX, topic)):
         story = build_trace(index, root, now)
         slot = operation_kind(story), story.key
@@ -326,8 +326,7 @@ def _next_trace_and_start_us(
         playing is not None
         and since <= now < since + _playback_duration_us(playing, view) * saved.speed
     )
-    shown_key = format_key(key.encode(errors="replace"))
-    own = [s for s in user_operations if s.key == shown_key and changed_at <= s.began <= now]
+    own = [s for s in user_operations if is_about_key(s, key) and changed_at <= s.began <= now]
     if own:
         known = {story.root for story in saved.user_operations}
         current = next((s for s in own if playing is not None and s.root == playing.root), None)
@@ -386,7 +385,7 @@ def _demo_write_trace(saved: SavedTraces, view: ClusterView, now: int) -> Causal
     if not began or not 0 <= now - began < DEMO_WRITE_US:
         return None
     known = saved.playing
-    if known is not None and (known.key, known.began) != (key, began):
+    if known is not None and (known.began != began or not is_about_key(known, key)):
         known = None
     if known is not None and operation_result(known) and saved.at - began > _GROWING_US:
         return known

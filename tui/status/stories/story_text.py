@@ -25,6 +25,7 @@ from cluster.facts import (
     SuspicionRaised,
     SuspicionRefuted,
 )
+from cluster.values.key_names import key_label
 from cluster.values.members import NOBODY, MemberState, NodeId
 from tui.status.stories.message_terms import labels_for_message_kind
 from tui.status.stories.message_wording import result_labels
@@ -70,8 +71,8 @@ def step_label(fact: Fact, omit_name_of: NodeId | None = None) -> str:
     symbol is enough. A label about the state of the node `omit_name_of` omits that node's name.
     """
     match fact.payload:
-        case OperationStarted(kind=kind, key=key):
-            return f"{kind} {key}"
+        case OperationStarted(kind=kind) as started:
+            return f"{kind} {key_label(started)}"
         case OperationFinished() as result:
             return f"{result_labels(result)[0]} {after_latency(result.took_us)}"
         case CopyStored():
@@ -117,13 +118,15 @@ def describe_step(step: TraceStep, story: CausalTrace) -> str:
     """Describe a step in one sentence, without its time."""
     fact = step.fact
     match fact.payload:
-        case MessageSent(to=to, kind=kind, key=key, about=about):
-            parts = (message_name(kind), key, f"about {about}" if about else "")
+        case MessageSent(to=to, kind=kind, about=about) as sent:
+            parts = (message_name(kind), key_label(sent), f"about {about}" if about else "")
             return f"{fact.node} → {to}   {' '.join(filter(None, parts))}, {_message_delivery_text(step, story)}"
         case MessageReceived(sender=sender, kind=kind):
             return f"{fact.node} receives “{message_name(kind)}” from {sender}"
-        case OperationStarted(kind=kind, key=key, owners=owners):
-            return f"{fact.node} receives {kind} {key}; replicas: {join_spaced(owners)}"
+        case OperationStarted(kind=kind, owners=owners) as started:
+            return (
+                f"{fact.node} receives {kind} {key_label(started)}; replicas: {join_spaced(owners)}"
+            )
         case OperationFinished(replicas=replicas, took_us=took) as result:
             confirmation = f", confirmed by {joined(replicas)}" if replicas else ""
             return f"{fact.node} returns “{result_labels(result)[0]}” {after_latency(took)}{confirmation}"

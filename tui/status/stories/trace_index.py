@@ -26,6 +26,7 @@ from cluster.facts import (
     SuspicionConfirmed,
     SuspicionRaised,
 )
+from cluster.values.key_names import format_key, is_about_key
 from cluster.values.members import MemberState, NodeId
 from cluster.values.request_errors import error_class, operation_error
 from tui.view.memo import IdentityCache
@@ -163,6 +164,12 @@ class TraceIndex:
         """Yield the facts that report a member as unresponsive, suspect or dead, newest first."""
         for part in reversed(self._parts):
             yield from reversed(part.accusing)
+
+    def facts_about(self, key: str) -> Iterator[Fact]:
+        """Yield the facts of `facts_for_key` for a whole key, whose short label others can share."""
+        for fact in self.facts_for_key(format_key(key.encode(errors="replace"))):
+            if isinstance(fact.payload, _KEYED) and is_about_key(fact.payload, key):
+                yield fact
 
     def facts_for_key(self, key: str) -> Iterator[Fact]:
         """Yield the events that concern one key, oldest first. They include operation results,

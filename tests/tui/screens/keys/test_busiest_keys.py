@@ -14,10 +14,13 @@ from cluster.messages import GetRequest, PutRequest
 from tests.tui.screens.overview.simulated import SimulatedCluster
 from tui.dashboard.key_inspector import CHOOSING_US, KeyInspector
 from tui.screens.keys.screen import paint
+from tui.screens.panels.followed import is_trace_of_key
 from tui.status.details.busiest_keys import rank_keys
 from tui.status.details.key_detail import KEY_TARGET
+from tui.status.stories.story import TraceFilter, build_trace, trace_roots
+from tui.status.stories.trace_index import TraceIndex
 
-LONG_KEY = "session/eu-west-1/customer/000000000000000042"
+LONG_KEY = f"session/eu-west-1/customer/{42:080}"
 
 
 def send_requests(cluster, node, period_ms, make_request, sent):
@@ -113,3 +116,22 @@ def test_list_follows_the_traffic_unless_the_user_is_choosing():
     assert inspector.seen.offered == ("hot", "warm", "watched")
     inspector.update_polling(replace(scene, now=scene.now + 60 * SECOND), tab_open=True)
     assert inspector.seen.offered == ("warm",)
+
+
+def test_keys_with_the_same_short_label_keep_their_own_rows_and_traces():
+    session = "session:5f0c1a52-7d3e-4b8a-9c61-2e47d0a9b11"
+    keys = {f"{session}3", f"{session}4", "山田\u3000太郎", "山田\u200d太郎", "山田·太郎"}
+    cluster = SimulatedCluster(3, background_writes=False)
+    for key in sorted(keys):
+        request = PutRequest(key.encode(), b"v", trace=True)
+        cluster.session.simulation.world.ask("n1", request, lambda _: None)
+    frame = paint(cluster.run(1).scene, 120, 36)
+    followable = {hit.target for hit in frame.hits if str(hit.target).startswith(KEY_TARGET)}
+    assert followable == {KEY_TARGET + key for key in keys}
+    index = TraceIndex(cluster.view.trace)
+    for key in keys:
+        (root,) = trace_roots(index, cluster.now, matching=TraceFilter("operation", key))
+        trace = build_trace(index, root, cluster.now)
+        assert {each for each in keys if is_trace_of_key(trace, each)} == {key}
+        assert any(trace.key in line for line in frame.lines())
+        assert len(list(index.facts_about(key))) == 1

@@ -10,9 +10,9 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from cluster.api.routes_kv import replica_to_json
-from cluster.outbox import format_key
 from cluster.sim.interactive.manual_requests import ManualRequest
 from cluster.store.ring import partition_of
+from cluster.values.key_names import format_key
 from cluster.values.members import NodeId
 from cluster.values.versions import (
     Context,
@@ -37,7 +37,6 @@ from tui.status.details.key_detail import (
     format_context,
     key_hash_partition_and_owners,
     query_unavailable_reason,
-    truncate_key,
     value_text,
 )
 from tui.status.state.coverage import most_common_ring
@@ -197,7 +196,7 @@ def test_text_stays_text_wherever_it_is_cut(word: str, padding: int) -> None:
     assert len(shown) > 50
     assert shown.endswith("…")
     assert whole.startswith(shown[:-1])
-    assert format_key(whole.encode()) == truncate_key(whole)
+    assert whole.startswith(format_key(whole.encode())[:-1])
 
 
 @pytest.mark.parametrize(

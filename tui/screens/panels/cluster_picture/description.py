@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from cluster.values.key_names import is_about_key
 from cluster.values.members import NodeId
 from cluster.values.snapshot import RingTable
 from tui.draw.cluster_diagram import (
@@ -41,7 +42,6 @@ from tui.screens.panels.ring_state import (
     shorten,
 )
 from tui.status.details.key_copies import NodeCopy
-from tui.status.details.key_detail import truncate_key
 from tui.status.health.incidents import one_way_cuts_text
 from tui.status.state.assessment import assess
 from tui.status.state.placement import (
@@ -116,7 +116,13 @@ def arrows_and_legend(
     """Return the arrows of the messages and the cut links, and the legend entries that explain them."""
     arrows, legend = message_arrows(scene), list[StyledText]()
     story = scene.story_selection.pictured or playing_trace_and_rows_played(scene)[0]
-    if arrows and location and story and story.key not in ("", truncate_key(location.key)):
+    if (
+        arrows
+        and location
+        and story
+        and story.key not in ("", location.key)
+        and not is_about_key(story, location.key)
+    ):
         if scene.story_selection.pictured is None and pictured_copies(scene, location).nodes:
             arrows = ()  # They would point at nodes whose values they don't change.
         # In colour, these arrows would seem to belong to the key that is marked.

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from cluster.facts import HintStored, OperationFinished, OperationStarted
+from cluster.values.key_names import KeyName
 from cluster.values.members import NodeId
 from tui.status.details.meaning import Meaning
 from tui.status.details.write_steps import Step
@@ -14,7 +15,8 @@ from tui.status.stories.story import CausalTrace, operation_kind, operation_resu
 
 class DrawnOperation(NamedTuple):
     key: str
-    """The key in the text form that facts use."""
+    """The key for display."""
+    key_name: KeyName | None
     is_read: bool
     replicas: tuple[NodeId, ...]
     """The key's replicas according to the coordinator. Empty if they weren't traced."""
@@ -54,6 +56,7 @@ def drawn_operation(trace: CausalTrace, steps: Sequence[Step]) -> DrawnOperation
             quorum = meaning
     return DrawnOperation(
         key=trace.key,
+        key_name=trace.key_name,
         is_read=operation_kind(trace) == "get",
         replicas=replicas,
         quorum=quorum,
