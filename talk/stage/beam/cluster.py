@@ -54,20 +54,25 @@ TimedLine = tuple[int, str]
 
 class BeamRecording:
     """A recording of a session with the Erlang (BEAM) nodes. It stores the output of every command
-    that was run.
+    that was run. A file can have several runs, each after a line that starts with `#`. Playback stays
+    in one run until a command occurs only in another.
     """
 
     def __init__(self, text: str) -> None:
         self.made = ""
         """The date of the recording and the Elixir and Erlang versions."""
         self._outputs: dict[str, list[list[TimedLine]]] = {}
+        self._runs = [self._outputs]
         part = self._outputs.setdefault("", [[]])[0]
         for line in text.splitlines():
             if line.startswith("#"):
+                if part:
+                    part = []
+                    self._runs.append({"": [part]})
                 self.made = self.made or line.strip("# ")
             elif line.startswith("> "):
                 part = []
-                self._outputs.setdefault(line[2:], []).append(part)
+                self._runs[-1].setdefault(line[2:], []).append(part)
             elif line:
                 at, _, output = line.partition(" ")
                 part.append((int(at), output))
@@ -79,6 +84,8 @@ class BeamRecording:
         counted from 0. If there are too few occurrences, the last one is used. Raise `BeamError` if
         the command wasn't recorded.
         """
+        if not command or command not in self._outputs:
+            self._outputs = next((run for run in self._runs if command in run), self._outputs)
         times = self._outputs.get(command)
         if not times:
             raise BeamError(

@@ -44,14 +44,16 @@ FINAL_COMMANDS: Final = (  # verbatim
     (30.0, "final"),
     (10.0, "kill n3"),
     (0.5, "restart n3"),
-    (30.0, "split n1,n2"),
+    (30.0, "split {side}"),
     (3.0, "mend"),
     (30.0, "audit"),
     (1.0, "audit"),
 )
+SPLIT_SIDES: Final = ("n4,n5", "n1,n2")
+"""The small sides that a deck can split off without Elixir. Each has its own recorded run."""
 
 
-async def record_erlang_session(*, final_design: bool = False) -> None:
+async def record_erlang_session(*, final_design: bool = False, side: str = SPLIT_SIDES[0]) -> None:
     """Run the commands on real nodes, and print their output in the `BeamRecording` format."""
     began = time_ns()
 
@@ -73,7 +75,8 @@ async def record_erlang_session(*, final_design: bool = False) -> None:
         await nodes.start()
         await up.wait()
         await asyncio.sleep(1)
-        for seconds, command in FINAL_COMMANDS if final_design else RECORDED_COMMANDS:
+        for seconds, template in FINAL_COMMANDS if final_design else RECORDED_COMMANDS:
+            command = template.format(side=side)
             print(f"> {command}", flush=True)  # noqa: T201
             began = time_ns()
             done.clear()
