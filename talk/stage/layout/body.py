@@ -39,6 +39,7 @@ PICTURE_ROOMY: Final = 14
 """Height of a diagram from which blank rows surround it."""
 LARGE_TILES_ROWS: Final = 16
 """Height at which the rooms of five nodes get large tiles."""
+LARGEST_TILES_ROWS: Final = 26
 ROWS_MAX: Final = {"bars": 12, "answers": 11}
 """Greatest useful height of the diagrams that don't grow with the space, in rows."""
 ROWS_BELOW_CODE: Final = {"bars": 14, "rooms": LARGE_TILES_ROWS, "beam": 13, "pair": 12}
@@ -215,7 +216,8 @@ def _preferred_diagram_rows(diagram: Diagram, available_rows: int) -> int:
     as blank space between the diagram and the text.
     """
     if "rooms" in (diagram.kind, diagram.subject):
-        return LARGE_TILES_ROWS if available_rows >= LARGE_TILES_ROWS else PICTURE_MIN + 4
+        heights = (LARGEST_TILES_ROWS, LARGE_TILES_ROWS)
+        return next((rows for rows in heights if rows <= available_rows), PICTURE_MIN + 4)
     return min(PICTURE_ROOMY, ROWS_MAX.get(diagram.kind, PICTURE_ROOMY))
 
 
