@@ -39,7 +39,7 @@ DiagramCaption = str
 STRIP: Final = {
     "single": "one node",
     "master": "master",
-    "standby": "standby",
+    "standby": "failover",
     "majority": "majority",
     "ring": "masterless",
     "partial-views": "partial views",
@@ -174,20 +174,20 @@ def _paint_standby(grid: _GridPainter) -> DiagramCaption:
     has_failed_over = grid.down == "n1"
     clients = grid.draw_tile(grid.cell_box(0, 1), "clients", fill=_CLIENTS)
     master = grid.draw_tile(grid.cell_box(1, 0), "n1", "master", _MASTER)
-    role, fill = ("master", _MASTER) if has_failed_over else ("standby", "done.bg")
+    role, fill = ("master", _MASTER) if has_failed_over else ("follower", "done.bg")
     standby = grid.draw_tile(grid.cell_box(1, 2), "n2", role, fill)
     others = [
-        grid.draw_tile(grid.cell_box(2, row), f"n{row + 3}", "standby", "done.bg")
+        grid.draw_tile(grid.cell_box(2, row), f"n{row + 3}", "follower", "done.bg")
         for row in range(3)
     ]
     active = standby if has_failed_over else master
     grid.draw_arrows(clients, [active], "answers")
-    grid.draw_arrows(active, others, "copies")
+    grid.draw_arrows(active, others, "writes")
     if has_failed_over:
         grid.draw_vertical_link(master, standby, "timeout", "bad")
-        return "Failover: the standby promotes itself after a timeout."
+        return "Failover: the follower promotes itself after a timeout."
     grid.draw_vertical_link(master, standby, "monitors", "gossip")
-    return "If the master is silent, the first standby in line takes over."
+    return "If the master is silent, the first follower in line takes over."
 
 
 def _paint_network_split(grid: _GridPainter, *, by_majority: bool) -> None:
@@ -353,7 +353,7 @@ _PAINTERS: Final[dict[str, _Painter]] = {
     "quorum": _paint_quorum,
     "majority": _paint_majority,
     "masterless": _node_row_painter(
-        final_design.WHOLE, "Five equal nodes. Each room has a home, and two copies on other nodes."
+        final_design.WHOLE, "Five equal nodes. Each room has a home, and two more replicas."
     ),
     "sloppy-quorum": _node_row_painter(
         final_design.SPLIT,
@@ -363,7 +363,7 @@ _PAINTERS: Final[dict[str, _Painter]] = {
         final_design.HEALED, "After the heal, the answers of both sides merge at the home."
     ),
     "home": _node_row_painter(
-        final_design.HOME, "No master has a list. How does every node find the home and its copies?"
+        final_design.HOME, "No master has a list. How does a node find the home and the replicas?"
     ),
     "join": _paint_join,
     "duplicate": _node_row_painter(

@@ -61,8 +61,8 @@ def paint_outcomes(scene: Scene, options: Mapping[str, str], width: int, height:
         label = first_fitting(("lost after “Got it”", "lost"), lost.width - 2)
         _paint_figure(frame, scene, lost, outcome.lost_percent, label, role)
         refused = lost._replace(y=lost.bottom)
-        role = "warn" if outcome.refused_percent > REFUSED_FEW_PERCENT else "good"
-        label = first_fitting(("told to try again", "refused"), refused.width - 2)
+        role = "warn" if outcome.refused_percent else "good"
+        label = first_fitting(("refused: “try again”", "refused"), refused.width - 4)
         _paint_figure(frame, scene, refused, outcome.refused_percent, label, role)
     source = f"Source: {options['source'].replace('_', ' ')}"
     paint_centred(frame, Box(0, 0, width, height), height - 1, source, "muted")

@@ -10,6 +10,7 @@ from talk.deck.model import diagrams_of
 from talk.deck.parser import open_deck
 from talk.pictures.outcomes import Outcome, parse_outcomes
 from talk.stage.beam.cluster import RECORDED_FINAL, BeamRecording
+from talk.stage.beam.recorder import SPLIT_SIDES
 from talk.stage.simulated import SimulatedBackend
 from tests.talk.small_decks import read
 from tui.view.model import ClusterView
@@ -25,7 +26,7 @@ Split
 start nodes=5 architecture={architecture} answers={rate} players=pinned
 on enter
 sleep 3s
-partition n1,n2
+partition n4,n5
 sleep {seconds}s
 heal
 sleep 10s
@@ -49,11 +50,19 @@ def recorded_totals(command: str) -> list[tuple[int, list[int]]]:
 
 def test_elixir_figures_are_those_of_the_recorded_beam_nodes() -> None:
     _, (_, failed_before, *_) = recorded_totals("restart n3")[-1]
-    split = recorded_totals("split n1,n2")
+    split = recorded_totals("split n4,n5")
     _, failed, *_ = [totals for at_us, totals in split if at_us <= SPLIT_S * 1_000_000][-1]
     _, (_, _, lost, *_) = recorded_totals("audit")[-1]
     refused = round(100 * (failed - failed_before) / (SPLIT_S * ANSWERS_PER_S))
-    assert shown_outcomes()[-1] == Outcome("Masterless (Elixir)", lost, refused)
+    assert shown_outcomes()[-1] == Outcome("Masterless: KEPT", lost, refused)
+
+
+@pytest.mark.parametrize("side", SPLIT_SIDES)
+def test_recorded_heal_continues_the_run_of_its_own_split(side: str) -> None:
+    recording = BeamRecording(RECORDED_FINAL.read_text())
+    outputs = (recording.output_of(command, 0) for command in (f"split {side}", "mend"))
+    split, healed = ([line for _, line in each if line.startswith("load ")] for each in outputs)
+    assert split[-1].split()[2] == healed[0].split()[2], "the numbers of refused answers differ"
 
 
 async def view_after_split(architecture: str) -> ClusterView:
@@ -76,7 +85,7 @@ async def test_figures_are_those_of_a_simulated_netsplit(architecture: str) -> N
     lost, refused = 100 * load.lost / sent, 100 * (load.failed + load.maybe) / sent
     print(f"{architecture}: {lost:.0f}% lost, {refused:.0f}% refused")
     shown = shown_outcomes()[ARCHITECTURES.index(architecture)]
-    assert "model" in shown.design
+    assert shown.design.lower().startswith(architecture)
     assert bool(shown.lost_percent) == bool(lost)
     assert shown.lost_percent == pytest.approx(lost, abs=TOLERANCE_PERCENT)
     assert shown.refused_percent == pytest.approx(refused, abs=TOLERANCE_PERCENT)

@@ -36,10 +36,10 @@ MAIN_SLIDES_MAX = 32
 KEY_PRESSES_MAX = 6
 MAIN_TERMS = (
     *("quorum", "netsplit", "split brain", "hinted handoff", "Consistent hashing", "CRDT", "SWIM"),
-    *("max_restarts", ":pg", "libcluster"),
+    *("max_restarts", ":pg", "libcluster", "DNSCluster", "Phoenix.PubSub", "Presence"),
 )
 OTHER_TERMS = (
-    *("Merkle tree", "Registry", ":erpc", "Phoenix.PubSub", "Presence"),
+    *("Merkle tree", "Registry", ":erpc"),
     *("Horde", "libring", "DeltaCrdt", "Mnesia", "Raft"),
 )
 
@@ -85,7 +85,7 @@ def test_no_slide_needs_many_key_presses() -> None:
 
 def test_membership_ring_messages_recovery_and_comparison_have_a_main_slide() -> None:
     diagrams = [diagram for slide in main_slides() for diagram in diagrams_of(slide)]
-    assert {"matrix", "owners", "sequence", "outcomes"} <= {diagram.kind for diagram in diagrams}
+    assert {"matrix", "owners", "story", "outcomes"} <= {diagram.kind for diagram in diagrams}
     assert set(STORY_STAGES) <= {diagram.subject for diagram in diagrams if diagram.kind == "story"}
 
 
@@ -99,7 +99,7 @@ def test_final_design_is_drawn_whole_in_parts_and_again_at_the_end() -> None:
         slide.number: [each.subject for each in diagrams_of(slide) if each.kind == "architecture"]
         for slide in main_slides()
     }
-    assert drawn[18] == ["masterless", "sloppy-quorum", "healed", "masterless"]
+    assert drawn[18] == ["masterless"]
     assert (drawn[19], drawn[20], drawn[24]) == (
         ["home", "join"],
         ["duplicate", "merge"],

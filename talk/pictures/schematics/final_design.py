@@ -24,13 +24,13 @@ Nodes = tuple[str, ...]
 ROOM: Final = "room-7"
 FIVE: Final = ("n1", "n2", "n3", "n4", "n5")
 SIX: Final = (*FIVE, "n6")
-SMALL_SIDE: Final = FIVE[:2]
-LARGE_SIDE: Final = FIVE[2:]
+SMALL_SIDE: Final = FIVE[3:]
+LARGE_SIDE: Final = FIVE[:3]
 AFTER_DRAIN: Final = FIVE[1:]
 OWNERS: Final[dict[Nodes, Nodes]] = {
     FIVE: ("n1", "n5", "n3"),
-    SMALL_SIDE: ("n1", "n2"),
-    LARGE_SIDE: ("n5", "n3", "n4"),
+    SMALL_SIDE: ("n5", "n4"),
+    LARGE_SIDE: ("n1", "n3", "n2"),
     AFTER_DRAIN: ("n5", "n3", "n2"),
 }
 """The owners of `ROOM` for each list of reachable nodes. The first owner is its home."""
@@ -47,18 +47,18 @@ def _contents(nodes: Nodes, detail: str) -> dict[str, Content]:
     """Return what each of the reachable nodes does for `ROOM`."""
     home, *copies = OWNERS[nodes]
     contents = dict.fromkeys(nodes, Content(("other rooms", "")))
-    contents |= dict.fromkeys(copies, Content(("copy",), detail, "done.bg"))
+    contents |= dict.fromkeys(copies, Content(("replica",), detail, "done.bg"))
     contents[home] = Content((f"home of {ROOM}", "home"), detail, _HOME_FILL)
     return contents
 
 
 def _replication(nodes: Nodes) -> Transfer:
     home, *copies = OWNERS[nodes]
-    return Transfer(home, tuple(copies), "copies")
+    return Transfer(home, tuple(copies), "writes")
 
 
 def _healed() -> NodeRow:
-    home, duplicate = OWNERS[FIVE][0], OWNERS[LARGE_SIDE][0]
+    home, duplicate = OWNERS[FIVE][0], OWNERS[SMALL_SIDE][0]
     contents = _contents(FIVE, "14 answers")
     contents[duplicate] = Content(("duplicate",), "stops", "warn")
     merge = Transfer(duplicate, (home,), "10 answers merge with the 4 at home")
@@ -75,7 +75,7 @@ def _drained() -> NodeRow:
 
 WHOLE: Final = NodeRow((_contents(FIVE, "answer B"),), _CLIENTS, (_replication(FIVE),))
 SPLIT: Final = NodeRow(
-    (_contents(SMALL_SIDE, "4 answers"), _contents(LARGE_SIDE, "10 answers")),
+    (_contents(LARGE_SIDE, "4 answers"), _contents(SMALL_SIDE, "10 answers")),
     _CLIENTS,
     (_replication(SMALL_SIDE), _replication(LARGE_SIDE)),
 )

@@ -12,7 +12,7 @@ from tui.draw.panel import Box, first_fitting
 from tui.scene import Scene
 from tui.screens.overview.columns import ColumnLayout
 from tui.screens.overview.lifelines import paint_steps
-from tui.screens.overview.step_labels import Span, spans_of
+from tui.screens.overview.step_labels import Span, remark_label, spans_of
 from tui.status.details.write_steps import Step, most_important
 
 _HEAD: Final = ("█▄ ", "███", "█▀ ")
@@ -43,6 +43,8 @@ def paint_arrows(
             paint_tile(frame, band, [text], step.role, half_blocks=True)
         elif height > 1 and spans and abs(spans[0].end - spans[0].start) >= _WIDE_LENGTH_MIN:
             _paint_wide_arrow(frame, middle, step, spans)
+            if (remark := remark_label(layout, step)) is not None:
+                frame.text(remark.x, middle, remark.text, step.role, bold=True)
         else:
             paint_steps(frame, scene, layout, Box(box.x, middle, box.width, 1), (step,), None)
         y += height + gap

@@ -43,7 +43,7 @@ def paint_refutation(scene: Scene, refutation: Refutation, width: int, height: i
     )
     for column, headings in (
         (before, (f"1. {name} is silent", "1. Silent")),
-        (reply, (f"2. {name} refutes the rumour", f"2. {name} objects", "2. Objection")),
+        (reply, (f"2. {name} refutes the rumour", f"2. {name} refutes it", "2. Refutation")),
         (after, ("3. The peers' views now", "3. The peers' views", "3. Views")),
     ):
         heading = first_fitting(headings, column_width)

@@ -8,7 +8,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from talk.deck.model import Slide
-from talk.pictures.slide import BEAM_LABEL, MODEL_LABEL
+from talk.pictures.slide import BEAM_LABEL, MODEL_LABEL, is_replay
 from talk.pictures.tiles import paint_centred, supports_half_blocks
 from talk.stage.layout.scene import SlideScene
 from tui.draw.frame import Frame, NextColumn, NextRow, StyledText
@@ -104,6 +104,8 @@ def _paint_data_source_label(
         return box.x
     fill = _SOURCE_FILLS.get(source, "muted")
     x = frame.text(box.x, box.y, f" {source} ", "badge", bg=fill, bold=True)
+    if is_replay(stage.live, stage.scene) and not stage.preparing:
+        x = frame.text(x, box.y, " REPLAY ", "frozen", bg="frozen.bg", bold=True)
     available = box.right - x - 1
     if not detail or available <= 0:
         return x

@@ -19,6 +19,7 @@ from talk.stage.simulated import SimulatedBackend
 
 SEED = 7
 RECOVERY = "A recovery, arrow by arrow"
+WRITE = "A write, arrow by arrow"
 RECOVERY_DECK = Path(__file__).with_name("recovery_arrows.md")
 
 
@@ -30,7 +31,7 @@ def deck_at(path: Path) -> Deck:
 @cache
 def steps_of(title: str, pace: Pace = NO_PAUSES) -> list[SlideScene]:
     """Run the slide whose title starts with `title`, and return the picture before each key press."""
-    deck, scenes = deck_at(RECOVERY_DECK if title == RECOVERY else Path(BUNDLED_DECK)), []
+    deck, scenes = deck_at(RECOVERY_DECK if title in (RECOVERY, WRITE) else Path(BUNDLED_DECK)), []
     index = next(i for i, slide in enumerate(deck.slides) if slide.title.startswith(title))
     check = check_deck(
         deck,

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from copy import deepcopy
 
 import pytest
 from msgspec.structs import replace
@@ -11,14 +12,17 @@ from cluster.config import SECOND
 from talk.check import check_deck
 from talk.pacing import Pace
 from talk.picture_check import capture_slide_scene, describe_missing_picture
+from talk.pictures.story.steps import catch_up_steps
 from talk.stage.painting import SlideScene, paint_slide
 from talk.stage.simulated import SimulatedBackend
 from tests.talk.deck.writing import fenced, read
 from tests.talk.pictures.slide_steps import SEED, body_text, steps_of
 from tests.tui.picture import assert_known_roles
 from tui.draw.frame import style_by_id
+from tui.status.details.pictures.model import Stage
 
 MASTER, SPLIT, RECOVERY = "Put one node in charge", "Two masters", "A node that was down"
+QUORUM, KEPT = "Don't say", "Without a master"
 BOTH_SIZES = pytest.mark.parametrize("size", [(120, 36), (80, 24)])
 Size = tuple[int, int]
 
@@ -53,7 +57,7 @@ def wide_arrow(step: SlideScene, size: Size, label: str) -> tuple[str, str]:
 def test_worker_refuses_the_write_before_the_lanes_appear(size: Size) -> None:
     _, refused, lanes = steps_of(MASTER)
     assert wide_arrow(refused, size, "refused")[0] == "n3"
-    assert "no master" in text_on_fill(refused, size, "bad")[-1]
+    assert "no master" in text_on_fill(refused, size, "warn")[-1]
     assert lanes.live.kind == "clients"
 
 
@@ -64,17 +68,17 @@ def test_both_masters_acknowledge_a_write_on_their_side_of_the_wall(size: Size) 
     assert re.search(r"Got it.* █ .*Got it", text)
     assert re.search(r"no B +no B +█", text)
     assert "replica" not in text
-    assert text.count("standby") == 3
+    assert text.count("follower") == 3
 
 
 def test_heal_marks_the_nodes_that_lost_the_answer() -> None:
-    assert text_on_fill(steps_of(SPLIT)[3], (80, 24), "bad") == ["B is lost"] * 3
+    assert text_on_fill(steps_of(SPLIT)[3], (80, 24), "bad")[:-1] == ["B is lost"] * 2
 
 
 @BOTH_SIZES
 def test_recovery_highlights_one_stage_for_each_key_press(size: Size) -> None:
     stages = ["".join(text_on_fill(step, size, "selection")) for step in steps_of(RECOVERY)]
-    assert stages == ["", "1 Detection", "", "2 Hinted handoff", "3 Catch-up", "4 Anti-entropy"]
+    assert stages == ["", "Suspect › Dead", "", "Hinted handoff", "Catch up", "Anti-entropy"]
 
 
 @BOTH_SIZES
@@ -91,6 +95,16 @@ def test_hint_travels_through_the_node_that_stored_it(size: Size) -> None:
     (fallback,) = holders - {"n4", "n5"}
     assert wide_arrow(hinted, size, "hint B") == ("n5", fallback)
     assert wide_arrow(delivered, size, "hint B") == (fallback, "n2")
+
+
+def test_unobserved_delivery_is_not_replaced_by_another_hint(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    step = steps_of(RECOVERY)[4]
+    monkeypatch.setattr(Stage, "deliveries", [])
+    scene = replace(step.scene, view=deepcopy(step.scene.view))  # Pictures are cached by identity.
+    (total,) = catch_up_steps(scene)
+    assert (total.links, total.meaning.kind) == ((), "hints delivered")
 
 
 @pytest.mark.parametrize("notes_page", [None, 0])
@@ -130,6 +144,7 @@ def test_check_notices_a_write_without_arrows() -> None:
     ("title", "labels"),
     [
         (SPLIT, ["", "", "answer B", "B is lost", ""]),
+        (KEPT, ["1 of 3 replicas", "sloppy quorum", "hint B", ""]),
         (RECOVERY, ["", "4 nodes declared n2", "✕n2", "answer B", "hint B", "needed a repair"]),
     ],
 )
@@ -139,7 +154,7 @@ def test_pictures_wait_for_a_slow_speaker(title: str, labels: list[str]) -> None
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("title", [MASTER, SPLIT, RECOVERY])
+@pytest.mark.parametrize("title", [MASTER, SPLIT, QUORUM, KEPT, RECOVERY])
 def test_story_stays_inside_any_terminal(title: str) -> None:
     for step in steps_of(title):
         plain = replace(step, scene=replace(step.scene, glyphs="ascii", colour=False), notes_page=0)

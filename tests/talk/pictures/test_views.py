@@ -14,14 +14,14 @@ from talk.stage.beam.cluster import BeamRecording, TimedLine
 from talk.stage.claims import format_measurement
 from talk.stage.examples import SequenceExamples
 from talk.stage.painting import SlideScene, paint_slide
-from tests.talk.pictures.slide_steps import RECOVERY, body_text, steps_of
+from tests.talk.pictures.slide_steps import RECOVERY, WRITE, body_text, steps_of
 from tests.tui.narrator import names, table
 from tests.tui.screens.ring_scenes import cluster_of
 from tui.screens.panels.cluster_picture.description import describe_cluster
 from tui.status.stories.trace_index import TraceIndex
 from tui.view.trace import Trace
 
-WRITE, PROBE = "Don't say", "No reply?"
+PROBE = "No reply?"
 STANDBY, MAJORITY, MASTERLESS = "Two masters", "In a netsplit, the minority", "CP or AP?"
 RING, MERGE = "A new node takes", "What if I answer B"
 CATCH_UP = "A node that was down"
@@ -138,7 +138,7 @@ def large_values(scene: SlideScene) -> dict[str, set[str]]:
 @pytest.mark.parametrize(
     ("title", "step", "nodes", "values"),
     [
-        (STANDBY, 2, "n3 n4 n5", {"B"}),
+        (STANDBY, 2, "n4 n5", {"B"}),
         (STANDBY, 3, "", {"B"}),
         (RING, 0, "n2 n3 n4", {"B"}),
         (RING, 1, "n5", {"B"}),
@@ -197,24 +197,24 @@ def test_ring_with_many_partitions_is_unrolled() -> None:
     assert f"{''.join(rows).count('+')} of 192 replicas moved" in text
 
 
-def test_standby_loses_the_answers_of_the_large_side() -> None:
+def test_standby_loses_the_answers_of_the_new_masters_side() -> None:
     last = steps_of(STANDBY)[-1]
     lost = lane_figures(last, "lost")
-    assert set(lost) == {"n3", "n4", "n5"}
+    assert set(lost) == {"n4", "n5"}
     assert f"{sum(lost.values())} lost, of" in body_text(last)
 
 
 def test_lanes_name_the_master_whose_answers_were_lost() -> None:
     _, split, *_, last = steps_of(STANDBY)
-    assert re.findall(r"(n\d) (?:was )?master", body_text(last)) == ["n1", "n3"]
-    assert re.findall(r"(n\d) master", body_text(split)) == ["n1", "n3"]
+    assert re.findall(r"(n\d) (?:was )?master", body_text(last)) == ["n1", "n4"]
+    assert re.findall(r"(n\d) master", body_text(replace(split, live=last.live))) == ["n1", "n4"]
     assert "was master" not in body_text(steps_of(MAJORITY)[-1])
 
 
 def test_majority_refuses_the_small_side_more_than_the_masterless_design_does() -> None:
     majority = lane_figures(steps_of(MAJORITY)[-1], "refused")
     masterless = lane_figures(steps_of(MASTERLESS)[-1], "refused")
-    assert majority["n2"] > 2 * max(majority["n4"], *masterless.values())
+    assert majority["n4"] > 2 * max(majority["n2"], *masterless.values())
 
 
 def test_refused_player_does_not_retry_on_the_other_side() -> None:
@@ -224,8 +224,8 @@ def test_refused_player_does_not_retry_on_the_other_side() -> None:
 
 
 def test_lanes_show_no_audit_result_during_a_split() -> None:
-    *_, split, healed = steps_of(MAJORITY)
-    assert "lost" not in body_text(split)
+    split, *_, healed = steps_of(MAJORITY)
+    assert "lost" not in body_text(replace(split, live=healed.live))
     assert "None lost" in body_text(healed)
 
 
@@ -249,6 +249,20 @@ def test_broken_link_slide_holds_whichever_link_n3_keeps(
     assert "broken" not in body_text(question)
     assert body_text(answer).count("the broken link") == 1
     assert body_text(answer).count("dropped by Erlang") == (1 if kept else 2)
+
+
+def test_wall_separates_the_duplicate_rooms_until_the_heal() -> None:
+    _, split, healed = steps_of("After a netsplit, :global")
+    assert re.search(r"4 answers +█ .* 10 answers", body_text(split))
+    assert "SPLIT" not in body_text(healed)
+
+
+def test_drain_slide_drains_the_node_that_it_draws() -> None:
+    drawing, *_, drained = steps_of("Drain a node")
+    lines = body_text(drawing).splitlines()
+    x = next(line.index("drains") for line in lines if "drains" in line)
+    name = next(line for line in lines if "n5" in line)[x : x + len("drains")].strip()
+    assert re.search(rf"{name} .* left", body_text(replace(drained, caption="")))
 
 
 def test_counted_rooms_show_their_answers() -> None:

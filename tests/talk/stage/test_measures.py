@@ -7,15 +7,19 @@ from __future__ import annotations
 from collections.abc import Callable
 
 import pytest
+from msgspec.structs import replace
 
 from cluster.config import SECOND
 from cluster.facts import Fact, MessagesObserved, RoomCounted, StallNoticed, TermRefused
 from cluster.values.members import NodeId
 from cluster.values.process_messages import ProcessMessage, ProcessRef
 from talk.deck.model import ALL
+from talk.pictures.story.steps import ScriptedWrite
 from talk.stage.evidence import UNKNOWN, ClusterStats, FactStatistics
 from talk.stage.measures import MEASURES
 from tests.talk.stage import stories
+from tui.status.details.meaning import Meaning
+from tui.status.details.write_steps import Step
 from tui.view.model import ClusterView
 
 EMPTY = ClusterStats(ClusterView(), SECOND, FactStatistics(ClusterView(), SECOND))
@@ -43,6 +47,8 @@ ROWS: list[Row] = [
     ("stores n4 your-answer", stories.hinted, "back", "=", 1),
     ("stores-value n4 B your-answer", stories.hinted, "back", "=", 1),
     ("stores-value n4 A your-answer", stories.hinted, "back", "=", 0),
+    ("is-replica n4 your-answer", stories.hinted, "written", "=", None),
+    ("is-replica n4 your-answer", stories.hinted, "back", "=", 1),
     ("rings", stories.death, "quiet", "=", 1),
     ("rings", stories.split, "apart", ">=", 2),
     ("members", stories.death, "quiet", "=", 5),
@@ -161,7 +167,7 @@ HOLDS: dict[str, Callable[[float, float], bool]] = {
     ">=": lambda a, b: a >= b,
     "<=": lambda a, b: a <= b,
 }
-BY_HAND = {"terms-refused", "answers-in", "kill-signals"}
+BY_HAND = {"terms-refused", "answers-in", "kill-signals", "acked-with"}
 """The metrics that are tested below with handwritten events instead of a scenario."""
 
 
@@ -200,6 +206,13 @@ def test_measure_is_unknown_without_facts(name: str) -> None:
     measure = MEASURES[name]
     found = measure.read(EMPTY, tuple("n1" for _ in measure.args))
     assert found.value is None or not found.total
+
+
+@pytest.mark.parametrize(("outcome", "count"), [("ok", 2), ("not written", 0), ("unknown", None)])
+def test_write_with_an_unknown_outcome_is_neither_acknowledged_nor_refused(outcome, count) -> None:
+    response = Step(meaning=Meaning("response", code=outcome))
+    write = ScriptedWrite("key", "B", (response,), frozenset(map(NodeId, ("n1", "n2"))))
+    assert MEASURES["acked-with"].read(replace(EMPTY, writes=(write,)), ("key",)).value == count
 
 
 def test_stale_term_rejections_are_counted_with_their_fact() -> None:
