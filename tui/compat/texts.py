@@ -9,6 +9,7 @@ from typing import Final, NamedTuple
 
 from cluster.facts import FactId, MessageSent, OperationStarted
 from cluster.values.findings import Finding
+from cluster.values.key_names import SHORT_CHARACTERS_MAX
 from cluster.values.members import NodeId
 from cluster.values.snapshot import EngineInfo, ReportedFigure
 from cluster.values.versions import Context, ReplicaJson
@@ -193,3 +194,7 @@ def hidden_messages_text(
         if isinstance(fact.payload, MessageSent):
             totals[message_family_of(fact.payload.kind)] += fact.id not in drawn
     return "  ".join(f"{family} {count}" for family, count in sorted(totals.items()) if count)
+
+
+def truncate_key(key: str) -> str:
+    return key if len(key) <= SHORT_CHARACTERS_MAX else f"{key[: SHORT_CHARACTERS_MAX - 1]}…"

@@ -140,8 +140,6 @@ SAME_LINE_US: Final = 300 * MS
 """Nodes that were seen with a value within this time share one line of the history."""
 KEY_TARGET: Final = "key:"
 """The prefix of the click target of a key."""
-KEY_CHARS_MAX: Final = 40
-"""Maximum number of characters of a key that a fact includes."""
 
 
 class KeyEvent(Struct, frozen=True):
@@ -171,13 +169,6 @@ def key_history(
         for sibling in _siblings_by_version(copies).values():
             events += _events_for_holders(sibling, followed)
     return sorted([*_events_for_stored_values(copies), *events], key=attrgetter("at"))
-
-
-def truncate_key(key: str) -> str:
-    """Truncate a key in the same way as nodes do in the events that they report. Long keys with the
-    same prefix become indistinguishable.
-    """
-    return key if len(key) <= KEY_CHARS_MAX else f"{key[: KEY_CHARS_MAX - 1]}…"
 
 
 def _siblings_by_version(copies: tuple[KeyCopy, ...]) -> dict[tuple[str, int], SiblingJson]:

@@ -17,6 +17,7 @@ from cluster.facts import (
     ReadRepaired,
     SiblingsKept,
 )
+from cluster.values.key_names import SHORT_CHARACTERS_MAX, format_key
 from cluster.values.members import NodeId
 from cluster.values.versions import ReplicaJson, SiblingJson
 from tests.tui.picture import assert_golden_body, assert_known_roles
@@ -26,10 +27,8 @@ from tui.fold.fold import fold
 from tui.scene import Scene
 from tui.screens.keys.screen import paint
 from tui.status.details.key_detail import (
-    KEY_CHARS_MAX,
     KEY_EVENTS_MAX,
     key_history,
-    truncate_key,
 )
 from tui.view.key_inspection import KeyCopy, KeyInspection
 from tui.view.model import ClusterView
@@ -165,9 +164,11 @@ def test_long_history_drops_its_oldest_events() -> None:
 
 
 def test_long_key_is_matched_by_its_shortened_form() -> None:
-    long = "k" * (KEY_CHARS_MAX + 9)
-    doing: list[tuple[int, NodeId, Payload]] = [(WRITTEN, N1, SiblingsKept(truncate_key(long), 2))]
-    assert len(truncate_key(long)) == KEY_CHARS_MAX
+    long = "k" * (SHORT_CHARACTERS_MAX + 9)
+    doing: list[tuple[int, NodeId, Payload]] = [
+        (WRITTEN, N1, SiblingsKept(format_key(long.encode()), 2))
+    ]
+    assert len(format_key(long.encode())) == SHORT_CHARACTERS_MAX
     assert len(key_history((), trace(doing), long, DEAD)) == 1
 
 
