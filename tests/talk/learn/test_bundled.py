@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable
 from functools import partial
 from itertools import combinations
@@ -9,7 +10,7 @@ from itertools import combinations
 import pytest
 from msgspec.structs import replace
 
-from cluster.config import SECOND, RingConfig
+from cluster.config import SECOND, TEACHING_PARTITIONS, RingConfig
 from cluster.store.ring import build_ring, partition_of, rendezvous_score_percent
 from cluster.values.members import NodeId
 from talk.deck.model import Diagram, line_text
@@ -86,6 +87,22 @@ def test_progress_that_earlier_releases_saved_still_names_the_same_lessons() -> 
         "1-saved", "2-one-master", "3-two-masters", "4-slow-or-dead", "5-where-keys-live",
         "6-a-replica-dies", "7-split-and-kill", "8-grow",
     ]  # fmt: skip
+
+
+@pytest.mark.parametrize("choice_count", [2, 3])
+def test_right_answers_are_spread_evenly_over_the_positions(choice_count: int) -> None:
+    steps = (s for lesson in LESSONS for s in lesson.steps if len(s.choices) == choice_count)
+    right = Counter(i for step in steps for i, each in enumerate(step.choices) if each.correct)
+    counts = [right[position] for position in range(choice_count)]
+    assert max(counts) - min(counts) <= 1
+
+
+def test_only_lessons_that_measure_a_join_have_more_partitions_than_the_demo() -> None:
+    for lesson in LESSONS:
+        need = lesson.deck.cluster_spec(0)
+        assert need is not None
+        if need.architecture == "masterless" and lesson.number not in (5, 8):
+            assert need.partitions == TEACHING_PARTITIONS, lesson.name
 
 
 def test_figures_in_the_hashing_lesson_match_the_ring() -> None:
@@ -192,7 +209,7 @@ async def test_narrow_ring_explains_its_worst_colour_when_two_replicas_are_dead(
     # The caption of a followed key would take the place of the legend.
     view, frame = replace(sessions[-1].performance.view, followed=FollowedKey()), Frame(36, 11)
     paint_cluster_panel(frame, Scene(view, view.at), Box(0, 0, 36, 11))
-    assert "need a fallback" in frame.lines()[-1]
+    assert "1 needs a fallback" in frame.lines()[-1]
     nodes = [Box(hit.x, hit.y, hit.width, 1) for hit in frame.hits if hit.target in view.nodes]
     assert len(nodes) == 5
     assert not any(overlaps_any(a, [b], 1) for a, b in combinations(nodes, 2)), "two labels touch"

@@ -30,11 +30,11 @@ ATTEMPTS = {
         "partition n1 n2; wait 4; put n1 a; heal; wait 10",
     ),
     14: (
-        "put n4 a; wait 1; partition n3 n5; put n4 b; get n3",
-        "put n4 a; wait 1; partition n3 n5; put n4 b 1; get n3",
+        "put n4 a; wait 1; partition n3 n1; put n4 b; get n3",
+        "put n4 a; wait 1; partition n3 n1; put n4 b 1; get n3",
     ),
     15: (
-        "isolate n3; isolate n5; put n3 a 1; put n4 b 1; put n5 c 1; heal; wait 15; get n4",
+        "isolate n3; isolate n1; put n3 a 1; put n4 b 1; put n1 c 1; heal; wait 15; get n4",
         "put n3 a; put n4 b; put n5 c; get n4",
     ),
 }
@@ -122,7 +122,7 @@ async def test_reader_produces_a_stale_read_and_recovers_from_a_wrong_drop(tmp_p
         await reader.press("enter")
         await reader.press("h")
         await reader.press("enter")
-        await reader.press("2", "colon", *"get cat", "enter")
+        await reader.press("1", "colon", *"get cat", "enter")
         await reader.until(lambda: reader.state.showing_result)
         assert reader.state.outcomes[4].is_as_expected
         assert "Stale read" in reader.screen

@@ -14,8 +14,8 @@ SOLUTIONS = {
     11: "select n3; isolate n3",
     12: "step_mode; write; deliver until the reply; drop; run; read",
     13: "select n1; move n1; select n2; move n2; wait 5; select n3; write; undo",
-    14: "write; wait 1; select n3; move n3; select n5; move n5; select n4; write; select n3; read",
-    15: "menu quorums; quorum w=1; select n3; isolate n3; select n5; isolate n5; write; "
+    14: "write; wait 1; select n3; move n3; select n1; move n1; select n4; write; select n3; read",
+    15: "menu quorums; quorum w=1; select n3; isolate n3; select n1; isolate n1; write; "
     "select n3; write; select n4; write; undo; wait 15; read",
 }
 GIVEAWAYS = {

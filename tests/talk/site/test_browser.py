@@ -399,8 +399,8 @@ async def solve_lost_write(page: Page) -> None:
 
 async def solve_stale_quorum(page: Page) -> None:
     await write_through(page, "n4")
-    await move_behind_split(page, "n3", "n5")
-    await wait_for(page, f"/n3\\W+(and )?n5/.test({VERDICT})")
+    await move_behind_split(page, "n1", "n3")
+    await wait_for(page, f"/n1\\W+(and )?n3/.test({VERDICT})")
     await write_through(page, "n4")
     await choose(page, "select n3")
     await read_until_solved(page)
@@ -410,9 +410,9 @@ async def solve_three_siblings(page: Page) -> None:
     await tap(page, "menu quorums")
     await tap(page, "quorum w=1")
     await wait_for(page, enabled_button("menu quorums", "W=1"))
-    for node in ("n3", "n5"):
+    for node in ("n3", "n1"):
         await isolate(page, node)
-    for node in ("n3", "n4", "n5"):
+    for node in ("n3", "n4", "n1"):
         await write_through(page, node)
     await tap(page, "undo", "Heal")
     await wait_for(page, "document.querySelector('#verdict.good') !== null")

@@ -373,7 +373,7 @@ async def test_a_lesson_has_the_picture_and_its_tabs_are_one_click_away() -> Non
         await visit.press("next")
         await visit.until(lambda: visit.status.card.caption.endswith("result"))
         await visit.until(lambda: len(drawn_values(visit.diagram)) == 3)
-        assert drawn_values(visit.diagram) == dict.fromkeys(("n3", "n4", "n5"), "meow")
+        assert drawn_values(visit.diagram) == dict.fromkeys(("n1", "n3", "n4"), "meow")
         assert (visit.status.picture, visit.offers("view ring")) == ("diagram", False)
         visit.send("button", "dashboard")
         await visit.press("view ring")
