@@ -43,7 +43,7 @@ def test_footer_names_the_next_useful_action() -> None:
     assert footer(demo(DEAD), 118)[:4] == [
         "↑↓ node",
         "s start n4",
-        "r replay slowly",
+        "r replay stages",
         "w write a key",
     ]
     assert "w write a key" not in footer(replace(demo(QUIET), writable=False), 118)

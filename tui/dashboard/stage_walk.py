@@ -107,7 +107,9 @@ class StageWalk:
 
     def _show(self, route: _Route, index: int) -> None:
         playback, stages = self._feed.playback, walked_stages(route.incident)
-        moment = stage_moment(playback.timeline, route.incident, stages[index], route.now)
+        moment = stage_moment(
+            playback.timeline, route.view, route.now, route.incident, stages[index]
+        )
         playback.restore_player(Player(moment))
         stop = WalkStop(
             stage=stages[index].name,

@@ -15,8 +15,10 @@ from cluster.analysis.incidents.model import IncidentStage
 from cluster.config import SECOND
 from tui.recording.playback import TimelinePosition
 from tui.recording.timeline import FactTimeline
+from tui.status.details.pictures.model import Stage
 from tui.status.state.incident_accounts import IncidentAccount, incident_accounts
-from tui.view.episodes.model import OBSERVATION_US, episode_id_of
+from tui.status.state.masters import architecture_of
+from tui.view.episodes.model import episode_id_of
 from tui.view.model import ClusterView
 
 _WAITS: Final = ("silent", "suspected")
@@ -50,9 +52,13 @@ def account_at(view: ClusterView, now: int, incident: IncidentAccount) -> Incide
 
 
 def stage_moment(
-    timeline: FactTimeline, incident: IncidentAccount, stage: IncidentStage, now: int
+    timeline: FactTimeline,
+    view: ClusterView,
+    now: int,
+    incident: IncidentAccount,
+    stage: IncidentStage,
 ) -> TimelinePosition:
-    """Return the position that shows a stage. A running stage is shown at the time `now`."""
+    """Return the position that shows a stage of `view`. A running stage is shown at the time `now`."""
     at = stage.ended
     if not at or stage.name == "hints":
         at = max(stage.began, at - _RESTART_US) if at else now
@@ -60,9 +66,10 @@ def stage_moment(
     seq = _position_of_end(timeline, incident, stage)
     if stage.name in _WAITS or stage.overtaken:
         seq -= 1
-    elif stage.name in _REPAIRS:  # The cards are polled, so they change later.
-        copies = timeline.view_at(at + OBSERVATION_US).followed.copies.values()
-        at = max([at, *(copy.caught_up_at for copy in copies)])
+    elif stage.name in _REPAIRS and (episode := view.episodes.find(episode_id_of(incident))):
+        # The cards are polled, so they change later.
+        work = Stage(view, episode, incident, stage, view.followed.key, architecture_of(view))
+        at = max([at, *(each.at for each in work.arrivals)])
         seq = max(seq, timeline.seq_at_time(at))
     return TimelinePosition(max(seq, timeline.first_drawable_seq()), at)
 

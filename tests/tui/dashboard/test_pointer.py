@@ -53,7 +53,7 @@ async def test_tabs_and_footer_actions_are_buttons() -> None:
     async with app.run_test(size=(120, 36)) as pilot:
         await click(pilot, "3 Members")
         await see_screen(pilot, "matrix")
-        await see_text(pilot, "replay slowly")  # The footer is final once the incident has arrived.
+        await see_text(pilot, "replay stages")  # The footer is final once the incident has arrived.
         await see_screen(pilot, "matrix")
         await click(pilot, "? help", last=True)
         await see(pilot, lambda: app.state.selection.help)

@@ -21,6 +21,7 @@ from tests.tui.truth.run import REPORT_US
 from tests.tui.truth.schedules import Schedule
 from tests.tui.truth.wiretap import WiretappedRun
 from tui.scene import Scene
+from tui.screens.overview.chapters import current_chapter
 from tui.screens.overview.pictured_story import pictured_story
 from tui.screens.panels.followed import followed_copies
 from tui.status.details.caption import explain_moment
@@ -44,7 +45,7 @@ _DRAWN_US: Final = 30 * SECOND
 _AFTER_RETURN: Final = ("back", "returned", "trees clean", "one view")
 _LATE_KINDS: Final = ("follows", "discarded", "value changed", "master data")
 """The kinds of work that can follow their stage's end, on a node that was running at that end."""
-_OPERATION_KINDS: Final = ("replicas", "request", "response", "no quorum", "fallback", "message")
+_OPERATION_KINDS: Final = ("replicas", "request", "response", "no quorum", "fallback", "message", "quorum", "sloppy quorum")  # fmt: skip
 _NODE: Final = re.compile(r"\bn\d+\b")
 _NUMBER: Final = re.compile(r"(?<![\w,])\d+(?:,\d{3})*")
 
@@ -105,7 +106,8 @@ class PictureCheck:
         copies = followed_copies(scene)
         story = pictured_story(scene, copies)
         if story.caption is not None:
-            return  # This is the picture of a stage.
+            yield from self._chapter_faults(scene, story.caption)
+            return
         forms = shorter_forms(story.steps)
         marks = list(dict.fromkeys(mark for steps in forms for mark in marks_of(steps)))
         since = scene.now - _DRAWN_US
@@ -120,6 +122,15 @@ class PictureCheck:
             judge = Judge(self.wiretap, since if is_drawn else scene.now - REPORT_US, scene.now)
             yield from self._meaning_faults(caption, meaning, judge)
         yield from self._wording_faults(caption, ())
+
+    def _chapter_faults(self, scene: Scene, caption: Caption) -> Iterator[str]:
+        """Judge a chapter's caption in every frame. Its arrows are those of the stages' pictures."""
+        chapter = current_chapter(scene, 0)
+        began = chapter.due if chapter.kind == "return" else chapter.source.began
+        judge = Judge(self.wiretap, began - SECOND, scene.now)
+        for meaning in caption.meanings:
+            yield from self._meaning_faults(caption, meaning, judge)
+        yield from self._wording_faults(caption, (chapter.source.subject,))
 
     def _operation_faults(
         self, caption: Caption, marks: Sequence[Mark], judge: Judge
@@ -138,8 +149,12 @@ class PictureCheck:
         for each in caption.meanings:
             if each.kind != "replicas":
                 continue
+            config, is_read = self.wiretap.world.config.data, meanings["request"].code == "get"
+            if each.count != min(config.read_quorum if is_read else config.write_quorum, each.part):
+                yield f"the caption {caption.wordings[0]} doesn't have the configured quorum"
             quorum = meanings.get("quorum", each)
-            if each.code not in keys or each.count != min(quorum.count, each.part):
+            is_stated = quorum in caption.meanings or each.count == min(quorum.count, each.part)
+            if each.code not in keys or not is_stated:
                 yield f"the caption {caption.wordings[0]} is below another operation"
 
     def _stage_faults(

@@ -232,6 +232,22 @@ class Judge:
     def absent(self, meaning: Meaning) -> bool:
         return all(not all(self.states(n, "running")) or self._is_doubted(n) for n in meaning.nodes)
 
+    def running(self, meaning: Meaning) -> bool:
+        return self.every_node(meaning, "running", bool)
+
+    def unreachable(self, meaning: Meaning) -> bool:
+        linked = tuple(name for name in meaning.nodes if not any(self.states(name, "cut links")))
+        return bool(meaning.nodes) and self.absent(meaning._replace(nodes=linked))
+
+    def unreliable(self, _meaning: Meaning) -> bool:
+        return any(any(self.states(name, "link faults")) for name in self.hosts)
+
+    def healed(self, _meaning: Meaning) -> bool:
+        histories = (
+            self.states(*each) for each in product(self.hosts, ("cut links", "link faults"))
+        )
+        return any(old - new for each in histories for old, new in pairwise(each))
+
     def joining(self, meaning: Meaning) -> bool:
         def holds(name: NodeId) -> bool:
             changed_at, _ = self.wiretap.changes(name, "running")[-1]
@@ -491,6 +507,10 @@ RULES: Final[dict[str, Callable[[Judge, Meaning], bool]]] = {
     "agreement": Judge.agreement,
     "stopped": Judge.stopped,
     "absent": Judge.absent,
+    "running": Judge.running,
+    "unreachable": Judge.unreachable,
+    "unreliable": Judge.unreliable,
+    "healed": Judge.healed,
     "joining": Judge.joining,
     "fault": Judge.fault,
     "drain": Judge.drain,

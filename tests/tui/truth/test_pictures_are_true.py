@@ -113,4 +113,4 @@ def test_caption_names_the_drawn_key_when_the_cards_follow_another_one() -> None
         if drawn := re.search(r"a (?:write|read) of (\S+)", text):
             break
     assert drawn
-    assert f"The ring assigns {drawn[1].rstrip(',')} to" in text
+    assert re.search(rf"(ring assigns|no replica of) {drawn[1].rstrip(',')}\b", text)

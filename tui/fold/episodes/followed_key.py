@@ -65,7 +65,7 @@ def with_observed_copy(
         return episode
     old = before.copies.get(observed.subject, ObservedCopy()).held
     known = (*known_values(before), *known_values(after))
-    if scope.moves_data(fact.at - OBSERVATION_US):
+    if scope.has_moved_all_data or scope.moves_data(fact.at - OBSERVATION_US):
         deliveries = _track_hints(episode.deliveries, scope, before, observed.held)
         episode = _with_deliveries(episode, scope, deliveries, after)
     if old is None and scope.id[:2] != ("join", observed.subject):

@@ -249,14 +249,19 @@ def _with_snapshots(episode: Episode, state: DraftState, scope: Scope, names: li
 
 
 def _with_late_observation(episode: Episode, state: DraftState) -> Episode:
-    """Update the copies in the snapshots of the repairs that have only just ended."""
+    """Update the copies in the snapshots of the repairs that the observation shows."""
     repaired_at = max((each.last_at for each in episode.reports_of("repaired")), default=0)
     snapshots = dict(episode.snapshots)
     for name in _AFTER_REPAIR:
         old = snapshots.get(name)
         if old is None or old.followed.key != state.followed.key or repaired_at > old.at:
             continue
-        if state.at - old.at <= OBSERVATION_US and state.followed.written_at <= old.at:
+        is_explained = any(
+            episode.explains(each) and each.is_after_return == (name != "rebuilt")
+            for each in episode.arrivals[-1:]
+        )
+        is_own = is_explained or state.at - old.at <= OBSERVATION_US
+        if is_own and state.followed.written_at <= old.at:
             snapshots[name] = replace(old, followed=latest_writes_only(state.followed))
     return replace(episode, snapshots=snapshots)
 

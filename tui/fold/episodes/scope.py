@@ -49,6 +49,14 @@ class Scope(NamedTuple):
         return bool(self.repair_began) and not self.has_ended("rebuilt", at)
 
     @property
+    def has_moved_all_data(self) -> bool:
+        """Whether every hint and partition has arrived, so that even a late poll shows their effect."""
+        if self.incident is None:
+            return False
+        stage = self.incident.stage("returned" if self.returned_at else "rebuilt")
+        return bool(stage.ended) and not stage.overtaken
+
+    @property
     def repair_began(self) -> int:
         """The time since which the nodes have been moving data because of the episode, or 0."""
         if self.incident is None:

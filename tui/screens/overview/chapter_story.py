@@ -1,6 +1,6 @@
 """Combines one example of each of a chapter's stages into the rows and the caption of one picture.
 
-Each stage has its own rows, which stay blank until its turn. The caption is that of the latest stage.
+Each stage has its own rows, which stay blank until it begins.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 from cluster.analysis.incidents.model import IncidentStage, StageName
 from cluster.config import MS
 from tui.scene import Scene
-from tui.screens.overview.chapters import CHAPTER_STAGES, Chapter, ChapterKind
+from tui.screens.overview.chapters import CHAPTER_STAGES, Chapter
 from tui.screens.overview.columns import ColumnLayout
 from tui.screens.overview.step_labels import margin_width
 from tui.screens.overview.step_rows import BLANK, fitted, spread
@@ -20,6 +20,7 @@ from tui.screens.panels.stages import stage_titles
 from tui.status.details.caption.moment import Caption
 from tui.status.details.incident_stages import incident_stages
 from tui.status.details.pictures import join_or_drain_picture, stage_picture
+from tui.status.details.pictures.chapter_captions import ChapterKind, chapter_caption
 from tui.status.details.pictures.model import StagePicture
 from tui.status.details.write_steps import Step
 from tui.status.state.incident_accounts import IncidentAccount
@@ -33,24 +34,22 @@ class Slot(NamedTuple):
 
     rows_min: int
     rows_max: int
-    turn_us: int
-    """Time from the stage's appearance to that of the next stage."""
 
 
 _SLOTS: Final[dict[StageName, Slot]] = {
-    "returned": Slot(3, 4, 2_500 * MS),
-    "rebuilt": Slot(4, 5, 2_500 * MS),
-    "dead": Slot(2, 2, 0),
-    "silent": Slot(2, 3, 1_100 * MS),
-    "suspected": Slot(1, 2, 1_100 * MS),
-    "back": Slot(1, 1, 1_000 * MS),
-    "trees clean": Slot(1, 2, 1_200 * MS),
-    "one view": Slot(1, 1, 0),
+    "returned": Slot(3, 4),
+    "rebuilt": Slot(4, 5),
+    "dead": Slot(2, 2),
+    "silent": Slot(2, 3),
+    "suspected": Slot(1, 2),
+    "back": Slot(1, 1),
+    "trees clean": Slot(1, 2),
+    "one view": Slot(1, 1),
 }
 """The stages that share a chapter, in the order in which they get rows and columns."""
-_WHOLE: Final = Slot(5, 12, 0)
+_WHOLE: Final = Slot(5, 12)
 """The place of a chapter's only stage."""
-_REPAIR_BY_MASTER: Final = Slot(4, 6, 0)
+_REPAIR_BY_MASTER: Final = Slot(4, 6)
 _GAP_MAX: Final = 3
 _SIMULTANEOUS_US: Final = 50 * MS
 _NAMES_FROM: Final = 13
@@ -74,7 +73,7 @@ class Section(NamedTuple):
     rank: int = 0
     """The most important section has the lowest rank."""
     steps: tuple[Step, ...] = ()
-    """Empty until the stage's turn."""
+    """Empty until the stage begins."""
     title: str = ""
     time: str = ""
 
@@ -85,59 +84,57 @@ class ChapterStory(NamedTuple):
     titles: tuple[str, ...]
 
 
-_STORIES: Final = IdentityCache[ChapterStory](16)
+_SECTIONS: Final = IdentityCache[tuple[Section, ...]](16)
 
 
 def chapter_story(scene: Scene, chapter: Chapter) -> ChapterStory | None:
     """Return the story of a chapter, or None if none of its stages was observed."""
     source = chapter.source
+    caption = chapter_caption(scene.view, chapter.kind, source)
     if not isinstance(source, IncidentAccount):
         picture = join_or_drain_picture(scene.view, source, highlighted_key(scene))
         section = Section(_WHOLE, steps=picture.brief_steps)
-        return ChapterStory((section,), picture.caption, _titles(scene, chapter, source.subject))
+        return ChapterStory((section,), caption, _titles(scene, chapter, source.subject))
     names = CHAPTER_STAGES[chapter.kind]
     stages = [s for s in incident_stages(scene.view, scene.now, source) if s.name in names]
     pictures = _pictures_so_far(scene, chapter, source, stages)
     if not pictures:
         return None
-    return _STORIES.get_for_all(
+    if scene.walk is not None and scene.walk.stage in pictures:
+        caption = pictures[scene.walk.stage].caption
+    sections = _SECTIONS.get_for_all(
         list(pictures.values()),
-        (chapter.kind, source.began, tuple(pictures), scene.walk is None),
-        lambda: _combine(scene, chapter, source, stages, pictures),
+        (chapter.kind, source.began, tuple(pictures)),
+        lambda: _sections(scene, source, stages, pictures),
     )
+    subject = "" if source.sides else source.subject
+    return ChapterStory(sections, caption, _titles(scene, chapter, subject))
 
 
 def _pictures_so_far(
     scene: Scene, chapter: Chapter, incident: IncidentAccount, stages: list[IncidentStage]
 ) -> dict[StageName, StagePicture]:
-    """Return the pictures of the stages whose turn has come. The turns pass in real time."""
-    speed = scene.simulated.speed if scene.simulated is not None else 1.0
+    """Return the pictures of the stages that have begun, or that a walk has reached."""
     is_after_return = bool(incident.stage("back").began)
     pictures: dict[StageName, StagePicture] = {}
-    turn = chapter.shown_at
     for stage in stages:
-        if turn > scene.now:
-            break
         if stage.skipped or (stage.name == "one view" and is_after_return != (chapter.kind == "return")):  # fmt: skip
             continue
         if stage.began:
             picture = stage_picture(scene.view, incident, stage, highlighted_key(scene))
             if scene.walk is not None and scene.walk.stage == stage.name:
                 return {**pictures, stage.name: picture}
-            if not picture.is_observed:
-                continue
-            pictures[stage.name] = picture
-        turn += int(_SLOTS.get(stage.name, _WHOLE).turn_us * speed) if pictures else 0
+            if picture.is_observed:
+                pictures[stage.name] = picture
     return pictures
 
 
-def _combine(
+def _sections(
     scene: Scene,
-    chapter: Chapter,
     source: IncidentAccount,
     stages: list[IncidentStage],
     pictures: dict[StageName, StagePicture],
-) -> ChapterStory:
+) -> tuple[Section, ...]:
     sections: list[Section] = []
     for stage, title in zip(stages, stage_titles(scene, stages), strict=True):
         slot = _SLOTS.get(stage.name, _WHOLE)
@@ -149,18 +146,7 @@ def _combine(
             time = step_time(first, source.began, is_short=True)
             section = section._replace(steps=steps, title=title, time=time)
         sections.append(section)
-    # A stage that has nothing to show yet leaves the previous caption for longer.
-    latest = max(reversed(pictures.values()), key=_has_work)
-    if scene.walk is not None:
-        latest = pictures.get(scene.walk.stage, latest)
-    subject = "" if source.sides else source.subject
-    return ChapterStory(tuple(sections), latest.caption, _titles(scene, chapter, subject))
-
-
-def _has_work(picture: StagePicture) -> bool:
-    return any(
-        step.meaning is None or step.meaning.kind != "no report" for step in picture.brief_steps
-    )
+    return tuple(sections)
 
 
 def _titles(scene: Scene, chapter: Chapter, subject: str) -> tuple[str, ...]:
@@ -169,7 +155,7 @@ def _titles(scene: Scene, chapter: Chapter, subject: str) -> tuple[str, ...]:
     about_node, about_network = _TITLES[chapter.kind]
     title = about_node.format(node=subject) if subject else about_network
     short = "the return" if chapter.kind == "return" and subject else about_network
-    return f"{title}, slowed down", title, short
+    return title, short
 
 
 def offset_text(span_us: int, *, is_short: bool = False) -> str:

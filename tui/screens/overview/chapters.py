@@ -1,8 +1,8 @@
 """Decides which part of its incident the Overview shows.
 
 Most stages take less than a second, so the Overview combines neighbouring stages into a chapter, and
-shows each chapter for at least `HOLD_US`. A chapter that becomes due in that time waits for its turn.
-A new fault and the user's own operation don't wait, and they cancel the waiting chapters.
+shows each chapter until its caption can have been read. A chapter that becomes due in that time waits.
+A fault, a return and the user's own operation don't wait, and they cancel the waiting chapters.
 
 The choice depends only on the view and the time, so a replay shows the same chapters.
 """
@@ -10,20 +10,21 @@ The choice depends only on the view and the time, so a replay shows the same cha
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Final, Literal, NamedTuple
+from typing import Final, NamedTuple
 
 from cluster.analysis.incidents.model import StageName
 from cluster.config import SECOND
 from tui.scene import Scene
 from tui.screens.panels.stages import recent_incident
+from tui.status.details.pictures.chapter_captions import ChapterKind, chapter_caption
 from tui.status.state.incident_accounts import IncidentAccount, incident_accounts
 from tui.status.state.masters import architecture_of
 from tui.status.stories.last_failure import latest_news_at
 from tui.view.episodes.model import EpisodeId
 
 HOLD_US: Final = 4 * SECOND
-_RETURN_HOLD_US: Final = 6_200_000
-"""The same time for a return, whose four stages appear in turn."""
+_OPERATION_US: Final = 5_500_000
+"""Time that the caption of the user's own operation needs."""
 _RESULT_US: Final = 1_500_000
 """Time for which a chapter stays after its last stage has ended."""
 _RUNNING_US: Final = 15 * SECOND
@@ -34,7 +35,6 @@ _SAME_FAULT_US: Final = SECOND
 """Largest difference between the time of a fault's mark and the start of its chapter."""
 _INCIDENTS_MAX: Final = 8
 
-ChapterKind = Literal["detection", "failover", "hints", "rebuild", "return", "join", "drain"]
 CHAPTER_STAGES: Final[dict[ChapterKind, tuple[StageName, ...]]] = {
     "detection": ("silent", "suspected", "dead"),
     "failover": ("promoted",),
@@ -89,15 +89,15 @@ def shown_chapters(scene: Scene, since: int) -> list[Chapter]:
 def _in_turn(scene: Scene, chapters: list[Chapter], operation_at: int) -> list[Chapter]:
     shown: list[Chapter] = []
     for chapter in sorted(chapters, key=lambda chapter: chapter.due):
-        shown_at = chapter.due
+        shown_at = max(chapter.due, chapter.shown_at)
         if shown_at > scene.now:
             break
-        if chapter.starts_with_fault:
+        if chapter.starts_with_fault or chapter.kind == "return":
             shown = [each for each in shown if each.shown_at <= shown_at]
         elif shown:
-            shown_at = max(shown_at, shown[-1].shown_at + _hold_us(scene))
-        elif operation_at and chapter.kind != "return":
-            shown_at = max(shown_at, operation_at + _hold_us(scene))
+            shown_at = max(shown_at, shown[-1].shown_at + _hold_us(scene, shown[-1]))
+        elif operation_at:
+            shown_at = max(shown_at, operation_at + cluster_time_us(scene, _OPERATION_US))
         shown.append(chapter._replace(shown_at=shown_at))
     return [each for each in shown if each.shown_at <= scene.now]
 
@@ -106,14 +106,19 @@ def held_until(scene: Scene, chapter: Chapter) -> int:
     """Return the time until which a chapter must stay, even if there is a newer write to show. Once
     that time has passed, the end of a stage doesn't extend it.
     """
-    hold_us = _hold_us(scene, _RETURN_HOLD_US if chapter.kind == "return" else HOLD_US)
     ended = chapter.ended or scene.now
     if chapter.kind != "hints":
         ended = min(ended, chapter.due + _RUNNING_US)
-    return max(chapter.shown_at + hold_us, ended + _RESULT_US)
+    return max(chapter.shown_at + _hold_us(scene, chapter), ended + _RESULT_US)
 
 
-def _hold_us(scene: Scene, span_us: int = HOLD_US) -> int:
+def _hold_us(scene: Scene, chapter: Chapter) -> int:
+    reading_us = chapter_caption(scene.view, chapter.kind, chapter.source).reading_us
+    return cluster_time_us(scene, max(HOLD_US, reading_us))
+
+
+def cluster_time_us(scene: Scene, span_us: int) -> int:
+    """Return the cluster time that gives a reader at least `span_us`, even in a fast simulation."""
     speed = scene.simulated.speed if scene.simulated is not None else 1.0
     return int(span_us * max(1.0, speed))
 
@@ -144,7 +149,11 @@ def _incident_chapters(scene: Scene, incident: IncidentAccount) -> Iterator[Chap
     detected_at = dead.ended or back.began or incident.ended
     if incident.is_network_wide:
         detected_at = incident.stage("suspected").began
-    yield Chapter("detection", incident.began, detected_at, incident)
+    # An observer learns of a failure from its first suspicion, and a false alarm has a new caption.
+    captioned_at = incident.began if incident.fault else incident.stage("suspected").began
+    if incident.false_alarm:
+        captioned_at = back.began
+    yield Chapter("detection", incident.began, detected_at, incident, captioned_at)
     architecture = architecture_of(scene.view)
     election = incident.stage("promoted")
     if architecture != "masterless" and incident.stage("suspected").began:

@@ -13,6 +13,7 @@ from tui.screens.overview.chapter_story import Section, chapter_story, section_r
 from tui.screens.overview.chapters import (
     Chapter,
     chapter_of_stage,
+    cluster_time_us,
     current_chapter,
     held_until,
     shown_chapters,
@@ -47,6 +48,10 @@ from tui.view.memo import IdentityCache
 
 _CHAPTER_US: Final = 20_000_000
 """Time after its end for which a chapter is shown if no operation follows it."""
+_OVERLAP_US: Final = 1_000_000
+"""Time that a request can lose to a chapter, and still stay long enough to be read."""
+_REPORTED_US: Final = 400_000
+"""Time that the nodes need to report a whole write, whose caption could change until then."""
 ROWS_MIN: Final = 5
 """Rows that the steps of a usual write need when they are condensed."""
 _UNCOUNTED_MAX: Final = 2
@@ -174,7 +179,7 @@ def pictured_story(scene: Scene, copies: KeyCopies) -> PicturedStory:
     current = [each for each in candidates if not precedes_fault_or_repair(each[0], scene.view, scene.now)]  # fmt: skip
     trace, since = current[0] if current else (None, 0)
     chapter = current_chapter(scene, own[-1].began if own else 0)
-    if chapter is not None and not _is_replaced(scene, chapter, [each for each, _ in candidates]):
+    if chapter is not None and not _is_replaced(scene, chapter, candidates):
         return _chapter_story(scene, chapter) or _trace_story(scene, trace, since, copies)
     if trace is None and candidates:
         return PicturedStory(titles=("waiting for the next request", "waiting"))
@@ -228,18 +233,23 @@ def _chapter_story(scene: Scene, chapter: Chapter) -> PicturedStory | None:
     )
 
 
-def _is_replaced(scene: Scene, chapter: Chapter, traces: list[CausalTrace]) -> bool:
+def _is_replaced(scene: Scene, chapter: Chapter, traces: list[tuple[CausalTrace, int]]) -> bool:
     """Return whether a chapter has had its time, and an operation has followed it. The chapter stays
-    replaced when a repair outdates that operation.
+    replaced when a repair outdates that operation. Each trace comes with the start of its playback.
     """
-    requests = [trace for trace in traces if trace.subject == "operation"]
+    requests = [(trace, since) for trace, since in traces if trace.subject == "operation"]
     incident = chapter.source if isinstance(chapter.source, IncidentAccount) else None
-    meets_fault = incident is not None and any(each.began > incident.began for each in requests)
+    meets_fault = incident is not None and any(each.began > incident.began for each, _ in requests)
     if chapter.kind == "hints" and meets_fault:
         return True  # This chapter has only counts, which stand in for a request.
-    if scene.now < held_until(scene, chapter):
+    free_at = held_until(scene, chapter)
+    writes = [each.began for each in scene.view.followed.writes if each.began > chapter.due]
+    if scene.now < free_at or (writes and scene.now < writes[0] + _REPORTED_US):
         return False
-    if any(trace.began > chapter.due for trace in requests):
+    earliest = free_at - cluster_time_us(scene, _OVERLAP_US)
+    if chapter.kind in ("detection", "failover"):
+        earliest = 0  # The first request that meets a fault is never skipped.
+    if any(trace.began > chapter.due and since >= earliest for trace, since in requests):
         return True
     if incident in unresolved_incidents(scene.view, scene.now):
         return False
@@ -282,7 +292,7 @@ def _titles(scene: Scene, trace: CausalTrace, *, is_followed: bool) -> tuple[str
 
 def highlighted_step(scene: Scene, story: PicturedStory) -> int | None:
     """Return the index that the moving highlight has reached. It passes the last step, and pauses.
-    A chapter has no highlight, because its stages appear in turn.
+    A chapter has no highlight, because its arrows appear when they happen.
     """
     simulated = scene.simulated
     if story.sections or not scene.motion or (simulated is not None and simulated.paused):

@@ -50,6 +50,7 @@ def reported_config(scene: Scene) -> Config | None:
     return next((config for name, config in PROFILES.items() if name == profile), None)
 
 
+NOW: Final = "now"
 RECONNECTED: Final = "once reconnected"
 """Text shown instead of a time for events that wait until a network split is healed."""
 MOST_BACK: Final = "once a majority is back"
@@ -196,7 +197,7 @@ def _transfer_forecasts(assessment: Assessment) -> list[TimedForecast]:
             continue
         if reason:
             event = f"{with_verb(names, 'is', 'are')} waiting for {reason} before copying {amount}"
-        due.append((assessment.now, EventForecast("now", event)))
+        due.append((assessment.now, EventForecast(NOW, event)))
     return due
 
 
@@ -248,7 +249,7 @@ def _failover_forecasts(scene: Scene) -> list[TimedForecast]:
         promoted = incident.stage("promoted")
         is_electing = not incident.ended and promoted.began and promoted.open
         if is_electing and incident.subject not in start:
-            due.append((now, EventForecast("now", f"{incident.subject}'s successor is elected")))
+            due.append((now, EventForecast(NOW, f"{incident.subject}'s successor is elected")))
     refused = {n for t in view.adapter_findings if t.code == "queries-refused" for n in t.nodes}
     due += [
         (now, EventForecast("once detected", f"{name}'s successor is elected"))
@@ -389,7 +390,7 @@ def _hint_delivery_forecasts(scene: Scene, assessment: Assessment) -> list[Timed
                 deliverable[target] += count
     due = [_hint_handoff_forecast(scene, target, count) for target, count in waiting.items()]
     for at, when, counts in (
-        (scene.now, "now", deliverable),
+        (scene.now, NOW, deliverable),
         (scene.now + _UNSCHEDULED_US, RECONNECTED, across),
         (scene.now + _UNSCHEDULED_US, WRITABLE, refused),
     ):
@@ -419,7 +420,7 @@ def _hint_handoff_forecast(scene: Scene, target: NodeId, hint_count: int) -> Tim
     state = assessment.membership.majority_state(target)
     if state in (MemberState.REMOVED, MemberState.LEFT) and not assessment.is_split:
         verb = "goes" if hint_count == 1 else "go"
-        return now, EventForecast("now", f"{hints} for {target} {verb} to the new replicas")
+        return now, EventForecast(NOW, f"{hints} for {target} {verb} to the new replicas")
     user = target if node is not None and node.process == "gone" else None
     return now + _UNSCHEDULED_US, EventForecast(
         f"once {target} is back", f"it receives {hints}", user=user

@@ -39,6 +39,7 @@ from tui.screens.panels.stages import (
     suggest_remedy,
 )
 from tui.screens.panels.wrapping import wrap
+from tui.screens.recovery.lasting import is_between_waits, lasting_events
 from tui.screens.recovery.outcome import audit_after
 from tui.screens.recovery.sides import netsplit_summary_line
 from tui.screens.recovery.strip import paint_strip
@@ -94,7 +95,8 @@ def paint_incident_panel(
     extra row shows one more expected event. `drawn` is the index of the stage whose picture is shown.
     `step` has the lines that replace the diagnosed next step.
     """
-    stages, due = incident_stages(scene.view, scene.now, incident), upcoming_events(scene)
+    stages = incident_stages(scene.view, scene.now, incident)
+    due = lasting_events(scene) if tab else upcoming_events(scene)
     strip_rows = 2 if box.height >= 5 else 1 if box.height >= 4 else 0
     if step is None:
         step = next_step_lines(scene, box.width - 4)
@@ -115,13 +117,15 @@ def paint_incident_panel(
     running = [s for s in recovery.stages if s.state == "running"] if recovery is not None else []
     if recovery is not None and running and role != "warn":
         status, role = [f"{recovery.subject} is recovering", "recovering"], "warn"
-    if incident is None and not running and (due or step):
+    if incident is None and not running and (upcoming_events(scene) or step):
         status = []
     if role == "good" and (read_back := read_back_result(scene.view)):
         if read_back.state == "failed":
             status, role = ["the nodes recovered, but the data did not", "audit failed"], "bad"
         elif read_back.state == "unverified":
             status, role = ["the data is unverified", "unverified"], "muted"
+    is_quiet = bool(tab) and not step and is_between_waits(scene, incident)
+    legends = [*walk_offer(scene, incident if tab else None), *dim_legend_entries(legend)]
     inner = paint_panel(
         frame,
         box,
@@ -129,18 +133,18 @@ def paint_incident_panel(
         tab=tab,
         status=status,
         status_role=role,
-        legend=[*walk_offer(scene, incident if tab else None), *dim_legend_entries(legend)],
+        legend=() if is_quiet else legends,
         border="warn" if role == "warn" else "border",
     )
     if inner.width and inner.height:
         strip, rest = inner.split_top(strip_rows)
         paint_strip(frame, scene, strip, incident, stages, drawn)
-        if split:
-            frame.text(rest.x, rest.y, split)
+        if split or is_quiet:
+            frame.text(rest.x, rest.y, "" if is_quiet else split)
         elif running and running[0].detail and not due and not _diagnosed_step_texts(scene):
             frame.text(rest.x, rest.y, fit(running[0].detail, rest.width))
         else:
-            paint_forecasts(frame, scene, rest, incident, stages, step=step)
+            paint_forecasts(frame, scene, rest, incident, stages, step=step, due=due)
 
 
 def paint_forecasts(
@@ -151,6 +155,7 @@ def paint_forecasts(
     stages: list[IncidentStage],
     *,
     step: list[str] | None = None,
+    due: list[EventForecast] | None = None,
 ) -> None:
     """Draw the operator's next step, and the expected events, one per row. If there are none, draw
     a suggestion instead.
@@ -159,7 +164,7 @@ def paint_forecasts(
     for y, line in enumerate(step, start=box.y):
         frame.text(box.x, y, line, "warn")
     _, box = box.split_top(len(step))
-    due = _sort_countdowns_first(upcoming_events(scene))
+    due = _sort_countdowns_first(upcoming_events(scene) if due is None else due)
     for row, each in enumerate(due[: box.height]):
         _paint_forecast(frame, scene, Box(box.x, box.y + row, box.width, 1), each, is_first=not row)
     if not due and not step:

@@ -7,6 +7,7 @@ from tui.draw.panel import Box, first_fitting, paint_panel
 from tui.scene import Scene, WalkStop, can_walk
 from tui.screens.panels.forecast import upcoming_events
 from tui.screens.panels.stages import fault_label, stage_titles
+from tui.screens.recovery.lasting import has_poor_links
 from tui.screens.recovery.strip import paint_strip
 from tui.status.state.incident_accounts import IncidentAccount
 from tui.view.format import duration
@@ -20,7 +21,7 @@ def walk_offer(scene: Scene, incident: IncidentAccount | None) -> list[StyledTex
         return []
     awaits_user = incident.stage("dead").settled and not incident.stage("back").began
     has_deadline = any(each.left >= 0 for each in upcoming_events(scene))
-    if has_deadline or not (incident.ended or awaits_user):
+    if has_deadline or has_poor_links(scene) or not (incident.ended or awaits_user):
         return []
     return [[("Press ", ""), ("r", "accent"), (" to walk through the stages.", "")]]
 

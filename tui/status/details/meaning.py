@@ -28,6 +28,10 @@ MarkKind = Literal[
     "agreement",  # The node has the same view as the other running nodes.
     "stopped",  # The nodes' processes don't run.
     "absent",  # The nodes have stopped, or a peer doesn't consider them alive.
+    "running",  # The nodes' processes run.
+    "unreachable",  # The nodes are absent, or have lost a link.
+    "unreliable",  # The network loses or delays packets.
+    "healed",  # A fault of the network has ended.
     "joining",  # The nodes have started, and haven't caught up with the cluster yet.
     "fault",  # The nodes have an injected fault of the kind `code`. A cut link leads to `targets`.
     "drain",  # The node has begun to give up its partitions.
@@ -36,7 +40,7 @@ MarkKind = Literal[
     "hints kept",  # The node held `count` hints.
     "hints delivered",  # The nodes delivered `count` hints.
     "followed hint",  # One hint. It has `values` if it carried the followed key.
-    "replicas",  # The ring assigns the key `code` to the nodes, and a write needs `count` of them.
+    "replicas",  # The ring assigns the key `code` to the nodes, and the configured quorum is `count`.
     "stores",  # The node's copy of the followed key has `values`.
     "lacks",  # The node's copy of the followed key doesn't have `values`.
     "value changed",  # The node's copy of the followed key changed from `before` to `values`.

@@ -16,7 +16,7 @@ REPORTS_PER_KIND_MAX: Final = 64
 Each node's further facts are added up in a report without a peer.
 """
 OBSERVATION_US: Final = 1_250_000
-"""Longest delay between a change of the followed key and its observation."""
+"""Usual limit of the delay between a change of the followed key and its observation."""
 
 EpisodeKind = Literal["failure", "split", "network", "join", "drain"]
 ReportKind = Literal[
@@ -177,6 +177,16 @@ class Episode(Struct, frozen=True, gc=False):
     writes: tuple[WriteExample, ...] = ()
     snapshots: dict[str, ClusterSnapshot] = {}
     """The snapshots by the name of their stage. `START` and `END` name two further moments."""
+
+    def explains(self, arrival: KeyArrival) -> bool:
+        """Return whether a known message caused a change, however late the change was observed."""
+        return any(
+            each.is_confirmed
+            and (each.key, each.target) == (arrival.key, arrival.node)
+            and each.is_after_return == arrival.is_after_return
+            and not set(each.values).isdisjoint(set(arrival.after).difference(arrival.before))
+            for each in self.deliveries
+        )
 
     def reports_of(self, kind: ReportKind, *, after_return: bool | None = None) -> list[Report]:
         """Return the reports of one kind, oldest first. By default, they are from any time."""

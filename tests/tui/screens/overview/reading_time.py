@@ -89,7 +89,7 @@ def parts_of(lines: Sequence[str]) -> dict[str, list[str]]:
     top = next(y for y, line in enumerate(lines) if line.startswith("╭"))
     return {
         "banner": list(lines[1:top]),
-        "caption": _panel(lines, "╭ 3 Membership")[:-1],
+        "caption": _panel(lines, "├ 4 Messages")[:-1],
         "Recovery": _panel(lines, "╭ 5 Recovery"),
     }
 

@@ -4,8 +4,11 @@ from __future__ import annotations
 
 from typing import Any
 
+from msgspec import msgpack
+from msgspec.structs import replace
+
 from cluster.config import MS, SECOND
-from cluster.facts import Fact
+from cluster.facts import Fact, FaultInjected, ProcessObserved, decode_fact
 from cluster.sim.interactive.commands import AdvanceTime, Setup, SimCommand
 from cluster.sim.interactive.session import WatchSession
 from cluster.sim.simulator import START
@@ -56,6 +59,37 @@ class SimulatedCluster:
             for _ in range(2 * step):
                 self.advance(500 * MS)
         return self
+
+
+class InspectedCluster(SimulatedCluster):
+    """A cluster with an application, whose observer gets only the reports of the readable nodes."""
+
+    def __init__(self, names: tuple[str, ...] = (), unreadable: str = "", **options: Any) -> None:
+        self._names = {f"n{number}": name for number, name in enumerate(names, 1)}
+        self._unreadable = unreadable
+        super().__init__(
+            background_writes=False, answers_per_s=12, profile="interactive", **options
+        )
+
+    def observed(self, fact: Fact) -> Fact | None:
+        if fact.node == self._unreadable or isinstance(
+            fact.payload, ProcessObserved | FaultInjected
+        ):
+            return None
+        if not self._names:
+            return fact
+        return decode_fact(msgpack.encode(self._renamed(msgpack.decode(msgpack.encode(fact)))))
+
+    def _renamed(self, value: Any) -> Any:
+        if isinstance(value, dict):
+            return {self._renamed(key): self._renamed(item) for key, item in value.items()}
+        if isinstance(value, list | tuple):
+            return tuple(map(self._renamed, value))
+        return self._names.get(value, value)
+
+    @property
+    def scene(self) -> Scene:
+        return replace(super().scene, can_inject_faults=False)
 
 
 def card_regions(frame: Frame) -> dict[str, ClickRegion]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 import pytest
+from msgspec.structs import replace
 
 from cluster.config import MS
 from cluster.sim.interactive.commands import ObserveKey
@@ -46,12 +47,12 @@ def captions(cluster: SimulatedCluster, steps) -> Iterator[Caption]:
         (
             "masterless",
             ("kill n4", 6, "start n4", 3),
-            ["suspect", "gossip", "hint", "hinted handoff"],
+            ["suspect", "hinted handoff", "anti-entropy"],
         ),
         ("masterless", ("split n4,n5", 7, "heal", 4), ["siblings"]),
-        ("masterless", ("add", 3), ["rebalancing"]),
-        ("masterless", ("kill n4", 11), ["hint", "re-replication"]),
-        ("masterless", ("cut n1 n2", 1), ["indirect probes"]),
+        ("masterless", ("add", 3), ["Rebalancing"]),
+        ("masterless", ("kill n4", 11), ["hinted handoff", "Re-replication"]),
+        ("masterless", ("cut n1 n2", 1), ["Indirect probes"]),
         ("single", ("kill n1", 5), ["single point of failure"]),
         ("failover", ("split n1,n2", 10), ["failover", "split brain"]),
         ("majority", ("kill n1", 6), ["election"]),
@@ -85,6 +86,21 @@ def test_every_fault_changes_the_caption_and_every_term_is_defined(
         assert lines[17].rstrip("│ ").endswith(".")
     if (command, architecture) != ("drain", "single"):  # Only the master has data to move.
         assert {caption.wordings[0][1] for caption in seen} != {healthy.wordings[0][1]}
+
+
+def test_caption_of_a_drain_ends() -> None:
+    terms = [each.term for each in captions(SimulatedCluster(), ("drain n4", 14))]
+    assert terms[0] == "drain" != terms[-1]
+
+
+def test_read_that_waits_for_every_replica_has_the_configured_quorum() -> None:
+    cluster = SimulatedCluster(background_writes=False)
+    cluster.send(ManualRequest(1, "get", NodeId("n1"), b"missing"))
+    scene = replace(cluster.run(1).scene, followed_key="missing")
+    copies = followed_copies(scene)
+    drawn = pictured_story(scene, copies).drawn
+    caption = explain_moment(scene.view, scene.now, copies, drawn=drawn)
+    assert drawn.quorum.count > caption.meanings[0].count == 2
 
 
 def test_only_node_is_not_said_to_have_peers() -> None:

@@ -9,8 +9,10 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.config import MS, SECOND
+from cluster.facts import CopyObserved, Fact
 from tests.tui.screens.overview.layout_checks import Drawing
 from tests.tui.screens.overview.simulated import SimulatedCluster
+from tui.fold.fold import fold
 from tui.scene import Scene
 from tui.screens.overview.chapters import current_chapter
 from tui.screens.overview.pictured_story import PicturedStory, pictured_story
@@ -67,9 +69,9 @@ def test_writer_leaves_time_for_the_rebuild() -> None:
     assert watch(cluster, 4)[-1][0] == "write"
 
 
-def test_early_return_waits_until_the_detection_has_had_its_time() -> None:
+def test_early_return_replaces_the_detection_at_once() -> None:
     shown = watch(interactive(), "kill n4", 1, "start n4", 4)
-    assert shown == [("detection", 3.5), ("return", 1.5)]
+    assert shown == [("detection", 1), ("return", 4)]
 
 
 def test_newer_fault_replaces_a_picture_at_once() -> None:
@@ -123,11 +125,22 @@ def test_return_draws_one_amber_hint_with_a_badge_and_a_total() -> None:
     scene = interactive(answers_per_s=20).run("kill n4", 6, "start n4", 2).scene
     for size in ((80, 24), (120, 36)):
         drawing = Drawing(partial(paint, scene, *size))
-        hint, change, total = [step for step in drawing.steps if step != Step()][1:]
+        hint, change, total = [step for step in drawing.steps if step != Step()][1:4]
         assert ([link.target for link in hint.links], hint.role) == (["n4"], "warn")
         assert [(mark.node, mark.is_decision) for mark in change.marks] == [("n4", True)]
         assert (total.meaning.kind, total.links) == ("hints delivered", ())
         assert total.meaning.count > 1
+
+
+def test_late_poll_still_names_the_value_that_the_hint_carried() -> None:
+    cluster = interactive().run("kill n4", 6)
+    polls: list[Fact] = []
+    cluster.observed = lambda f: polls.append(f) if isinstance(f.payload, CopyObserved) else f
+    cluster.run("start n4", 4)
+    cluster.view = fold(cluster.view, [replace(each, at=cluster.now) for each in polls])
+    text = "".join(paint(cluster.scene, 120, 36).lines())
+    assert "hint eggs" in text
+    assert "tea → eggs" in text
 
 
 def test_values_of_an_earlier_key_are_not_drawn_after_the_user_follows_another() -> None:

@@ -4,20 +4,18 @@ from __future__ import annotations
 
 import re
 from functools import partial
-from typing import Any
 
 import pytest
-from msgspec import msgpack
 from msgspec.structs import replace
 
-from cluster.facts import Fact, FaultInjected, HintStored, ProcessObserved, decode_fact
+from cluster.facts import Fact, HintStored
 from cluster.sim.interactive.manual_requests import ManualRequest
 from cluster.store.ring import partition_of
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from tests.tui.headless import dashboard, see, shown
 from tests.tui.screens.overview.layout_checks import Drawing, misplaced_labels
-from tests.tui.screens.overview.simulated import SimulatedCluster, cards
+from tests.tui.screens.overview.simulated import InspectedCluster, SimulatedCluster, cards
 from tests.tui.story import DEAD
 from tests.tui.truth.late_observer import LateObserver, Schedule
 from tui.scene import Scene
@@ -37,37 +35,6 @@ from tui.status.stories.sequence import operation_label_variants
 SIZES = (80, 24), (120, 36)
 ZONES = "db-eu-west-1a", "db-eu-west-1b", "db-eu-west-2a", "db-us-east-1a", "db-us-east-1b"
 SIMILAR = tuple(f"storage{word}machine" for word in ("red", "green", "blue", "grey", "black"))
-
-
-class InspectedCluster(SimulatedCluster):
-    """A cluster with an application, whose observer gets only the reports of the readable nodes."""
-
-    def __init__(self, names: tuple[str, ...] = (), unreadable: str = "", **options: Any) -> None:
-        self._names = {f"n{number}": name for number, name in enumerate(names, 1)}
-        self._unreadable = unreadable
-        super().__init__(
-            background_writes=False, answers_per_s=12, profile="interactive", **options
-        )
-
-    def observed(self, fact: Fact) -> Fact | None:
-        if fact.node == self._unreadable or isinstance(
-            fact.payload, ProcessObserved | FaultInjected
-        ):
-            return None
-        if not self._names:
-            return fact
-        return decode_fact(msgpack.encode(self._renamed(msgpack.decode(msgpack.encode(fact)))))
-
-    def _renamed(self, value: Any) -> Any:
-        if isinstance(value, dict):
-            return {self._renamed(key): self._renamed(item) for key, item in value.items()}
-        if isinstance(value, list | tuple):
-            return tuple(map(self._renamed, value))
-        return self._names.get(value, value)
-
-    @property
-    def scene(self) -> Scene:
-        return replace(super().scene, can_inject_faults=False)
 
 
 def story_of(scene: Scene) -> PicturedStory:

@@ -73,7 +73,8 @@ def test_a_narrow_strip_drops_stages_but_keeps_their_names(width: int) -> None:
 @pytest.mark.wording
 def test_the_last_row_counts_down_to_the_next_event(width: int, height: int) -> None:
     for at, event in ((SUSPECTED, "n4 is declared dead"), (DEAD, "n4 leaves the ring")):
-        assert re.search(rf"[Ii]n [\d.]+ s.* {event}", panel(scene_at(at), width, height)[-2])
+        scene = replace(scene_at(at), frozen=at != DEAD)  # Live, a suspicion is too brief.
+        assert re.search(rf"[Ii]n [\d.]+ s.* {event}", panel(scene, width, height)[-2])
 
 
 @pytest.mark.wording

@@ -2,7 +2,8 @@
 
 A rule looks at the `Moment`, which holds the same copies, node states and operation as the picture,
 and returns a caption or None. `_RULES` lists the rules by urgency, and the first caption is shown.
-The picture of a recovery stage has its own caption (`tui.status.details.pictures`).
+The demo writes every six seconds, so a caption has about 100 characters at most, and no rule describes
+a state that normally lasts under a second. The picture of a recovery stage has its own caption (`tui.status.details.pictures`).
 """
 
 from __future__ import annotations
@@ -42,14 +43,14 @@ _RULES: Final[tuple[Callable[[Moment], Caption | None], ...]] = (
     values.missing_copy,
     faults.suspected_node,
     faults.failing_disk,
-    faults.drained_node,
+    faults.draining_node,
     faults.moving_partitions,
     requests.unobserved,
-    requests.forwarded,
     masters.failed_follower,
     faults.failed_node,
     faults.cut_link,
     faults.slow_node,
+    requests.forwarded,
     faults.joining_node,
     faults.lost_data,
     masters.healthy,

@@ -2,6 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Sequence
+from typing import Final
+
+from cluster.values.members import NodeId
 from tui.status.details.caption.moment import (
     Caption,
     Moment,
@@ -12,12 +16,16 @@ from tui.status.details.caption.moment import (
     subject,
     with_same_values,
 )
-from tui.status.details.caption.values import sloppy_quorum
-from tui.status.details.key_copies import value_phrase
+from tui.status.details.caption.values import SPLIT_BRAIN_RULE
 from tui.status.details.meaning import Meaning
 from tui.status.health.cluster_state import cluster_state
 from tui.status.state.sides import blocked_links
 from tui.view.format import counted, singular_or_plural
+
+DRAIN_RULE: Final = "After a drain, a node can stop safely."
+UNRELIABLE_NETWORK: Final = caption(
+    "suspect", "warn", ("Pings are lost or late.", "A running node can therefore become suspect.")
+).stating(Meaning("unreliable"))
 
 
 def no_running_node(moment: Moment) -> Caption | None:
@@ -42,10 +50,12 @@ def forming(moment: Moment) -> Caption | None:
 def split(moment: Moment) -> Caption | None:
     if not moment.assessment.is_split:
         return None
-    if moment.drawn is not None and moment.drawn.is_sloppy:
-        return sloppy_quorum(moment.drawn)
-    first = "The sides can't reach each other, and each runs alone."
-    return caption("network split", "warn", (first, "That is called a network split."))
+    return split_caption(moment.assessment.sides[-1].nodes)
+
+
+def split_caption(side: Iterable[NodeId]) -> Caption:
+    sentences = "No message crosses the split.", "To each side, the other looks dead."
+    return caption("dead", "warn", sentences).about("unreachable", side)
 
 
 def packet_loss(moment: Moment) -> Caption | None:
@@ -54,15 +64,12 @@ def packet_loss(moment: Moment) -> Caption | None:
     is_inferred = network is not None and not network.fault
     if has_stopped_node or not (is_inferred or moment.subjects_of("loss")):
         return None  # A node that has really stopped must not be explained as a false alarm.
-    first = "The network loses packets, so nodes can seem dead."
-    if is_inferred:
-        first = "The network is unreliable, so nodes can seem dead."
-    return caption("suspect", "warn", (first, "Such a node is suspect until it responds again."))
+    return UNRELIABLE_NETWORK
 
 
 def suspected_node(moment: Moment) -> Caption | None:
     if suspects := moment.nodes_in("suspect"):
-        first = f"{subject(suspects, 'has', 'have')} missed a probe, and might be slow or dead."
+        first = f"{subject(suspects, 'has', 'have')} missed a probe."
         second = "A node stays suspect until it replies or times out."
         return caption("suspect", "warn", (first, second)).about("absent", suspects)
     stopped = [name for name in moment.nodes_in("gone", "paused") if moment.states[name].observers]
@@ -77,20 +84,18 @@ def failing_disk(moment: Moment) -> Caption | None:
     if not (refusing := moment.assessment.refusing):
         return None
     first = f"The {singular_or_plural(refusing, 'disk', 'disks')} of {subject(refusing, 'rejects', 'reject')} writes."
-    text = caption("durable", "warn", (first, "Only a durable copy, one on disk, counts as saved."))
+    text = caption(
+        "durable", "warn", (first, "Only a durable write, one on disk, counts as saved.")
+    )
     return text.stating(Meaning("fault", tuple(refusing), code="full disk"))
 
 
-def drained_node(moment: Moment) -> Caption | None:
-    drains = {node.name: node.drain for node in moment.assessment.live_nodes if node.drain}
-    second = "After such a drain, a node can stop safely."
-    if draining := [name for name, drain in drains.items() if not drain.done]:
-        first = f"{subject(draining, 'is moving its', 'are moving their')} data to the other nodes."
-        return caption("drain", "plain", (first, second)).about("drain", draining)
-    if not drains:
+def draining_node(moment: Moment) -> Caption | None:
+    draining = [n.name for n in moment.assessment.live_nodes if n.drain and not n.drain.done]
+    if not draining:
         return None
-    first = f"{subject(list(drains), 'is', 'are')} running, but without any data."
-    return caption("drain", "plain", (first, second)).about("drained", drains)
+    first = f"{subject(draining, 'gives up its', 'give up their')} partitions."
+    return caption("drain", "plain", (first, DRAIN_RULE)).about("drain", draining)
 
 
 def lost_data(moment: Moment) -> Caption | None:
@@ -98,8 +103,7 @@ def lost_data(moment: Moment) -> Caption | None:
     if assessment.discarded_writes:
         discarded = Meaning("discarded", count=assessment.discarded_writes)
         first = f"A former master discarded writes to {counted(discarded.count, 'key')}."
-        second = "After a split brain, one master's writes are lost."
-        return caption("split brain", "bad", (first, second)).stating(discarded)
+        return caption("split brain", "bad", (first, SPLIT_BRAIN_RULE)).stating(discarded)
     if not assessment.has_lost_data:
         return None
     first = "Some keys were only on disks that are now empty."
@@ -125,10 +129,10 @@ def failed_node(moment: Moment) -> Caption | None:
     running = with_same_values([c for c in moment.newest if not c.last_known and c.is_replica])
     if not running or moment.draws_other_key:
         first = f"{away}, and the other nodes keep running."
-        second = "Each key has copies on several nodes, its replicas."
+        second = "Each key is on several nodes, its replicas."
         return caption("replicas", "warn", (first, second)).about("absent", absent)
-    first = f"{away}, but {value_phrase(running[0])} is on {names(holders(running))}."
-    second = "Each node that stores a key is called its replica."
+    first = f"{away}, but {moment.key} is on {names(holders(running))}."
+    second = "Each node that stores a key is its replica."
     return (
         caption("replica", "warn", (first, second))
         .stating(stored_on(running))
@@ -142,10 +146,9 @@ def cut_link(moment: Moment) -> Caption | None:
         return None
     first = f"Packets from {link[0]} don't reach {link[1]}."
     return caption(
-        "indirect probes",
+        "Indirect probes",
         "warn",
-        (first, "Other nodes check on them with indirect probes, so neither seems dead."),
-        (first, "Indirect probes through others keep both alive."),
+        (first, "Indirect probes keep both alive."),
     ).stating(Meaning("fault", (link[0],), (link[1],), code="cut"))
 
 
@@ -153,16 +156,26 @@ def slow_node(moment: Moment) -> Caption | None:
     if not moment.subjects_of("delay", "slow disk"):
         return None
     slow = [name for name in moment.subjects_of("delay", "slow disk") if name in moment.states]
-    first = (
-        f"{subject(slow, 'is', 'are')} slow, but still running." if slow else "The network is slow."
-    )
-    term, second = "latency", "A slow master raises the latency of every request."
     if moment.is_masterless:
-        term, second = "quorum", "A write waits only for the fastest nodes, a quorum."
-    elif not slow:
+        return slow_replica_caption(slow)
+    second = "A slow master raises the latency of every request."
+    if not slow:
         second = "That raises the latency of every request."
     elif set(slow).isdisjoint(moment.assessment.masters):
         second = "The requests that it handles have a higher latency."
+    return _slow_caption(slow, "latency", second)
+
+
+def slow_replica_caption(slow: Sequence[NodeId]) -> Caption:
+    return _slow_caption(slow, "quorum", "A write waits only for the fastest nodes, a quorum.")
+
+
+def _slow_caption(slow: Sequence[NodeId], term: str, second: str) -> Caption:
+    first = (
+        f"{subject(slow, 'is', 'are')} slow, and can become suspect."
+        if slow
+        else "The network is slow."
+    )
     return caption(term, "warn", (first, second)).stating(
         Meaning("fault", tuple(slow), code="slow")
     )

@@ -15,7 +15,6 @@ def several_masters(moment: Moment) -> Caption | None:
     return caption(
         "split brain",
         "bad",
-        (first, "That is called split brain, and only one master's writes will survive."),
         (first, "That is split brain, and it loses writes."),
     ).about("master", masters)
 
@@ -57,7 +56,7 @@ def failed_follower(moment: Moment) -> Caption | None:
         return None
     away = moment.absence_of(absent)
     if assessment.architecture == "primary":
-        first = f"{away}, and no key has a second copy."
+        first = f"{away}, and no key has a second replica."
         second = "Without a replica, a worker's keys go down with it."
         return caption("replica", "bad", (first, second)).about("absent", absent)
     master = assessment.masters[0]

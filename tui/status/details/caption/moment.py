@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import Final, NamedTuple
 
+from cluster.config import SECOND
 from cluster.outbox import format_key
 from cluster.values.faults import FaultKind
 from cluster.values.members import NodeId
@@ -20,6 +21,8 @@ from tui.view.key_operation import KeyOperation
 from tui.view.model import ClusterView
 
 _NAMES_MAX: Final = 3
+_CHARACTERS_PER_SECOND: Final = 17
+"""The reading speed that subtitles assume."""
 Sentences = tuple[str, str]
 
 
@@ -31,6 +34,10 @@ class Caption(NamedTuple):
     """Variants of the two sentences, longest first."""
     meanings: tuple[Meaning, ...] = ()
     """What the sentences state about particular nodes, counts and values."""
+
+    @property
+    def reading_us(self) -> int:
+        return sum(map(len, self.wordings[0])) * SECOND // _CHARACTERS_PER_SECOND
 
     def stating(self, *meanings: Meaning) -> Caption:
         return self._replace(meanings=meanings)

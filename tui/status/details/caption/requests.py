@@ -4,8 +4,8 @@ no node, because real nodes can have long names.
 
 from __future__ import annotations
 
-from tui.status.details.caption.moment import Caption, Moment, caption, names, subject
-from tui.status.details.caption.values import REFUSALS, sloppy_quorum
+from tui.status.details.caption.moment import Caption, Moment, caption, names
+from tui.status.details.caption.values import REFUSALS, hint_caption, sloppy_quorum
 from tui.status.details.meaning import Meaning
 from tui.status.details.short_values import shortened
 from tui.status.health.statements import sorted_nodes
@@ -41,23 +41,17 @@ def failed(moment: Moment) -> Caption | None:
 
 
 def hinted(moment: Moment) -> Caption | None:
+    """Explain the drawn hint, which the polled cards show only later. During a split, the values of
+    the followed key matter more.
+    """
     drawn = moment.drawn
-    if drawn is None or not moment.draws_other_key:
+    if drawn is None or (moment.assessment.is_split and not moment.draws_other_key):
         return None
     if not drawn.hints:
         return sloppy_quorum(drawn) if drawn.is_sloppy else None
-    missed = names(sorted_nodes(each.about for each in drawn.hints))
-    holders = sorted_nodes(each.nodes[0] for each in drawn.hints)
-    term, second = "hint", "A hint is delivered when its replica is reachable."
-    if drawn.is_sloppy:
-        term, second = "sloppy quorum", "Counting a hint as a copy makes a sloppy quorum."
-    return caption(
-        term,
-        "warn",
-        (f"{missed} missed this write, so {subject(holders, 'keeps', 'keep')} a hint.", second),
-        (f"{missed} missed this write.", second),
-        ("This write left a hint for each replica that missed it.", second),
-    ).stating(*drawn.hints)
+    missed = sorted_nodes(each.about for each in drawn.hints)
+    keepers = sorted_nodes(each.nodes[0] for each in drawn.hints)
+    return hint_caption(missed, keepers).stating(*drawn.hints)
 
 
 def unobserved(moment: Moment) -> Caption | None:
@@ -74,19 +68,21 @@ def unobserved(moment: Moment) -> Caption | None:
 
 def forwarded(moment: Moment) -> Caption | None:
     drawn = moment.drawn
-    if drawn is None or not moment.is_masterless or drawn.is_sloppy or drawn.quorum is None:
+    if drawn is None or not moment.is_masterless or drawn.is_sloppy:
         return None
     if not drawn.forwarded_to or drawn.entry in drawn.replicas:
         return None
-    entry, target, key = drawn.entry, drawn.forwarded_to[-1], shortened(drawn.key)
-    first = "Any node takes a write."
+    entry, target = drawn.entry, drawn.forwarded_to[-1]
+    first, key = "Any node takes a write.", shortened(drawn.key)
+    meanings = [Meaning("message", (entry,), (target,), code="forward")]
+    if count := len(drawn.replicas):
+        needed = min(count, moment.assessment.write_quorum)
+        meanings.append(
+            Meaning("replicas", drawn.replicas, count=needed, part=count, code=drawn.key)
+        )
     return caption(
         "replica",
         "plain",
-        (f"{first} The ring assigns {key} to {names(drawn.replicas)}.", f"{entry} stores no replica of that key, so it forwards the write to {target}."),
-        (first, f"{entry} stores no replica, so it forwards this one to {target}."),
+        (first, f"{entry} stores no replica of {key}, so it forwards to {target}."),
         (first, "A node without a replica of the key forwards it."),
-    ).stating(
-        Meaning("replicas", drawn.replicas, count=drawn.quorum.count, part=len(drawn.replicas), code=drawn.key),
-        Meaning("message", (entry,), (target,), code="forward"),
-    )  # fmt: skip
+    ).stating(*meanings)

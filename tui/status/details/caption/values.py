@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Final
 
+from cluster.values.members import NodeId
 from tui.status.details.caption.drawn import DrawnOperation
 from tui.status.details.caption.moment import (
     Caption,
@@ -19,12 +21,16 @@ from tui.status.details.key_copies import NodeCopy, lagging_copies, value_phrase
 from tui.status.details.key_detail import key_hash_partition_and_owners
 from tui.status.details.meaning import Meaning
 from tui.status.details.short_values import shortened
+from tui.view.episodes.model import OBSERVATION_US
 from tui.view.format import counted, singular_or_plural
 from tui.view.key_operation import STALE_CAUSES
 
-_NOTICEABLE_US: Final = 300_000
+_NOTICEABLE_US: Final = 1_000_000
 _ABANDONED_US: Final = 10_000_000
 """The ages between which a write without a result is worth a caption."""
+CRDT_RULE: Final = "A value that merges itself is called a CRDT."
+HINTED_HANDOFF_RULE: Final = "Delivering it later is hinted handoff."
+SPLIT_BRAIN_RULE: Final = "After a split brain, one master's writes are lost."
 REFUSALS: Final = {
     "no quorum": "too few nodes could store it",
     "no master": "no master was reachable",
@@ -60,7 +66,7 @@ def lost_key(moment: Moment) -> Caption | None:
 def _loss(moment: Moment, first: str, without_replicas: str) -> Caption:
     """Explain a loss by a split brain if a master has discarded writes, or else by lost replicas."""
     if moment.assessment.discarded_writes:
-        return caption("split brain", "bad", (first, "After a split brain, one master's writes are lost."))  # fmt: skip
+        return caption("split brain", "bad", (first, SPLIT_BRAIN_RULE))
     return caption("replica", "bad", (first, without_replicas))
 
 
@@ -70,9 +76,7 @@ def discarded_write(moment: Moment) -> Caption | None:
         return None
     lost, kept = moment.name_of(overwritten[0].dropped[0]), stored_on(overwritten)
     first = f"{names(kept.nodes)} discarded {lost} and took {value_phrase(overwritten[0])}."
-    text = caption(
-        "split brain", "bad", (first, "After a split brain, one master's writes are lost.")
-    )
+    text = caption("split brain", "bad", (first, SPLIT_BRAIN_RULE))
     if moment.assessment.architecture == "majority":
         text = caption("majority", "warn", (first, f"No majority had stored {lost}."))
     return text.stating(kept, Meaning("lacks", kept.nodes, values=(lost,)))
@@ -111,7 +115,6 @@ def unconfirmed_write(moment: Moment) -> Caption | None:
     return caption(
         "unconfirmed",
         "warn",
-        (f"{value} is unconfirmed: it reached {names(reached)}, but no client was told that it is saved.", second),
         (f"{value} is unconfirmed: no client was told “saved”.", second),
     ).stating(*meanings)  # fmt: skip
 
@@ -131,12 +134,11 @@ def refused_write(moment: Moment) -> Caption | None:
     first = f"{write.node} refused the latest write{f': {reason}' if reason else ''}."
     refusal = Meaning("response", (write.node,), code="refused")
     if moment.is_masterless and write.result.error == "no quorum":
-        copies = counted(assessment.write_quorum, "copy", "copies")
+        nodes = counted(assessment.write_quorum, "node")
         return caption(
             "quorum",
             "bad",
-            (first, f"A write needs {copies}, which is called a quorum."),
-            (f"{write.node} refused the latest write: no quorum.", f"A quorum is the {copies} that a write needs."),
+            (f"{write.node} refused the latest write: no quorum.", f"A quorum is the {nodes} that a write needs."),
         ).stating(refusal, Meaning("no quorum", part=assessment.write_quorum))  # fmt: skip
     return caption("refused", "bad", (first, "A refused write changes nothing.")).stating(refusal)
 
@@ -157,7 +159,7 @@ def mergeable_versions(moment: Moment) -> Caption | None:
     if not any(copy.is_mergeable and copy.state != "current" for copy in moment.newest):
         return None
     first = f"{moment.key} has concurrent updates, which reads merge."
-    return caption("CRDT", "plain", (first, "A value that merges itself is called a CRDT."))
+    return caption("CRDT", "plain", (first, CRDT_RULE))
 
 
 def conflict(moment: Moment) -> Caption | None:
@@ -170,19 +172,14 @@ def conflict(moment: Moment) -> Caption | None:
 
 
 def _conflict_caption(moment: Moment, left: NodeCopy, right: NodeCopy) -> Caption:
-    then = " then" if left.is_saved and right.is_saved else ""
     if moment.assessment.architecture in ("failover", "majority"):
         first = f"{left.node} has {value_phrase(left)}, but {right.node} has {value_phrase(right)}."
         return caption("master", "warn", (first, "Only the value of the master will remain."))
     if not moment.assessment.is_split:
         first = f"{left.node} has {value_phrase(left)}, and {right.node} has {value_phrase(right)}."
         return caption("siblings", "warn", (first, "Neither is newer, so both will be kept as siblings."))  # fmt: skip
-    first = f"{left.node}'s side saved {value_phrase(left)}, and{then} {right.node}'s side saved {value_phrase(right)}."
-    second = "After the split heals, the cluster keeps both values as siblings."
-    drawn = moment.drawn
-    if drawn is not None and drawn.is_sloppy and not drawn.is_read and not moment.draws_other_key:
-        second = "This write used a sloppy quorum. After the split, both values become siblings."
-    return caption("siblings", "warn", (first, second), (first, "After the split, both are kept as siblings."))  # fmt: skip
+    first = f"One side has {value_phrase(left)}, and another has {value_phrase(right)}."
+    return caption("siblings", "warn", (first, "After the split, both are kept as siblings."))
 
 
 def unreachable_value(moment: Moment) -> Caption | None:
@@ -198,15 +195,31 @@ def unreachable_value(moment: Moment) -> Caption | None:
 
 def siblings(moment: Moment) -> Caption | None:
     copy = next((copy for copy in moment.newest if copy.state == "siblings"), None)
-    if copy is None:
+    if copy is None or _is_unpolled(moment):
         return None
     values = value_phrase(copy) if len(copy.values) <= 3 else f"{len(copy.values)} values"
+    sentences = f"Concurrent writes left {values}.", "Such values are called siblings."
+    return caption("siblings", "warn", sentences).stating(stored_on([copy]))
+
+
+def _is_unpolled(moment: Moment) -> bool:
+    """Return whether no card shows the latest write yet, so that the cards are about to change."""
+    return _cards_are_changing(moment) and not moment.copies.writes[-1].value
+
+
+def _cards_are_changing(moment: Moment) -> bool:
+    """Return whether the latest write is so new that some polled cards might not show it yet."""
+    write = moment.latest_write
+    return write is not None and moment.assessment.now - write.began < OBSERVATION_US
+
+
+def hint_caption(missed: Sequence[NodeId], keepers: Sequence[NodeId]) -> Caption:
     return caption(
-        "siblings",
+        "hinted handoff",
         "warn",
-        (f"Neither write knew of the other, so {moment.key} has {values}.", "They are called siblings, and the next write can replace them."),
-        (f"Concurrent writes left {values}.", "Such values are called siblings."),
-    ).stating(stored_on([copy]))  # fmt: skip
+        (f"{names(missed)} missed a write, so {subject(keepers, 'keeps', 'keep')} a hint.", HINTED_HANDOFF_RULE),
+        ("A write that a replica misses leaves a hint.", HINTED_HANDOFF_RULE),
+    )  # fmt: skip
 
 
 def hint(moment: Moment) -> Caption | None:
@@ -216,20 +229,7 @@ def hint(moment: Moment) -> Caption | None:
         return None
     keepers = with_same_values([copy for copy in keepers if not copy.is_replica] or keepers)
     targets = [name for name in lagging if any(name in copy.hints_for for copy in keepers)]
-    missed = f"{names(targets)} missed {value_phrase(keepers[0])}"
-    keeps = subject(holders(keepers), "keeps", "keep")
-    until = singular_or_plural(targets, f"{targets[0]} returns", "they return")
-    if not any(moment.copies.nodes[name].last_known for name in targets):
-        until = "it is delivered"
-    first = f"{missed}, so {keeps} it until {until}."
-    text = caption("hint", "warn", (first, "Such a copy is called a hint."))
-    if moment.drawn is not None and moment.drawn.is_sloppy:
-        text = caption(
-            "hint",
-            "warn",
-            (first, "Such a copy is called a hint, and counting it makes a sloppy quorum."),
-            (first, "That is a hint. Counting it makes a sloppy quorum."),
-        )
+    text = hint_caption(targets, holders(keepers))
     stored = stored_on(keepers)
     return text.stating(stored, Meaning("lacks", tuple(targets), values=stored.values))
 
@@ -238,14 +238,14 @@ def missing_copy(moment: Moment) -> Caption | None:
     lagging = lagging_copies(list(moment.copies.nodes.values()))
     running = with_same_values([copy for copy in moment.newest if not copy.last_known])
     lagging = [copy for copy in lagging if copy.state == "wiped" or not copy.last_known]
-    if not lagging or not running:
+    if not lagging or not running or _cards_are_changing(moment):
         return None
     value, nodes = value_phrase(running[0]), holders(lagging)
     stored = stored_on(running)
     meanings = stored, Meaning("lacks", tuple(nodes), values=stored.values)
     if all(copy.state == "wiped" for copy in lagging):
         first = f"{subject(nodes, 'was', 'were')} wiped, but {value} is still on {names(holders(running))}."
-        second = "Each such copy is a replica, and one is enough."
+        second = "One replica is enough to restore the others."
         return caption("replica", "warn", (first, second)).stating(*meanings)
     first = f"{subject(nodes, 'lacks', 'lack')} {value}, which is on {names(holders(running))}."
     if not moment.is_masterless:
@@ -256,21 +256,13 @@ def missing_copy(moment: Moment) -> Caption | None:
     return caption(
         "anti-entropy",
         "warn",
-        (first, "Replicas compare their data and copy what differs, which is anti-entropy."),
         (first, "Replicas repair each other by anti-entropy."),
     ).stating(*meanings)
 
 
 def sloppy_quorum(drawn: DrawnOperation) -> Caption:
-    first = "This write was saved, although it reached too few of the key's replicas."
-    if drawn.is_read:
-        first = "This read was answered, although it reached too few of the key's replicas."
-    return caption(
-        "sloppy quorum",
-        "warn",
-        (first, "Counting fallback nodes in their place is called a sloppy quorum."),
-        ("Other nodes can stand in for unreachable replicas.", "Counting them is called a sloppy quorum."),
-    )  # fmt: skip
+    sentences = "Other nodes stood in for replicas.", "Counting them makes a sloppy quorum."
+    return caption("sloppy quorum", "warn", sentences).stating(*filter(None, [drawn.quorum]))
 
 
 def quorum(moment: Moment) -> Caption:
@@ -283,18 +275,17 @@ def quorum(moment: Moment) -> Caption:
     if key and not replicas:
         _, _, replicas = key_hash_partition_and_owners(key, assessment.ring)
     count = len(replicas) or (assessment.ring.replicas if assessment.ring is not None else 1)
-    needed = min(count, drawn.quorum.count if drawn and drawn.quorum else assessment.write_quorum)
+    is_read = drawn is not None and drawn.is_read
+    needed = min(count, assessment.read_quorum if is_read else assessment.write_quorum)
+    meanings = [Meaning("replicas", tuple(replicas), count=needed, part=count, code=key)]
     first = unnamed = f"The ring assigns each key to {count} of the nodes."
     if replicas:
         first = f"The ring assigns {shortened(key)} to {names(replicas)}."
     have = "has" if needed == 1 else "have"
-    long = (
-        f"A write is saved as soon as {needed} of the {count} {have} it, which is called a quorum."
-    )
-    short = f"A write is saved once {needed} of {count}, a quorum, {have} it."
-    if drawn is not None and drawn.is_read:
-        long = short = "A read waits for enough of them to reply, a quorum."
-        if drawn.quorum is not None:
-            long = f"This read waited until {needed} of the {count} had replied, which is called a quorum."
-    text = caption("quorum", "plain", (first, long), (first, short), (unnamed, short))
-    return text.stating(Meaning("replicas", tuple(replicas), count=needed, part=count, code=key))
+    second = f"A write is saved once {needed} of {count}, a quorum, {have} it."
+    if is_read:
+        second = f"A read waits for {needed} of {count}, a quorum, to reply."
+    if drawn is not None and drawn.quorum is not None and drawn.quorum.count != needed:
+        second = f"The quorum is {needed}, but this request waited for {drawn.quorum.count}."
+        meanings.append(drawn.quorum)
+    return caption("quorum", "plain", (first, second), (unnamed, second)).stating(*meanings)

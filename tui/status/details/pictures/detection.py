@@ -132,7 +132,7 @@ def suspect(stage: Stage) -> StagePicture:
     incident = stage.incident
     if incident is not None and (incident.false_alarm or incident.is_network_wide):
         denials = stage.reports("refuted", across_return=True)
-        steps += marks("denial", denials, lambda _: ("denies it", "denies"), "good")
+        steps += marks("denial", denials, lambda _: ("refutes it", "refutes"), "good")
         brief = [*brief, *steps[-1:]] if denials else brief
         if not incident.is_network_wide:
             steps += alive_rows(stage.reports("alive", across_return=True))
@@ -168,8 +168,8 @@ def _suspicion_caption(stage: Stage, accused: Meaning) -> Caption:
     return caption(
         "suspect",
         "warn",
-        (long, "A suspect might only be slow, so it gets time to deny the suspicion."),
-        (first, "A suspect might only be slow, so it can deny it."),
+        (long, "A suspect might only be slow, so it gets time to refute the suspicion."),
+        (first, "A suspect that is only slow can refute that."),
     )
 
 
@@ -177,15 +177,15 @@ def _false_alarm_caption(stage: Stage, accused: Meaning, denied: Meaning) -> Cap
     accusers, deniers = who(accused.nodes), who(denied.nodes)
     if not stage.subject:
         first = f"The network is unreliable, so {accusers} marked a running node as suspect."
-        second = f"{deniers} denied a suspicion, which made it a false alarm."
+        second = f"{deniers} refuted a suspicion, which made it a false alarm."
         return caption(
             "suspect", "warn", (first, second), ("Running nodes became suspect.", second)
         )
     return caption(
         "suspect",
         "good",
-        (f"{accusers} marked {stage.subject} as suspect, but it denied that in time.", "It was a false alarm, so no node declared it dead."),
-        (f"{stage.subject} was suspect, but it denied that in time.", "It was a false alarm, so it is alive again."),
+        (f"{accusers} marked {stage.subject} as suspect, but it refuted that in time.", "It was a false alarm, so no node declared it dead."),
+        (f"{stage.subject} was suspect, but it refuted that in time.", "It was a false alarm, so it is alive again."),
     )  # fmt: skip
 
 

@@ -8,6 +8,7 @@ from typing import Final
 from cluster.facts import HintStored
 from cluster.values.members import NOBODY, NodeId
 from tui.status.details.caption.moment import Caption, caption
+from tui.status.details.caption.values import CRDT_RULE
 from tui.status.details.key_detail import is_mergeable
 from tui.status.details.meaning import Meaning
 from tui.status.details.pictures.model import Cell, Figure, Stage, StagePicture
@@ -49,6 +50,7 @@ from tui.status.stories.trace_index import TraceIndex
 from tui.view.episodes.model import KeyArrival, KeyDelivery, Report, WriteExample
 from tui.view.format import counted, singular_or_plural
 from tui.view.memo import IdentityCache
+from tui.view.model import ClusterView
 from tui.view.pack import DamagedError, unpack_facts
 from tui.view.trace import Trace
 
@@ -135,6 +137,13 @@ def _write_caption(writes: Sequence[tuple[WriteExample, CausalTrace]]) -> Captio
         second = "The client wasn't told that the write is saved."
         return caption("hint", "warn", (first, second)).stating(*stored)
     saved = Meaning("copy", result.replicas, values=requests[0].values)
+    if result.primaries < len(result.replicas):
+        return caption(
+            "sloppy quorum",
+            "warn",
+            (first, "The write was saved, because a hint counts towards a sloppy quorum."),
+            (first, "Counting that hint makes a sloppy quorum."),
+        ).stating(*stored, saved)
     copies = counted(len(saved.nodes), "node")
     second = f"The write was saved all the same, because {copies} had stored it."
     short = first, "The write was saved all the same."
@@ -279,8 +288,8 @@ def _delivered_figure(stage: Stage, delivered: Sequence[Report]) -> Figure | Non
     return Figure("hints sent", cells)
 
 
-def _is_mergeable(stage: Stage) -> bool:
-    copies = stage.view.followed.copies.values()
+def follows_mergeable_value(view: ClusterView) -> bool:
+    copies = view.followed.copies.values()
     return any(copy.held is not None and is_mergeable(copy.held) for copy in copies)
 
 
@@ -323,9 +332,9 @@ def _catch_up_caption(
 
 
 def _siblings_caption(stage: Stage, siblings: Sequence[KeyArrival]) -> Caption:
-    if _is_mergeable(stage):
+    if follows_mergeable_value(stage.view):
         first = f"The sides exchanged their updates of {shortened(stage.key)}."
-        return caption("CRDT", "good", (first, "A value that merges itself is called a CRDT."))
+        return caption("CRDT", "good", (first, CRDT_RULE))
     after = siblings[-1].after
     holders = sorted_nodes(each.node for each in siblings if set(each.after) == set(after))
     values, has = values_text(after), singular_or_plural(holders, "has", "have")

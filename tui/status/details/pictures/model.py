@@ -136,7 +136,8 @@ class Stage(NamedTuple):
         latest: dict[NodeId, KeyArrival] = {}
         for each in self.episode.arrivals:
             is_own = (each.key, each.is_after_return) == (self.key, self.is_after_return)
-            if is_own and self._includes(each.node, each.at, OBSERVATION_US):
+            is_in_time = self._includes(each.node, each.at, OBSERVATION_US)
+            if is_own and (is_in_time or self.episode.explains(each)):
                 earlier = latest.pop(each.node, None)
                 is_continued = earlier is not None and earlier.after == each.before
                 latest[each.node] = (

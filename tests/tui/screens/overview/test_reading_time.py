@@ -1,0 +1,111 @@
+"""Tests that a person can read the Overview's sentences after each fault in the menu."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+import pytest
+from msgspec.structs import replace
+
+from cluster.config import MS, SECOND
+from tests.tui.screens.overview.reading_time import Reader, Showing, paragraphs, parts_of
+from tests.tui.screens.overview.simulated import InspectedCluster, SimulatedCluster
+from tui.offers.faults import SLOW_MS, node_offers, split_offers
+from tui.screens.registry import paint_screen
+
+FRAME_US = 100 * MS
+SIZES = (80, 24), (120, 36)
+SHARE_MIN = 0.9
+SCRIPTS = {
+    "kill": ("kill n4", 12, "start n4", 14),
+    "kill and wait": ("kill n4", 32, "start n4", 14),
+    "pause": ("pause n4", 12, "resume n4", 14),
+    "isolate": ("isolate n4", 16, "heal", 14),
+    "split": ("split n1,n2", 16, "heal", 14),
+    "move": ("split n4", 16, "heal", 14),
+    "menu cut": ("cut n4 n1", 14, "heal", 12),
+    "slow": (f"slow n4 {SLOW_MS}ms", 16, "slow n4 nothing", 12),
+    "wipe": ("wipe n4", 12, "start n4", 14),
+    "leave": ("leave n4", 18),
+    "drain": ("drain n4", 14, "undrain n4", 12),
+    "add": ("add", 18),
+}
+"""Commands, and the seconds between them, by the kind of the menu's offer."""
+Place = tuple[str, tuple[int, int]]
+
+
+def demo() -> SimulatedCluster:
+    return SimulatedCluster(
+        profile="interactive", partitions=8, rotate_writes=True, answers_per_s=8
+    )
+
+
+def painted_parts(cluster: SimulatedCluster) -> dict[Place, list[str]]:
+    scene = replace(cluster.scene, writable=cluster.scene.can_inject_faults)
+    parts = {}
+    for size in SIZES:
+        lines = paint_screen("home", scene, *size).lines()
+        parts |= {(name, size): rows for name, rows in parts_of(lines).items()}
+        assert any(paragraphs(parts["caption", size])), "\n".join(["no caption", *lines])
+    return parts
+
+
+def watch(cluster: SimulatedCluster, script: Sequence[str | int]) -> dict[Place, list[Showing]]:
+    readers = {place: Reader(rows) for place, rows in painted_parts(cluster.run(3)).items()}
+    began, action_s, now_s = cluster.now, 0.0, 0.0
+    for step in script:
+        if isinstance(step, str):
+            action_s = now_s
+            cluster.run(step)
+            continue
+        for _ in range(step * SECOND // FRAME_US):
+            cluster.advance(FRAME_US)
+            now_s = (cluster.now - began) / SECOND
+            for place, rows in painted_parts(cluster).items():
+                readers[place].read(rows, now_s, action_s)
+    for reader in readers.values():
+        reader.read([], now_s, action_s=now_s)
+    return {place: reader.judged for place, reader in readers.items()}
+
+
+def assert_readable(judged: dict[Place, list[Showing]]) -> None:
+    """Check the caption and Recovery. The banner must never delay an alarm, so it is only reported."""
+    failures = {}
+    for place, showings in judged.items():
+        short = [each for each in showings if not each.is_readable]
+        readable = len(showings) - len(short)
+        print(f"{place}: {readable} of {len(showings)} sentences are readable")
+        if place[0] != "banner" and readable < SHARE_MIN * len(showings):
+            failures[place] = short
+    assert not failures
+    assert all(judged["caption", size] for size in SIZES)
+
+
+def test_every_fault_in_the_menu_has_a_script() -> None:
+    scene = replace(demo().scene, selected="n4")
+    assert {each.kind for each in (*node_offers(scene), *split_offers(scene))} <= SCRIPTS.keys()
+
+
+def test_sentences_that_appear_together_are_read_in_turn() -> None:
+    reader = Reader([])
+    reader.read(["This needs 1 sec.", "So does this one."], now_s=1, action_s=0)
+    reader.read([], now_s=2.5, action_s=0)
+    assert [each.is_readable for each in reader.judged] == [True, False]
+
+
+def test_recovery_explains_a_stage_only_once_it_has_lasted() -> None:
+    cluster = SimulatedCluster(profile="interactive", architecture="majority")
+    cluster.run("kill n3", "kill n2", "kill n1", 2)
+    assert not any(paragraphs(painted_parts(cluster)["Recovery", SIZES[0]]))
+    assert any(paragraphs(painted_parts(cluster.run(5))["Recovery", SIZES[0]]))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("fault", SCRIPTS)
+def test_sentences_of_the_demo_stay_long_enough(fault: str) -> None:
+    assert_readable(watch(demo(), SCRIPTS[fault]))
+
+
+@pytest.mark.slow
+def test_sentences_about_an_inspected_cluster_stay_long_enough() -> None:
+    assert_readable(watch(InspectedCluster(), SCRIPTS["kill"]))

@@ -1,0 +1,59 @@
+"""Decides what lasts long enough for a sentence in the Overview's Recovery panel.
+
+A suspicion or a transfer is usually over before its sentence can be read, so the panel describes it
+only once it has lasted. The strip, the Recovery tab and a display that stands still omit nothing.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from cluster.config import SECOND
+from tui.scene import Scene, has_stage_pictures
+from tui.screens.panels.forecast import NOW, EventForecast, upcoming_events
+from tui.status.state.incident_accounts import IncidentAccount, unresolved_incidents
+
+_LASTING_US: Final = 5 * SECOND
+
+
+def lasting_events(scene: Scene) -> list[EventForecast]:
+    events = upcoming_events(scene)
+    if not _is_moving(scene):
+        return events
+    changes = (each for each in scene.view.episodes.active if each.id.kind in ("join", "drain"))
+    starts = [each.id.began for each in changes if not each.ended]
+    for incident in unresolved_incidents(scene.view, scene.now):
+        starts += _running_since(incident)
+    if any(scene.now - began >= _LASTING_US for began in starts) and not has_poor_links(scene):
+        return events
+    return [each for each in events if each.when != NOW and each.stage != "dead"]
+
+
+def is_between_waits(scene: Scene, incident: IncidentAccount | None) -> bool:
+    """Return whether an incident is passing through stages, so that any sentence would soon change."""
+    if incident is None or incident.ended or not _is_moving(scene) or has_poor_links(scene):
+        return False
+    if incident.discarded:
+        return False  # A loss is never delayed.
+    starts = (*_running_since(incident), incident.stage("back").began)
+    return scene.now - max(starts) < _LASTING_US
+
+
+def has_poor_links(scene: Scene) -> bool:
+    """Return whether packets are lost or late, which makes suspicions come and go."""
+    casebook = scene.view.casebook
+    kinds = {fault.kind for fault in casebook.lives.faults}
+    return casebook.network_fault is not None or not kinds.isdisjoint(("delay", "loss"))
+
+
+def _running_since(incident: IncidentAccount) -> list[int]:
+    """Return the starts of the running stages, except for Hinted handoff, which is always a wait."""
+    return [stage.began for stage in incident.stages if stage.open and stage.name != "hints"]
+
+
+def _is_moving(scene: Scene) -> bool:
+    if scene.is_lesson or scene.stepping is not None or not has_stage_pictures(scene.view):
+        return False
+    if scene.frozen:
+        return scene.line is not None and scene.line.playing
+    return scene.simulated is None or not scene.simulated.paused

@@ -1,0 +1,133 @@
+"""The live caption of each chapter, which is a picture that combines neighbouring stages.
+
+Such a caption states an event and a rule instead of progress, so it is true from the picture's first
+arrow to its last. The stages' own captions appear in the walk and on the Recovery tab.
+"""
+
+from __future__ import annotations
+
+from typing import Literal
+
+from cluster.analysis.incidents.model import StageName
+from tui.status.details.caption.faults import (
+    DRAIN_RULE,
+    UNRELIABLE_NETWORK,
+    slow_replica_caption,
+    split_caption,
+)
+from tui.status.details.caption.moment import Caption, caption
+from tui.status.details.caption.values import CRDT_RULE, HINTED_HANDOFF_RULE, SPLIT_BRAIN_RULE
+from tui.status.details.meaning import Meaning
+from tui.status.details.pictures import join_or_drain_picture, stage_picture
+from tui.status.details.pictures.hints import follows_mergeable_value
+from tui.status.state.incident_accounts import IncidentAccount
+from tui.status.state.masters import architecture_of
+from tui.view.episodes.model import EpisodeId
+from tui.view.model import ClusterView
+
+ChapterKind = Literal["detection", "failover", "hints", "rebuild", "return", "join", "drain"]
+
+
+def chapter_caption(
+    view: ClusterView, kind: ChapterKind, source: IncidentAccount | EpisodeId
+) -> Caption:
+    if isinstance(source, EpisodeId):
+        return _join_or_drain(view, source)
+    if kind == "failover":
+        return _brief_stage_caption(view, source, "promoted")
+    if kind == "rebuild":
+        return _rebuild(view, source)
+    if text := _poor_links(view, kind, source):
+        return text
+    if kind == "hints":
+        first = f"Each write that {_absent_name(source)} misses leaves a hint."
+        text = caption("hinted handoff", "warn", (first, HINTED_HANDOFF_RULE))
+        return text.about("unreachable", source.subjects)
+    return _return(view, source) if kind == "return" else _detection(view, source)
+
+
+def _poor_links(view: ClusterView, kind: ChapterKind, incident: IncidentAccount) -> Caption | None:
+    """Return one caption for all the brief incidents that lost or late packets cause."""
+    if incident.is_network_wide:
+        return None if kind == "return" else UNRELIABLE_NETWORK
+    faults = [each for each in view.casebook.lives.faults if each.kind in ("delay", "loss")]
+    might_be_down = not incident.fault and incident.stage("dead").began
+    if not faults or might_be_down or incident.fault not in ("", "delay", "loss"):
+        return None
+    if architecture_of(view) == "masterless" and all(each.kind == "delay" for each in faults):
+        slow = dict.fromkeys(each.subject for each in faults if each.subject in view.nodes)
+        return slow_replica_caption(list(slow))
+    return UNRELIABLE_NETWORK
+
+
+def _absent_name(incident: IncidentAccount) -> str:
+    return "one side" if incident.sides else incident.subject
+
+
+def _brief_stage_caption(view: ClusterView, incident: IncidentAccount, name: StageName) -> Caption:
+    text = stage_picture(view, incident, incident.stage(name), view.followed.key).caption
+    return text._replace(wordings=text.wordings[-1:])
+
+
+def _detection(view: ClusterView, incident: IncidentAccount) -> Caption:
+    if incident.sides and not incident.false_alarm:
+        return split_caption(incident.subjects)
+    first = "The network split." if incident.sides else f"{incident.subject} went silent."
+    text = caption("suspect", "warn", (first, "Unanswered pings make a node suspect, then dead."))
+    if view.is_stopped:
+        text = caption("probe", "bad", (first, "No node is left to probe it."))
+    elif incident.false_alarm:
+        text = caption("suspect", "good", ("That was a false alarm.", "A suspect that replies in time stays alive."))  # fmt: skip
+    return text.about("unreachable", incident.subjects)
+
+
+def _rebuild(view: ClusterView, incident: IncidentAccount) -> Caption:
+    if incident.stage("rebuilt").missing:
+        return _brief_stage_caption(view, incident, "rebuilt")
+    first = f"The ring dropped {_absent_name(incident)}."
+    text = caption("Re-replication", "plain", (first, "Re-replication builds new replicas."))
+    return text.about("absent", incident.subjects)
+
+
+def _return(view: ClusterView, incident: IncidentAccount) -> Caption:
+    term, rule = _repair_rule(view, incident)
+    if incident.sides or incident.is_network_wide:
+        text = caption(term, "good", ("The network has healed.", rule)).stating(Meaning("healed"))
+    else:
+        text = caption(term, "good", (f"{incident.subject} is back.", rule))
+        text = text.about("running", [incident.subject])
+    is_loss = incident.missing_partitions or term == "split brain"
+    return text._replace(tone="bad") if is_loss else text
+
+
+def _repair_rule(view: ClusterView, incident: IncidentAccount) -> tuple[str, str]:
+    """Return the term and the sentence for what happens to the data after a return."""
+    architecture, election = architecture_of(view), incident.stage("promoted")
+    if incident.missing_partitions:
+        return "replica", "A key survives only while one replica does."
+    if architecture in ("single", "primary"):
+        return "gossip", "Such news spreads by gossip."
+    if architecture == "failover" and incident.sides and election.ended and not election.overtaken:
+        return "split brain", SPLIT_BRAIN_RULE
+    if architecture != "masterless":
+        return "master", "Each follower takes the data of the master."
+    if incident.sides and follows_mergeable_value(view):
+        return "CRDT", CRDT_RULE
+    if incident.sides:
+        return "siblings", "Conflicting values are kept as siblings."
+    if incident.removed or incident.wiped:
+        return "replicas", "A node copies its missing replicas from its peers."
+    return "anti-entropy", "Hints and anti-entropy bring a replica up to date."
+
+
+def _join_or_drain(view: ClusterView, episode: EpisodeId) -> Caption:
+    name, is_masterless = episode.subject, architecture_of(view) == "masterless"
+    if episode.kind == "drain":
+        if not is_masterless:
+            return join_or_drain_picture(view, episode, view.followed.key).caption
+        first = f"{name} gives up its partitions."
+        return caption("drain", "plain", (first, DRAIN_RULE)).about("drain", [name])
+    term, rule = "gossip", "Such news spreads by gossip."
+    if is_masterless:
+        term, rule = "Rebalancing", "Rebalancing moves replicas to a new node."
+    return caption(term, "plain", (f"{name} joined the cluster.", rule)).about("running", [name])
