@@ -279,7 +279,7 @@ class DataConfig(Struct, frozen=True):
     transfer_timeout_us: int = 400 * MS
     """Time to wait for a page of a partition transfer before switching to another source, in
     microseconds. A page can be as large as `record_bytes_max`, and a source doesn't respond until
-    it knows the requesting node.
+    it knows the requesting node. The time grows for a slow source, up to 16 times this value.
     """
     transfer_bytes_per_s: int = 64 * 1_048_576
     """Maximum rate at which the node fetches partition data, in bytes per second, or 0 for no

@@ -124,6 +124,8 @@ class FullSyncReader:
     def on_page(self, page: CopyPage) -> None:
         if page.number != self.number or page.partition != self.partition or self.is_done:
             return
+        if not page.last and page.records and page.records[-1][0] in self._copy:
+            return  # The page responds to a repeated request. Continuing it too would double the load.
         self.unreadable |= {(page.partition, position) for position in page.unreadable}
         self._copy.update(
             (key, versions)

@@ -19,6 +19,16 @@ DISK_REPLACEMENT_WINDOW_MS: Final = 3_600_000
 """Disks that were created within this many milliseconds of each other might replace disks that were
 lost together.
 """
+TIMEOUT_FACTOR_MAX: Final = 16
+"""Longest timeout of a page, as a multiple of `transfer_timeout_us`."""
+
+
+class PageRequest(Struct, frozen=True):
+    """A request for a page that hasn't arrived."""
+
+    source: NodeId
+    sent_at: int
+    only_if_complete: bool
 
 
 class SourceProgress(Struct, array_like=True):
@@ -98,6 +108,13 @@ class PartitionTransfer(Struct):
     """The disks that might have the partition's data, according to each source."""
     fetched_disks: set[DiskId] = field(default_factory=set[DiskId])
     """The disks that have sent all of their data for the partition."""
+    requests: dict[int, PageRequest] = field(default_factory=dict[int, PageRequest])
+    """The requests since the latest page, by number, including those that have timed out."""
+
+    @property
+    def awaits_page(self) -> bool:
+        """Whether the current source has yet to respond. This is false while a page is persisted."""
+        return self.number in self.requests
 
     @property
     def current_progress(self) -> SourceProgress:
@@ -162,6 +179,22 @@ class SourceSelector:
         self._placement = placement
         self._fetched: dict[NodeId, set[int]] = {}
         """For each draining member, the partitions whose data this node has fetched completely."""
+        self._delays_us: dict[NodeId, int] = {}
+        """For each source, how long this node last waited for a page, in microseconds."""
+
+    def timeout_us(self, source: NodeId) -> int:
+        """Return how long to wait for a page. A live source gets twice its latest delay, because
+        early retries would add to the load that delays it.
+        """
+        shortest = self._config.transfer_timeout_us
+        if not self._members.is_alive(source):
+            return shortest
+        timeout = max(shortest, 2 * self._delays_us.get(source, 0))
+        return min(timeout, TIMEOUT_FACTOR_MAX * shortest)
+
+    def record_delay(self, request: PageRequest) -> None:
+        """Record that a request has just received its page or timed out."""
+        self._delays_us[request.source] = self._out.now - request.sent_at
 
     def on_ring_changed(self, new: Ring) -> None:
         """Update the record of fetched partitions after a ring change.

@@ -14,6 +14,10 @@ transfer reports what it is waiting for. If a source fails, the transfer starts 
 and can later resume the first source from its last persisted key. An operator can cancel the
 transfer of one partition without affecting the rest. The new owner pulls the data, because a push
 would require the former owners to be alive.
+
+A request stays valid after its timeout. The first page that responds to any valid request counts,
+and makes the other requests invalid, as a ring change does. A late page therefore always continues
+from its source's last persisted key, under the current ring.
 """
 
 from __future__ import annotations
@@ -44,7 +48,13 @@ from cluster.messages import Fetch, FetchPage, Refusal
 from cluster.outbox import Outbox
 from cluster.store.losses import Losses
 from cluster.store.placement import Placement
-from cluster.store.progress import PartitionTransfer, SourceProgress, SourceSelector, StoredTransfer
+from cluster.store.progress import (
+    PageRequest,
+    PartitionTransfer,
+    SourceProgress,
+    SourceSelector,
+    StoredTransfer,
+)
 from cluster.store.replica import Replica
 from cluster.store.ring import Ring
 from cluster.store.sender import TransferSource
@@ -89,6 +99,8 @@ WAITS_BEFORE_REPORT: Final = 3
 """Number of blocked attempts after which a wait is reported. Short waits are normal, because nodes
 adopt a new ring at slightly different times.
 """
+REQUESTS_MAX: Final = 32
+"""Maximum number of valid requests of one transfer. A further request replaces the oldest."""
 CANCELLED: Final = "cancelled by the operator"
 
 
@@ -119,7 +131,6 @@ class Transfers:
         self._stored: set[int] = set()
         """Partitions whose transfer progress is stored on disk."""
         self._selector = SourceSelector(out, config, members, placement)
-        self._by_number: dict[int, int] = {}
         self._number = out.numbers
         self._throttle = Throttle(config.transfer_bytes_per_s)
         self._alone = False
@@ -359,12 +370,12 @@ class Transfers:
         if not active or self._alone:
             return
         now = self._out.now
-        for transfer in active:
-            elapsed = now - transfer.requested_at
-            if transfer.number and elapsed >= self._config.transfer_timeout_us:
-                self._abandon_failed_source(
-                    transfer, f"{transfer.source} has not responded for {elapsed // 1_000} ms"
-                )
+        for transfer in list(filter(self._is_overdue, active)):
+            self._selector.record_delay(transfer.requests[transfer.number])
+            elapsed_ms = (now - transfer.requested_at) // 1_000
+            self._abandon_failed_source(
+                transfer, f"{transfer.source} has not responded for {elapsed_ms} ms"
+            )
         running = 0
         for transfer in [*(f for f in active if f.source), *(f for f in active if not f.source)]:
             if running >= self._config.transfers_parallel:
@@ -376,19 +387,24 @@ class Transfers:
             wait = self._throttle.wait_us(now)
             self._out.set_timer(("transfers",), now + (wait or self._config.transfer_retry_us))
 
+    def _is_overdue(self, transfer: PartitionTransfer) -> bool:
+        elapsed = self._out.now - transfer.requested_at
+        return transfer.awaits_page and elapsed >= self._selector.timeout_us(transfer.source)
+
     def _stop_fetching_from_source(self, transfer: PartitionTransfer) -> None:
-        """Stop fetching from the current source, but keep its progress."""
-        self._by_number.pop(transfer.number, None)
+        """Stop fetching from the current source and ignore all late pages, but keep the progress."""
+        transfer.requests.clear()
         transfer.number = 0
         transfer.source = NOBODY
 
     def _abandon_failed_source(self, transfer: PartitionTransfer, reason: str) -> None:
         """Give up on a transfer's current source because it has failed, and report the failure. The
-        transfer tries other sources before it retries this one.
+        transfer tries other sources before it retries this one, and still accepts its late page.
         """
         self._out.emit(TransferStalled(transfer.partition, transfer.source, reason))
         transfer.unresponsive.add(transfer.source)
-        self._stop_fetching_from_source(transfer)
+        transfer.number = 0
+        transfer.source = NOBODY
 
     def _continue_transfer(self, transfer: PartitionTransfer) -> None:
         if self._selector.is_complete(transfer):
@@ -399,14 +415,17 @@ class Transfers:
             if source is None:
                 self._retry_later(transfer)
                 return
-            transfer.source = source
-            transfer.started = self._out.now
-            transfer.started_size = transfer.current_progress.size
-            if not self._selector.is_repeat_fetch(transfer):
-                keys = transfer.current_progress.keys
-                self._out.emit(TransferStarted(transfer.partition, source, keys))
+            self._start_source(transfer, source, self._out.now)
         if not self._throttle.wait_us(self._out.now):
             self._request_page(transfer)
+
+    def _start_source(self, transfer: PartitionTransfer, source: NodeId, started: int) -> None:
+        transfer.source = source
+        transfer.started = started
+        transfer.started_size = transfer.current_progress.size
+        if not self._selector.is_repeat_fetch(transfer):
+            keys = transfer.current_progress.keys
+            self._out.emit(TransferStarted(transfer.partition, source, keys))
 
     def _retry_later(self, transfer: PartitionTransfer) -> None:
         """Schedule a later retry of a transfer, because the live members didn't have enough data.
@@ -430,7 +449,6 @@ class Transfers:
         self._number += 1
         transfer.number = self._number
         transfer.requested_at = self._out.now
-        self._by_number[self._number] = transfer.partition
         fetch = Fetch(
             self._number,
             transfer.partition,
@@ -438,16 +456,27 @@ class Transfers:
             transfer.current_progress.after,
             only_if_complete=self._selector.is_repeat_fetch(transfer),
         )
+        if len(transfer.requests) >= REQUESTS_MAX:
+            del transfer.requests[min(transfer.requests)]
+        request = PageRequest(transfer.source, self._out.now, fetch.only_if_complete)
+        transfer.requests[fetch.number] = request
         self._members.send(transfer.source, fetch)
 
     # --- receiving pages ----------------------------------------------------------------------
 
     def on_page(self, page: FetchPage, sender: NodeId) -> None:
         """Merge a page from a source, and request the next page when this page is on disk."""
-        partition = self._by_number.pop(page.number, None)
-        transfer = self._transfers.get(partition) if partition is not None else None
-        if transfer is None or transfer.number != page.number or transfer.source != sender:
+        transfer = self._transfers.get(page.partition)
+        request = transfer.requests.get(page.number) if transfer is not None else None
+        if transfer is None or request is None or request.source != sender:
             return
+        self._selector.record_delay(request)
+        if page.number != transfer.number and not self._can_use_late_page(transfer, page):
+            return
+        if transfer.source != sender:
+            self._start_source(transfer, sender, request.sent_at)
+        transfer.number = page.number
+        transfer.requests.clear()
         if page.refused:
             self._stop_fetching_from_source(transfer)
             self._set_waiting(transfer, page.refused)
@@ -478,6 +507,14 @@ class Transfers:
             self._progress_disk_writes(transfer, new_progress, is_last_page=page.last),
             partial(self._on_page_persisted, transfer, transfer.number, new_progress, page.last),
         )
+
+    def _can_use_late_page(self, transfer: PartitionTransfer, page: FetchPage) -> bool:
+        """Return whether the source has sent its data, and the transfer is allowed to run."""
+        is_withheld = transfer.requests[page.number].only_if_complete and not page.complete
+        if page.refused or is_withheld:
+            return False
+        others = [each for each in self._transfers.values() if each.source and each is not transfer]
+        return len(others) < self._config.transfers_parallel
 
     def _progress_disk_writes(
         self, transfer: PartitionTransfer, new_progress: SourceProgress, *, is_last_page: bool
@@ -603,7 +640,7 @@ class Transfers:
         delay.
         """
         for transfer in list(self._transfers.values()):
-            if transfer.source == name and transfer.number:
+            if transfer.source == name and transfer.awaits_page:
                 self._abandon_failed_source(transfer, f"the connection to {name} was lost")
                 transfer.retry_at = self._out.now + self._config.transfer_retry_us
         self.run_pending()

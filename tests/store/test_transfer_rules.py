@@ -144,15 +144,64 @@ def test_blocked_transfer_backs_off_and_asks_only_for_a_complete_replica():
     assert (status(node).state, status(node).waiting_on) == ("running", "")
 
 
-def test_silent_source_is_replaced_after_its_timeout_and_its_late_page_is_ignored():
+def owner_with_a_late_page() -> tuple[ScriptedNode, FetchPage]:
+    """Return a node whose request to B has just timed out, and B's response."""
     node = new_owner(transfer_timeout_us=2 * RETRY_US)
     number = node.expect(Fetch, B).number
     node.fire("transfers")
     assert node.recipients(Fetch) == []
     node.fire("transfers")
-    node.receive(B, FetchPage(number, 0, (), True, True))
-    node.receive(B, FetchPage(node.expect(Fetch, C).number, 0, (), True, True))
+    return node, FetchPage(number, 0, ((KEY, OLD),), True, True)
+
+
+def test_silent_source_is_replaced_and_cannot_respond_for_its_replacement():
+    node, page = owner_with_a_late_page()
+    node.receive(B, replace(page, number=node.expect(Fetch, C).number))
     assert status(node).merged == ()
+
+
+def test_late_page_counts_once_it_is_on_disk():
+    node, page = owner_with_a_late_page()
+    with node.slow_disk():
+        node.receive(B, page)
+        node.receive(B, page)
+        assert status(node).merged == ()
+    assert (status(node).merged, status(node).keys) == ((B,), 1)
+
+
+def test_late_page_does_not_displace_a_source_that_has_responded():
+    node, page = owner_with_a_late_page()
+    send_page(node, C, KEY, last=False)
+    node.receive(B, page)
+    assert (status(node).source, status(node).merged) == (C, ())
+
+
+def test_late_page_of_an_earlier_ring_is_ignored():
+    node, page = owner_with_a_late_page()
+    node.mark(E, REMOVED)
+    node.update_ring()
+    node.receive(B, page)
+    assert status(node).merged == ()
+
+
+def test_timeout_of_a_live_source_doubles_up_to_its_limit():
+    node = ScriptedNode(members=(A, B), data={"transfer_timeout_us": RETRY_US})
+    node.mark(A, REMOVED)
+    requested = []
+    for period in range(50):
+        if node.messages(Fetch):
+            requested.append(period)
+        node.fire("transfers")
+    assert requested == [0, 1, 3, 7, 15, 31, 47]
+
+
+def test_page_that_has_arrived_survives_a_slow_commit_and_a_lost_connection():
+    node = new_owner(transfer_timeout_us=RETRY_US)
+    with node.slow_disk():
+        send_page(node, B, KEY)
+        node.fire("transfers")
+        node.disconnect(B)
+    assert (node.facts(TransferStalled), status(node).merged) == ([], (B,))
 
 
 def test_lost_connection_frees_the_slot_of_its_transfer_at_once():
@@ -168,11 +217,10 @@ def test_lost_connection_frees_the_slot_of_its_transfer_at_once():
 
 def test_only_the_connection_to_the_source_stalls_a_transfer():
     node = new_owner()
-    with node.slow_disk():
-        send_page(node, B, KEY)
-        node.disconnect(C)
-        assert node.facts(TransferStalled) == []
-        node.disconnect(B)
+    node.expect(Fetch, B)
+    node.disconnect(C)
+    assert node.facts(TransferStalled) == []
+    node.disconnect(B)
     assert (status(node).state, status(node).merged) == ("queued", ())
     node.fire("transfers")
     assert node.recipients(Fetch) == [C]
