@@ -31,8 +31,8 @@ from tui.draw.frame import Frame
 from tui.scene import Scene
 
 SLIDES: Final = Path(__file__).parents[2] / "talk" / "slides"
-SLIDE_TITLE: Final = "A node that was down still gets your answer"
-SLIDE_STEP: Final = 3
+SLIDE_TITLE: Final = "Without a master, both sides play, and your answer is kept"
+SLIDE_STEP: Final = 2
 SLIDE_SIZE: Final = (120, 36)
 LESSON_NUMBER: Final = 6
 SIZE: Final = (100, 30)

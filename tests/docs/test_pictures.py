@@ -36,7 +36,7 @@ def test_picture_of_mix_runs_the_project_and_workload_that_are_printed_above_it(
         ("messages", "2nd copy.*quorum: 2 of 3.*saved.*late reply"),
         ("write", "put greeting = hello.*2nd copy.*saved.*quorum: 2 of 3"),
         ("members", "n4 is dead.*gossip from"),
-        ("slide", "Hinted handoff.*hint for n2"),
+        ("slide", "HEALED.*hint B.*KEPT"),
         ("inspect", "n4 is dead.*Messages.*hint.*SIMULATED"),
         ("start", "forward.*2nd copy.*quorum: 2 of 3.*saved"),
         ("node", r"removal from ring after 20\.0 s dead"),  # The timing of `demo`
