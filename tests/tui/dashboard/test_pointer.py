@@ -211,7 +211,7 @@ async def test_recovery_tab_selects_a_stage_and_opens_its_chart_and_its_messages
         await pilot.press("left")
         await see_text(pilot, "╭ Dead")
         await pilot.press("pagedown")
-        await see_text(pilot, "allowed")
+        await see_text(pilot, "Stages")
         await click(pilot, "Silent")
         await see_text(pilot, "╭ Silent")
         await pilot.press("f")

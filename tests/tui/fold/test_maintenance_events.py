@@ -49,8 +49,8 @@ def test_maintenance_is_merged_into_one_line_per_kind(batch: int) -> None:
     for start in range(0, len(facts), batch):
         view = fold(view, facts[start : start + batch])
     assert lines(view) == [
-        (OBSERVER, ["n1", "n2", "n4", "70"]),
-        (OBSERVER, ["n1", "n2", "n4", "10", "200"]),
+        (OBSERVER, ["n1", "n2", "n4"]),
+        (OBSERVER, ["n1", "n2", "n4"]),
     ]
     last = view.events[-1]
     assert (last.at, last.tone, last.upkeep) == (START + 451_000, "plain", True)
@@ -61,7 +61,7 @@ def test_maintenance_on_one_node_is_attributed_to_that_node() -> None:
     builder.say("n4", 0, CopiesDropped(33, 9))
     assert lines(fold(ClusterView(), builder.facts)) == [("n4", ["9", "33"])]
     builder.say("n4", 40, CopiesDropped(34, 1))
-    assert lines(fold(ClusterView(), builder.facts)) == [("n4", ["10"])]
+    assert lines(fold(ClusterView(), builder.facts)) == [("n4", [])]
 
 
 @pytest.mark.parametrize("batch", [1, 100])
@@ -93,9 +93,9 @@ def test_wording_of_upkeep() -> None:
     builder.say("n4", 40_000, CopiesDropped(34, 9))
     builder.say("n4", 40_040, CopiesDropped(35, 1))
     assert [line.text for line in fold(ClusterView(), builder.facts).events] == [
-        "n1, n2 and n4 deleted 70 keys of partitions that moved",
-        "n1, n2 and n4 ran anti-entropy 10 times: 200 comparisons found no difference",
+        "n1, n2 and n4 deleted the keys of partitions that moved",
+        "n1, n2 and n4 ran anti-entropy, and found no difference",
         "repaired 4 keys by anti-entropy with n5",
         "deleted 9 keys of partition 33, which it no longer owns",
-        "deleted 10 keys of partitions that moved",
+        "deleted the keys of partitions that moved",
     ]

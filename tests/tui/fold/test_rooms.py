@@ -409,9 +409,7 @@ def test_log_lines_about_rooms_have_this_wording() -> None:
         "opened room-7": view_after(started(N1, 1)),
         "moved room-7 to n2": view_after(started(N1, 1), moved),
         "stopped a duplicate of room-7 after a merge on n2": view_after(started(N1, 1), lost),
-        "rooms restarted on 4 nodes, 1.5 s after it was killed, the last after 2.0 s": view_at(
-            HOME_AGAIN, thousand
-        ),
+        "rooms restarted on 4 nodes": view_at(HOME_AGAIN, thousand),
         "rooms that also ran on": view_at(HEALED, twins),
         "4 crashes of room-": view_at(KILLED + 5 * SECOND, drained),
         "stopped restarting": view_at(KILLED + 5 * SECOND, drained),

@@ -168,6 +168,11 @@ def test_figures_are_true_with_imperfect_reports(reports: str, architecture: str
         assert "outage" in {each.quantity for each in checked}
 
 
+def test_failed_requests_do_not_count_as_served() -> None:
+    checked = check_figures(cluster_of(inspected, "single"))
+    assert {"served", "failed"} <= {each.quantity for each in checked}
+
+
 def test_counting_reads_as_writes_is_detected() -> None:
     successes = 0
 
@@ -208,18 +213,19 @@ def test_an_absent_proxy_is_no_outage() -> None:
 
 
 @pytest.mark.wording
-def test_an_extreme_from_a_partial_history_says_so() -> None:
+def test_an_extreme_from_a_partial_history_is_omitted() -> None:
     scene = cluster_of().run("kill n2", 6).scene
     late = replace(scene, view=replace(scene.view, history=scene.view.history[-8:]))
-    assert re.search(r"max \d from \+4", "".join(paint_screen("recovery", late, 120, 36).lines()))
+    assert not re.search(r"max \d", "".join(paint_screen("recovery", late, 120, 36).lines()))
 
 
 @pytest.mark.wording
-def test_a_late_observer_dates_the_maximum_of_a_short_failure_that_it_missed() -> None:
+def test_a_late_observer_omits_the_maximum_of_a_short_failure_that_it_missed() -> None:
     observer = LateObserver(Schedule([("kill", "n3"), 1, ("start", "n3"), 0.3], facts_max=25))
     scene = Scene(view=observer.dashboard(2), now=observer.now)
     text = "".join(paint_screen("recovery", scene, 120, 36).lines())
-    assert re.search(r"2 of 3 replicas[^│]* max 0 from \+", text)
+    assert "2 of 3 replicas" in text
+    assert "max 0" not in text
 
 
 def test_invalid_requests_are_no_outage() -> None:
@@ -268,7 +274,6 @@ HINT_SENTENCES = (
     r"(?P<count>\d+) hints? (?:so far|in all|for [n\d, ]+ and n\d;)",
     r"(?P<target>n\d) was [^│]* has (?P<count>\d+) hints? waiting",
     r"(?P<holders>n\d) stores (?P<count>\d+) hints? for (?P<target>n\d)",
-    r"(?P<holders>(?:n\d ?)+): ring of [^│]* (?P<count>\d+) hint",
 )
 
 

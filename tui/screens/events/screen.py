@@ -11,7 +11,7 @@ from itertools import groupby
 from operator import attrgetter
 from typing import Final, NamedTuple
 
-from cluster.analysis.incidents.model import IncidentStage, StageName
+from cluster.analysis.incidents.model import StageName
 from tui.draw.frame import Frame, NextColumn
 from tui.draw.panel import Box, first_fitting, fit, paint_panel, paste_with_click_targets
 from tui.glyphs import SETS
@@ -27,8 +27,6 @@ from tui.screens.panels.event_list import (
 from tui.screens.panels.parts import filtered_lines, hidden_rows_text, uses_rooms
 from tui.screens.panels.stages import (
     fault_label,
-    format_stage_duration,
-    is_instant_agreement,
     last_join_or_drain_at,
     recent_incident,
     stage_state,
@@ -36,11 +34,10 @@ from tui.screens.panels.stages import (
     stage_titles,
 )
 from tui.status.state.incident_accounts import IncidentAccount, incident_accounts
-from tui.status.state.system import detected_before_first_poll
 from tui.status.text.event_rows import EventRow, format_log_line, most_informative_rows
 from tui.status.text.older_failures import missing_history_texts
 from tui.view.episodes.model import episode_id_of
-from tui.view.format import NAME, counted, duration
+from tui.view.format import NAME, counted
 from tui.view.memo import IdentityCache
 from tui.view.model import EVENTS_MAX, EventLine
 
@@ -164,9 +161,7 @@ def _paint_log(frame: Frame, scene: Scene, box: Box) -> None:
     has_stages = any(line.group.stage for line in lines)
     subtitle = "in the order of the recovery stages" if has_stages else "newest last"
     if len(scene.view.events) >= EVENTS_MAX:  # A full log has dropped its oldest lines.
-        span = duration(scene.now - scene.view.events[-EVENTS_MAX].at)
-        scope = "complete for" if len(scene.view.events) > EVENTS_MAX else "of"
-        subtitle = f"{scope} the last {span}, {subtitle}"
+        subtitle = f"recent ones only, {subtitle}"
     inner = paint_panel(
         frame,
         box,
@@ -229,7 +224,7 @@ def _paint_heading(
     incident: IncidentAccount | None,
     name: StageName | None,
 ) -> NextColumn:
-    """Draw a rule that starts with a stage's chip and its duration."""
+    """Draw a rule that starts with a stage's chip."""
     frame.text(box.x, box.y, SETS[scene.glyphs].line * box.width, "rule")
     if incident is None or name is None:
         return frame.text(box.x, box.y, fit("Outside an incident ", box.width), "faint")
@@ -237,21 +232,8 @@ def _paint_heading(
     role, fill = _CHIP_COLOURS.get(stage_state(stage), ("title", "done.bg"))
     chip = fit(f" {stage_symbol(scene, stage)} {stage_titles(scene, [stage])[0]} ", box.width)
     x = frame.text(box.x, box.y, chip, role, bg=fill, bold=True)
-    note = _stage_note(scene, incident, stage)
+    note = "cut short" if stage.overtaken else "in progress" * stage.open
     return frame.text(x, box.y, first_fitting([f" {note} "] * bool(note), box.right - x), "muted")
-
-
-def _stage_note(scene: Scene, incident: IncidentAccount, stage: IncidentStage) -> str:
-    if stage.overtaken:
-        return "cut short"
-    if stage.open:
-        return "in progress"
-    took = format_stage_duration(scene, stage)
-    if not stage.ended or not took or detected_before_first_poll(scene.view, incident):
-        return ""
-    if stage.name == "one view":
-        return f"{duration(stage.ended - incident.began)} after the incident began"
-    return "on all running nodes at once" if is_instant_agreement(scene, stage) else f"took {took}"
 
 
 def _involves_node(line: EventLine, name: str) -> bool:

@@ -142,7 +142,7 @@ ENTRIES: Final = (
     E(("p50", "p50 ms"),
       "The median latency: half of the requests were faster, and half were slower.",
       p50_now, figure="latencies"),
-    E(("outage", "longest outage", "write outage", "longest wait"),
+    E(("outage", "longest outage", "write outage"),
       "The longest period in which no client request succeeded."),
     E(("claims", "promises"),
       "Guarantees that are checked continuously. A tick means that one holds, and a cross that it is violated.",

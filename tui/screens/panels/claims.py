@@ -17,16 +17,11 @@ from cluster.analysis.percentages import format_percent
 from tui.draw.frame import StyledSpan
 from tui.glyphs import Glyphs
 from tui.scene import Scene
-from tui.screens.panels.forecast import reported_config
 from tui.screens.panels.ring_state import sides_in_order
 from tui.status.health.findings import assess_health
 from tui.status.state.agreement import member_agreement
 from tui.status.state.assessment import Assessment, Side, assess
 from tui.status.state.client_writes import read_back_result
-from tui.status.state.coverage import (
-    most_common_ring,
-    replicas_per_member,
-)
 from tui.status.state.incident_accounts import incident_accounts
 from tui.status.state.masters import architecture_of
 from tui.status.state.requirements import outdated_replicas
@@ -79,8 +74,6 @@ def check_guarantees(scene: Scene) -> list[GuaranteeResult]:
         _check_availability(scene),
     ]
     results = [*_about_clients(scene, results), _check_membership_agreement(scene)]
-    if architecture_of(scene.view) == "masterless":
-        results.append(_check_load_balance(scene))
     return [claim for claim in results if claim is not None]
 
 
@@ -180,15 +173,15 @@ def _check_availability(scene: Scene) -> GuaranteeResult | None:
         return GuaranteeResult("no", "All requests are served", "not now", "requests fail now")
     outage = max(load.outage_us, load.unwritten_us)
     short = outage <= OUTAGE_BOUND_US
-    only_writes = not short and load.unwritten_us > load.outage_us
-    noun = "write outage" if only_writes else "longest wait" if short else "longest outage"
+    only_writes = load.unwritten_us > load.outage_us
+    noun = "write outage" if only_writes else "longest outage"
     mark: ClaimMark = "yes" if short else "open"
     if mark == "open" and outage <= scene.view.calm_outage_us:
         mark = "pending"  # The bound applies to failures, and no failure has caused this outage.
     if _is_data_missing(scene):
         mark = "open"
     text = f"{format_percent(load.answered, 1)} served since start"
-    figure = f"{noun} {duration(outage)}"
+    figure = "no outage" if short else f"{noun} {duration(outage)}"
     # Retries can hide an outage, and a warning beside "100% served" would have no visible cause.
     return GuaranteeResult(mark, text, figure, figure if load.answered == 1 and not short else text)
 
@@ -200,16 +193,15 @@ def _check_single_master(scene: Scene) -> GuaranteeResult | None:
     kind, periods = architecture_of(scene.view), scene.view.court.terms
     if kind not in ("failover", "majority") or not periods:
         return None
-    terms = counted(len({period.term for period in periods}), "term")
     if kind == "majority":
         # A deposed master can keep acting until it learns of the new term, but it can't commit.
         shared = terms_with_several_masters(periods)
-        figure = f"two masters in {counted(len(shared), 'term')}" if shared else f"{terms} checked"
-        brief = figure if shared else f"one master per term ({terms})"
+        figure = f"two masters in {counted(len(shared), 'term')}" if shared else "so far"
+        brief = figure if shared else "one master per term"
         return GuaranteeResult("no" if shared else "yes", "No term has two masters", figure, brief)
     overlap = split_brain_duration_us(periods, scene.now)
-    figure = f"several masters for {duration(overlap)}" if overlap else f"{terms} checked"
-    brief = figure if overlap else f"one master at a time ({terms})"
+    figure = f"several masters for {duration(overlap)}" if overlap else "so far"
+    brief = figure if overlap else "one master at a time"
     return GuaranteeResult("no" if overlap else "yes", "One master at a time", figure, brief)
 
 
@@ -311,17 +303,3 @@ def _check_external_quorum(assessment: Assessment) -> list[GuaranteeResult]:
     figure = f"{safe} of {total} partitions"
     text = f"Quorum of {quorum} {'on some side' if assessment.is_split else 'reachable'}"
     return [GuaranteeResult("yes" if safe == total else "no", text, figure, f"quorum for {figure}")]
-
-
-def _check_load_balance(scene: Scene) -> GuaranteeResult | None:
-    ring = most_common_ring(scene.view.nodes, scene.now)
-    config = reported_config(scene)
-    if ring is None or config is None or len(ring.members) <= ring.replicas:
-        return None
-    replicas = replicas_per_member(ring).values()
-    mean, most = sum(replicas) / len(replicas), max(replicas)
-    bound = max(config.ring.load_slack, (int(mean * config.ring.load_slack) + 1) / mean)
-    figure = f"largest share {format_percent(most / sum(replicas), 1)}"
-    text = f"Load within {bound:.2f} × the mean"
-    brief = f"no node has over {format_percent(most / sum(replicas), 1)} of the data"
-    return GuaranteeResult("yes" if most <= mean * bound + 1e-9 else "no", text, figure, brief)

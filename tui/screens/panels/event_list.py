@@ -12,8 +12,8 @@ from tui.glyphs import SETS, Glyphs
 from tui.scene import Scene, format_clock
 from tui.screens.panels.parts import filtered_lines, link_for_event_line
 from tui.screens.panels.wrapping import fit_sentence
-from tui.status.text.event_briefs import brief_texts
 from tui.status.text.event_rows import EventRow, merge_lines
+from tui.status.text.event_wordings import brief_texts
 from tui.view.memo import IdentityCache
 from tui.view.model import EventLine
 from tui.view.text_width import text_width

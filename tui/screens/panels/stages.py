@@ -19,7 +19,6 @@ from tui.names import Action
 from tui.scene import Scene
 from tui.screens.panels.ring_state import ring_state
 from tui.status.details.incident_stages import is_end_time_unknown
-from tui.status.health.incidents import FAULT_PARTICIPLES
 from tui.status.health.statements import SHORT_NAMES_MAX, sorted_nodes
 from tui.status.state.agreement import member_agreement
 from tui.status.state.client_writes import read_back_result
@@ -45,43 +44,6 @@ RECENT_US: Final = 20_000_000
 """Time for which the Overview keeps showing an incident after its end."""
 
 StageState = Literal["finished", "failed", "running", "later", "skipped"]
-
-
-# fmt: off
-_TERMS_WITHOUT_SUSPICION: Final[dict[StageName, StageTexts]] = {
-    "silent": StageTexts(
-        "Silent", ("no peer has noticed", "unnoticed"),
-        "{node} has stopped responding, but no peer has noticed yet. A peer notices when a connection "
-        "closes or a timeout expires."),
-    "dead": StageTexts(
-        "Dead", ("peers detect the failure", "peers detect it", "detected"),
-        "The failure of {node} has been detected. The stage ends when every live node has detected it."),
-    "promoted": StageTexts(
-        "Failover", ("a leader is elected", "election"),
-        "The leader is unreachable. Writes fail until another node has been elected in its place."),
-    "covered": StageTexts(
-        "Reroute", ("members follow the leader", "members follow", "follow"),
-        "Another node has replaced {node} as leader. The stage ends when every live node follows it."),
-}
-_SPLIT_EXPLANATIONS: Final[dict[StageName, str]] = {
-    "silent": "No packet passes between the sides, but no probe has timed out yet.",
-    "suspected": "Each side suspects the other. A node can't distinguish a split from a failure.",
-    "dead": "Each side declares the other dead. The stage ends when every node has done so.",
-    "promoted": "A side without a master rejects writes, unless it can elect one.",
-    "hints": "A side that accepts writes keeps hints for the replicas that it can't reach.",
-    "rebuilt": "The side with a majority removes the other nodes from its ring, and rebuilds the "
-        "partitions of which it has a replica.",
-    "back": "The sides rejoin when the network is healed and every node has marked the others as alive.",
-    "returned": "The sides exchange their hints and return to one ring. Concurrent writes become "
-        "siblings, and duplicate rooms are merged.",
-    "trees clean": "The replicas on both sides compare their Merkle trees, and repair the keys that differ.",
-}
-_NETWORK_EXPLANATIONS: Final[dict[StageName, str]] = {
-    "suspected": "Lost or late probes make nodes suspect running peers at random. No node has failed "
-        "because of that, and each one refutes the suspicion when it hears of it.",
-    "back": "The stage ends when the network is healed and every node has marked the others as alive.",
-}
-# fmt: on
 
 
 def scene_incident(scene: Scene) -> IncidentAccount | None:
@@ -161,14 +123,14 @@ def stage_texts(scene: Scene, name: StageName) -> StageTexts:
     is_shard_failover = name in ("promoted", "covered") and ring_state(scene).has_ring
     if is_shard_failover or has_suspect_state(scene.view):
         return TERMS[name]
-    return _TERMS_WITHOUT_SUSPICION.get(name, TERMS[name])
+    return TERMS[name].without_suspicion or TERMS[name]
 
 
 def stage_explanation(scene: Scene, incident: IncidentAccount, name: StageName) -> str:
     explanation = stage_texts(scene, name).explanation.format(node=incident.subject)
     if incident.is_network_wide:
-        return _NETWORK_EXPLANATIONS.get(name, explanation)
-    return _SPLIT_EXPLANATIONS.get(name, explanation) if incident.sides else explanation
+        return TERMS[name].on_every_link or explanation
+    return (TERMS[name].in_split or explanation) if incident.sides else explanation
 
 
 def stage_titles(scene: Scene, stages: list[IncidentStage]) -> list[str]:
@@ -272,15 +234,6 @@ def suggest_remedy(scene: Scene, incident: IncidentAccount) -> Remedy | None:
     return Remedy(key, f"{verb} {node}", (f"press {key} to {verb} {node}", f"press {key}"))
 
 
-_FAULT_LABELS: Final = {
-    **FAULT_PARTICIPLES,
-    "cut": "lost a link",
-    "wipe": "wiped",
-    "delay": "slowed down",
-    "loss": "lost packets",
-}
-
-
 def fault_label(
     scene: Scene,
     incident: IncidentAccount,
@@ -300,14 +253,12 @@ def fault_label(
 
 
 def _failure_words(scene: Scene, incident: IncidentAccount, *, is_dated: bool = False) -> str:
-    if words := _FAULT_LABELS.get("wipe" if incident.wiped else incident.fault):
-        return words
-    if incident.restarted:
-        return "stopped" if is_dated else "restarted"
-    is_undated = down_since_first_poll(scene.view, incident)
-    if incident.kept_responding:
-        return "found cut off" if is_undated else "cut off"
-    return "found down" if is_undated else "went silent"
+    is_unexplained = not incident.fault and not incident.wiped
+    if is_unexplained and incident.restarted and is_dated:
+        return "found down" if incident.began_earlier else "stopped"
+    if is_unexplained and not incident.restarted and down_since_first_poll(scene.view, incident):
+        return "found cut off" if incident.kept_responding else "found down"
+    return incident_summary.fault_label(incident)
 
 
 def concurrent_failures(scene: Scene, incident: IncidentAccount) -> list[IncidentAccount]:

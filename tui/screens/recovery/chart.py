@@ -1,11 +1,12 @@
 """Draws the chart of an incident: its stages and its impact on one time axis.
 
-Each stage has a bar, its duration, its bound, its duration in earlier incidents of the same kind, and its details.
+Each stage has a bar, its duration and its details.
 Bars are drawn at their measured times, so stages that ran concurrently overlap.
 """
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from cluster.analysis.incidents.model import IncidentStage
@@ -34,35 +35,25 @@ from tui.screens.panels.stages import format_stage_duration as stage_duration
 from tui.screens.panels.wrapping import fit_sentence
 from tui.screens.recovery.details import (
     describe_stage_status,
-    format_past_durations,
 )
 from tui.screens.recovery.figures import (
     ImpactMetric,
-    exceeds_time_limit,
     extend_incident_end,
     impact_metrics,
-    incident_limits_us,
     incident_time_axis,
 )
 from tui.screens.recovery.stage_selection import stage_click_target
-from tui.status.details.stage_durations import (
-    earlier_incidents_with_same_fault,
-    stage_durations,
-)
-from tui.status.state.incident_accounts import IncidentAccount, incident_accounts
+from tui.status.state.incident_accounts import IncidentAccount
 from tui.status.state.observed import stage_progress_text
 from tui.view.series import max_across_series
 
 AXIS_MIN: Final = 16
 """Columns that the axis keeps before any optional column is shown."""
 TITLE_COLUMNS: Final = 20
-FIGURE_COLUMNS: Final = 18
-"""Columns for a stage's duration and its bound."""
-DURATION_COLUMNS: Final = 9
-"""Columns for the duration alone, in a chart that is too narrow for the bounds."""
+FIGURE_COLUMNS: Final = 10
+"""Columns for a stage's duration, or for the extreme value of a graph."""
 STAGE_ROWS_MIN: Final = 6
 """Rows that the stages keep before the costs get any."""
-EARLIER_COLUMNS: Final = 22
 NOTE_COLUMNS: Final = 38
 NOTE_MIN: Final = 30
 GRAPH_ROLE: Final = "joining"
@@ -76,29 +67,15 @@ class _Columns(NamedTuple):
 
     axis: int
     figures: int
-    earlier: int
     notes: int
     figures_end: int
 
-    @property
-    def shows_time_limits(self) -> bool:
-        return self.figures_end - self.figures == FIGURE_COLUMNS
 
-
-def _lay_out_columns(box: Box, *, has_past_incidents: bool) -> _Columns:
+def _lay_out_columns(box: Box) -> _Columns:
     spare = box.width - TITLE_COLUMNS - FIGURE_COLUMNS - AXIS_MIN
-    if spare < 0:
-        return _Columns(box.x + TITLE_COLUMNS, box.right - DURATION_COLUMNS, 0, 0, box.right)
-    earlier = EARLIER_COLUMNS if has_past_incidents and spare >= EARLIER_COLUMNS else 0
-    notes = min(NOTE_COLUMNS, spare - earlier) if spare - earlier >= NOTE_MIN else 0
-    figures = box.right - notes - earlier - FIGURE_COLUMNS
-    return _Columns(
-        box.x + TITLE_COLUMNS,
-        figures,
-        figures + FIGURE_COLUMNS if earlier else 0,
-        box.right - notes + 2 if notes else 0,
-        figures + FIGURE_COLUMNS,
-    )
+    notes = min(NOTE_COLUMNS, spare) if spare >= NOTE_MIN else 0
+    end = box.right - notes
+    return _Columns(box.x + TITLE_COLUMNS, end - FIGURE_COLUMNS, end + 2 if notes else 0, end)
 
 
 def _fitting_stage_indexes(stages: list[IncidentStage], rows: int) -> list[int]:
@@ -144,14 +121,9 @@ def paint_chart(
     `recovery` adds the stages that were measured on an external system. `drawn` is the index of the
     stage whose picture is shown. A click on a row then selects its stage.
     """
-    if box.height < 2 or box.width <= TITLE_COLUMNS + DURATION_COLUMNS:
+    if box.height < 2 or box.width <= TITLE_COLUMNS + FIGURE_COLUMNS:
         return len(stages)
-    incidents = incident_accounts(scene.view, scene.now)
-    earlier = (
-        stage_durations(earlier_incidents_with_same_fault(incidents, incident)) if incident else {}
-    )
-    columns = _lay_out_columns(box, has_past_incidents=bool(earlier))
-    limits = incident_limits_us(scene, incident) if columns.shows_time_limits else {}
+    columns = _lay_out_columns(box)
     axis, costs = None, []
     measured = recovery.stages if recovery is not None and incident is not None else ()
     rows = max(0, box.height - 1 - len(measured))
@@ -161,9 +133,9 @@ def paint_chart(
         costs = _metrics_that_fit(scene, impact_metrics(scene, axis, incident), len(stages), rows)
         if axis.width >= TICK_SPACING - 1:
             paint_ticks(frame, box.y, axis)
-    _paint_headings(
-        frame, box, columns, has_time_limits=bool(limits), has_notes=incident is not None
-    )
+        frame.text_right(columns.figures_end, box.y, "took", "muted")
+        frame.text(columns.notes, box.y, "details" if columns.notes else "", "muted")
+    frame.text(box.x, box.y, "stage", "muted")
     step = max(1, min(3, (rows - len(costs)) // len(stages)))
     titles, y = stage_titles(scene, stages), box.y + 1
     shown = _fitting_stage_indexes(stages, rows - len(costs))
@@ -181,24 +153,17 @@ def paint_chart(
             continue
         _paint_stage_title(frame, scene, row, number, titles[index], stage, is_drawn=index == drawn)
         _make_row_clickable(frame, row, columns, stage, incident, selects=drawn is not None)
-        limit = limits.get(stage.name, 0)
         if incident is None or axis is None:
-            room = (columns.figures if limits else box.right) - columns.axis
-            caption = first_fitting(stage_texts(scene, stage.name).captions, room)
-            frame.text(columns.axis, y, caption, "faint")
-            _paint_duration_and_limit(frame, scene, columns.figures, y, stage, limit)
+            captions = stage_texts(scene, stage.name).captions
+            frame.text(columns.axis, y, first_fitting(captions, box.right - columns.axis), "faint")
         else:
             is_measured = not ended_before_first_poll(scene, incident, stage)
             period = stage if is_measured else IncidentStage(stage.name)
             _paint_stage_bar(frame, scene, y, axis, period, max(1, step - 1))
-            if is_measured:
-                _paint_duration_and_limit(frame, scene, columns.figures, y, stage, limit)
-            if columns.earlier and stage.name in earlier:
-                text = format_past_durations(earlier[stage.name], EARLIER_COLUMNS - 1)
-                frame.text_right(columns.earlier + EARLIER_COLUMNS, y, text, "faint")
+            _paint_duration(frame, scene, columns.figures_end, y, period)
             if columns.notes:
                 note = Box(columns.notes, y, box.right - columns.notes, 1)
-                _paint_stage_note(frame, scene, note, incident, stage, limit)
+                _paint_stage_note(frame, note, *describe_stage_status(scene, incident, stage))
         y += step
     _paint_impact_metrics(frame, scene, Box(box.x, y, box.width, len(costs)), columns, costs)
     return len(stages) - len(shown)
@@ -217,8 +182,7 @@ def _paint_impact_metrics(
         if columns.notes:
             meaning = first_fitting([cost.meaning], box.right - columns.notes)
             frame.text(columns.notes, row, meaning, "faint")
-        figure = first_fitting([cost.figure, cost.brief], columns.figures_end - columns.figures - 1)
-        frame.text_right(columns.figures_end, row, figure, cost.role or GRAPH_ROLE)
+        frame.text_right(columns.figures_end, row, cost.figure, cost.role or GRAPH_ROLE)
 
 
 def _paint_external_stage(
@@ -232,26 +196,12 @@ def _paint_external_stage(
     began = max(axis.began, stage.started_at) if took else 0
     period = IncidentStage("back", began, stage.ended_at and max(began, stage.ended_at))
     _paint_stage_bar(frame, scene, row.y, axis, period, 1)
-    frame.text_right(columns.figures + 9, row.y, took, bold=stage.state == "running")
+    frame.text_right(columns.figures_end, row.y, took, bold=stage.state == "running")
     if columns.notes:
         note = ", ".join(
             filter(None, (stage_progress_text(stage), MANUAL * (stage.state == "manual")))
         )
         frame.text(columns.notes, row.y, fit(note, row.right - columns.notes), role or "muted")
-
-
-def _paint_headings(
-    frame: Frame, box: Box, columns: _Columns, *, has_time_limits: bool, has_notes: bool
-) -> None:
-    frame.text(box.x, box.y, "stage", "muted")
-    frame.text_right(columns.figures + 9, box.y, "took" if has_notes else "", "muted")
-    frame.text_right(
-        columns.figures + FIGURE_COLUMNS, box.y, "allowed" if has_time_limits else "", "muted"
-    )
-    if columns.earlier:
-        frame.text_right(columns.earlier + EARLIER_COLUMNS, box.y, "earlier (range)", "muted")
-    if columns.notes and has_notes:
-        frame.text(columns.notes, box.y, "details", "muted")
 
 
 def _paint_stage_title(
@@ -299,31 +249,14 @@ def _paint_stage_bar(
         frame.text(axis.x + last, y, SETS[scene.glyphs].here, role, bold=True)
 
 
-def _paint_duration_and_limit(
-    frame: Frame, scene: Scene, x: int, y: int, stage: IncidentStage, limit_us: int
-) -> None:
-    late = exceeds_time_limit(scene, stage, limit_us)
-    if limit_us:
-        text = f"{'> ' if late else ''}{limit_us / 1e6:.1f} s"
-        frame.text_right(x + FIGURE_COLUMNS, y, text, "warn" if late else "muted")
+def _paint_duration(frame: Frame, scene: Scene, right: int, y: int, stage: IncidentStage) -> None:
     if stage.skipped:
-        frame.text_right(x + 9, y, "–", "faint")
+        frame.text_right(right, y, "–", "faint")
     elif stage.began:
-        took = stage_duration(scene, stage)
-        frame.text_right(x + 9, y, took, "warn" if late else "", bold=stage.open or late)
+        frame.text_right(right, y, stage_duration(scene, stage), bold=stage.open)
 
 
-def _paint_stage_note(
-    frame: Frame,
-    scene: Scene,
-    box: Box,
-    incident: IncidentAccount,
-    stage: IncidentStage,
-    limit_us: int,
-) -> None:
-    variants, role = describe_stage_status(scene, incident, stage)
-    if exceeds_time_limit(scene, stage, limit_us):
-        variants, role = [f"late: {text}" if text else "late" for text in variants], "warn"
+def _paint_stage_note(frame: Frame, box: Box, variants: Sequence[str], role: str) -> None:
     text = first_fitting(variants, box.width) or fit_sentence(variants[-1], box.width)
     frame.text(box.x, box.y, text, role)
 
@@ -351,4 +284,4 @@ def _make_row_clickable(
         frame.add_hitbox(row.x, row.y, TITLE_COLUMNS - 2, 1, start)
     if stage.ended:
         end = ScreenLink("flow", incident.subject, at=stage.ended)
-        frame.add_hitbox(columns.figures + 3, row.y, 6, 1, end)
+        frame.add_hitbox(columns.figures_end - 6, row.y, 6, 1, end)

@@ -14,8 +14,7 @@ from tui.screens.panels.stages import (
     fault_label,
 )
 from tui.screens.recovery.chart import paint_chart
-from tui.status.details.stage_durations import earlier_incidents_with_same_fault
-from tui.status.state.incident_accounts import IncidentAccount, incident_accounts
+from tui.status.state.incident_accounts import IncidentAccount
 from tui.status.state.system import poll_interval_us
 from tui.view.format import counted, duration
 
@@ -32,7 +31,7 @@ def paint_chart_panel(
     recovery = find_recovery(scene, incident, recent_only=False)
     omitted = paint_chart(frame, scene, box.inset(2, 1), incident, stages, recovery)
     subtitle = "on one time axis" if incident is not None else ""
-    legend = [*_omission_legend(omitted), *_legend(scene, incident, stages)]
+    legend = [*_omission_legend(omitted), *_legend(scene, stages)]
     paint_panel(
         frame, box, "Stages", subtitle=subtitle, status=_status(scene, incident), legend=legend
     )
@@ -54,39 +53,23 @@ def paint_selectable_chart(
     inner = paint_panel(frame, box, "Stages", subtitle=subtitle, status=_status(scene, incident))
     chart, _ = inner.split_bottom(reserved_rows)
     omitted = paint_chart(frame, scene, chart, incident, stages, drawn=drawn)
-    return _omission_legend(omitted), _legend(scene, incident, stages)
+    return _omission_legend(omitted), _legend(scene, stages)
 
 
 def _status(scene: Scene, incident: IncidentAccount | None) -> list[str]:
     if incident is None:
         return ["no incident yet"]
-    incidents = incident_accounts(scene.view, scene.now)
     label = fault_label(scene, incident, is_dated=True)
-    title = f"{label} at {format_clock(scene, incident.began, 2)}"
-    if len(incidents) == 1:
-        return [title]
-    number = incidents.index(incident) + 1
-    return [f"incident {number} of {len(incidents)}: {title}", title]
+    return [f"{label} at {format_clock(scene, incident.began, 2)}"]
 
 
 def _omission_legend(omitted: int) -> list[StyledText]:
     return dim_legend_entries(f"{counted(omitted, 'stage')} not in view") if omitted else []
 
 
-def _legend(
-    scene: Scene, incident: IncidentAccount | None, stages: list[IncidentStage]
-) -> list[StyledText]:
-    notes: list[str] = []
+def _legend(scene: Scene, stages: list[IncidentStage]) -> list[StyledText]:
     ends = [stage.ended for stage in stages if stage.ended] or [scene.now]
     interval_us = max(poll_interval_us(scene.view, end) for end in ends)
-    if interval_us:
-        notes.append(f"Times are accurate to the poll interval of {duration(interval_us)}")
-    if incident and (
-        runs := earlier_incidents_with_same_fault(
-            incident_accounts(scene.view, scene.now), incident
-        )
-    ):
-        notes.append(f"earlier: median of {counted(len(runs), 'similar incident')}")
-    if not interval_us and not (incident and incident.is_network_wide):
-        notes.append("allowed: the longest time that the settings permit")
-    return dim_legend_entries(*notes)
+    if not interval_us:
+        return []
+    return dim_legend_entries(f"Times are accurate to the poll interval of {duration(interval_us)}")

@@ -4,23 +4,19 @@ from __future__ import annotations
 
 from typing import Final
 
-from cluster.analysis.incidents.model import IncidentStage, StageName
+from cluster.analysis.incidents.model import IncidentStage
 from tui.draw.frame import StyledVariants
-from tui.draw.panel import first_fitting
 from tui.scene import Scene
 from tui.screens.panels.ring_state import master_role_name
 from tui.screens.panels.stages import suggest_remedy
-from tui.status.details.stage_durations import (
-    StageDurations,
-)
 from tui.status.state.agreement import DEAD, REMOVED, member_agreement
 from tui.status.state.assessment import assess
 from tui.status.state.incident_accounts import REPLACED, IncidentAccount
 from tui.status.state.masters import architecture_of
 from tui.status.state.system import engine_info, has_suspect_state
 from tui.status.text.incident_summary import stage_count_text_and_verb
-from tui.status.text.stage_text import describe_stage_blocker
-from tui.view.format import duration, with_verb
+from tui.status.text.stage_text import TERMS, describe_stage_blocker
+from tui.view.format import with_verb
 
 _BRIEF_WAITS: Final = {
     "reconnection": "waiting for a connection",
@@ -30,29 +26,6 @@ _BRIEF_WAITS: Final = {
     "gossip": "waiting for the other nodes",
     "ring-removal": "waiting for a new ring",
     "election": "waiting for an election",
-}
-_ACHIEVEMENTS: Final[dict[StageName, str]] = {
-    "silent": "a peer began to suspect {node}",
-    "suspected": "{node} didn't respond in time",
-    "dead": "every peer marked {node} as dead",
-    "hints": "no hint was needed",
-    "rebuilt": "no replica had to be copied",
-    "back": "every peer marked {node} as alive",
-    "returned": "{node} has its partitions again",
-    "trees clean": "{node} matches the other replicas",
-    "one view": "all agree on members and ring",
-}
-_SPLIT_ACHIEVEMENTS: Final[dict[StageName, str]] = {
-    "silent": "a node noticed the split",
-    "suspected": "no response across the split",
-    "dead": "each side marked the rest as dead",
-    "back": "the sides see each other as alive",
-    "returned": "the sides use one ring again",
-    "trees clean": "the replicas of all sides match",
-}
-_NETWORK_ACHIEVEMENTS: Final[dict[StageName, str]] = {
-    "suspected": "running nodes were suspected",
-    "back": "all see each other as alive",
 }
 
 
@@ -124,8 +97,9 @@ def _finished_stage_texts(
         return [", ".join(filter(None, (amount, _interruption_text(stage, incident))))]
     if stage.name == "promoted":
         return [f"{stage.witness} became {master_role_name(scene)}"]
-    if engine_info(scene.view) is not None:
-        return [_polled_stage_text(stage, incident, amount)]
+    if engine_info(scene.view) is not None:  # Its polls show only who reported the stage.
+        witness = f"seen by {stage.witness}" if stage.witness and stage.name != "hints" else ""
+        return [", ".join(filter(None, (amount, witness)))]
     return [*_achievement_texts(scene, stage, incident, amount), "finished"]
 
 
@@ -151,21 +125,6 @@ def _interruption_text(stage: IncidentStage, incident: IncidentAccount) -> str:
     return "until the heal" if incident.sides else "until it returned"
 
 
-def _polled_stage_text(stage: IncidentStage, incident: IncidentAccount, amount: str) -> str:
-    """Describe a finished stage of an external system, whose polls show only who reported it."""
-    if missed_at := _missed_probe_time(stage, incident):
-        amount = f"probe missed at {missed_at}"
-    witness = f"seen by {stage.witness}" if stage.witness and stage.name != "hints" else ""
-    return ", ".join(filter(None, (amount, witness)))
-
-
-def _missed_probe_time(stage: IncidentStage, incident: IncidentAccount) -> str:
-    missed_at = incident.milestone("missed probe").at
-    if stage.name != "silent" or not 0 < missed_at <= stage.ended:
-        return ""
-    return duration(missed_at - incident.began)
-
-
 def _achievement_texts(
     scene: Scene, stage: IncidentStage, incident: IncidentAccount, amount: str
 ) -> list[str]:
@@ -176,29 +135,6 @@ def _achievement_texts(
         return [amount]
     if stage.name == "one view" and architecture_of(scene.view) != "masterless":
         return ["all agree on members and master", "all nodes agree"]
-    if incident.is_network_wide and stage.name in _NETWORK_ACHIEVEMENTS:
-        return [_NETWORK_ACHIEVEMENTS[stage.name]]
-    if incident.sides and stage.name in _SPLIT_ACHIEVEMENTS:
-        return [_SPLIT_ACHIEVEMENTS[stage.name]]
-    text = _ACHIEVEMENTS.get(stage.name, "")
-    if missed_at := _missed_probe_time(stage, incident):
-        text = "{node} missed a probe at " + missed_at
-    elif stage.name == "suspected" and incident.false_alarm:
-        text = "{node} responded in time"
-    elif stage.name == "returned" and not incident.removed:
-        text = "no hints remain for {node}"
-    return [text.format(node=incident.subject), text.format(node="it")]
-
-
-def format_past_durations(past_durations: StageDurations, width: int) -> str:
-    """Format the median and the range of a stage's duration in earlier incidents."""
-    median, least, most = (
-        duration(us, use_minutes=False)
-        for us in (past_durations.median_us, past_durations.least_us, past_durations.most_us)
-    )
-    if past_durations.count == 1:
-        return median
-    if least.split()[-1] == most.split()[-1] == median.split()[-1]:
-        least, most = least.split()[0], most.split()[0]
-    ranged = f"{median} ({least}–{most})"
-    return first_fitting([f"{ranged} ×{past_durations.count}", ranged, median], width)
+    if stage.name == "suspected" and (incident.false_alarm or incident.is_network_wide):
+        return ["running nodes were suspected" if incident.is_network_wide else "refuted in time"]
+    return [TERMS[stage.name].result]

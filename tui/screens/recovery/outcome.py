@@ -22,7 +22,7 @@ from tui.status.state.client_writes import read_back_result
 from tui.status.state.incident_accounts import IncidentAccount, incident_accounts
 from tui.status.state.node_states import node_states
 from tui.status.text.incident_summary import headline, missing_data_text, summary
-from tui.view.format import counted, duration
+from tui.view.format import duration
 from tui.view.text_width import text_width
 
 INTRODUCTION: Final = (
@@ -150,5 +150,5 @@ def incidents_legend(scene: Scene, incidents: list[IncidentAccount]) -> list[Sty
         if incident.ended and (missing := missing_data_text(incident)):
             label, role = f"{label}: {missing}", "bad"
         entries.append([(f"{format_clock(scene, incident.began, 0)} ", "faint"), (label, role)])
-    heading = (f"{counted(len(incidents), 'other incident')}: ", "title")
+    heading = ("Other incidents: ", "title")
     return [[heading, *entries[0]], *entries[1:]]

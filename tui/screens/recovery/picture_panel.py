@@ -12,7 +12,6 @@ from tui.scene import Scene
 from tui.screens.chrome.footer import format_key_label
 from tui.screens.overview.stage_panel import paint_stage_picture
 from tui.screens.panels.stages import (
-    ended_before_first_poll,
     stage_explanation,
     stage_texts,
     stage_titles,
@@ -20,7 +19,6 @@ from tui.screens.panels.stages import (
 from tui.screens.recovery.details import describe_stage_status
 from tui.screens.recovery.outcome import INTRODUCTION, paint_paragraphs
 from tui.screens.recovery.stage_selection import drawn_stage_index, selected_stage_index
-from tui.status.details.incident_stages import is_end_time_unknown
 from tui.status.state.incident_accounts import IncidentAccount
 from tui.view.format import capitalized
 from tui.view.text_width import text_width
@@ -52,7 +50,7 @@ def paint_picture_panel(
         shortcuts.append(("f", "messages", "only"))
     if incident is not None and selected_stage_index(scene, incident, stages) is not None:
         shortcuts.append(("esc", "current stage", "back"))
-    status, subtitle = _period_texts(scene, incident, stage), ""
+    status, subtitle = [_progress_text(stage)] if incident is not None else [], ""
     if incident is not None and has_happened and has_second_page:  # The chart might be hidden.
         room = box.width - len(title) - len(status[0]) - _TITLE_MARGIN
         variants, _ = describe_stage_status(scene, incident, stage)
@@ -73,20 +71,10 @@ def paint_picture_panel(
         paint_paragraphs(frame, inner, _explanation(scene, incident, stage, title))
 
 
-def _period_texts(
-    scene: Scene, incident: IncidentAccount | None, stage: IncidentStage
-) -> list[str]:
-    """Describe when a stage ran, counted from the start of the incident."""
-    if incident is None:
-        return []
+def _progress_text(stage: IncidentStage) -> str:
     if stage.skipped or not stage.began:
-        return ["skipped" if stage.skipped else "not started"]
-    if ended_before_first_poll(scene, incident, stage) or is_end_time_unknown(stage):
-        return ["not measured"]
-    began, ended = (f"{(at - incident.began) / 1e6:+.2f} s" for at in (stage.began, stage.ended))
-    if stage.open:
-        return [f"running since {began}", "running"]
-    return [f"at {began}"] if began == ended else [f"from {began} to {ended}", f"at {began}"]
+        return "skipped" if stage.skipped else "not started"
+    return "running" if stage.open else "ended"
 
 
 def _explanation(

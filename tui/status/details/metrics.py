@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-from math import ceil, log
 from typing import Final, Literal
 
 from msgspec import Struct
 
-from cluster.config import MembershipConfig
 from tui.status.state.rates import (
     counts_saved_writes,
     failed_per_second,
@@ -43,17 +41,6 @@ def next_plot(chosen: PlotName | None, step: int) -> PlotName | None:
 def plot_for_click_target(target: str) -> PlotName | None:
     """Return the plot that a click target refers to, or None if the target is not a plot."""
     return next((plot for plot in PLOTS if target == PLOT_TARGET_PREFIX + plot), None)
-
-
-# --- theoretical gossip convergence ---------------------------------------------------------------
-
-
-def max_gossip_spread_us(node_count: int, config: MembershipConfig) -> int:
-    """Return the time in microseconds for gossip to reach all nodes at full fanout, plus a margin
-    of two rounds.
-    """
-    rounds = ceil(log(max(2, node_count)) / log(config.gossip_fanout + 1)) + 2
-    return rounds * config.gossip_period_us
 
 
 # --- curves ---------------------------------------------------------------------------------------

@@ -15,7 +15,7 @@ from cluster.values.members import MemberState, NodeId, natural_sort_key
 from cluster.values.pipelines import Way
 from cluster.values.snapshot import RingTable
 from tui.status.state.legacy_findings import fault_magnitude_by_peer
-from tui.view.format import Phrase, Tone, counted, duration, join_spaced, joined, latency
+from tui.view.format import Phrase, Tone, counted, duration, join_spaced, joined
 from tui.view.model import Upkeep
 from tui.view.rooms import BurstKind, RoomEventBurst, RoomsRecovery
 
@@ -176,11 +176,9 @@ def maintenance_text(summary: Upkeep) -> str:
     nodes = "" if alone else joined(sorted(summary.nodes, key=natural_sort_key))
     match summary.kind:
         case "equal":
-            equal = counted(summary.amount, "comparison")
-            return f"{nodes} ran anti-entropy {summary.count} times: {equal} found no difference".lstrip()
+            return f"{nodes} ran anti-entropy, and found no difference".lstrip()
         case "dropped":
-            keys = counted(summary.amount, "key")
-            return f"{nodes} deleted {keys} of partitions that moved".lstrip()
+            return f"{nodes} deleted the keys of partitions that moved".lstrip()
         case "refused":
             writes = counted(summary.amount, "write")
             return f"{nodes} failed to store {writes}: {summary.reason}".lstrip()
@@ -206,14 +204,13 @@ def describe_room_burst(burst: RoomEventBurst) -> Phrase:
     """Return one log line that summarizes a series of similar room events on one node."""
     rooms, others = counted(burst.count, "room"), joined(burst.others)
     holds = "holds" if len(burst.others) == 1 else "hold"
-    worst = latency(burst.worst_us)
     first, several = "".join(burst.rooms[:1]), len(burst.rooms) > 1
     crashes = counted(burst.count, "crash", "crashes")
     texts: dict[BurstKind, str] = {
         "opened": f"opened {rooms}",
         "closed": f"closed {rooms}",
         "crashed": f"reported {crashes} of {first}{' and other rooms' if several else ''}",
-        "restarted": f"restarted {rooms} after crashes, each within {worst}"
+        "restarted": f"restarted {rooms} after crashes"
         if several
         else f"restarted {first} {burst.count} times",
         "escalated": f"reported {burst.count} supervisors that restarted all their rooms or failed",
@@ -221,7 +218,7 @@ def describe_room_burst(burst: RoomEventBurst) -> Phrase:
         "won": f"merged {rooms} that also ran on {others}",
         "lost": f"stopped duplicates of {rooms} after a merge on {others}",
         "fenced": f"is fenced off from {rooms}: {others or 'other nodes'} {holds} newer tokens",
-        "moved": f"moved {rooms} to {others}: at most {worst} of downtime",
+        "moved": f"moved {rooms} to {others}",
         "stayed": f"failed to move {rooms} to {others}",
         "died": f"took over {rooms} from dead nodes",
     }
@@ -232,28 +229,20 @@ def recovery_time_text(recovery: RoomsRecovery) -> str:
     """Describe the median time that a dead node's rooms took to restart. If the slowest room took
     much longer, its time is added.
     """
-    return "".join(_typical_and_slowest_time_texts(recovery))
-
-
-def _typical_and_slowest_time_texts(recovery: RoomsRecovery) -> tuple[str, str]:
-    """Return the typical time, and a remark about the slowest room if it took much longer."""
     median, worst = duration(recovery.p50_us), duration(recovery.worst_us)
     if recovery.worst_us > 1.25 * recovery.p50_us:
-        return median, f", the last after {worst}"
-    return worst, ""
+        return f"{median}, the last after {worst}"
+    return worst
 
 
 def describe_room_recovery(recovery: RoomsRecovery) -> Phrase:
-    """Describe how many rooms of a dead node have restarted on other nodes."""
+    """Describe where the rooms of a dead node have restarted."""
     name, restarted = recovery.node, len(recovery.times)
     where = f"restarted on {joined(recovery.nodes, 2)}"
     silent = recovery.basis == "believed dead"
     if restarted >= recovery.rooms:
-        rooms = f"{recovery.rooms:,} rooms" if recovery.rooms > 1 else "room"
-        start = "it went silent" if silent else f"it was {recovery.basis}"
-        typical, slowest = _typical_and_slowest_time_texts(recovery)
-        return Phrase(f"{name}'s {rooms} {where}, {typical} after {start}{slowest}", "good")
-    text = f"{restarted:,} of {name}'s {counted(recovery.rooms, 'room')} {where}"
+        return Phrase(f"{name}'s {'rooms' if restarted > 1 else 'room'} {where}", "good")
+    text = f"Some of {name}'s rooms {where}"
     if silent:
         return Phrase(f"{text}, because {name} is marked as dead", "warn")
     return Phrase(text, "good" if recovery.ended else "warn")

@@ -16,6 +16,7 @@ from msgspec.structs import replace
 from cluster.analysis.incidents.model import SplitSides
 from cluster.config import TimeUs
 from cluster.values.members import NodeId, natural_sort_key
+from tui.status.text.event_wordings import WORDINGS
 from tui.view.format import Tone, joined, singular_or_plural
 from tui.view.memo import IdentityCache
 from tui.view.model import LAB, OBSERVER, EventLine
@@ -55,94 +56,11 @@ _ROWS: Final = IdentityCache[EventRow]()
 """The rows by their lines, because a new line changes at most a few rows."""
 
 
-class _MergedLineTemplates(NamedTuple):
-    """The message templates for a kind of log line that can be merged with similar lines."""
-
-    text: str
-    """A sentence with the fields `nodes` (the reporters), `subjects`, `amount` and `often`. The last
-    one stands for a count, which the log lacks because it limits the rate of some lines.
-    """
-    singular: str = ""
-    """The sentence for one reporter, if it differs."""
-    per_subject: bool = True
-    """False if the lines are merged regardless of their subjects."""
-    repeats: bool = False
-    """Whether the line can recur throughout a fault, so that one row stands for all its occurrences."""
-    overlapping: str = ""
-    """The sentence for a row in which some of the reporters are also subjects. Its field `involved`
-    has the nodes of both groups.
-    """
-
-
-_SUMMARIES: Final[dict[str, _MergedLineTemplates]] = {
-    "fault.begin.loss": _MergedLineTemplates("Packet loss began on {subjects}", per_subject=False),
-    "fault.end.loss": _MergedLineTemplates("Packet loss ended on {subjects}", per_subject=False),
-    "probe": _MergedLineTemplates("{subjects} missed probes from {nodes}"),
-    "suspect": _MergedLineTemplates("{nodes} suspect {subjects}", "{nodes} suspects {subjects}"),
-    "dead": _MergedLineTemplates("{nodes} marked {subjects} as dead"),
-    "removed": _MergedLineTemplates("{nodes} removed {subjects} from the cluster"),
-    "left": _MergedLineTemplates("{nodes} learned that {subjects} left"),
-    "forgotten": _MergedLineTemplates("{nodes} forgot {subjects} permanently"),
-    "rejoined": _MergedLineTemplates("{nodes} saw {subjects} rejoin"),
-    "alive": _MergedLineTemplates("{nodes} marked {subjects} as alive again"),
-    "met": _MergedLineTemplates(
-        "{nodes} discovered {subjects}",
-        per_subject=False,
-        overlapping="{nodes} discovered new peers",
-    ),
-    "suspect.refute": _MergedLineTemplates("{nodes} refuted a suspicion"),
-    "node.start": _MergedLineTemplates("{nodes} started"),
-    "ring": _MergedLineTemplates("{nodes} switched to a ring of {amount} nodes"),
-    "owner.filled": _MergedLineTemplates("{nodes} finished receiving partitions"),
-    "hints.stored": _MergedLineTemplates(
-        "{nodes} kept the writes for {subjects} as hints", repeats=True
-    ),
-    "hints.delivered": _MergedLineTemplates(
-        "{nodes} delivered hints to {subjects}",
-        per_subject=False,
-        overlapping="{involved} exchanged hints",
-    ),
-    "aae.repair": _MergedLineTemplates("{nodes} repaired keys by anti-entropy", repeats=True),
-    "rr.repair": _MergedLineTemplates("{nodes} performed read repair{often}", repeats=True),
-    "read.failed": _MergedLineTemplates("Read attempts on {nodes} failed{often}", repeats=True),
-    "write.failed": _MergedLineTemplates("Write attempts on {nodes} failed{often}", repeats=True),
-    "follows": _MergedLineTemplates(
-        "{nodes} now follow {subjects}", "{nodes} now follows {subjects}"
-    ),
-    "rooms.opened": _MergedLineTemplates("{nodes} opened rooms"),
-    "rooms.moved": _MergedLineTemplates("{nodes} moved rooms to {subjects}"),
-    "rooms.died": _MergedLineTemplates("{nodes} took over rooms from dead nodes"),
-    "rooms.won": _MergedLineTemplates("{nodes} merged rooms that ran twice", per_subject=False),
-    "rooms.lost": _MergedLineTemplates("{nodes} stopped rooms that ran twice", per_subject=False),
-}
-_COLLAPSED: Final = {
-    "probe": "{subjects} missed probes",
-    "suspect": "{subjects} {was} suspected",
-    "dead": "{subjects} {was} marked as dead",
-    "hints.stored": "The writes for {subjects} were kept as hints",
-    "alive": "{subjects} {was} marked as alive again",
-}
-_COLLAPSED_MUTUAL: Final = {
-    "probe": "{nodes} missed each other's probes",
-    "suspect": "{nodes} suspected each other",
-    "dead": "{nodes} marked each other as dead",
-    "hints.stored": "{nodes} kept each other's writes as hints",
-    "alive": "{nodes} marked each other as alive again",
-}
-"""The wordings for nodes or sides that report on each other, so that none of them has failed."""
+_SUMMARIES: Final = {kind: each for kind, each in WORDINGS.items() if each.text}
+_COLLAPSED: Final = [kind for kind, each in WORDINGS.items() if each.collapsed]
 _COLLAPSED_FROM: Final = 3
 """Number of rows of one kind from which they are collapsed."""
 _STARTS: Final = ("fault.begin.start", "fault.end.kill")
-_OWN_ACTIONS: Final = {
-    "fault.begin.kill": "You killed {}",
-    "fault.begin.wipe": "You wiped {}",
-    "fault.begin.pause": "You paused {}",
-    "fault.begin.isolate": "You isolated {}",
-    "fault.begin.start": "You started {}",
-    "fault.begin.resume": "You resumed {}",
-    "fault.end.kill": "You restarted {}",
-    "fault.end.pause": "You resumed {}",
-}
 _ACCUSATIONS: Final = ("probe", "suspect", "dead")
 SUSPICION_KINDS: Final = ("probe", "suspect", "suspect.refute", "alive", "member.flap")
 """The kinds of line that a suspicion of a running node produces, from its cause to its end."""
@@ -166,8 +84,8 @@ def format_log_line(line: EventLine, *, faults_by_user: bool = False) -> str:
     """Format an event log line as a complete sentence. If `faults_by_user` is true, injected faults are
     attributed to the user ("You killed n4").
     """
-    if faults_by_user and line.kind in _OWN_ACTIONS:
-        return _OWN_ACTIONS[line.kind].format(line.subject)
+    if faults_by_user and line.kind in WORDINGS and WORDINGS[line.kind].by_user:
+        return WORDINGS[line.kind].by_user.format(line.subject)
     if line.node in (LAB, OBSERVER):
         return line.text
     return f"{line.node} {line.text}" if line.kind else f"{line.node}: {line.text}"
@@ -374,11 +292,11 @@ def _collapsed_texts(kind: str, lines: Sequence[EventLine], sides: SplitSides) -
     subjects = sorted({line.subject for line in lines}, key=natural_sort_key)
     if sum(_reports_on_another_side(side, lines) for side in sides) > 1:
         names = "The sides of the split", "The sides"
-        return tuple(_COLLAPSED_MUTUAL[kind].format(nodes=each) for each in names)
+        return tuple(WORDINGS[kind].mutual.format(nodes=each) for each in names)
     if {line.node for line in lines} == {*subjects}:
-        template = _COLLAPSED_MUTUAL[kind]
+        template = WORDINGS[kind].mutual
         return tuple(template.format(nodes=joined(subjects, most)) for most in (5, 1))
-    template, was = _COLLAPSED[kind], singular_or_plural(subjects, "was", "were")
+    template, was = WORDINGS[kind].collapsed, singular_or_plural(subjects, "was", "were")
     return tuple(template.format(subjects=joined(subjects, most), was=was) for most in (5, 1))
 
 

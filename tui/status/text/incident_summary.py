@@ -88,6 +88,7 @@ _COUNTED_NOUNS: Final[dict[StageName, tuple[str, str]]] = {
     "rebuilt": ("replica", "rebuilt"),
     "returned": ("hint", "delivered"),
 }
+_LINK_FAULT_LABELS: Final = {"cut": "lost a link", "delay": "slowed down", "loss": "lost packets"}
 _NETWORK_FAULT_LABELS: Final = {
     "loss": "packet loss",
     "delay": "network delay",
@@ -102,7 +103,7 @@ def fault_label(incident: Incident) -> str:
     if incident.wiped:
         return "wiped"
     if (fault := FAULTS.get(incident.fault)) is not None:
-        return fault.done
+        return fault.done if incident.sides else _LINK_FAULT_LABELS.get(incident.fault, fault.done)
     if incident.sides:
         return "split off"
     if incident.restarted:

@@ -21,50 +21,103 @@ class StageTexts(NamedTuple):
     """Variants of a few words about the stage, longest first."""
     explanation: str
     """An explanation of the stage, as a format string with the placeholder `node`."""
+    result: str = ""
+    """What the finished stage has achieved, if it has nothing to count."""
+    in_split: str = ""
+    on_every_link: str = ""
+    """The explanations for a split and for a fault of every link, if they differ."""
+    without_suspicion: StageTexts | None = None
+    """The texts for a system that has no suspect state, if they differ."""
 
 
 # fmt: off
 TERMS: Final[dict[StageName, StageTexts]] = {
     "silent": StageTexts(
         "Silent", ("a probe gets no ack", "no ack"),
-        "{node} has stopped responding, but no node suspects it yet. A node is suspected only after "
-        "a probe or heartbeat has timed out."),
+        "{node} has stopped responding, but no node suspects it yet. A node is suspected only "
+        "after a probe or heartbeat has timed out.",
+        result="a peer raised a suspicion",
+        in_split="No packet passes between the sides, but no probe has timed out yet.",
+        without_suspicion=StageTexts(
+            "Silent", ("no peer has noticed", "unnoticed"),
+            "{node} has stopped responding, but no peer has noticed yet. A peer notices when a "
+            "connection closes or a timeout expires.")),
     "suspected": StageTexts(
         "Suspect", ("other nodes probe it", "others try", "timeout"),
-        "{node} is suspected of having failed. It might only be slow, so it has until a timeout to "
-        "respond before it is declared dead."),
+        "{node} is suspected of having failed. It might only be slow, so it has until a timeout "
+        "to respond before it is declared dead.",
+        result="no response came in time",
+        in_split="Each side suspects the other. A node can't distinguish a split from a failure.",
+        on_every_link="Lost or late probes make nodes suspect running peers at random. No node has failed "
+            "because of that, and each one refutes the suspicion when it hears of it."),
     "dead": StageTexts(
         "Dead", ("gossip spreads it", "gossip"),
-        "One node has declared {node} dead. The stage ends when the news has reached every live node "
-        "that it can reach."),
+        "One node has declared {node} dead. The stage ends when the news has reached every live "
+        "node that it can reach.",
+        result="every peer has the news",
+        in_split="Each side declares the other dead. The stage ends when every node has done so.",
+        without_suspicion=StageTexts(
+            "Dead", ("peers detect the failure", "peers detect it", "detected"),
+            "The failure of {node} has been detected. The stage ends when every live node has "
+            "detected it.")),
     "promoted": StageTexts(
         "Failover", ("a replica takes over", "new master"),
-        "A master is unreachable. Its data can't be written until another node has been elected in its place."),
+        "A master is unreachable. Its data can't be written until another node has been elected "
+        "in its place.",
+        in_split="A side without a master rejects writes, unless it can elect one.",
+        without_suspicion=StageTexts(
+            "Failover", ("a leader is elected", "election"),
+            "The leader is unreachable. Writes fail until another node has been elected in its "
+            "place.")),
     "covered": StageTexts(
         "Reroute", ("clients are redirected", "redirects"),
-        "A replica has replaced {node}. The stage ends when every live node sends clients to the new master."),
+        "A replica has replaced {node}. The stage ends when every live node sends clients to the "
+        "new master.",
+        without_suspicion=StageTexts(
+            "Reroute", ("members follow the leader", "members follow", "follow"),
+            "Another node has replaced {node} as leader. The stage ends when every live node "
+            "follows it.")),
     "hints": StageTexts(
         "Hinted handoff", ("others store its writes", "keep its writes", "store hints"),
         "Other nodes keep the writes that {node} misses as hints. They deliver the hints when "
-        "{node} returns."),
+        "{node} returns.",
+        result="no hint was needed",
+        in_split="A side that accepts writes keeps hints for the replicas that it can't reach."),
     "rebuilt": StageTexts(
         "Re-replicate", ("new replicas are built", "new replicas"),
-        "{node} has been removed from the ring. New owners copy each of its partitions that still "
-        "has a reachable replica."),
+        "{node} has been removed from the ring. Other nodes copy each of its partitions that "
+        "still has a reachable replica.",
+        result="no replica had to be copied",
+        in_split="The side with a majority removes the other nodes from its ring, and rebuilds the "
+            "partitions of which it has a replica."),
     "back": StageTexts(
         "Rejoin", ("the node returns", "it returns", "returns"),
-        "{node} rejoins when it runs and is reachable again. The stage ends when every live node has "
-        "marked it as alive."),
+        "{node} rejoins when it runs and is reachable again. The stage ends when every live node "
+        "has marked it as alive.",
+        result="every peer has seen the return",
+        in_split="The sides rejoin when the network is healed and every node has marked the others as "
+            "alive.",
+        on_every_link="The stage ends when the network is healed and every node has marked the others as "
+            "alive."),
     "returned": StageTexts(
         "Catch up", ("it receives its hints", "gets hints", "hints"),
-        "{node} receives the hints that other nodes stored for it, and copies the partitions that it lacks."),
+        "{node} receives the hints that other nodes stored for it, and copies the partitions that "
+        "it lacks.",
+        result="nothing remains to be delivered",
+        in_split="The sides exchange their hints and return to one ring. Concurrent writes become "
+            "siblings, and duplicate rooms are merged."),
     "trees clean": StageTexts(
         "Anti-entropy", ("replicas are compared", "compare data"),
-        "{node} compares Merkle trees with the other replicas of its partitions, and repairs the keys "
-        "that differ."),
+        "{node} compares Merkle trees with the other replicas of its partitions, and repairs the "
+        "keys that differ.",
+        result="the replicas match",
+        in_split="The replicas on both sides compare their Merkle trees, and repair the keys that "
+            "differ."),
     "one view": StageTexts(
         "Converged", ("all views agree", "views agree", "all agree"),
-        "The cluster has converged when all live nodes report the same members and the same data placement."),
+        "The cluster has converged when all live nodes report the same members and the same data "
+        "placement.",
+        result="all agree on members and ring"),
 }
 # fmt: on
 

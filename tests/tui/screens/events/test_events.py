@@ -105,13 +105,13 @@ def busy(lines: int) -> Scene:
 
 @pytest.mark.parametrize("width", [80, 120])
 @pytest.mark.wording
-def test_full_log_shows_the_period_that_it_covers(width: int) -> None:
+def test_full_log_says_that_it_is_incomplete(width: int) -> None:
     full = busy(EVENTS_MAX)
-    assert "the last 39.8 s" in text(full, width)
-    assert "the last 39" not in text(busy(EVENTS_MAX - 1), width), "before, it has everything"
+    assert "recent ones only" in text(full, width)
+    assert "recent ones only" not in text(busy(EVENTS_MAX - 1), width), "before, it has everything"
     hidden = text(replace(full, filter="room-9"), width)
     assert f"{EVENTS_MAX} of {EVENTS_MAX} hidden" in hidden
-    assert "the last 39.8 s" in hidden
+    assert "recent ones only" in hidden
 
 
 def text(scene: Scene, width: int) -> str:

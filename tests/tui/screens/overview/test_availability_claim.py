@@ -25,7 +25,7 @@ def test_outage_longer_than_its_bound_is_flagged(outage_ms: int, mark: str) -> N
         c for c in check_guarantees(Scene(view, view.at)) if c.text.endswith("served since start")
     ]
     assert [(claim.mark, claim.text) for claim in found] == [(mark, "98.0% served since start")]
-    assert ("longest wait" if mark == "yes" else "longest outage") in found[0].figure
+    assert ("no outage" if mark == "yes" else "longest outage") in found[0].figure
 
 
 @pytest.mark.parametrize(("outage_ms", "mark"), [(1_400, "pending"), (1_401, "open")])

@@ -142,5 +142,5 @@ def test_every_size_reaches_the_chart_the_graphs_and_the_checks(size: tuple[int,
     assert (Button("newer") in [hit.target for hit in first.hits]) == bool(first.scroll_max)
     pages = [paint(replace(scene, scroll=page), *size) for page in range(first.scroll_max + 1)]
     shown = "\n".join(line for page in pages for line in page.lines())
-    for part in ("allowed", "2 of 3 replicas", "writes/s", "2,700", "returned after"):
+    for part in ("took", "2 of 3 replicas", "writes/s", "2,700", "returned after"):
         assert part in shown

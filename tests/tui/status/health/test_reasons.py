@@ -176,6 +176,15 @@ def test_node_is_slow_only_in_comparison_with_its_peers(part, slowed, named) -> 
     assert bool(reason_to_delay_restart(backlogged, world.now)) == (not named)
 
 
+def test_slow_node_is_noticed_beside_a_single_peer() -> None:
+    world = formed(2)
+    world.hosts["n2"].disk.sync_us = (80 * MS, 90 * MS)
+    for number in range(50):
+        world.ask("n1", put(b"k%d" % number))
+        world.run(0.22)
+    assert [each.nodes for each in notices(world, "node-slow")] == [["n2"]]
+
+
 @pytest.mark.wording
 @pytest.mark.parametrize("stalls", [False, True])
 def test_only_a_node_without_stalls_is_blamed_on_a_firewall(stalls: bool) -> None:

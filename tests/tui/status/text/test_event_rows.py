@@ -10,7 +10,6 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.values.members import NodeId
-from tui.status.text.event_briefs import brief_texts
 from tui.status.text.event_rows import (
     HIGHLIGHT_US,
     MERGE_US,
@@ -18,6 +17,7 @@ from tui.status.text.event_rows import (
     merge_lines,
     most_informative_rows,
 )
+from tui.status.text.event_wordings import brief_texts
 from tui.view.model import LAB, EventLine
 
 NODES = [NodeId(f"n{number}") for number in range(1, 6)]
