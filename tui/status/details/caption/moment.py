@@ -6,8 +6,8 @@ from collections.abc import Iterable, Sequence
 from typing import Final, NamedTuple
 
 from cluster.config import SECOND
-from cluster.outbox import format_key
 from cluster.values.faults import FaultKind
+from cluster.values.key_names import is_about_key
 from cluster.values.members import NodeId
 from tui.status.details.caption.drawn import DrawnOperation
 from tui.status.details.key_copies import KeyCopies, NodeCopy
@@ -74,8 +74,7 @@ class Moment(NamedTuple):
 
     @property
     def draws_other_key(self) -> bool:
-        followed = format_key(self.copies.key.encode(errors="replace"))
-        return self.drawn is not None and self.drawn.key != followed
+        return self.drawn is not None and not is_about_key(self.drawn, self.copies.key)
 
     def name_of(self, value: str) -> str:
         return shortened(value, self.copies.values)

@@ -272,8 +272,8 @@ def quorum(moment: Moment) -> Caption:
         return sloppy_quorum(drawn)
     key = drawn.key if drawn is not None else moment.copies.key
     replicas = drawn.replicas if drawn is not None else ()
-    if key and not replicas:
-        _, _, replicas = key_hash_partition_and_owners(key, assessment.ring)
+    if key and not replicas and not moment.draws_other_key:
+        _, _, replicas = key_hash_partition_and_owners(moment.copies.key, assessment.ring)
     count = len(replicas) or (assessment.ring.replicas if assessment.ring is not None else 1)
     is_read = drawn is not None and drawn.is_read
     needed = min(count, assessment.read_quorum if is_read else assessment.write_quorum)
