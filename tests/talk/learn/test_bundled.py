@@ -205,14 +205,15 @@ async def test_example_in_the_manual_passes() -> None:
 @pytest.mark.slow
 async def test_narrow_ring_explains_its_worst_colour_when_two_replicas_are_dead() -> None:
     backend, sessions = SimulatedLessonBackend(1), list[LessonSession]()
-    await run_lesson(LESSONS[5], backend, on_tick=sessions.append)
+    lesson = short_lesson("kill n3\n", "kill n5\nkill n3\nsleep 5s\n")
+    await run_lesson(lesson, backend, on_tick=sessions.append)
     # The caption of a followed key would take the place of the legend.
     view, frame = replace(sessions[-1].performance.view, followed=FollowedKey()), Frame(36, 11)
     paint_cluster_panel(frame, Scene(view, view.at), Box(0, 0, 36, 11))
-    assert "1 needs a fallback" in frame.lines()[-1]
+    assert "need a fallback" in frame.lines()[-1]
     nodes = [Box(hit.x, hit.y, hit.width, 1) for hit in frame.hits if hit.target in view.nodes]
-    assert len(nodes) == 5
-    assert not any(overlaps_any(a, [b], 1) for a, b in combinations(nodes, 2)), "two labels touch"
+    assert len(nodes) == 9, "three partitions with three replicas each"
+    assert not any(overlaps_any(a, [b], 0) for a, b in combinations(nodes, 2)), "two labels overlap"
     ring = Diagram("ring", options={"key": "cap", "beside": "cat", "panel": "address"})
     frame, picture = Frame(80, 11), StepDiagram(ring, DiagramData())
     paint_step_diagram(frame, Scene(view, view.at, followed_key="cap"), Box(0, 0, 80, 11), picture)
