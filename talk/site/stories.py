@@ -60,8 +60,8 @@ async def kill_story(player: StoryPlayer) -> None:
     await player.inject(FaultAction("kill", (victim,)))
     await player.show(
         f"{victim} is down",
-        f"No client can reach its copy of {key}, but {joined(survivors)} still have {old}. "
-        f"On the ring, every partition that had a copy on {victim} has turned amber.",
+        f"No client can reach its replica of {key}, but {joined(survivors)} still have {old}. "
+        f"On the ring, every partition that had a replica on {victim} has turned amber.",
         next_label="Who notices?",
     )
 
@@ -104,7 +104,7 @@ async def kill_story(player: StoryPlayer) -> None:
     await player.run_until(lambda: _have_converged(player, "current"))
     await player.show(
         "The write has arrived",
-        f"{keeper} delivered {new} to {victim}, and deleted its own copy. All three replicas "
+        f"{keeper} delivered {new} to {victim}, and deleted the hint. All three replicas "
         "agree again. The write survived the failure, and no master was involved.",
         next_label="Finish",
         arrows=hints,
