@@ -72,7 +72,9 @@ def test_outcome_agrees_with_the_cards(
     assert nodes_with_large_b(written, size) == in_split.split()
     assert nodes_with_large_b(healed, size) == after_heal.split()
     assert re.findall(r"([A-Z]+):", body_text(healed, *size)) == [word]
-    assert "answer B" not in body_text(healed, *size)
+    for step in (healed, replace(healed, live=written.live)):
+        assert "HEALED" in body_text(step, *size)
+        assert "answer B" not in body_text(step, *size)
 
 
 def test_write_without_a_response_has_an_unknown_outcome() -> None:
