@@ -10,7 +10,6 @@ from __future__ import annotations
 from typing import Final
 
 from cluster.facts import (
-    CopiesDropped,
     DrainEnded,
     DrainProgressed,
     Fact,
@@ -65,7 +64,6 @@ from cluster.values.request_errors import error_class, operation_error
 from tui.fold.draft import ViewDraft
 from tui.fold.observed import Observation, describe_observed_change
 from tui.status.state.legacy_findings import upgrade_legacy
-from tui.status.state.placement import partitions_by_node
 from tui.status.state.system import external_system_info_of, traits_of
 from tui.status.text.event_log import (
     WAYS,
@@ -74,7 +72,7 @@ from tui.status.text.event_log import (
     transport_fault_text,
 )
 from tui.status.text.finding_text import describe_finding, uncapitalize
-from tui.view.format import Phrase, counted, duration, joined, latency
+from tui.view.format import Phrase, counted, duration, joined
 from tui.view.model import LAB, OBSERVER, Belief, informant
 
 MANY_HINTS: Final = 50
@@ -144,28 +142,21 @@ def _describe_member_alive(
 def describe_missed_probe(payload: ProbeMissed, *_: object) -> Phrase:
     asked = joined(sorted(payload.asked, key=natural_sort_key))
     helpers = f", and asked {asked} to try" if payload.asked else ""
-    waited = f" within {latency(payload.waited_us)}" if payload.waited_us else ""
-    return Phrase(f"got no ack from {payload.target}{waited}{helpers}")
+    return Phrase(f"got no ack from {payload.target}{helpers}")
 
 
 def describe_suspicion(payload: SuspicionRaised, fact: Fact, _: ViewDraft) -> Phrase | None:
     if payload.accuser != fact.node:
         return None
-    # Some external systems don't report their timeout.
-    timeout = f", timeout in {duration(payload.deadline - fact.at)}" if payload.deadline else ""
     reason = "connection refused" if payload.evidence == "refused" else "no response"
-    return Phrase(f"suspects {payload.subject}: {reason}{timeout}", "warn")
+    return Phrase(f"suspects {payload.subject}: {reason}", "warn")
 
 
 def describe_suspicion_confirmed(
     payload: SuspicionConfirmed, fact: Fact, _: ViewDraft
 ) -> Phrase | None:
     if payload.accuser not in ("", fact.node):
-        remaining_us = payload.deadline - fact.at
-        timeout = f", timeout in {duration(remaining_us)}" if remaining_us > 0 else ""
-        return Phrase(
-            f"learned that {payload.accuser} also suspects {payload.subject}{timeout}", "warn"
-        )
+        return Phrase(f"learned that {payload.accuser} also suspects {payload.subject}", "warn")
     if not payload.confirmations:
         return None
     verb = "suspects" if payload.confirmations == 1 else "suspect"
@@ -243,25 +234,12 @@ def describe_ring_change(payload: RingChanged, fact: Fact, before: ViewDraft) ->
     previous = before.incident_log.lives.node(fact.node)
     if payload.ring.led:
         return describe_slot_change(previous.table, payload.ring, fact.node)
-    text = f"switched to a ring of {counted(len(payload.ring.members), 'node')}"
-    if previous.ring_members == (fact.node,):
-        # A new node starts with a ring of its own, whose partitions have no data to release.
-        owned = partitions_by_node(payload.ring).get(fact.node, ())
-        return Phrase(f"{text}, in which it owns {counted(len(owned), 'partition')}")
-    if payload.gained:
-        text += f", gaining {counted(payload.gained, 'partition')}"
-    if payload.lost:
-        text += f", releasing {counted(payload.lost, 'partition')}"
-    return Phrase(text)
+    return Phrase(f"switched to a ring of {counted(len(payload.ring.members), 'node')}")
 
 
 def describe_drain_progress(payload: DrainProgressed, *_: object) -> Phrase:
     drain = payload.row
     text = "is draining before it leaves" if drain.leaving else "is draining"
-    if drain.partitions:
-        text += f": {counted(drain.partitions, 'partition')} to transfer"
-    elif drain.hints:
-        text += f": {counted(drain.hints, 'hint')} to transfer"
     return Phrase(f"{text}, waiting for {drain.waiting_on}" if drain.waiting_on else text)
 
 
@@ -283,17 +261,15 @@ def describe_drain_end(payload: DrainEnded, *_: object) -> Phrase:
 def describe_hint_stored(payload: HintStored, *_: object) -> Phrase | None:
     if payload.depth not in (1, 10, 100, 1_000, 10_000):
         return None
-    total = f" ({payload.depth:,} in total)" if payload.depth > 1 else ""
-    return Phrase(f"stored a hint for {payload.target}: {payload.key}{total}")
+    return Phrase(f"stored a hint for {payload.target}: {payload.key}")
 
 
 def describe_hints_delivered(payload: HintsDelivered, *_: object) -> Phrase | None:
-    hints = "hint" if payload.delivered == 1 else f"{payload.delivered:,} hints"
     if payload.delivered and not payload.remaining:
-        return Phrase(f"delivered its last {hints} to {payload.target}", "good")
+        return Phrase(f"delivered its last hints to {payload.target}", "good")
     if payload.delivered < MANY_HINTS:
         return None
-    return Phrase(f"delivered {hints} to {payload.target}, {payload.remaining:,} left")
+    return Phrase(f"delivered some of its hints to {payload.target}")
 
 
 def describe_hints_handed_over(payload: HintsHandedOver, *_: object) -> Phrase | None:
@@ -315,20 +291,16 @@ def describe_operation_result(
     failed = "had no quorum for" if lacks_quorum else "failed"
     if payload.kind == "get":
         return Phrase(f"{failed} one read attempt: {payload.key}", "warn")
-    acks = f", {counted(len(payload.replicas), 'ack')}" if payload.replicas else ""
     outcome = _WRITE_OUTCOMES.get(payload.outcome, payload.outcome)
-    return Phrase(f"{failed} one write attempt: {payload.key} ({outcome}{acks})", "warn")
+    return Phrase(f"{failed} one write attempt: {payload.key} ({outcome})", "warn")
 
 
 def describe_merkle_comparison(payload: TreeCompared, *_: object) -> Phrase | None:
     if payload.keys_repaired:
-        keys = counted(payload.keys_repaired, "key")
-        return Phrase(f"repaired {keys} by anti-entropy with {payload.peer}", "warn")
+        return Phrase(f"repaired keys by anti-entropy with {payload.peer}", "warn")
     if payload.left:
         return None
-    return Phrase(
-        f"ran anti-entropy with {payload.peer}: {counted(payload.partitions, 'partition')} in sync"
-    )
+    return Phrase(f"ran anti-entropy with {payload.peer}, and found no difference")
 
 
 def describe_merkle_rebuild(payload: TreeRebuilt, *_: object) -> Phrase | None:
@@ -343,9 +315,8 @@ def describe_corrupt_record(payload: RecordCorrupted, *_: object) -> Phrase:
     return Phrase(f"found {records} on its disk", "bad")
 
 
-def describe_dropped_replicas(payload: CopiesDropped, *_: object) -> Phrase:
-    keys = counted(payload.keys, "key")
-    return Phrase(f"deleted {keys} of partition {payload.partition}, which it no longer owns")
+def describe_dropped_replicas(*_: object) -> Phrase:
+    return Phrase("deleted a partition that it no longer owns")
 
 
 def describe_hints_expired(payload: HintsExpired, *_: object) -> Phrase:
@@ -356,9 +327,7 @@ def describe_hints_expired(payload: HintsExpired, *_: object) -> Phrase:
 
 
 def describe_node_start(payload: NodeStarted, *_: object) -> Phrase:
-    keys = payload.restored_keys
-    restored = f", {counted(keys, 'key')} loaded from disk" if keys else ""
-    return Phrase(f"started (process {payload.pid}{restored})", "good")
+    return Phrase("started with its stored keys" if payload.restored_keys else "started", "good")
 
 
 def describe_stall(payload: StallNoticed, *_: object) -> Phrase | None:

@@ -59,7 +59,7 @@ def test_maintenance_is_merged_into_one_line_per_kind(batch: int) -> None:
 def test_maintenance_on_one_node_is_attributed_to_that_node() -> None:
     builder = FactBuilder()
     builder.say("n4", 0, CopiesDropped(33, 9))
-    assert lines(fold(ClusterView(), builder.facts)) == [("n4", ["9", "33"])]
+    assert lines(fold(ClusterView(), builder.facts)) == [("n4", [])]
     builder.say("n4", 40, CopiesDropped(34, 1))
     assert lines(fold(ClusterView(), builder.facts)) == [("n4", [])]
 
@@ -72,16 +72,13 @@ def test_maintenance_after_a_gap_starts_a_new_line(batch: int) -> None:
     for start in range(0, len(builder.facts), batch):
         view = fold(view, builder.facts[start : start + batch])
     assert len(view.events) == 3
-    assert lines(view)[-1] == (
-        "n1",
-        ["3", "60"],
-    )
+    assert lines(view)[-1] == ("n1", [])
 
 
 def test_repair_has_its_own_line() -> None:
     builder = after_a_kill()
     builder.say("n2", 900, TreeCompared(NodeId("n5"), 20, 2, 4, 1_000, 0))
-    assert ("n2", ["4", "n5"]) in lines(fold(ClusterView(), builder.facts))
+    assert ("n2", ["n5"]) in lines(fold(ClusterView(), builder.facts))
     assert len(fold(ClusterView(), builder.facts).events) == 3
 
 
@@ -95,7 +92,7 @@ def test_wording_of_upkeep() -> None:
     assert [line.text for line in fold(ClusterView(), builder.facts).events] == [
         "n1, n2 and n4 deleted the keys of partitions that moved",
         "n1, n2 and n4 ran anti-entropy, and found no difference",
-        "repaired 4 keys by anti-entropy with n5",
-        "deleted 9 keys of partition 33, which it no longer owns",
+        "repaired keys by anti-entropy with n5",
+        "deleted a partition that it no longer owns",
         "deleted the keys of partitions that moved",
     ]

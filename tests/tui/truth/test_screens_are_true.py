@@ -134,7 +134,6 @@ def test_node_added_during_a_split_joins_one_side() -> None:
             assert not split.stage("back").began
             assert {*map(frozenset, split.sides)} == run.truth().sides
             assert cluster_state(scene.view, scene.now) == "NETWORK SPLIT"
-    assert any("in which it owns" in line.text for line in run.view.events if line.node == "n6")
 
 
 @pytest.mark.slow
