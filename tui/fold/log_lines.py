@@ -59,6 +59,7 @@ from cluster.facts import (
     WorkloadCounted,
     WritesDiscarded,
 )
+from cluster.values.key_names import key_label
 from cluster.values.members import MemberState, NodeId, natural_sort_key
 from cluster.values.request_errors import error_class, operation_error
 from tui.fold.draft import ViewDraft
@@ -261,7 +262,7 @@ def describe_drain_end(payload: DrainEnded, *_: object) -> Phrase:
 def describe_hint_stored(payload: HintStored, *_: object) -> Phrase | None:
     if payload.depth not in (1, 10, 100, 1_000, 10_000):
         return None
-    return Phrase(f"stored a hint for {payload.target}: {payload.key}")
+    return Phrase(f"stored a hint for {payload.target}: {key_label(payload)}")
 
 
 def describe_hints_delivered(payload: HintsDelivered, *_: object) -> Phrase | None:
@@ -290,9 +291,9 @@ def describe_operation_result(
     lacks_quorum = uses_quorums and code in ("no quorum", "quorum not reached")
     failed = "had no quorum for" if lacks_quorum else "failed"
     if payload.kind == "get":
-        return Phrase(f"{failed} one read attempt: {payload.key}", "warn")
+        return Phrase(f"{failed} one read attempt: {key_label(payload)}", "warn")
     outcome = _WRITE_OUTCOMES.get(payload.outcome, payload.outcome)
-    return Phrase(f"{failed} one write attempt: {payload.key} ({outcome})", "warn")
+    return Phrase(f"{failed} one write attempt: {key_label(payload)} ({outcome})", "warn")
 
 
 def describe_merkle_comparison(payload: TreeCompared, *_: object) -> Phrase | None:
