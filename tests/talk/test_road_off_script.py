@@ -86,7 +86,7 @@ def assert_slide_is_true(talk: RunningTalk) -> None:
 
 def test_slides_about_beam_nodes_or_drawings_have_no_dashboard() -> None:
     main = [number for number in WITH_CLUSTER if is_in_main_sequence(DECK.slides[number - 1])]
-    assert main == [2, 5, 7, 8, 10, 11, 14, 15, 21, 22, 23, 24, 31]
+    assert main == [2, 5, 7, 8, 10, 11, 14, 15, 18, 21, 22, 23, 24, 31]
 
 
 @pytest.mark.wording
@@ -128,7 +128,7 @@ async def test_digits_are_refused_except_for_the_first_kill(number: int) -> None
                 app.action_press(digit)
                 app.action_press("space")
                 assert (director.visit, director.key_presses) == position
-                assert "; D " in app.slide_scene().notice
+                assert app.slide_scene().notice.endswith(("D opens the dashboard", ", Enter, D"))
 
 
 @pytest.mark.parametrize("digit", "12345")
