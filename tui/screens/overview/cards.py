@@ -8,8 +8,6 @@ n4 killed      The name, and the state if the node isn't healthy.
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from tui.draw.frame import CONTROL_REPLACEMENTS, CellStyle, Frame, ScreenLink
@@ -64,7 +62,8 @@ def paint_cards(
     nodes = layout.pictured_nodes(scene)
     for column in layout.columns:
         if column.counts_others:
-            rows = _others_card(scene, column, copies, len(labels))
+            title = first_fitting([f"{column.label} nodes", column.label], column.width)
+            rows = [CardRow(title, _NEUTRAL_HEADER), *[CardRow("")] * (len(labels) - 1)]
         else:
             rows = _node_card(scene, nodes, column, copies)
         rows[enlarged] = rows[enlarged]._replace(height=1 + padding)
@@ -166,25 +165,3 @@ def _value_text(scene: Scene, copy: NodeCopy, width: int) -> str:
         texts = [" / ".join(marked), "/".join(marked), f"{count} values", f"{count} vals"]
     text = first_fitting([each.translate(CONTROL_REPLACEMENTS) for each in texts], width)
     return first_fitting([f"{tick} {text}".lstrip(" "), tick + text, text], width)
-
-
-def _others_card(scene: Scene, column: Column, copies: KeyCopies, height: int) -> list[CardRow]:
-    """Return the card that counts the remaining nodes, and their copies of the newest value."""
-    title = first_fitting([f"{column.label} nodes", column.label], column.width)
-    rows = [CardRow(title, _NEUTRAL_HEADER), *[CardRow("")] * (height - 1)]
-    if not copies.caption.text:
-        return rows
-    stored: Sequence[NodeCopy] = [copies.nodes[n] for n in column.nodes if n in copies.nodes]
-    newest = Counter(copy.values for copy in stored if copy.is_newest)
-    if newest:
-        ((values, count),) = newest.most_common(1)
-        copy = next(each for each in stored if each.is_newest and each.values == values)
-        value = _value_text(scene, copy, column.width)
-        tick = SETS[scene.glyphs].yes * copy.is_saved
-        if value.startswith(
-            tick
-        ):  # Otherwise, the value fills its row, and the count has the tick.
-            tick = ""
-        rows[-2] = CardRow(value, value_style(stored_value(copy)))
-        rows[-1] = CardRow(first_fitting([f"{tick}on {count}", f"{tick}×{count}"], column.width))
-    return rows

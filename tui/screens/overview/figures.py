@@ -9,7 +9,6 @@ from typing import Final, NamedTuple
 from cluster.values.members import ALIVE, DEAD, SUSPECT, MemberState, NodeId
 from tui.draw.frame import Frame, ScreenLink, StyledVariants
 from tui.draw.panel import first_fitting, fit
-from tui.draw.sparkline import paint_sparkline, sparkline_text
 from tui.names import ScreenName
 from tui.scene import Scene
 from tui.screens.overview.cards import header_names_state
@@ -24,7 +23,6 @@ from tui.status.state.coverage import most_common_ring
 from tui.status.state.masters import architecture_of
 from tui.status.state.placement import members_without_partitions
 from tui.status.state.rates import (
-    complete_slots,
     current_rate,
     format_rate,
 )
@@ -33,16 +31,11 @@ from tui.status.text.sees import ALL_ALIVE, sees_texts
 from tui.view.format import counted, short_number
 from tui.view.model import NodeView
 from tui.view.series import (
-    max_across_series,
-    node_series,
     operations_per_second,
 )
 from tui.view.text_width import text_width
 
 _NO_REPORT: Final[StyledVariants] = ("–",), "faint"
-_SPARKLINE_MIN: Final = 3
-_SLOT_US: Final = 1_000_000
-"""Microseconds per character of a sparkline."""
 
 
 class FigureRow(NamedTuple):
@@ -235,8 +228,6 @@ def paint_figures(
             frame.text(x, y, text, role)
             if row.link is not None and not column.counts_others:
                 frame.add_hitbox(x, y, text_width(text), 1, ScreenLink(row.link, column.nodes[0]))
-        if row is _LOAD:
-            _paint_load_history(frame, scene, layout, y)
 
 
 def paint_changes(frame: Frame, layout: ColumnLayout, figure: Figure, y: int) -> None:
@@ -247,25 +238,3 @@ def paint_changes(frame: Frame, layout: ColumnLayout, figure: Figure, y: int) ->
         if cell is not None and not column.counts_others:
             text = first_fitting(cell.texts, column.width)
             frame.text(column.x + (column.width - text_width(text)) // 2, y, text, cell.role)
-
-
-def _paint_load_history(frame: Frame, scene: Scene, layout: ColumnLayout, y: int) -> None:
-    """Draw a sparkline to the right of each node's rate. The sparklines share one scale."""
-    nodes = scene.view.nodes
-    columns = [c for c in layout.columns if not c.counts_others and c.nodes[0] in nodes]
-    width = (columns[0].width - 5) // 2 if columns else 0
-    if width < _SPARKLINE_MIN:
-        return
-    texts = _load_histories(scene, [nodes[column.nodes[0]] for column in columns], width)
-    for column, text in zip(columns, texts, strict=True):
-        if _reporting(scene, column):
-            position = column.x + column.width - width, y
-            paint_sparkline(frame, position, text, "band", scene.glyphs)
-
-
-def _load_histories(scene: Scene, nodes: list[NodeView], width: int) -> list[str]:
-    """Return the sparklines of the completed slots, which change only once per slot."""
-    end = complete_slots(scene.now).end - 1
-    series = [node_series(n, end, width, operations_per_second, width * _SLOT_US) for n in nodes]
-    top = 1.5 * max_across_series(series)
-    return [sparkline_text(each, top, scene.glyphs) for each in series]

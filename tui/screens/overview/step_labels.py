@@ -186,22 +186,23 @@ def _mark_labels(layout: ColumnLayout, step: Step) -> Iterator[Label]:
     for column, own in marked.items():
         texts, room = own[0].labels, rooms[column]
         if column.counts_others and len(step.marks) > 1:
-            texts = _combined_texts(own)
+            texts = _combined_texts(own, len(column.nodes))
         limit = len(room) if column.counts_others else width
         text = first_fitting(texts, limit) or "*"  # The caption names the decision.
         yield _centred(_padded(text, limit), column.centre, room, _style_of(own[0]))
 
 
-def _combined_texts(marks: Sequence[Remark]) -> tuple[str, ...]:
-    """Return the texts of one mark that stands for several. Numbers of hints are added up, because
-    a number of nodes would be misread beside them.
+def _combined_texts(marks: Sequence[Remark], nodes: int) -> tuple[str, ...]:
+    """Return the texts of the mark in a column of several nodes. Numbers of hints are added up,
+    because a number of nodes would be misread beside them.
     """
     meanings = [mark.meaning for mark in marks if mark.meaning is not None]
     if hints := sum(each.count for each in meanings if each.kind == "hints kept"):
         return counted(hints, "hint"), str(hints)
     shared = [text for text in marks[0].labels if all(text in mark.labels for mark in marks)]
-    times = f"×{len(marks)}"
-    return *(f"{text} {times}" for text in shared), counted(len(marks), "node"), times
+    count = len(marks)
+    texts = shared if count == nodes else [f"{text} on {counted(count, 'node')}" for text in shared]
+    return *texts, counted(count, "node"), f"{count} of {nodes}", f"{count}/{nodes}"
 
 
 def _room_of_mark(

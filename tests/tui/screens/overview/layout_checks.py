@@ -20,7 +20,7 @@ from tui.view.memo import IdentityCache
 from tui.view.text_width import text_width, to_cells
 
 WALL = "┃"
-COUNT = re.compile(r"(?:(?P<text>.+) )?×(?P<times>\d+)|(?P<nodes>\d+) nodes?")
+COUNT = re.compile(r"(?:(?P<text>.+) on )?(?P<nodes>\d+)(?: nodes?| of \d+|/\d+)")
 STAGE_TIME = re.compile(r"[+≥][\d.]+ (s|min)\b")
 
 
@@ -170,7 +170,7 @@ def uncounted_copies(drawing: Drawing, steps: Sequence[Step]) -> Iterator[str]:
     )
     for label in drawing.labels:
         if count := COUNT.fullmatch(label.text):
-            shown += int(count["times"] or count["nodes"])
+            shown += int(count["nodes"])
     if shown < sum(counts):
         yield f"{shown} of {sum(counts)} counted copies are drawn"
 
