@@ -37,6 +37,7 @@ class Call:
     node: NodeId
     request: Any
     response: Any = None
+    answered_at: int = 0
 
 
 def values_of(versions: Versions | None) -> tuple[str, ...]:
@@ -101,7 +102,7 @@ class Wiretap:
             self.calls.append(call)
 
         def on_response(response) -> None:
-            call.response = response
+            call.response, call.answered_at = response, self.world.now
             then(response)
 
         self._ask(name, request, on_response)
