@@ -359,3 +359,7 @@ def test_charts_without_plotext_fill_the_same_cells_within_one(kind: PlotKind) -
         for x, y, curve in these:
             assert any(c == curve and abs(a - x) <= 1 and abs(b - y) <= 1 for a, b, c in those)
     assert len(ours & theirs) > 0.85 * len(ours | theirs)
+
+
+def test_logarithmic_ticks_end_at_the_first_one_above_the_peak() -> None:
+    assert logarithmic_axis_for_rows(-1, peak=2_000, rows=8).ticks[-1] == 10_000
