@@ -14,7 +14,7 @@ from time import sleep
 from typing import Final, NamedTuple, TypeVar
 
 from cluster.analysis.node_clocks import clock_skew_or_zero_us, to_local_time
-from cluster.api.http_client import HANGS, OVERLOADED
+from cluster.api.http_client import HANGS, OVERLOADED, REFUSES
 from cluster.errors import ErrorText
 from cluster.facts import (
     ClockCompared,
@@ -70,7 +70,7 @@ def fetch_cluster_view(
     missing = [claim for claim in silent if claim.state is MemberState.ALIVE]
     down = [c for c in silent if c.state in (MemberState.DEAD, MemberState.REMOVED)]
     errors = _query_members(_health_check_error, send, down, error_type)
-    stuck = [WindowTried(claim.name, HANGS) for claim, error in errors if error == HANGS]
+    lost = [WindowTried(claim.name, error) for claim, error in errors if error in (HANGS, REFUSES)]
     if retry is not None and missing:
         sleep(RETRY_DELAY_S)
         errors = _query_members(_health_check_error, retry, missing, error_type)
@@ -87,7 +87,7 @@ def fetch_cluster_view(
     facts = [snapshot.fact for snapshot in snapshots] + [
         Fact(OBSERVER, 1, number, at, at, payload, (), "inferred")
         for number, payload in enumerate(
-            [*clock_offsets, *failing.values(), *stuck, *route], start=1
+            [*clock_offsets, *failing.values(), *lost, *route], start=1
         )
     ]
     return fold(ClusterView(), facts), at

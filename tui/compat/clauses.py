@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import wraps
 from typing import Any, Final, NamedTuple, get_args
 
@@ -24,7 +24,7 @@ from tui.status.health.secrets import find_secret_mismatch, lone_node_secret_mis
 from tui.status.health.statements import long_text, short_text
 from tui.status.health.table import rule_for
 from tui.status.health.verdict import SHORT_MAX, TEXT_MAX
-from tui.status.state.agreement import MemberViews, NodeGroups
+from tui.status.state.agreement import MemberViews, NodeGroups, is_live
 from tui.status.state.assessment import assess
 from tui.status.state.masters import architecture_of
 from tui.status.text.finding_text import fitted_wording
@@ -186,3 +186,14 @@ def trouble_clause(view: ClusterView, now: int, trouble: Finding) -> Clause:  # 
     text = fitted_wording(trouble, TEXT_MAX - 1, age).text
     short = fitted_wording(trouble, SHORT_MAX, brief=True).text
     return Clause(f"{text}.", short)
+
+
+def lacks_writable_disk_quorum(
+    view: ClusterView, now: int, rejecting_nodes: Sequence[NodeId]
+) -> bool:
+    """Return whether too few disks accept writes to form a write quorum. `rejecting_nodes` lists the nodes
+    whose disks reject writes.
+    """
+    live = sum(is_live(node, now) for node in view.nodes.values())
+    needed = max((node.write_quorum for node in view.nodes.values()), default=0)
+    return live - len(rejecting_nodes) < needed

@@ -212,11 +212,13 @@ def describe_lost_connection(payload: WindowClosed, *_: object) -> Phrase | None
     return Phrase(payload.why or f"The HTTP connection to {payload.subject} closed")
 
 
-def describe_connection_check(payload: WindowTried, *_: object) -> Phrase | None:
+def describe_connection_check(payload: WindowTried, _: Fact, before: ViewDraft) -> Phrase | None:
     if payload.why:
         return Phrase(
             f"{payload.subject} isn't serving clients: its HTTP API {payload.why}", "warn"
         )
+    if payload.subject in before.nodes and not before.nodes[payload.subject].connected:
+        return None  # The earlier result has ended, but the node might be silent.
     return Phrase(f"{payload.subject} is serving clients again", "good")
 
 

@@ -6,12 +6,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from typing import NamedTuple
+from typing import Final
 
 from cluster.client.routing import silence_causes
 from cluster.membership.founders import permanent_member_error
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
+from tui.status.details.advice_step import AdviceStep
 from tui.status.details.discards import discard_advice
 from tui.status.health.checks.members import member_state_text
 from tui.status.health.checks.slow_nodes import STALL_CAUSES, reports_stalls
@@ -19,25 +20,14 @@ from tui.status.health.findings import assess_health
 from tui.status.health.statements import ACCEPT_LOSS, sorted_nodes
 from tui.status.state.agreement import member_agreement
 from tui.status.state.assessment import Assessment, assess
-from tui.status.state.coverage import refuses_writes
 from tui.status.state.legacy_findings import disk_error_cause
 from tui.status.state.masters import architecture_of
 from tui.status.state.node_states import node_states
-from tui.status.state.system import engine_info
+from tui.status.state.system import engine_info, is_inspected
 from tui.view.format import capitalized, duration, format_ring_share, joined
 from tui.view.model import ClusterView, NodeView
 
-
-class AdviceStep(NamedTuple):
-    """One step, in complete sentences. Every form of a step includes its warning."""
-
-    text: str
-    shorter: tuple[str, ...] = ()
-    """Forms for less space, the longest first. They don't repeat the verdict."""
-    applies_now: bool = True
-    """False if the step is needed only after an earlier step has failed."""
-    repeats_notice: bool = False
-    """Whether the step is also the `next_step` of a notice."""
+_HOW_TO_RESTART: Final = "with the same data directory, and read its log if it doesn't stay up"
 
 
 def operator_advice(view: ClusterView, now: int) -> list[str]:
@@ -52,9 +42,7 @@ def advice_steps(view: ClusterView, now: int) -> list[AdviceStep]:
     if engine_info(view) is not None:
         return []
     alarms = assess_health(view, now).alarms
-    refusing = (node for node in view.nodes.values() if refuses_writes(node, now))
-    advice = [AdviceStep(text) for text in discard_advice(view, now)]
-    advice += [AdviceStep(f"{node.name}: {describe_disk_failure(node)}.") for node in refusing]
+    advice = [*discard_advice(view, now), *_storage_advice(assess(view, now))]
     if any("secrets-differ" in (alarm.code, alarm.subcode) and alarm.nodes for alarm in alarms):
         location = "The secret is in the file given by `--secret-file`."
         advice.append(
@@ -64,9 +52,10 @@ def advice_steps(view: ClusterView, now: int) -> list[AdviceStep]:
     is_other_cluster = any(alarm.code == "other-cluster" for alarm in alarms)
     has_master = architecture_of(view) != "masterless"
     # Under a master, a finding's own step has priority, because it knows which data is the newest.
-    has_own_step = has_master and any(alarm.next_step for alarm in alarms)
+    has_own_step = has_master and any(a.next_step and a.subcode != "voters-down" for a in alarms)
     if not is_other_cluster and not has_own_step:
         advice += _recovery_advice(view, now, alarms, has_master=has_master)
+    advice += _unread_advice(assess(view, now))
     if len(view.nodes) == 1 and alarms:
         check = f"If {next(iter(view.nodes))} should have joined other nodes, check --join and --cluster"
         ports = "that their gossip ports are open for both TCP and UDP"
@@ -75,10 +64,10 @@ def advice_steps(view: ClusterView, now: int) -> list[AdviceStep]:
 
 
 def _notice_advice(findings: Sequence[Finding]) -> Iterator[AdviceStep]:
-    """Yield the remedies for slow nodes, failed requests and invalid requests."""
+    """Yield the remedies for slow or emptied nodes, failed requests and invalid requests."""
     for finding in findings:
         step = f"{capitalized(finding.next_step)}."
-        if finding.code == "node-slow":
+        if finding.code in ("node-slow", "returned-empty"):
             yield AdviceStep(step, repeats_notice=True)
         elif finding.code == "requests-failed":
             if not any(each.alarm for each in findings):
@@ -89,6 +78,31 @@ def _notice_advice(findings: Sequence[Finding]) -> Iterator[AdviceStep]:
         elif finding.code == "requests-invalid":
             text = f"For {finding.cause}, {finding.next_step}."
             yield AdviceStep(text, (text, f"{finding.short}. {step}"), repeats_notice=True)
+
+
+def _storage_advice(assessment: Assessment) -> Iterator[AdviceStep]:
+    """Yield the steps for the running nodes that are no place for a write."""
+    for name, diagnosis in assessment.diagnoses.items():
+        node, side = assessment.view.nodes[name], assessment.side_of(name)
+        if diagnosis == "disk-error":
+            text = f"{name}: {describe_disk_failure(node)}."
+            yield AdviceStep(text, action="repair-disk", nodes=[name])
+        elif diagnosis == "disk-hung":
+            text = f"Check the disk of {name} (`dmesg`, `iostat -x`), and restart its host if the disk stays hung."
+            yield AdviceStep(text, action="repair-disk", nodes=[name])
+        elif diagnosis == "drained" and side is not None and not side.writable:
+            text = f"{name} is drained, and stores no writes. To use it again, run `drain --undo {node.window}`."
+            yield AdviceStep(text, action="undo-drain", nodes=[name])
+
+
+def _unread_advice(assessment: Assessment) -> Iterator[AdviceStep]:
+    view = assessment.view
+    names = [name for name in assessment.nodes_with("unread") if not view.nodes[name].window_fails]
+    if names and is_inspected(view) and not view.launcher:
+        addresses = ", ".join(view.nodes[name].window or name for name in names)
+        check = f"Check that no firewall blocks the client port of {joined(names)}"
+        tunnel = "If only this computer lacks a route, add --via or --map."
+        yield AdviceStep(f"{check} ({addresses}). {tunnel}", action="open-route", nodes=names)
 
 
 def describe_disk_failure(node: NodeView) -> str:
@@ -113,10 +127,10 @@ def _recovery_advice(
     }
     unexplained = {name: state for name, state in states.items() if name not in misconfigured}
     cut_off = [name for name, state in unexplained.items() if state.cut_off or state.lacks_peers]
-    if cut_off:
-        yield _split_advice(view, now, cut_off, member_state_text("cut-off", cut_off))
-    elif separated := [name for name in _separated_nodes(view, now) if name in unexplained]:
-        yield _split_advice(view, now, separated, "The network is split")
+    symptom = member_state_text("cut-off", cut_off) if cut_off else "The network is split"
+    if separated := cut_off or [n for n in _separated_nodes(view, now) if n in unexplained]:
+        step = _split_advice(view, now, separated, symptom)
+        yield step._replace(action="check-network", nodes=separated)
     emptied = {name for alarm in alarms if alarm.code == "data-lost" for name in alarm.nodes}
     if emptied and not has_master:
         yield from _empty_disk_advice(alarms)
@@ -130,6 +144,8 @@ def _recovery_advice(
                 f"Check {_with_addresses(view, hung)}, and {resume}.",
                 f"Check {joined(hung)}, and {resume}.",
             ),
+            action="resume",
+            nodes=hung,
         )
     suspects = [n for n, s in unexplained.items() if s.word == "suspect" and n not in reporting]
     if suspects:
@@ -137,6 +153,8 @@ def _recovery_advice(
             f"Check {joined(suspects, len(suspects))} with ps: resume a paused process with "
             "kill -CONT, restart one that has exited, or else test the network.",
             (f"Check {joined(suspects)} with ps, and then test the network.",),
+            action="check-host",
+            nodes=suspects,
         )
     down = [name for name, state in unexplained.items() if state.word in ("dead", "removed")]
     lost = [name for name in down if name not in (*cut_off, *hung)]
@@ -144,7 +162,7 @@ def _recovery_advice(
         return
     can_restart = not emptied.issuperset(lost)
     if can_restart:
-        yield _restart_advice(view, lost)
+        yield from _restart_advice(assess(view, now), lost)
     for node in assess(view, now).live_nodes:
         if node.waiting_on:
             yield AdviceStep(
@@ -220,8 +238,20 @@ def _empty_disk_advice(alarms: Sequence[Finding]) -> Iterator[AdviceStep]:
         yield AdviceStep(f"If the old disks are lost, run {ACCEPT_LOSS} to clear this alert.")
 
 
-def _restart_advice(view: ClusterView, lost: Sequence[NodeId]) -> AdviceStep:
-    names, pronoun = joined(lost, len(lost)), "it" if len(lost) == 1 else "them"
+def _restart_advice(assessment: Assessment, lost: Sequence[NodeId]) -> Iterator[AdviceStep]:
+    view = assessment.view
+    if silent := [name for name in lost if assessment.diagnoses[name] == "silent"]:
+        check = "Check the host and the network of"
+        restart = f"Restart a stopped node {_HOW_TO_RESTART}."
+        text = f"{check} {_with_addresses(view, silent)}. {restart}"
+        shorter = (text, f"{check} {joined(silent)}. {restart}", f"{check} {joined(silent)}.")
+        yield AdviceStep(text, shorter, action="check-host", nodes=silent)
+    if others := [name for name in lost if name not in silent]:
+        yield _restart_step(view, others)
+
+
+def _restart_step(view: ClusterView, lost: Sequence[NodeId]) -> AdviceStep:
+    names, pronoun = joined(lost, len(lost)), "it" if len(lost) == 1 else "each node"
     shorter: tuple[str, ...] = ()
     match view.launcher:
         case "demo":
@@ -236,10 +266,14 @@ def _restart_advice(view: ClusterView, lost: Sequence[NodeId]) -> AdviceStep:
             )
             shorter = ("Restart `up` with the same --data; without --data, all data is deleted.",)
         case "":
-            names, how = _with_addresses(view, lost), "with the same data directory"
-            step = f"restart {pronoun} {how}"
-            shorter = (f"Restart {names} {how}.", f"Restart {joined(lost)} {how}.")
-    return AdviceStep(f"To bring {names} back, {step}.", shorter)
+            names, firewall = _with_addresses(view, lost), "If it is running, check the firewall"
+            step = f"restart {pronoun} {_HOW_TO_RESTART}. {firewall}"
+            each = "" if len(lost) == 1 else "each of "
+            shorter = (
+                f"Restart {each}{names} {_HOW_TO_RESTART}. {firewall}.",
+                f"Restart {each}{joined(lost)} {_HOW_TO_RESTART}.",
+            )
+    return AdviceStep(f"To bring {names} back, {step}.", shorter, action="restart", nodes=lost)
 
 
 def _replacement_advice(
@@ -261,7 +295,10 @@ def _replacement_advice(
 def _forget_advice(lost: Sequence[NodeId]) -> AdviceStep:
     names, pronoun = joined(lost, len(lost)), "it" if len(lost) == 1 else "them"
     return AdviceStep(
-        f"If {names} will never return, use `forget` to remove {pronoun} from the cluster."
+        f"If {names} will never return, use `forget` to remove {pronoun} from the cluster. "
+        "That gives up every write that no other node has, and a node that is only cut off can "
+        "still be accepting writes.",
+        applies_now=False,
     )
 
 

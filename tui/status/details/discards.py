@@ -10,11 +10,12 @@ from collections.abc import Iterator
 
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
+from tui.status.details.advice_step import AdviceStep
 from tui.status.health.findings import assess_health
 from tui.status.health.statements import ACCEPT_LOSS, sorted_nodes
 from tui.status.state.assessment import Assessment, assess
+from tui.status.state.diagnoses import ABSENT
 from tui.status.state.masters import followers
-from tui.status.state.node_states import node_states
 from tui.view.format import joined
 from tui.view.model import ClusterView
 
@@ -26,7 +27,7 @@ def discard_findings(view: ClusterView, now: int) -> list[Finding]:
     return [finding for finding in losses if finding.code == "writes-discarded"]
 
 
-def discard_advice(view: ClusterView, now: int) -> Iterator[str]:
+def discard_advice(view: ClusterView, now: int) -> Iterator[AdviceStep]:
     """Yield the warnings that must precede a repair, and the step that follows a loss."""
     assessment = assess(view, now)
     if assessment.architecture != "failover":
@@ -34,43 +35,57 @@ def discard_advice(view: ClusterView, now: int) -> Iterator[str]:
     if len(assessment.masters) > 1:
         yield _several_masters_warning(assessment)
     elif assessment.is_split:
-        yield (
+        yield AdviceStep(
             "Before you heal the network, stop the clients that write. Each side chooses a master, "
-            "and the writes of all but one will be discarded."
+            "and the writes of all but one will be discarded.",
+            at_risk=list(view.nodes),
         )
-    elif assessment.masters:
-        yield from _absent_master_warning(assessment, assessment.masters[0])
+    yield from _absent_master_warnings(assessment)
     if discard_findings(view, now):
-        yield (
+        yield AdviceStep(
             "The discarded writes can't be recovered from the cluster. Have the clients repeat them, "
             f"and then run {ACCEPT_LOSS}."
         )
 
 
-def _several_masters_warning(assessment: Assessment) -> str:
+def _several_masters_warning(assessment: Assessment) -> AdviceStep:
     winner, *others = sorted(assessment.masters)
     losers: list[NodeId] = []
     for master in others:
         losers += [master, *followers(assessment.view, assessment.now, master)]
+        if (side := assessment.side_of(master)) and winner not in side.nodes:
+            losers += side.nodes
     names = joined(sorted_nodes(losers), len(losers))
     if assessment.view.nodes[winner].new_disks or assessment.view.nodes[winner].lost_partitions:
         # A master that started without the data merges that of its followers.
-        return "Healing the network can discard acknowledged writes. First stop all clients."
-    return (
+        text = "Healing the network can discard acknowledged writes. First stop all clients."
+        return AdviceStep(text, at_risk=list(assessment.view.nodes))
+    return AdviceStep(
         f"Healing the network discards the writes made through {names} since the split, because "
         f"{winner} stays master. First stop the clients of {names}, or send them to {winner}, and "
-        f"copy the keys that you need from {others[0]}."
+        f"copy the keys that you need from {others[0]}.",
+        at_risk=losers,
     )
 
 
-def _absent_master_warning(assessment: Assessment, master: NodeId) -> Iterator[str]:
-    """Warn about the nodes that don't report, and that would replace the master if they were one."""
-    states = node_states(assessment.view, assessment.now)
-    rivals = [n for n, state in states.items() if n < master and state.word in ("dead", "removed")]
-    if rivals:
-        names = " or ".join(rivals)
-        yield (
-            f"If {names} is only paused or cut off, it can return as master and discard the writes "
-            f"that {master} has accepted since. To keep those writes, stop that node with kill -9 "
-            f"instead of resuming it, and restart it when it can reach {master}."
+def _absent_master_warnings(assessment: Assessment) -> Iterator[AdviceStep]:
+    """Warn about the dead members that might be running, with a master of their own."""
+    absent = [name for name in assessment.nodes_with(*ABSENT) if name in assessment.down]
+    present = sorted_nodes(name for side in assessment.sides for name in side.nodes)
+    if not absent or not present:
+        return
+    master = min(assessment.masters or present)
+    if rivals := [name for name in absent if name < master]:
+        yield AdviceStep(
+            f"If {' or '.join(rivals)} is only paused or cut off, it can return as a second master "
+            f"and discard the writes made through {joined(present)}. To keep those writes instead "
+            f"of its own, stop that node with kill -9, and restart it when it can reach {master}.",
+            at_risk=present,
+        )
+    if others := [name for name in absent if name > master]:
+        yield AdviceStep(
+            f"If {' or '.join(others)} is only cut off, it can be a second master. Healing the "
+            f"network then discards the writes made through {joined(absent)}, so first stop the "
+            "clients there, and copy the keys that you need.",
+            at_risk=absent,
         )

@@ -21,7 +21,7 @@ from cluster.values.evidence import Evidence
 from cluster.values.findings import BOOTING, OUT_OF_REACH, Finding, Severity
 from cluster.values.members import NodeId
 from cluster.values.observed import SkippedCheck
-from tui.status.health.checks.clients import UNKNOWN_EFFECT, ClientEffect, effect_of_sides
+from tui.status.health.checks.clients import UNKNOWN_EFFECT, ClientEffect, client_effect
 from tui.status.health.evidence import conclusions
 from tui.status.health.rule import ClusterState, Rule
 from tui.status.health.table import RANKS, RULES, rank_of, rule_for
@@ -58,6 +58,16 @@ class Entry(NamedTuple):
     @property
     def tone(self) -> Tone:
         return self.rule.tone or _TONE_OF_SEVERITY[self.finding.severity]
+
+    @property
+    def is_good_news(self) -> bool:
+        return self.rule.state == "RECOVERING"
+
+    @property
+    def is_fault(self) -> bool:
+        """Whether the finding is a present problem, rather than its effect or a recovery."""
+        has_badge = self.finding.alarm or self.rule.state is not None
+        return has_badge and not self.is_good_news and self.rule.part != "effect"
 
 
 class HealthReport(Struct, frozen=True, kw_only=True):
@@ -106,7 +116,7 @@ def health_findings(view: ClusterView, now: int) -> tuple[Finding, ...]:
 
 
 def run_health_checks(assessment: Assessment) -> HealthReport:
-    effect = effect_of_sides(assessment)
+    effect = client_effect(assessment)
     entries = _apply_warnings(_collect_entries(assessment), effect)
     evidence = health_evidence(assessment.view, assessment.now)
     concluded, unverified = conclusions(
@@ -140,6 +150,8 @@ def run_health_checks(assessment: Assessment) -> HealthReport:
             shown = [entry for entry in shown if entry not in generic]
         shown.sort(key=lambda entry: headlines.index(entry) if entry in headlines else len(alarms))
     state = _badge(assessment, current)
+    if not assessment.is_external:
+        shown = _with_faults_before_good_news(shown)
     return HealthReport(
         findings=tuple(entry.finding for entry in alarms + notices),
         entries=tuple(shown or current),
@@ -151,6 +163,11 @@ def run_health_checks(assessment: Assessment) -> HealthReport:
         evidence=evidence,
         unverified=unverified,
     )
+
+
+def _with_faults_before_good_news(entries: list[Entry]) -> list[Entry]:
+    first = next((n for n, entry in enumerate(entries) if entry.is_good_news), len(entries))
+    return entries[:first] + sorted(entries[first:], key=lambda entry: not entry.is_fault)
 
 
 def _generic_entries(entries: Sequence[Entry]) -> list[Entry]:
@@ -169,7 +186,7 @@ def _final_effect(
     """Add the outages that the sides don't show, such as full disks or an adapter's alarm."""
     if state in ("NO DATA", "STARTING"):
         return UNKNOWN_EFFECT
-    if effect.kind not in ("unknown", "served", "can-time-out"):
+    if effect.kind not in ("unknown", "unverified", "served", "can-time-out"):
         return effect
     for entry in entries:
         if entry.rule.state in ("UNAVAILABLE", "NO QUORUM"):
@@ -180,8 +197,10 @@ def _final_effect(
 def _needs_client_effect(entries: Sequence[Entry], effect: ClientEffect) -> bool:
     """Return whether failing requests, or the effect of a cause, remain to be stated."""
     current = [entry for entry in entries if _representative(entry, entries) is entry]
-    if not current or current[0].rule.explains_itself:
+    if not current or current[0].rule.state in ("DATA LOSS", "DATA AT RISK"):
         return False
+    if current[0].rule.explains_itself:
+        return effect.fails
     return effect.fails or any(entry.rule.part == "cause" for entry in current)
 
 

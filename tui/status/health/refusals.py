@@ -9,11 +9,14 @@ from __future__ import annotations
 from typing import Final, NamedTuple
 
 from cluster.analysis.percentages import format_percent
-from cluster.config import SECOND
-from cluster.values.members import NodeId
+from cluster.config import DEMO, SECOND
+from cluster.values.members import MemberState, NodeId
+from cluster.values.request_errors import RequestService
 from cluster.values.snapshot import RECENT_US
+from tui.status.state.agreement import member_agreement
 from tui.status.state.coverage import MIN_SUCCESS_RATE, nodes_failing_operations
-from tui.view.model import ClusterView
+from tui.status.state.incident_accounts import incident_accounts
+from tui.view.model import ClusterView, NodeView
 
 SPAN_US: Final = 2_000_000
 """Length in microseconds of the window whose operations count as current."""
@@ -54,11 +57,14 @@ def measured_failures(view: ClusterView, now: int) -> MeasuredFailures | None:
     While a workload has results, its window decides, and the nodes' counts only locate failures.
     Otherwise those counts decide. Their window is longer, because real clients can be few.
     """
-    nodes = nodes_failing_operations(view.nodes, now)
+    nodes = currently_failing_nodes(view, now, "keys")
     names = tuple(node.name for node in nodes)
     rate = _workload_success_rate(view, now)
     if rate is not None and rate.tried:
-        if rate.answered == rate.tried:
+        accounts = incident_accounts(view, now)
+        is_recovered = bool(accounts) and all(each.ended for each in accounts)
+        is_leftover = is_recovered and now - SPAN_US < _last_leftover_at(view, "keys")
+        if rate.answered == rate.tried or is_leftover:
             return None
         is_frequent = success_rate_if_low(view, now) is not None
         return MeasuredFailures(1 - rate.answered / rate.tried, SPAN_US, is_frequent, names)
@@ -67,6 +73,36 @@ def measured_failures(view: ClusterView, now: int) -> MeasuredFailures | None:
     counts = [node.recent.key_requests for node in nodes]
     share = sum(each.failed for each in counts) / sum(each.tried for each in counts)
     return MeasuredFailures(share, RECENT_US, is_frequent=True, nodes=names)
+
+
+def currently_failing_nodes(view: ClusterView, now: int, service: RequestService) -> list[NodeView]:
+    """Return the nodes that fail many requests, unless those began before the last recovery."""
+    failing: list[NodeView] = []
+    for node in nodes_failing_operations(view.nodes, now, of_rooms=service == "rooms"):
+        errors = (e for e in node.recent.errors if e.service == service and not e.is_invalid)
+        failed_at = max((error.last_at - node.clock_ahead_us for error in errors), default=None)
+        if failed_at is None or failed_at > _last_leftover_at(view, service):
+            failing.append(node)
+    return failing
+
+
+def _last_leftover_at(view: ClusterView, service: RequestService) -> int:
+    """Return the time by which the requests from before the last member's return have timed out, or 0
+    while a fault remains. The member lists show that return even to an observer without history.
+    """
+    if view.casebook.lives.faults or view.casebook.network_fault:
+        return 0
+    returned_at = 0
+    for name in member_agreement(view, view.at).observers:
+        for belief in view.nodes[name].beliefs.values():
+            if MemberState.SUSPECT <= belief.state <= MemberState.DEAD:
+                return 0
+            if belief.state is MemberState.ALIVE:
+                returned_at = max(returned_at, belief.since)
+    timeout_us = (
+        DEMO.rooms.call_timeout_us if service == "rooms" else DEMO.data.operation_timeout_us
+    )
+    return returned_at + timeout_us
 
 
 def _workload_success_rate(view: ClusterView, now: int) -> SuccessRate | None:

@@ -84,6 +84,10 @@ def predict_stop_impact(view: ClusterView, now: int, stopped: Collection[NodeId]
             reason = uncapitalize(alarm.impact, view.nodes)
             unknown.append(SkippedCheck("the remaining nodes", reason))
     unknown += doubtful_replicas
+    effect = assessment.effect
+    unserved = {name for name, outcome in effect.outcomes.items() if outcome != "served"} - stopped
+    if unserved and not unknown:
+        unknown.append(SkippedCheck("the remaining nodes", uncapitalize(effect.text, view.nodes)))
     if not evidence.members:
         unknown.append(SkippedCheck("the remaining nodes", "the members are unknown"))
     return NodeStopImpact("unknown" if unknown else "safe", [], failovers, unknown)
@@ -110,7 +114,7 @@ def serves_despite_failures(view: ClusterView, now: int) -> bool:
     if any(finding.alarm for finding in view.adapter_findings):
         return False
     report = assess_health(view, now)
-    if not report.evidence.service or report.effect.fails:
+    if not report.evidence.service or report.effect.is_impaired:
         return False
     problems = alarms(view, now)
     if not problems or not all(map(is_member_state, problems)):

@@ -70,6 +70,10 @@ class Rule(Struct, frozen=True):
     precedes the statement that the cluster is serving. "background" is for the routine work of
     rooms, which the Overview omits unless the user has used rooms.
     """
+    is_fleeting: bool = False
+    """Whether the notice normally ends faster than a person reads. The dashboard of a masterless
+    cluster shows it only after the membership and the ring have stopped changing.
+    """
     shortest: str = ""
     """A sentence that replaces the finding's own if that doesn't fit."""
     keeps_summary: bool = False

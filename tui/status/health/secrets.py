@@ -54,15 +54,13 @@ class SecretMismatch(Struct, frozen=True):
     @property
     def alarm(self) -> Finding:
         """The alarm that reports a cluster split caused by different secrets."""
-        rejects = "rejects its" if len(self.nodes) == 1 else "reject their"
-        effect = f" and {rejects} clients" if self.refuses else ""
         return Finding(
             "split",
             self.description,
             nodes=self.nodes,
             next_step=self.suggested_fix,
             subcode="secrets-differ",
-            summary=f"{self.description}{effect}: {self.suggested_fix}",
+            summary=f"{self.description}: {self.suggested_fix}",
             short=f"{self.description}: {self.suggested_fix}",
         )
 

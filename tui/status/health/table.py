@@ -137,7 +137,7 @@ _incident = partial(
     Rule, check=failures.check_failures, severity="info", supersedes=(*_ABSENCE, *_DISAGREEMENT)
 )
 _failure = partial(_incident, state="DEGRADED", dashboard="short", part="cause")
-_return = partial(_incident, state="RECOVERING", tone="warn", part="cause")
+_return = partial(_incident, state="RECOVERING", tone="warn", part="cause", dashboard="short")
 _effect = partial(
     Rule, check=clients.check_client_effect, severity="info", part="effect", dashboard="short"
 )
@@ -378,6 +378,16 @@ RULES: Final[tuple[Rule, ...]] = (
         "Fewer disks accept writes than the write quorum needs.",
         supersedes=_ROUTINE,
         state="UNAVAILABLE",
+        part="cause",
+    ),
+    Rule(
+        "writes-refused/disk-hung",
+        requests.check_disks,
+        "critical",
+        "A commit has taken longer than a request may, and too few other disks accept writes.",
+        supersedes=_ROUTINE,
+        state="UNAVAILABLE",
+        part="cause",
     ),
     _path_problem(
         "links-missing/too-many-files",
@@ -694,6 +704,7 @@ RULES: Final[tuple[Rule, ...]] = (
         splits.check_split,
         "info",
         "The finding reports which sides of a network split can accept writes.",
+        dashboard="short",
         supersedes=("no-master/not-followed", "master-missing/unknown-to-some"),
         tone="bad",
         shown="always",
@@ -821,6 +832,15 @@ RULES: Final[tuple[Rule, ...]] = (
         "warning",
         "The disks of some nodes reject writes, but enough others remain for a write quorum.",
         supersedes=("replicas-available",),
+        part="cause",
+    ),
+    Rule(
+        "copies-missing/disk-hung",
+        requests.check_disks,
+        "warning",
+        "A commit has taken longer than a request may, but enough other disks accept writes.",
+        supersedes=("replicas-available",),
+        part="cause",
     ),
     _voter_risk(
         "copies-missing/founder-missing",
@@ -944,7 +964,6 @@ RULES: Final[tuple[Rule, ...]] = (
     _return(
         "several-failed/all-back",
         description="All the nodes have returned and are catching up.",
-        dashboard="short",
     ),
     _return(
         "node-returning",
@@ -966,6 +985,7 @@ RULES: Final[tuple[Rule, ...]] = (
         failures.check_failures,
         "info",
         "The finding reports how many peers have noticed that a node failed or returned.",
+        is_fleeting=True,
         shown="after-subject",
         screen="matrix",
         subcodes={
@@ -993,6 +1013,7 @@ RULES: Final[tuple[Rule, ...]] = (
         failures.check_failures,
         "info",
         "The finding describes the current stage of a recovery, or a repair that is due.",
+        is_fleeting=True,
         shown="after-subject",
         screen="recovery",
         subcodes={
@@ -1059,14 +1080,16 @@ RULES: Final[tuple[Rule, ...]] = (
         "critical",
         "A node is alive according to its peers, but its HTTP API refuses connections or doesn't "
         "respond.",
-        supersedes=("node-silent", "client-effect"),
+        supersedes=("node-silent",),
+        part="cause",
     ),
     Rule(
         "member-away/http-overloaded",
         members.check_http_apis,
         "critical",
         "A node rejects every request, because it has too many HTTP connections.",
-        supersedes=("node-silent", "client-effect"),
+        supersedes=("node-silent",),
+        part="cause",
     ),
     Rule(
         "followers/count",
@@ -1187,6 +1210,7 @@ RULES: Final[tuple[Rule, ...]] = (
         agreement.check_membership,
         "info",
         "Some nodes have not yet learned about a membership change.",
+        is_fleeting=True,
         screen="matrix",
     ),
     Rule(
@@ -1220,7 +1244,7 @@ RULES: Final[tuple[Rule, ...]] = (
     ),
     _effect(
         "client-effect/none-served",
-        description="All requests fail.",
+        description="All requests fail through the nodes that were read.",
         state="UNAVAILABLE",
         tone="bad",
         shown="as-effect",
@@ -1236,7 +1260,12 @@ RULES: Final[tuple[Rule, ...]] = (
         shown="as-effect",
     ),
     _effect(
-        "client-effect/served", description="Reads and writes succeed through every running node."
+        "client-effect/served",
+        description="Reads and writes succeed through every node that was read.",
+    ),
+    _effect(
+        "client-effect/unverified",
+        description="Whether requests work depends on a member that wasn't read.",
     ),
     _effect(
         "client-effect/can-time-out",
@@ -1319,8 +1348,12 @@ RULES: Final[tuple[Rule, ...]] = (
         "node-slow",
         slow_nodes.check_slow_nodes,
         "info",
-        "A masterless node's median delay is at least 50 ms, and four times that of its peers.",
-        subcodes={"process": "The node's timers are late.", "disk": "The node's commits are slow."},
+        "A masterless node's delay is at least 50 ms, and four times that of its peers.",
+        subcodes={
+            "process": "The node's timers are late.",
+            "disk": "The node's commits are slow.",
+            "link": "The node's pings to all its peers are slow.",
+        },
         state="DEGRADED",
         tone="warn",
         screen="node",
@@ -1368,6 +1401,22 @@ RULES: Final[tuple[Rule, ...]] = (
         "The notice ends five minutes after the last restart.",
         shown="always",
         dashboard="news",
+    ),
+    Rule(
+        "returned-empty",
+        members.check_empty_returns,
+        "info",
+        "A masterless node restarted with an empty data directory within the last hour.",
+        shown="always",
+        dashboard="news",
+    ),
+    Rule(
+        "replicas-unchecked",
+        agreement.check_comparisons,
+        "info",
+        "A node has returned, and anti-entropy hasn't confirmed its replicas yet.",
+        supersedes=("node-recovered",),
+        state="RECOVERING",
     ),
     Rule(
         "requests-failed",
@@ -1608,6 +1657,7 @@ RULES: Final[tuple[Rule, ...]] = (
         replicas.check_transfers,
         "info",
         "Partition transfers are running or have been cancelled.",
+        is_fleeting=True,
         tone="warn",
         allows_service=True,
         dashboard="news",
@@ -1643,6 +1693,7 @@ RULES: Final[tuple[Rule, ...]] = (
         replicas.check_replicas,
         "info",
         "Every replica is up, but some have a lasting backlog of hints.",
+        is_fleeting=True,
         tone="warn",
         allows_service=True,
         dashboard="short",
@@ -1659,9 +1710,16 @@ RULES: Final[tuple[Rule, ...]] = (
         subcodes={
             "several-missing": "Some partitions lack more than one replica.",
             "none-left": "Some partitions have no reachable replica.",
-            "divided": "A split divides the replicas of some partitions.",
             "only-copy-lost": "A worker of a `primary` cluster is down, and no other node has its keys.",
         },
+    ),
+    Rule(
+        "replicas-reduced/divided",
+        replicas.check_replicas,
+        "info",
+        "A split divides the replicas of some partitions.",
+        tone="bad",
+        is_fleeting=True,
     ),
     Rule(
         "hints-waiting",
@@ -1757,6 +1815,7 @@ RULES: Final[tuple[Rule, ...]] = (
         "info",
         "The failure of any one of the listed nodes would make something fail.",
         screen="ring",
+        is_fleeting=True,
     ),
     _advice(
         "shared-host",
@@ -1825,6 +1884,7 @@ RULES: Final[tuple[Rule, ...]] = (
         agreement.check_suspicions,
         "info",
         "The finding lists which nodes suspect other nodes or consider them dead.",
+        is_fleeting=True,
         shown="always",
         per_node=True,
         screen="matrix",

@@ -11,7 +11,7 @@ clients. There are two forms, and both show the worst alarm or the finding that 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
-from itertools import product
+from itertools import chain, product
 from typing import Final, NamedTuple
 
 from cluster.values.findings import Finding
@@ -33,7 +33,7 @@ from tui.status.health.statements import (
 from tui.status.state.assessment import assess
 from tui.status.state.legacy_findings import has_legacy_format
 from tui.status.state.node_states import node_state
-from tui.status.state.system import FIRST_POLLS_US, first_poll_at, traits_of
+from tui.status.state.system import FIRST_POLLS_US, first_poll_at, is_inspected, traits_of
 from tui.status.text.finding_text import (
     Wording,
     as_listed,
@@ -60,6 +60,8 @@ SHORT_MAX: Final = 78
 """Maximum width of the verdict on an 80-column screen."""
 NAMES_MAX: Final = 5
 """Maximum number of failed nodes for whose names the verdict makes room."""
+FLEETING_US: Final = 3_000_000
+"""Microseconds after a change for which the dashboard omits the fleeting notices."""
 _SHORTEST: Final[dict[ClusterState | None, str]] = {
     "DATA LOSS": "Some writes are missing",
     "DATA AT RISK": "Data is at risk",
@@ -101,11 +103,11 @@ def _build_status_line(view: ClusterView, now: int) -> StatusLine:
 
 
 def _labelled(view: ClusterView, report: HealthReport, first: Sentence) -> Sentence:
-    """Start the verdict of a cluster without alarms with "Healthy" or "Unverified"."""
+    """Start the verdict of a cluster without alarms with "Healthy", "Recovering" or "Unverified"."""
     is_healthy = report.tone == "good" and _is_serving(report)
     if report.alarms or not (is_healthy or report.unverified):
         return first
-    label = "Unverified" if report.unverified else "Healthy"
+    label = "Unverified" if report.unverified else report.state.capitalize()
     text = f"{label}: {uncapitalize(first.text, view.nodes)}"
     return first._replace(text=text)
 
@@ -116,6 +118,8 @@ def _is_serving(report: HealthReport) -> bool:
 
 def _belongs_in_full_verdict(report: HealthReport, entry: Entry) -> bool:
     if entry in report.headlines or entry.rule.shown == "always":
+        return True
+    if report.effect.fails and [e for e in report.entries if e.rule.part == "effect"] == [entry]:
         return True
     if entry.rule.part == "rates" or entry.rule.shown == "after-subject":
         return False
@@ -140,6 +144,10 @@ def brief_verdict(
     """
     report = assess_health(view, now)
     entries = _dashboard_entries(report, show_rooms=show_rooms)
+    if _is_changing(view, now):
+        lasting = [entry for entry in entries if not entry.rule.is_fleeting] or entries
+        is_brief_recovery = report.state == "RECOVERING" and not report.effect.is_impaired
+        entries = lasting[:1] if is_brief_recovery else lasting
     if not show_details:
         entries[1:] = [each for each in entries[1:] if each.rule.part or each in report.headlines]
     if show_rates and report.tone == "good":
@@ -149,12 +157,29 @@ def brief_verdict(
     return StatusLine(_join(sentences), report.tone, spans=_spans(sentences))
 
 
+def _is_changing(view: ClusterView, now: int) -> bool:
+    """Return whether a masterless cluster has just had a fault, or a change of its members or ring."""
+    assessment, since = assess(view, now), now - FLEETING_US
+    if assessment.is_external:
+        return False
+    if view.marks and view.marks[-1].at > since:
+        return True
+    for node in assessment.live_nodes:
+        if node.ring_changed_at > since or any(b.since > since for b in node.beliefs.values()):
+            return True
+    return False
+
+
 def shortest_texts_with_cause(view: ClusterView, now: int) -> list[str]:
     """Return the leading alarm and its cause, first with the other failed nodes and then without.
 
-    The result is empty if the verdict starts with the cause, or if there is no alarm.
+    If the verdict of an inspected cluster starts with its causes, return them with their effect.
     """
     layout = _Layout(view, now, assess_health(view, now), TEXT_MAX, is_dashboard=True)
+    if is_inspected(view):
+        selections = layout.causes_with_effect(layout.report.entries)
+        if texts := [min(map(_join, lines), key=text_width) for lines in selections]:
+            return texts
     leads = [[wording] for wording in layout.wordings_with_cause(layout.report.entries[0])]
     complete = [lead + layout.reminder_of_failed_nodes(lead) for lead in leads]
     return [min(map(_join, lines), key=text_width) for lines in (complete, leads) if lines]
@@ -203,26 +228,32 @@ class _Layout(NamedTuple):
         Shorter wordings are preferred to omitting a cause. The result is empty if the findings have
         no separate cause and effect, or if not even one of each fits.
         """
+        details = [e for e in entries if e.rule.part != "cause" and e.rule.shown != "as-effect"]
+        for sentences in chain.from_iterable(self.causes_with_effect(entries)):
+            if self._has_room_for(sentences):
+                return self.with_details(sentences, details)
+        return []
+
+    def causes_with_effect(self, entries: Sequence[Entry]) -> Iterator[list[list[Sentence]]]:
+        """Yield the wordings of ever fewer causes with their effect, the longest wording first."""
         causes = [entry for entry in entries if entry.rule.part == "cause"]
+        if causes and causes[0].is_good_news:  # A return explains no other problem.
+            causes = [entry for entry in entries if entry.is_fault][:1] + causes
         effects = [entry for entry in entries if entry.rule.part == "effect"]
         if not effects or entries[0].rule.explains_itself:
-            return []
+            return
         if assess(self.view, self.now).is_external:
-            return []
+            return
         # A node that is only suspected because of a network fault is a detail.
         causes = [entry for entry in causes if not self._is_symptom(entry, causes)]
         causes += self._unnamed_failures(causes)
         headlines = self.report.headlines[:1]
         effect = next((entry for entry in headlines if entry in effects), effects[0])
-        details = [e for e in entries if e.rule.part != "cause" and e.rule.shown != "as-effect"]
         for shown_causes in self._selections_of_causes(causes):
             required = [*shown_causes, effect]
             required += [entry for entry in headlines if entry not in required]
             lines = list(self._ever_shorter(required))
-            for sentences in (*self._with_rejecting_nodes(lines, effect), *lines):
-                if self._has_room_for(sentences):
-                    return self.with_details(sentences, details)
-        return []
+            yield [*self._with_rejecting_nodes(lines, effect), *lines]
 
     def _selections_of_causes(self, causes: list[Entry]) -> Iterator[list[Entry]]:
         """Yield ever shorter lists of causes. Those that still name every failed node come first."""
@@ -258,7 +289,7 @@ class _Layout(NamedTuple):
         """
         effect = self.report.effect
         is_named = not shown.finding.alarm and set(effect.nodes) <= set(shown.finding.nodes)
-        if not effect.nodes or is_named:
+        if not effect.nodes or is_named or effect.short in shown.finding.short:
             return
         finding = info_finding(
             "client-effect", effect.where, subcode=effect.kind, nodes=effect.nodes
@@ -329,7 +360,9 @@ class _Layout(NamedTuple):
         states = dict.fromkeys(names, "down")
         if assessment.is_external:
             states = {name: node_state(self.view, name, self.now).label for name in names}
-        reminder = info_finding("still-gone", absences_text(self.view, states), nodes=names)
+        reminder = info_finding(
+            "still-gone", absences_text(self.view, self.now, states), nodes=names
+        )
         return [self.sentence(entry_of(reminder))]
 
     def _count_of_omitted_alarms(self, sentences: list[Sentence]) -> list[Sentence]:
@@ -404,7 +437,7 @@ class _Layout(NamedTuple):
             # A node that is joining has no side yet, but it reports.
             silent = [n for n in entry.finding.nodes if n not in assessment.membership.observers]
             absent = [name for name in silent if assessment.side_of(name) is None]
-            return absences_text(self.view, dict.fromkeys(absent, "down"))
+            return absences_text(self.view, self.now, dict.fromkeys(absent, "down"))
         if len(assessment.sides) != 2:
             return (
                 f"The network is split {len(assessment.sides)} ways" if assessment.is_split else ""

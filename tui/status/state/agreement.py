@@ -12,6 +12,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
+from itertools import product
 from typing import Final, NamedTuple
 
 from msgspec import Struct
@@ -241,6 +242,8 @@ def compare_member_lists(
     if not groups:
         split = NO_SPLIT
     sides = groups if split.declared_at else ()
+    if sides:
+        subjects = subjects | _opinions_about_unread_members(nodes, observers, sides)
     # This exception applies only to external clusters. Masterless nodes act on the majority
     # opinion.
     isolated = (side[0] for side in sides if len(side) == 1)
@@ -254,6 +257,19 @@ def compare_member_lists(
     return MemberViews(
         observers, subjects, differing, sides, columns, cut_off, suspicions, groups, split
     )
+
+
+def _opinions_about_unread_members(
+    nodes: Mapping[NodeId, NodeView], observers: tuple[NodeId, ...], sides: NodeGroups
+) -> dict[NodeId, OpinionsAboutNode]:
+    """Return the opinions of the side that reaches each unread member. The other sides can't know."""
+    opinions: dict[NodeId, OpinionsAboutNode] = {}
+    for name, side in product(nodes.keys() - observers, sides):
+        if nodes[name].process == "unknown" and nodes[side[0]].engine_info is None:
+            column = summarize_opinions(name, nodes, side)
+            if column.majority is not None and not column.accusers:
+                opinions[name] = column
+    return opinions
 
 
 def _split_of(

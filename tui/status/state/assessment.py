@@ -29,12 +29,12 @@ from tui.status.state.coverage import (
     failed_nodes,
     most_common_ring,
     partition_holders,
-    refuses_writes,
     replica_histogram,
     replicas_on_best_side,
     ring_of_split_side,
     serving_groups,
 )
+from tui.status.state.diagnoses import FAILED_DISK, Diagnosis, diagnose_nodes
 from tui.status.state.hint_backlogs import backlogged_nodes, pending_hints
 from tui.status.state.losses import (
     is_every_disk_emptied,
@@ -44,7 +44,7 @@ from tui.status.state.losses import (
     reported_empty,
     write_audit_ran_before_recovery,
 )
-from tui.status.state.masters import architecture_of, leaders
+from tui.status.state.masters import acting_masters, architecture_of
 from tui.status.state.placement import (
     Health,
     RingHealth,
@@ -52,7 +52,7 @@ from tui.status.state.placement import (
     write_and_read_quorums,
 )
 from tui.status.state.reachability import can_requests_time_out, nodes_without_master
-from tui.status.state.system import engine_info
+from tui.status.state.system import engine_info, is_inspected
 from tui.view.memo import IdentityCache
 from tui.view.model import ClusterView, NodeView
 
@@ -75,6 +75,10 @@ class Side(Struct, frozen=True, kw_only=True):
     readable: Partitions
     """The partitions whose stored keys a client can read through this side."""
     writable: Partitions
+    storing: frozenset[NodeId]
+    """The nodes that are a place for a write, which excludes drained nodes and failed disks."""
+    depends_on_unread: bool
+    """Whether `readable` or `writable` holds only if an unread node has its data and a working disk."""
     health: RingHealth
     hints_by_target: dict[NodeId, int]
     """The pending hints that the nodes of this side store."""
@@ -106,7 +110,8 @@ class Assessment(Struct, frozen=True, kw_only=True):
     ring: RingTable | None
     """The ring that most live nodes use."""
     masters: tuple[NodeId, ...]
-    """The live nodes that act as master."""
+    """The nodes that act as master, according to themselves or to their followers."""
+    diagnoses: dict[NodeId, Diagnosis]
     down: tuple[NodeId, ...]
     """The nodes that their peers have marked as dead or removed, or whose process has exited."""
     refusing: tuple[NodeId, ...]
@@ -216,6 +221,9 @@ class Assessment(Struct, frozen=True, kw_only=True):
             return False
         return all(len(side.readable) == self.ring.partitions for side in self.sides)
 
+    def nodes_with(self, *diagnoses: Diagnosis) -> list[NodeId]:
+        return [name for name, each in self.diagnoses.items() if each in diagnoses]
+
     def side_of(self, name: NodeId) -> Side | None:
         """Return the side of a node, or None if the node isn't serving."""
         for side in self.sides:
@@ -262,11 +270,12 @@ def _assess(view: ClusterView, now: int) -> Assessment:
         discarded_writes = sum(discard.count for discard in view.court.discards)
 
     is_external = engine_info(view) is not None
-    refusing = tuple(name for name, node in view.nodes.items() if refuses_writes(node, now))
+    diagnoses = diagnose_nodes(view, now)
+    refusing = tuple(name for name, each in diagnoses.items() if each == "disk-error")
     has_faulty_links = any(FAULTS[f.kind].affects_network for f in view.casebook.lives.faults)
     missing_writes: set[NodeId] = set()
     if ring is not None and not is_external:
-        missing_writes.update(refusing)
+        missing_writes.update(name for name, each in diagnoses.items() if each in FAILED_DISK)
         for side in sides:
             missing_writes |= backlogged_nodes(
                 view, now, side.nodes, is_split=len(sides) > 1, has_faulty_links=has_faulty_links
@@ -282,7 +291,8 @@ def _assess(view: ClusterView, now: int) -> Assessment:
         write_quorum=write_quorum,
         read_quorum=read_quorum,
         ring=ring,
-        masters=leaders(view, now),
+        masters=acting_masters(view, now),
+        diagnoses=diagnoses,
         down=failed_nodes(view, membership),
         refusing=refusing,
         missing_writes=frozenset(missing_writes),
@@ -345,17 +355,26 @@ def _assess_side(
 ) -> Side:
     ring = ring_of_split_side(view.nodes, nodes, now)
     master = _master_among(view, now, nodes)
-    storing = frozenset(name for name in nodes if not refuses_writes(view.nodes[name], now))
+    diagnoses = diagnose_nodes(view, now)
+    storing = frozenset(name for name in nodes if diagnoses[name] not in FAILED_DISK)
+    if ring is not None and architecture_of(view) == "masterless" and engine_info(view) is None:
+        storing = storing.intersection(ring.members)  # A drained node has left the ring.
     service = _service(view, storing, master)
+    unread = frozenset(name for name in nodes if diagnoses[name] == "unread")
 
-    holders: Holders = ()
-    access = _Access()
-    if ring is not None:
-        holders = partition_holders(view.nodes, ring, nodes, started_empty)
+    def access_without(absent: frozenset[NodeId]) -> tuple[Holders, _Access]:
+        if ring is None:
+            return (), _Access()
+        present = tuple(name for name in nodes if name not in absent)
+        holders = partition_holders(view.nodes, ring, present, started_empty)
         if architecture_of(view) == "masterless":
-            access = _quorum_access(view, ring, nodes, holders, service)
-        elif master is not None:
-            access = _master_access(view, ring, holders, storing, service)
+            service = _service(view, storing - absent, master)
+            return holders, _quorum_access(view, ring, nodes, holders, service)
+        return holders, _master_access(view, ring, holders, storing - absent, nodes, master)
+
+    holders, access = access_without(frozenset())
+    # A launcher knows the faults of its nodes, even of those that it doesn't read.
+    depends_on_unread = bool(unread) and is_inspected(view) and access_without(unread)[1] != access
 
     is_emptied = all(view.nodes[name].emptied for name in nodes)
     if master is not None and view.nodes[master].emptied and architecture_of(view) != "primary":
@@ -372,20 +391,24 @@ def _assess_side(
         holders=holders,
         readable=access.readable,
         writable=access.writable,
+        storing=storing,
+        depends_on_unread=depends_on_unread,
         health=_rate_ring(ring, tuple(map(len, holders)), write_quorum, NO_PARTITIONS),
         hints_by_target={name: each.total for name, each in hints.items()},
         has_fallback=access.has_fallback,
         is_impaired=can_requests_time_out(
             view, now, nodes=nodes, ring=ring, holders=holders, master=master
         ),
-        without_master=nodes_without_master(view, nodes, master),
+        without_master=tuple(
+            n for n in nodes_without_master(view, nodes, master) if n not in unread
+        ),
         is_emptied=is_emptied,
     )
 
 
 def _master_among(view: ClusterView, now: int, nodes: tuple[NodeId, ...]) -> NodeId | None:
     """Return the node that acts as master. If several do, return the one with the latest term."""
-    masters = [name for name in leaders(view, now) if name in nodes]
+    masters = [name for name in acting_masters(view, now) if name in nodes]
     return max(masters, key=lambda name: view.nodes[name].rule.term, default=None)
 
 
@@ -454,18 +477,21 @@ def _master_access(
     ring: RingTable,
     holders: Holders,
     storing: frozenset[NodeId],
-    service: Service,
+    nodes: tuple[NodeId, ...],
+    master: NodeId | None,
 ) -> _Access:
-    """Apply the rules for a side that has a master. No node replaces an absent owner."""
-    if service != "writes":
+    """Apply the rules of an architecture with a master. No node replaces an absent owner."""
+    if _service(view, frozenset(nodes), master) != "writes":
         return _Access()
     readable = _all_partitions(ring.partitions) - _partitions_without_holder(
         tuple(map(len, holders))
     )
+    if _service(view, storing, master) != "writes":
+        return _Access(readable)
     owned = partitions_by_node(ring)
     writable = NO_PARTITIONS
     for name in storing:
-        if architecture_of(view) == "primary" or view.nodes[name].rule.leads:
+        if architecture_of(view) == "primary" or name == master:
             writable |= owned.get(name, NO_PARTITIONS)
     return _Access(readable, writable)
 

@@ -8,6 +8,7 @@ from cluster.analysis.masters import MasterSpan, find_current_master_span
 from cluster.config import ArchitectureName, TimeUs
 from cluster.values.members import MemberState, NodeId
 from tui.status.state.agreement import is_live, member_agreement
+from tui.status.state.diagnoses import diagnose_nodes
 from tui.view.episodes.model import MasterRole
 from tui.view.model import ClusterView, NodeView
 
@@ -52,6 +53,16 @@ def master_role(view: ClusterView, node: NodeView, now: int) -> MasterRole:
 def leaders(view: ClusterView, now: int) -> tuple[NodeId, ...]:
     """Return the live nodes that act as master."""
     return tuple(n.name for n in view.nodes.values() if n.rule.leads and is_live(n, now))
+
+
+def acting_masters(view: ClusterView, now: int) -> tuple[NodeId, ...]:
+    """Return the `leaders`, and the unread members that a live node reaches and follows."""
+    masters = set(leaders(view, now))
+    for name in member_agreement(view, now).observers:
+        followed = view.nodes[name].rule.master
+        if diagnose_nodes(view, now).get(followed) == "unread":
+            masters.add(followed)
+    return tuple(name for name in view.nodes if name in masters)
 
 
 def followers(view: ClusterView, now: int, master: NodeId) -> list[NodeId]:

@@ -21,6 +21,7 @@ from cluster.values.snapshot import RingTable
 from tui.status.state.agreement import MemberViews
 from tui.status.state.assessment import Assessment, Partitions, assess
 from tui.status.state.coverage import has_left, is_serving
+from tui.status.state.diagnoses import FAILED_DISK
 from tui.status.state.losses import loss_reports
 from tui.status.state.pods import with_terminations
 from tui.status.state.system import engine_info
@@ -176,7 +177,8 @@ def _storage_requirements(
     `cluster.masters`.
     """
     names, master = tuple(node.name for node in up), assessment.masters[:1]
-    writable = [node for node in up if node.name not in assessment.refusing]
+    unusable = assessment.nodes_with(*FAILED_DISK, "drained")
+    writable = [node for node in up if node.name not in unusable]
     owners = tuple(node.name for node in writable if node.name in ring.members)
     filling = tuple((node.name, node.filling_partitions) for node in up if node.filling_partitions)
     empty = assessment.started_empty

@@ -24,7 +24,7 @@ from tui.screens.panels.links import FIGURE
 from tui.screens.sheets.help import paint_help
 from tui.screens.sheets.start import paint_startup_screen
 from tui.status.health.cluster_state import cluster_state
-from tui.status.health.verdict import brief_verdict
+from tui.status.health.verdict import brief_verdict, verdict
 
 SIZES = [(80, 24), (120, 36), (200, 55)]
 
@@ -188,7 +188,7 @@ def test_labels_never_displace_the_fifth_tab_at_80_columns(
 def test_the_verdict_of_a_sampled_cluster_counts_sampled_peers() -> None:
     view = view_at(SUSPECTED)
     sampled = replace(view, sample=WatchSampled(100, tuple(view.nodes), 1, 100))
-    assert " 4 sampled peers suspect it" in brief_verdict(sampled, SUSPECTED, 101).text
+    assert " 4 sampled peers suspect it" in verdict(sampled, SUSPECTED).text
 
 
 @pytest.mark.parametrize("size", [(60, 18), (80, 24), (120, 36)])

@@ -10,12 +10,12 @@ from cluster.values.members import MemberState, NodeId
 from tui.status.health.absences import absences_text, known_absence, still_degraded_text
 from tui.status.health.incidents import suspicions_text
 from tui.status.health.silent_nodes import peerless_node_finding
-from tui.status.health.statements import info_finding
+from tui.status.health.statements import info_finding, sorted_nodes
 from tui.status.state.agreement import MemberViews, is_live
 from tui.status.state.assessment import Assessment
 from tui.status.state.coverage import most_common_ring
 from tui.status.state.incident_accounts import incident_accounts
-from tui.status.state.system import LINKS_MISSING
+from tui.status.state.system import LINKS_MISSING, is_inspected
 from tui.status.text.event_log import member_status_text
 from tui.status.text.external_systems import recently_started_nodes_text
 from tui.view.format import duration, joined, with_verb
@@ -26,6 +26,8 @@ FRESH_US: Final = 20_000_000
 JOINING_US: Final = 3_000_000
 """Maximum difference in start time, in microseconds, between nodes that count as founding members.
 """
+COMPARING_US: Final = 300_000_000
+"""Microseconds after a member's return in which a pending comparison belongs to its recovery."""
 RINGS: Final = "different rings are in use"
 
 
@@ -88,7 +90,7 @@ def _agreement_finding(assessment: Assessment) -> Finding:
     if removed := _absent_nodes(assessment, MemberState.REMOVED):
         text = f"{with_verb(removed, 'was', 'were')} removed from the ring"
         if any(known_absence(view, name) for name in removed):
-            text = absences_text(view, dict.fromkeys(removed, "down"))
+            text = absences_text(view, assessment.now, dict.fromkeys(removed, "down"))
         detail = f"and {_agreement_text(assessment)}"
         short = still_degraded_text(view, assessment.now, removed)
         return info_finding(
@@ -99,9 +101,6 @@ def _agreement_finding(assessment: Assessment) -> Finding:
         if assessment.is_external:
             text = recently_started_nodes_text(view, started, assessment.now)
         return info_finding("nodes-agree", text, subcode="node-started", nodes=started)
-    if unchecked := _nodes_awaiting_comparison(assessment):
-        text = f"Anti-entropy is still checking the replicas of {joined(unchecked)}"
-        return info_finding("nodes-agree", text, subcode="node-started", nodes=unchecked)
     return info_finding("nodes-agree", _agreement_text(assessment))
 
 
@@ -150,16 +149,25 @@ def _recently_started_nodes(assessment: Assessment) -> list[NodeId]:
     return [node.name for node in live if node.started_at > after and node.name not in excluded]
 
 
-def _nodes_awaiting_comparison(assessment: Assessment) -> list[NodeId]:
-    """Return the nodes that joined or restarted, and haven't compared their data with every peer."""
-    live, peers = assessment.live_nodes, assessment.membership.observers
-    after = first_start(live, default=0) + JOINING_US
-    return [
-        node.name
-        for node in live
-        if node.started_at > after
-        and any(each.shared and not each.at and each.peer in peers for each in node.trees)
-    ]
+def check_comparisons(assessment: Assessment) -> Iterator[Finding]:
+    """Report the last stage of a recovery from the nodes' state, because `status` reads no history.
+    A node discards its comparison with a member when that member returns.
+    """
+    if not assessment.is_calm or not is_inspected(assessment.view):
+        return
+    live = {node.name: node for node in assessment.live_nodes}
+    unchecked: list[NodeId] = []
+    for node in live.values():
+        since = max(node.started_at + JOINING_US, assessment.now - COMPARING_US)
+        for each in node.trees:
+            peer, belief = live.get(each.peer), node.beliefs.get(each.peer)
+            if peer is None or belief is None or each.is_in_sync or belief.since < since:
+                continue
+            if peer.incarnation or peer.returned_empty or 0 < peer.disk < peer.epoch:
+                unchecked.append(peer.name)  # Otherwise, the peer has only joined.
+    if names := sorted_nodes(unchecked):
+        text = f"Anti-entropy is still checking the replicas of {joined(names)}"
+        yield info_finding("replicas-unchecked", text, nodes=names)
 
 
 def first_start(nodes: Iterable[NodeView], default: int) -> int:

@@ -1,27 +1,31 @@
-"""Decides whether clients can read and write. Outputs read the result as `HealthReport.effect`.
+"""Decides whether requests work. Every finding and every output takes that from `client_effect`.
 
-The effect follows from the assessment of each side. The measured outcomes of requests can only
-make it worse, because a workload that retries on other nodes hides the failures of one node.
+The outcome for a node follows from the assessment of its side, so an idle cluster has one too.
+Measured failures overrule it. Measured successes don't, because they cover only some keys, and a
+workload that retries on other nodes hides the failures of one node.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from typing import Final, Literal, NamedTuple
 
 from cluster.analysis.percentages import format_percent
 from cluster.config import SECOND
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
-from tui.status.health.refusals import SPAN_US, measured_failures
+from tui.status.health.refusals import SPAN_US, MeasuredFailures, measured_failures
 from tui.status.health.statements import SHORT_NAMES_MAX, info_finding
-from tui.status.state.assessment import Assessment
+from tui.status.state.assessment import Assessment, Side
+from tui.status.state.diagnoses import ABSENT
+from tui.status.state.system import is_inspected
 from tui.view.format import joined
+from tui.view.memo import IdentityCache
 
-INCOMPLETE_READS: Final = "Writes succeed, but reads can miss data"
-
+Outcome = Literal["served", "failing", "unknown"]
+"""Whether all requests through a node succeed, some or all of them fail, or the reports don't say."""
 EffectKind = Literal[
-    "unknown", "served", "can-time-out", "reads-incomplete",
+    "unknown", "unverified", "served", "can-time-out", "reads-incomplete",
     "some-failed", "some-fail", "some-nodes-fail", "reads-fail", "writes-fail", "none-served",
 ]  # fmt: skip
 """The subcodes of `client-effect`, and "unknown" for a cluster that can't be assessed."""
@@ -34,11 +38,16 @@ class ClientEffect(NamedTuple):
     text: str = ""
     """A sentence without a final period. It is empty if the effect is unknown."""
     short: str = ""
-    """A shorter form of `text`, or an empty string if there is none."""
     nodes: tuple[NodeId, ...] = ()
     """The running nodes through which every request fails."""
     shortest: str = ""
     """The fewest words that still say what fails, for a verdict that lacks room."""
+    outcomes: Mapping[NodeId, Outcome] = {}
+    """The outcome for each serving node that was read. Nothing is claimed about other nodes."""
+    writing: tuple[NodeId, ...] = ()
+    """The nodes through which every write succeeds."""
+    scope: str = ""
+    """A suffix such as " through n1 and n2", or an empty string if no other node can be serving."""
 
     @property
     def where(self) -> str:
@@ -53,23 +62,24 @@ class ClientEffect(NamedTuple):
     @property
     def fails(self) -> bool:
         """Whether some requests certainly fail."""
-        return self.is_impaired and self.kind not in ("can-time-out", "reads-incomplete")
+        return self.is_impaired and self.kind not in (
+            "unverified",
+            "can-time-out",
+            "reads-incomplete",
+        )
 
 
 UNKNOWN_EFFECT: Final = ClientEffect("unknown")
 _SOME_WRITES_FAIL: Final = "Some writes fail"
 _WRITES_CAN_FAIL: Final = "Writes can fail"
-_SOME_FAIL: Final = ClientEffect(
-    "some-fail", "Some reads or writes fail", shortest=_WRITES_CAN_FAIL
-)
-"""The effect of measured failures, whose counts don't distinguish reads from writes."""
+_EFFECTS: Final = IdentityCache[ClientEffect](8)
 _RATE_CODES: Final = {"some-fail": "few-answered", "some-nodes-fail": "client-answers"}
 """The effects that don't say how many requests fail, and the codes of the findings that do."""
 
 
 def check_client_effect(assessment: Assessment) -> Iterator[Finding]:
     """State the effect on clients, and the only rate that a screen shows while requests fail."""
-    effect = effect_of_sides(assessment)
+    effect = client_effect(assessment)
     if effect.kind == "unknown":
         return
     yield info_finding(
@@ -83,89 +93,146 @@ def check_client_effect(assessment: Assessment) -> Iterator[Finding]:
         yield info_finding(_RATE_CODES[effect.kind], str(failures), short)
 
 
-def effect_of_sides(assessment: Assessment) -> ClientEffect:
-    """Return the effect that the sides of a cluster show. An external system has its own rules."""
+def client_effect(assessment: Assessment) -> ClientEffect:
+    """Return whether requests work. Only its adapter can say that of an external system."""
     if assessment.is_external or assessment.ring is None or not assessment.read_quorum:
         return UNKNOWN_EFFECT
-    serving: list[NodeId] = []
-    failing: list[NodeId] = []
+    return _EFFECTS.get(assessment, None, lambda: _decide_effect(assessment))
+
+
+def _decide_effect(assessment: Assessment) -> ClientEffect:
+    view, total = assessment.view, len(assessment.replicas)
+    unread = set(assessment.nodes_with("unread", *ABSENT) if is_inspected(view) else ())
+    unread.update(name for name, node in view.nodes.items() if node.window_fails)
+    unread.difference_update(assessment.nodes_with("stopped"))
+    failures = _current_failures(assessment)
+    outcomes: dict[NodeId, Outcome] = {}
+    blocked: list[NodeId] = []
+    writing: list[NodeId] = []
     for side in assessment.sides:
-        for name in side.nodes:
+        predicted = _predict(assessment, side)
+        is_certain = not (side.is_impaired or side.depends_on_unread)
+        for name in (name for name in side.nodes if name not in unread):
+            outcomes[name] = predicted
             if name in side.without_master or not (side.readable or side.writable):
-                failing.append(name)
-            else:
-                serving.append(name)
-    if not serving:
-        short = "All requests fail"
-        return ClientEffect("none-served", "All reads and writes fail", short, shortest=short)
-    if failing:
-        return _effect_of_failing_nodes(assessment, tuple(failing), serving)
-    return _effect_of_serving_nodes(assessment)
+                outcomes[name] = "failing"
+                blocked.append(name)
+            elif predicted != "failing" and failures and name in failures.nodes:
+                outcomes[name] = "failing"
+            elif is_certain and len(side.writable) == total:
+                writing.append(name)
+    if unread and not outcomes:
+        return UNKNOWN_EFFECT
+    scope = f" through {joined(list(outcomes), SHORT_NAMES_MAX)}" if unread else ""
+    if len(blocked) == len(outcomes):
+        effect = _total_outage(blocked, scope)
+    elif blocked:
+        effect = _outage_of_some_nodes(assessment, blocked, outcomes, scope)
+    else:
+        effect = _partial_outage(assessment, scope, do_writes_succeed=len(writing) == len(outcomes))
+        effect = effect or _effect_without_outage(assessment, failures, scope)
+    short = effect.short or effect.text
+    return effect._replace(short=short, outcomes=outcomes, writing=tuple(writing), scope=scope)
 
 
-def _effect_of_failing_nodes(
-    assessment: Assessment, failing: tuple[NodeId, ...], serving: list[NodeId]
+def _predict(assessment: Assessment, side: Side) -> Outcome:
+    answered = side.writable & (side.readable | assessment.started_empty)
+    if len(answered) < len(assessment.replicas):
+        return "failing"
+    if side.is_impaired or side.depends_on_unread or side.readable != answered:
+        return "unknown"
+    return "served"
+
+
+def _current_failures(assessment: Assessment) -> MeasuredFailures | None:
+    failures = measured_failures(assessment.view, assessment.now)
+    # A stray failure is not a problem in a cluster without a fault.
+    if failures and (failures.is_frequent or not assessment.is_calm or assessment.has_faulty_links):
+        return failures
+    return None
+
+
+def _total_outage(nodes: list[NodeId], scope: str) -> ClientEffect:
+    short = f"All requests{scope} fail"
+    shortest = f"Requests fail on {joined(nodes, 1)}" if scope else short
+    return ClientEffect(
+        "none-served", f"All reads and writes{scope} fail", short, shortest=shortest
+    )
+
+
+def _outage_of_some_nodes(
+    assessment: Assessment, blocked: list[NodeId], outcomes: Mapping[NodeId, Outcome], scope: str
 ) -> ClientEffect:
-    names = joined(failing, SHORT_NAMES_MAX)
-    text = f"Requests fail through {names}, but not through {joined(serving, SHORT_NAMES_MAX)}"
-    short = f"Only requests through {names} fail"
-    if any(side.is_impaired and side.writable for side in assessment.sides):
-        text = f"Requests fail through {names}, and can time out elsewhere"
-        short = f"Requests fail through {names}"
-    return ClientEffect("some-nodes-fail", text, short, failing, shortest=_SOME_WRITES_FAIL)
+    names, others = joined(blocked, SHORT_NAMES_MAX), [n for n in outcomes if n not in blocked]
+    short = f"Requests fail through {names}"
+    if all(outcomes[name] == "served" for name in others):
+        text = f"{short}, but not through {joined(others, SHORT_NAMES_MAX)}"
+        short = short if scope else f"Only requests through {names} fail"
+    elif any(side.is_impaired and side.writable for side in assessment.sides):
+        text = f"{short}, and can time out elsewhere"
+    else:
+        text = f"{short}, and can fail elsewhere"
+    return ClientEffect("some-nodes-fail", text, short, tuple(blocked), shortest=_SOME_WRITES_FAIL)
 
 
-def _effect_of_serving_nodes(assessment: Assessment) -> ClientEffect:
-    """Describe a cluster in which every serving node accepts some requests."""
-    sides, total = assessment.sides, len(assessment.replicas)
+def _partial_outage(
+    assessment: Assessment, scope: str, *, do_writes_succeed: bool
+) -> ClientEffect | None:
+    """Describe the reads or the writes that the sides can't serve, if there are any."""
+    sides, total, unreadable = (
+        assessment.sides,
+        len(assessment.replicas),
+        assessment.most_unreadable,
+    )
+    reads = "all reads" if unreadable == total else f"{format_percent(unreadable / total)} of reads"
+    if assessment.is_split:
+        reads = "some reads"  # The share differs between the sides.
     if not any(side.writable for side in sides):
-        text, short = "Clients can read, but all writes fail", "All writes fail"
-        return ClientEffect("writes-fail", text, short, shortest=short)
-    unreadable = assessment.most_unreadable
+        short = f"All writes{scope} fail"
+        text = f"{short}, and so do {reads}" if unreadable else short
+        return ClientEffect("writes-fail", text, short, shortest="Writes fail" if scope else short)
     if any(len(side.writable) < total for side in sides):
         text = "Some reads and writes fail" if unreadable else _SOME_WRITES_FAIL
         return ClientEffect("some-fail", text, shortest=_SOME_WRITES_FAIL)
-    if unreadable:
-        text = failing_reads_text(assessment, unreadable)
-        reads = "All reads fail" if unreadable == total else "Only some reads fail"
-        shortest = reads if assessment.accepts_every_write else _WRITES_CAN_FAIL
-        return ClientEffect("reads-fail", text, shortest=shortest)
-    if any(side.is_impaired for side in sides):
-        if _has_measured_failures(assessment):
-            return _SOME_FAIL
+    if not unreadable:
+        return None
+    if not do_writes_succeed:
+        text = f"Writes can fail, and {reads}{scope} fail"
+        return ClientEffect("reads-fail", text, shortest=_WRITES_CAN_FAIL)
+    shortest = "Reads fail" if unreadable == total else "Only some reads fail"
+    text = _writes_succeed_but(assessment, f"{reads} fail", scope)
+    return ClientEffect("reads-fail", text, shortest="Some reads fail" if scope else shortest)
+
+
+def _effect_without_outage(
+    assessment: Assessment, failures: MeasuredFailures | None, scope: str
+) -> ClientEffect:
+    is_impaired = any(side.is_impaired for side in assessment.sides)
+    if assessment.started_empty and not is_impaired:
+        text = _writes_succeed_but(assessment, "reads can miss data", scope)
+        return ClientEffect("reads-incomplete", text, shortest="Reads can miss data")
+    # Only a workload shows that failures continue, because the nodes' counts cover a longer time.
+    if failures and (is_impaired or failures.span_us == SPAN_US):
+        return ClientEffect("some-fail", "Some reads or writes fail", shortest=_WRITES_CAN_FAIL)
+    if failures:
+        text = f"Some reads or writes failed in the last {failures.span_us // SECOND} s"
+        return ClientEffect("some-failed", text, "Some requests failed", shortest="Requests failed")
+    if is_impaired:
         return ClientEffect("can-time-out", "Requests can time out")
-    if assessment.started_empty:
-        return ClientEffect("reads-incomplete", INCOMPLETE_READS, shortest="Reads can miss data")
-    if _has_measured_failures(assessment):
-        return _effect_of_measured_failures(assessment)
-    return ClientEffect("served", "Clients can read and write")
+    if any(side.depends_on_unread for side in assessment.sides):
+        text = f"Whether requests work depends on {joined(assessment.nodes_with('unread'))}"
+        return ClientEffect("unverified", f"{text} (not read)", "The effect on clients is unknown")
+    if assessment.is_split and not scope:
+        return ClientEffect("served", _sides_accept_writes(assessment))
+    shortest = "The other nodes serve clients" if scope else ""
+    return ClientEffect("served", f"Clients can read and write{scope}", shortest=shortest)
 
 
-def _effect_of_measured_failures(assessment: Assessment) -> ClientEffect:
-    """Describe failures that the sides don't explain. Only a workload shows that they continue,
-    because the nodes' own counts cover a longer time.
-    """
-    failures = measured_failures(assessment.view, assessment.now)
-    if failures is None or failures.span_us == SPAN_US:
-        return _SOME_FAIL
-    text = f"Some reads or writes failed in the last {failures.span_us // SECOND} s"
-    return ClientEffect("some-failed", text, "Some requests failed", shortest="Requests failed")
+def _writes_succeed_but(assessment: Assessment, problem: str, scope: str) -> str:
+    if assessment.is_split and not scope:
+        return f"{_sides_accept_writes(assessment)}; {problem}"
+    return f"Writes{scope} succeed, but {problem}"
 
 
-def _has_measured_failures(assessment: Assessment) -> bool:
-    failures = measured_failures(assessment.view, assessment.now)
-    if failures is None:
-        return False
-    # A stray failure is not a problem in a cluster without a fault.
-    return failures.is_frequent or not assessment.is_calm or assessment.has_faulty_links
-
-
-def failing_reads_text(assessment: Assessment, partitions: int) -> str:
-    """Describe the effect of unreadable partitions on both reads and writes, in a few words."""
-    total = len(assessment.replicas)
-    reads = "all reads" if partitions == total else f"{format_percent(partitions / total)} of reads"
-    if assessment.is_split and partitions < total:
-        reads = "some reads"  # The share differs between the sides.
-    if assessment.accepts_every_write:
-        return f"Writes succeed, but {reads} fail"
-    return f"Writes can fail, and {reads} fail"
+def _sides_accept_writes(assessment: Assessment) -> str:
+    return f"{'Both' if len(assessment.sides) == 2 else 'All'} sides accept writes"

@@ -10,7 +10,7 @@ from cluster.analysis.percentages import format_percent
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from cluster.values.snapshot import RingTable
-from tui.status.health.checks.clients import INCOMPLETE_READS, failing_reads_text
+from tui.status.health.checks.clients import client_effect
 from tui.status.health.statements import ACCEPT_LOSS, info_finding, sorted_nodes
 from tui.status.state.assessment import Assessment, Side
 from tui.status.state.client_writes import write_findings
@@ -179,9 +179,7 @@ def check_stranded_partitions(assessment: Assessment) -> Iterator[Finding]:
         cause,
         tuple(names),
         subcode="owners-removed",
-        short=INCOMPLETE_READS
-        if assessment.accepts_every_write
-        else "Requests can fail or miss data",
+        short=client_effect(assessment).short,
         summary=f"{impact}: {cause}",
         next_step=f"start or reconnect {joined(names)} with the original data, or run {ACCEPT_LOSS} to give up those writes",
     )
@@ -225,33 +223,30 @@ def _too_few_replicas(assessment: Assessment, ring: RingTable, quorum: int) -> l
         impact = f"{_share_of_keys(count, ring)} have no reachable replica"
     else:
         impact = f"{_share_of_keys(count, ring)} have too few replicas for a quorum"
-    if assessment.is_external:
-        short = ""
-    elif not any(side.readable or side.writable for side in assessment.sides):
-        short = "All requests fail"
-    elif assessment.accepts_every_write:
-        short = INCOMPLETE_READS  # The master has restarted without its data.
-    else:
-        short = "Some reads and writes fail"
-    return [Finding("too-few-owners", impact, subcode="below-quorum", short=short)]
+    effect = client_effect(assessment)
+    return [
+        Finding("too-few-owners", impact + effect.scope, subcode="below-quorum", short=effect.short)
+    ]
 
 
 def _too_few_nodes(assessment: Assessment) -> list[Finding]:
-    """Check that one side has enough nodes for a sloppy quorum."""
+    """Check that one side has enough nodes for a sloppy quorum. A drained node doesn't count."""
     reads, writes = assessment.read_quorum, assessment.write_quorum
-    reachable = max((len(side.nodes) for side in assessment.sides), default=0)
-    if reachable < min(reads, writes):
-        impact, subcode = "All reads and writes fail", "keys-refused"
-    elif reachable < reads:
-        impact, subcode = "All reads fail", "reads-refused"
-    elif reachable < writes:
-        impact, subcode = "All writes fail", "writes-refused"
-    else:
+    drained = assessment.nodes_with("drained")
+    reachable = max((len({*side.nodes} - {*drained}) for side in assessment.sides), default=0)
+    if reachable >= max(reads, writes):
         return []
+    subcode = "keys-refused"
+    if reachable >= min(reads, writes):
+        subcode = "reads-refused" if reachable < reads else "writes-refused"
     cause = (
         f"the quorum is {max(reads, writes)} nodes, and {counted(reachable, 'is', 'are')} reachable"
     )
-    return [Finding("too-few-owners", impact, cause, subcode=subcode)]
+    if drained:
+        cause += " and not drained"
+    effect = client_effect(assessment)
+    impact = effect.text or "There is no quorum"
+    return [Finding("too-few-owners", impact, cause, subcode=subcode, short=effect.short)]
 
 
 def _is_new_cluster(assessment: Assessment, side: Side) -> bool:
@@ -287,8 +282,10 @@ def _unreadable_partitions(assessment: Assessment, ring: RingTable) -> list[Find
         owners = {ring.members[index] for each in unreadable for index in ring.owners[each]}
         if awaited := [name for name in assessment.down if name in owners]:
             cause = f"their transfers wait for {joined(awaited)} to return"
-    short = failing_reads_text(assessment, len(unreadable))
-    summary = ": ".join(filter(None, (short, cause)))
+    effect = client_effect(assessment)
+    impact += effect.scope
+    short = effect.short or impact
+    summary = ": ".join(filter(None, (effect.text or impact, cause)))
     return [Finding("too-few-owners", impact, cause, subcode=subcode, short=short, summary=summary)]
 
 

@@ -24,6 +24,7 @@ from tui.status.health.statements import (
 )
 from tui.status.state.agreement import MemberViews
 from tui.status.state.assessment import Assessment
+from tui.status.state.diagnoses import ABSENT
 from tui.status.state.incident_accounts import incident_accounts, unresolved_incidents
 from tui.status.state.node_states import node_states
 from tui.status.state.system import LINKS_MISSING, down_since_first_poll, nodes_reported_by_adapter
@@ -79,6 +80,8 @@ def _incidents_to_report(assessment: Assessment) -> Sequence[Incident]:
     last = max(reversed(accounts), key=lambda each: each.record.ended, default=None)
     if last is None or not last.subjects or not _has_just_recovered(assessment, last.record):
         return []
+    if last.subject not in assessment.view.nodes:
+        return []  # An operator has forgotten the node.
     if unresolved := unresolved_incidents(assessment.view, assessment.now):
         return [last] if last in unresolved else []  # The cluster hasn't recovered.
     return [_choose_incident_to_report(accounts, last)]
@@ -146,7 +149,7 @@ def _several_failures_finding(assessment: Assessment, incidents: Sequence[Incide
     text = "; ".join(sentences)
     impact = _down_count_text(assessment, away) if len(away) > 1 else text
     away_first = (incident.subject for incident in (*away, *incidents))
-    short = absences_text(view, {name: states[name] for name in away_first})
+    short = absences_text(view, assessment.now, {name: states[name] for name in away_first})
     subjects = [incident.subject for incident in incidents]
     return replace(
         info_finding("several-failed", impact, short, subcode=subcode, nodes=subjects), summary=text
@@ -174,7 +177,8 @@ def _downtimes_text(assessment: Assessment, incidents: list[Incident]) -> str:
         else:
             verb, period = "has been", f" for {duration(assessment.now - incident.began)}"
         if len(incidents) == 1:
-            return f"{incident.subject} {verb} down{period}"
+            state = "unreachable" if assessment.nodes_with(*ABSENT) else "down"
+            return f"{incident.subject} {verb} {state}{period}"
         items.append(f"{incident.subject}{period}")
     return f"{_down_count_text(assessment, incidents)}: {', '.join(items)}"
 
@@ -183,7 +187,7 @@ def _down_count_text(assessment: Assessment, incidents: list[Incident]) -> str:
     responding = assessment.membership.observers
     if assessment.is_external and all(incident.subject in responding for incident in incidents):
         return f"{len(incidents)} nodes are running, but cut off from peers"
-    return f"{len(incidents)} nodes are down"
+    return f"{len(incidents)} nodes are {'stopped or cut off' if assessment.nodes_with(*ABSENT) else 'down'}"
 
 
 def _rejoin_text(now: int, incident: Incident) -> str:

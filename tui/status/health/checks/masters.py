@@ -8,16 +8,17 @@ from typing import Final
 
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
-from tui.status.health.absences import known_absence
+from tui.status.health.absences import absence_predicate
+from tui.status.health.checks.clients import client_effect
 from tui.status.health.checks.voters import blocked_election_finding
 from tui.status.health.statements import ACCEPT_LOSS, drop_none, info_finding, sorted_nodes
 from tui.status.state.agreement import MemberViews, is_live
 from tui.status.state.assessment import Assessment
 from tui.status.state.incident_accounts import incident_accounts
 from tui.status.state.masters import followers, last_ended_master_term, leaders, leading_since
-from tui.status.state.node_states import node_state, state_predicate
+from tui.status.state.node_states import node_state
 from tui.status.state.system import is_inspected
-from tui.view.format import counted, duration, joined, singular_or_plural, with_verb
+from tui.view.format import counted, duration, joined, with_verb
 from tui.view.model import ClusterView
 
 FOUNDING_US: Final = 1_000_000
@@ -40,7 +41,7 @@ def check_master(assessment: Assessment) -> Iterator[Finding]:
             yield from _agreed_master_findings(assessment, masters[0])
         return
 
-    blocked = blocked_election_finding(view, assessment.membership, now)
+    blocked = None if masters else blocked_election_finding(view, assessment.membership, now)
     impact = "Not all nodes follow one master"
     yield blocked or Finding("no-master", impact, nodes=masters, subcode="not-followed")
     if len(masters) > 1:
@@ -131,9 +132,8 @@ def _partly_followed_findings(assessment: Assessment, master: NodeId) -> Iterato
         node.name for node in assessment.live_nodes if node.name != master and not node.rule.master
     ]
     if names:
-        rejects = singular_or_plural(names, "rejects", "reject")
-        text = f"{with_verb(names, 'has', 'have')} no master and {rejects} all requests"
-        short = f"{joined(names)} {rejects} all requests"
+        short = client_effect(assessment).short
+        text = f"{short}: {with_verb(names, 'has', 'have')} no master"
         yield info_finding("master-missing", text, short, subcode="unknown-to-some", nodes=names)
     if not assessment.is_split:
         yield from drop_none(
@@ -162,6 +162,10 @@ def _several_masters_finding(assessment: Assessment) -> Finding:
         return info_finding("several-masters", text, short, subcode="one-commits", nodes=masters)
     text = f"{count} masters{age}: {joined(masters)} {quantifier} accept writes"
     short = f"{count} masters accept writes"
+    effect = client_effect(assessment)
+    if not set(masters).issubset(effect.writing):
+        text = f"{count} masters{age}: {joined(masters)}. {effect.short}"
+        short = f"There are {count.lower()} masters. {effect.short}"
     return info_finding("several-masters", text, short, subcode="all-write", nodes=masters)
 
 
@@ -178,10 +182,6 @@ def _followers_finding(assessment: Assessment) -> Finding:
 # --- no master -----------------------------------------------------------------------------------
 
 
-def _alive_text(assessment: Assessment) -> str:
-    return f"{counted(len(assessment.membership.observers), 'node is', 'nodes are')} alive"
-
-
 def _irreplaceable_master_finding(assessment: Assessment) -> Finding:
     view = assessment.view
     named = (node.rule.master for node in view.nodes.values() if node.rule.master)
@@ -194,7 +194,9 @@ def _irreplaceable_master_finding(assessment: Assessment) -> Finding:
 
 def _vacancy_findings(assessment: Assessment) -> Iterator[Finding]:
     """Describe a cluster without a master, in which another node can take over."""
-    view, alive = assessment.view, _alive_text(assessment)
+    view = assessment.view
+    count = len(assessment.membership.observers) + len(assessment.nodes_with("unread"))
+    alive = f"{counted(count, 'node is', 'nodes are')} alive"
     if not view.court.terms and not assessment.down and not assessment.is_split:
         text, short = f"{alive}, but no master is elected yet", "No master is elected yet"
         yield info_finding("master-missing", text, short, subcode="not-elected-yet")
@@ -206,10 +208,10 @@ def _vacancy_findings(assessment: Assessment) -> Iterator[Finding]:
         # A fault of every link can depose any master.
         if not (view.casebook.network_fault and last.node in assessment.membership.observers):
             cause, nodes = f"{last.node} {_absence_reason(assessment, last.node)}", [last.node]
-    if len(assessment.membership.observers) < assessment.write_quorum:
+    if count < assessment.write_quorum:
         cause = f"{alive}, and {assessment.write_quorum} are needed"
-        text = f"All requests fail without a quorum{age}: {cause}"
-        short = "All requests fail: no quorum"
+        fails = client_effect(assessment).short
+        text, short = f"{fails} without a quorum{age}: {cause}", f"{fails}: no quorum"
         yield info_finding("master-missing", text, short, subcode="no-majority")
         return
     text = f"No master{age}: {cause}"
@@ -231,7 +233,7 @@ def _absence_reason(assessment: Assessment, name: NodeId) -> str:
         return "stepped down"
     label = node_state(assessment.view, name, assessment.now).label
     state = "down" if label in ("alive", "removed") else label  # A removal is only a consequence.
-    return state_predicate(known_absence(assessment.view, name) or state)
+    return absence_predicate(assessment.view, assessment.now, name, state)
 
 
 # --- writes --------------------------------------------------------------------------------------

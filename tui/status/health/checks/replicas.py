@@ -12,6 +12,7 @@ from tui.status.health.incidents import partition_transfers_finding
 from tui.status.health.statements import info_finding, sorted_nodes
 from tui.status.state.assessment import Assessment
 from tui.status.state.coverage import ReplicaShortfall, masters_without_replica, replica_shortfall
+from tui.status.state.diagnoses import FAILED_DISK
 from tui.status.state.placement import partitions_by_node
 from tui.status.state.system import nodes_not_replicating
 from tui.view.format import capitalized, counted, format_ring_share, joined, with_verb
@@ -35,8 +36,10 @@ def check_replicas(assessment: Assessment) -> list[Finding]:
     shortfall = replica_shortfall(ring, assessment.replicas)
     if view.observed.skipped_checks and (shortfall is None or assessment.is_calm):
         return []  # The count would be a guess.
-    # A disk that rejects writes has a finding of its own.
-    backlogged = sorted_nodes(assessment.missing_writes.difference(assessment.refusing))
+    # A failed disk has a finding of its own.
+    backlogged = sorted_nodes(
+        assessment.missing_writes.difference(assessment.nodes_with(*FAILED_DISK))
+    )
     if shortfall is None and backlogged:
         text = f"{with_verb(backlogged, 'is', 'are')} missing recent writes"
         return [info_finding("replicas-reduced", text, subcode="hint-backlog", nodes=backlogged)]

@@ -1,9 +1,4 @@
-"""Checks the results of requests, and the disks that reject writes.
-
-Gossip cannot detect a full disk, because all nodes stay alive. These findings say that writes fail
-only if that was measured, or if fewer working disks remain than the write quorum. Otherwise a full
-disk only costs replicas.
-"""
+"""Checks the results of requests, and the disks that fail. Gossip detects neither."""
 
 from __future__ import annotations
 
@@ -13,20 +8,20 @@ from typing import Final
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from cluster.values.request_errors import RequestService
+from tui.status.health.checks.clients import client_effect
 from tui.status.health.checks.data import COPYING_US, check_availability
 from tui.status.health.checks.members import member_state_text, unhealthy_nodes_by_state
 from tui.status.health.checks.request_errors import error_reasons
 from tui.status.health.checks.room_code import check_room_code
 from tui.status.health.incidents import request_rate_finding
-from tui.status.health.refusals import SPAN_US, measured_failures
+from tui.status.health.refusals import SPAN_US, currently_failing_nodes, measured_failures
 from tui.status.health.secrets import find_secret_mismatch
 from tui.status.health.statements import drop_none, info_finding
-from tui.status.state.agreement import is_live
 from tui.status.state.assessment import Assessment
-from tui.status.state.coverage import nodes_failing_operations
+from tui.status.state.diagnoses import FAILED_DISK, latest_commit_us
 from tui.status.state.incident_accounts import incident_accounts
 from tui.status.state.legacy_findings import disk_error_cause, has_full_disk
-from tui.view.format import joined, singular_or_plural
+from tui.view.format import duration, joined, singular_or_plural, with_verb
 from tui.view.model import ClusterView, NodeView
 
 RECENT_FAILURE_US: Final = 5_000_000
@@ -62,7 +57,7 @@ def check_operations(assessment: Assessment) -> Iterator[Finding]:
 
 def check_room_calls(assessment: Assessment) -> Iterator[Finding]:
     """Report the nodes on which many room calls fail, unless another finding explains that."""
-    failing = nodes_failing_operations(assessment.view.nodes, assessment.now, of_rooms=True)
+    failing = currently_failing_nodes(assessment.view, assessment.now, "rooms")
     if not failing or not assessment.is_calm or assessment.has_faulty_links:
         return
     if _are_failures_explained(assessment, failing) or check_room_code(assessment):
@@ -87,13 +82,13 @@ def _are_failures_explained(assessment: Assessment, failing: list[NodeView]) -> 
         return True
     if find_secret_mismatch(view, assessment.membership, now):
         return True
-    if assessment.refusing and lacks_writable_disk_quorum(view, now, assessment.refusing):
+    if assessment.nodes_with(*FAILED_DISK) and not assessment.accepts_every_write:
         return True
     for incident in incident_accounts(view, now):
         is_recent = max(incident.ended, incident.stage("back").began) > now - RECENT_FAILURE_US
         if is_recent or (incident.is_network_wide and incident.fault and not incident.ended):
             return True
-    if assessment.architecture == "masterless":
+    if assessment.architecture == "masterless" or assessment.nodes_with("unread"):
         return _has_new_process(failing, now)
     if assessment.architecture != "majority" or not assessment.has_agreed_master:
         return True
@@ -114,60 +109,45 @@ def check_request_rate(assessment: Assessment) -> list[Finding]:
 
 
 def check_disks(assessment: Assessment) -> Iterator[Finding]:
-    """Report the disks that reject writes. A node that is also suspect gets only a notice."""
+    """Report the disks that hang or reject writes. A suspect node's rejections are only a notice."""
     view, now = assessment.view, assessment.now
-    if not assessment.refusing:
+    if not assessment.nodes_with(*FAILED_DISK):
         return
+    is_outage = not any(side.writable or side.service == "no-master" for side in assessment.sides)
+    code = "writes-refused" if is_outage else "copies-missing"
+    if hung := assessment.nodes_with("disk-hung"):
+        impact = (
+            f"The {singular_or_plural(hung, 'disk', 'disks')} of {with_verb(hung, 'hangs', 'hang')}"
+        )
+        cause = f"a commit has taken {duration(max(latest_commit_us(view.nodes[n]) for n in hung))}"
+        yield Finding(code, impact, cause, tuple(hung), subcode="disk-hung")
     names = unhealthy_nodes_by_state(view, now).get("refusing", [])
     if names:
-        code, impact = "copies-missing", member_state_text("refusing", names)
-        if lacks_writable_disk_quorum(view, now, names):
-            code = "writes-refused"
-            impact = f"Writes fail: {failing_disks_text(names, len(names))} them"
-        text, short = _disk_texts(assessment, names)
+        text, short = _disk_texts(view, names)
+        impact = member_state_text("refusing", names)
+        if is_outage:
+            impact = (
+                f"{client_effect(assessment).short}: {failing_disks_text(names, len(names))} writes"
+            )
         yield Finding(
             code, impact, nodes=tuple(names), subcode="refusing", summary=text, short=short
         )
     if others := [name for name in assessment.refusing if name not in names]:
-        text, short = _disk_texts(assessment, others)
-        yield info_finding("disk-refuses-writes", text, short, nodes=others)
+        yield info_finding("disk-refuses-writes", *_disk_texts(view, others), nodes=others)
 
 
-def _disk_texts(assessment: Assessment, names: list[NodeId]) -> tuple[str, str]:
+def _disk_texts(view: ClusterView, names: list[NodeId]) -> tuple[str, str]:
     """Return the long and the short description of disks that reject writes."""
-    view, now = assessment.view, assessment.now
     first = view.nodes[names[0]]
     cause = disk_error_cause(first.refusal, first.disk_cause)
-    if len(cause) > REASON_MAX:
-        cause = ""
-    failures = measured_failures(view, now)
-    if (failures and failures.is_frequent) or lacks_writable_disk_quorum(view, now, names):
-        short = f"Writes fail: {failing_disks_text(names)} them"
-        if cause:
-            return f"{short} ({cause})", short
-        return short, short
-
     reason = singular_or_plural(names, "its disk rejects writes", "their disks reject writes")
+    short = f"{joined(names)} cannot store writes"
     if has_full_disk(first):
         reason = singular_or_plural(names, "its disk is full", "their disks are full")
-    elif cause:
+        short = with_verb(names, "has a full disk", "have full disks")
+    elif 0 < len(cause) <= REASON_MAX:
         reason += f": {cause}"
-    short = f"{joined(names)} cannot store writes ({reason})"
-    if not assessment.is_fully_served:
-        return short, short
-    missing = singular_or_plural(names, "a replica", f"up to {len(names)} replicas")
-    return f"{short}; requests succeed, but keys lack {missing}", short
-
-
-def lacks_writable_disk_quorum(
-    view: ClusterView, now: int, rejecting_nodes: Sequence[NodeId]
-) -> bool:
-    """Return whether too few disks accept writes to form a write quorum. `rejecting_nodes` lists the nodes
-    whose disks reject writes.
-    """
-    live = sum(is_live(node, now) for node in view.nodes.values())
-    needed = max((node.write_quorum for node in view.nodes.values()), default=0)
-    return live - len(rejecting_nodes) < needed
+    return f"{joined(names)} cannot store writes ({reason})", short
 
 
 def failing_disks_text(names: list[NodeId], max_names: int = 5) -> str:

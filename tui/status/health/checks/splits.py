@@ -6,14 +6,13 @@ from collections.abc import Iterator
 from itertools import chain
 from typing import Final
 
-from msgspec.structs import replace
-
 from cluster.values.findings import Finding
 from cluster.values.members import MemberState, NodeId
+from tui.status.health.checks.clients import client_effect
 from tui.status.health.checks.masters import term_suffix
 from tui.status.health.incidents import split_sides_text
 from tui.status.health.secrets import find_secret_mismatch, lone_node_secret_mismatch
-from tui.status.health.statements import SHORT_NAMES_MAX, info_finding, sorted_nodes
+from tui.status.health.statements import info_finding, sorted_nodes
 from tui.status.state.agreement import MemberViews, NodeGroups, member_agreement
 from tui.status.state.assessment import Assessment, Side
 from tui.status.state.incident_accounts import incident_accounts
@@ -30,7 +29,6 @@ from tui.view.format import (
     duration,
     join_spaced,
     joined,
-    singular_or_plural,
     with_verb,
 )
 from tui.view.model import ClusterView
@@ -62,7 +60,7 @@ def check_split(assessment: Assessment) -> Iterator[Finding]:
         yield _undetected_split_finding(view, now, groups)
         has_quorum = any(side.service != "no-quorum" for side in assessment.sides)
         if assessment.architecture == "majority" and not has_quorum:
-            yield _total_outage_finding(assessment, list(chain(*groups)))
+            yield from split_service_findings(assessment)
         return
     yield split_sides_finding(view, now, groups)
     if not assessment.is_external:
@@ -137,75 +135,43 @@ def split_sides_finding(view: ClusterView, now: int, groups: NodeGroups) -> Find
 
 
 def split_service_findings(assessment: Assessment) -> Iterator[Finding]:
-    """State which sides accept requests."""
-    accepting: list[NodeId] = []
-    rejecting: list[NodeId] = []
-    for side in assessment.sides:
-        if side.service == "writes":
-            accepting += side.nodes
-        else:
-            rejecting += side.nodes
+    """State the effect on clients, with the reason why a side rejects requests."""
+    effect = client_effect(assessment)
+    rejecting = [side for side in assessment.sides if side.service != "writes"]
+    nodes = sorted_nodes(name for side in rejecting for name in side.nodes)
+    if rejecting and effect.fails:
+        subcode, reason = _reason_for_rejections(assessment, rejecting, nodes)
+        text = f"{effect.short}: {reason}"
+        yield info_finding("split-service", text, effect.short, subcode=subcode, nodes=nodes)
     if assessment.architecture == "masterless":
-        if rejecting or not _can_writes_time_out(assessment):
-            yield _quorum_service_finding(assessment, accepting, rejecting)
+        if effect.writing and len(effect.writing) == len(effect.outcomes):
+            yield info_finding("split-service", effect.text, subcode="all-write")
         yield from _partial_read_findings(assessment)
         yield info_finding("no-arbiter", "No side takes precedence over another")
-        return
-    if not accepting:
-        yield _total_outage_finding(assessment, rejecting)
-        return
-    if assessment.architecture == "primary" and assessment.unreadable - assessment.started_empty:
-        # The master handles one request at a time, so a missing worker can stall all of them.
-        text = f"Requests fail on every side: {assessment.masters[0]} cannot reach all workers"
-        short = "Requests fail on every side"
-        yield info_finding(
-            "split-service", text, short, subcode="workers-unreachable", nodes=accepting + rejecting
-        )
-        return
-    without_master: list[Side] = []
     for side in assessment.sides:
         if side.service == "writes" and side.master is not None:
             yield _side_master_finding(assessment, side, side.master)
-        else:
-            without_master.append(side)
-    if without_master:
-        yield _rejecting_sides_finding(assessment, without_master)
 
 
-def _can_writes_time_out(assessment: Assessment) -> bool:
-    return any(side.is_impaired and side.writable for side in assessment.sides)
-
-
-def _quorum_service_finding(
-    assessment: Assessment, accepting: list[NodeId], rejecting: list[NodeId]
-) -> Finding:
-    if not rejecting:
-        subject = "Both sides" if len(assessment.sides) == 2 else "All sides"
-        text = f"{subject} accept writes"
-        finding = info_finding("split-service", text, subcode="all-write")
-        if assessment.most_unreadable:
-            text += "; some reads fail"
-        elif assessment.started_empty:
-            text += "; reads can miss data"
-        return replace(finding, summary=text, short=text)
-    quorum = assessment.write_quorum
-    # Such a node can still store a write, whose outcome is then unknown.
-    operations = "reads or writes"
-    if any(side.readable and not side.writable for side in assessment.sides):
-        operations = "writes"
-    subject = f"{joined(rejecting)} cannot confirm {operations}"
-    detail, short = "", subject
-    if accepting and not _can_writes_time_out(assessment):
-        short = f"Only {joined(rejecting, SHORT_NAMES_MAX)} cannot confirm {operations}"
-        detail = f"but {joined(accepting, 8)} can"
-    return info_finding(
-        "split-service",
-        f"{subject} at the default quorum of {quorum}",
-        short,
-        subcode="no-quorum",
-        nodes=rejecting,
-        detail=detail,
+def _reason_for_rejections(
+    assessment: Assessment, sides: list[Side], nodes: tuple[NodeId, ...]
+) -> tuple[str, str]:
+    """Return the subcode and the reason for the sides that accept no writes."""
+    lacks_quorum = all(side.service == "no-quorum" for side in sides)
+    missing = f"a quorum of {assessment.write_quorum}" if lacks_quorum else "a master"
+    is_total = len(sides) == len(assessment.sides)
+    reason = (
+        f"no side has {missing}" if is_total else f"{with_verb(nodes, 'lacks', 'lack')} {missing}"
     )
+    if assessment.architecture == "masterless":
+        return "no-quorum", reason
+    if is_total:
+        return "none-serves", reason
+    if assessment.architecture == "primary" and assessment.unreadable - assessment.started_empty:
+        return "workers-unreachable", f"{assessment.masters[0]} cannot reach all workers"
+    if assessment.has_fixed_master:
+        return "master-unreachable", reason
+    return "no-majority" if lacks_quorum else "no-master", reason
 
 
 def _partial_read_findings(assessment: Assessment) -> Iterator[Finding]:
@@ -217,17 +183,6 @@ def _partial_read_findings(assessment: Assessment) -> Iterator[Finding]:
             yield info_finding("split-service", text, subcode="partial-reads", nodes=side.nodes)
 
 
-def _total_outage_finding(assessment: Assessment, nodes: list[NodeId]) -> Finding:
-    missing = "a master"
-    if all(side.service == "no-quorum" for side in assessment.sides):
-        missing = f"a quorum of {assessment.write_quorum}"
-    elif assessment.masters:
-        missing = "a master and a quorum"
-    text = f"All requests fail: no side has {missing}"
-    short = "All requests fail"
-    return info_finding("split-service", text, short, subcode="none-serves", nodes=nodes)
-
-
 def _side_master_finding(assessment: Assessment, side: Side, master: NodeId) -> Finding:
     led = [name for name in side.nodes if name != master]
     text = f"{master} has no followers"
@@ -236,29 +191,6 @@ def _side_master_finding(assessment: Assessment, side: Side, master: NodeId) -> 
     return info_finding(
         "master-leads", text + term_suffix(assessment.view, master), nodes=[master, *led]
     )
-
-
-def _rejecting_sides_finding(assessment: Assessment, sides: list[Side]) -> Finding:
-    """Describe all sides that reject requests in one finding, because the verdict shows one effect."""
-    nodes = sorted_nodes(name for side in sides for name in side.nodes)
-    subject = joined(nodes, 8)
-    has = singular_or_plural(nodes, "has", "have")
-    rejects = singular_or_plural(nodes, "rejects", "reject")
-    if assessment.has_fixed_master:
-        subcode = "master-unreachable"
-        text = f"{subject} cannot reach {assessment.masters[0]} and {rejects} all requests"
-    elif all(side.service == "no-quorum" for side in sides):
-        subcode, text = "no-majority", f"{subject} {has} no quorum and {rejects} requests"
-    else:
-        subcode, text = "no-master", f"{subject} {has} no master yet"
-    short = f"{joined(nodes, SHORT_NAMES_MAX)} {rejects} all requests"
-    others = [other for other in assessment.sides if other not in sides]
-    if all(other.writable and not other.is_impaired for other in others):
-        short = f"Only {joined(nodes, SHORT_NAMES_MAX)} {rejects} requests"
-        serving = [name for other in others for name in other.nodes]
-        if len(nodes) > SHORT_NAMES_MAX and len(serving) == 1:
-            short = f"Requests fail, except through {joined(serving)}"
-    return info_finding("split-service", text, short, subcode=subcode, nodes=nodes)
 
 
 def check_split_remedies(assessment: Assessment) -> Iterator[Finding]:

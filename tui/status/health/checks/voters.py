@@ -22,6 +22,7 @@ from tui.status.health.statements import (
 )
 from tui.status.state.agreement import MemberViews
 from tui.status.state.assessment import Assessment
+from tui.status.state.coverage import is_serving
 from tui.status.state.masters import leaders
 from tui.view.format import counted, joined, singular_or_plural, with_verb
 from tui.view.model import ClusterView
@@ -37,7 +38,7 @@ class _Electorate(NamedTuple):
     reports: dict[NodeId, VotingState]
     founders: tuple[NodeId, ...]
     absent: tuple[NodeId, ...]
-    """Founders that don't report."""
+    """Founders that neither report nor are reached by their peers."""
     voteless: tuple[NodeId, ...]
     """Live founders that must copy a master before they vote."""
 
@@ -67,7 +68,10 @@ def _classify_voters(view: ClusterView, membership: MemberViews) -> _Electorate 
     if not reports or view.sample is not None:
         return None
     founders = Counter(state.founders for state in reports.values()).most_common(1)[0][0]
-    absent = sorted_nodes(name for name in founders if name not in membership.observers)
+    unread = (name for name in founders if name not in membership.observers)
+    absent = sorted_nodes(
+        n for n in unread if n not in view.nodes or not is_serving(view.nodes[n], membership)
+    )
     voteless = sorted_nodes(n for n in founders if n in reports and reports[n].role != "voter")
     return _Electorate(reports, founders, absent, voteless)
 
@@ -154,7 +158,7 @@ def _unstarted_voters_alarm(names: tuple[NodeId, ...]) -> Finding:
         "no-master",
         "founders-not-started",
         names,
-        impact="No master is elected, so all requests fail",
+        impact="No master is elected",
         cause=f"a new cluster needs {joined(names)} for its first election",
         next_step=f"start {joined(names)}, or check --join and the network if already started",
         short_text=f"The first election is waiting for {joined(names, SHORT_NAMES_MAX)}",
@@ -170,7 +174,7 @@ def _voters_down_alarm(electorate: _Electorate) -> Finding:
         "no-master",
         "voters-down",
         names,
-        impact="No master can be elected, so all requests fail",
+        impact="No master can be elected",
         cause=f"{count}, and an election needs {electorate.majority_size}",
         next_step=f"start or reconnect {joined(names)} with the original data",
         short_text=f"There is no master, because {count}",
@@ -184,7 +188,7 @@ def _voter_data_loss_alarm(names: tuple[NodeId, ...]) -> Finding:
         "no-master",
         "voters-lost-data",
         names,
-        impact="No master can be elected, so all requests fail",
+        impact="No master can be elected",
         cause=f"{with_verb(names, 'has', 'have')} empty or damaged data and cannot vote",
         next_step=f"restart {joined(names)} with the original data, "
         "or with --restored to accept that acknowledged writes might be lost",
