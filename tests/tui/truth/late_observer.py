@@ -1,4 +1,4 @@
-"""Plays a random schedule of overlapping faults, and opens an observer at a random moment.
+"""Plays a schedule of overlapping faults, and then opens an observer.
 
 The observer receives what `inspect` receives: the history and the streams of the running nodes, and
 the result of probing the other nodes. Nothing reports the faults themselves.
@@ -8,11 +8,10 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Sequence
-from random import Random
 from typing import Final, NamedTuple
 
 from cluster.api.http_client import HANGS
-from cluster.config import SECOND, ArchitectureName
+from cluster.config import DEMO, SECOND, ArchitectureName, Config
 from cluster.facts import Fact, MessageReceived, MessageSent, SnapshotTaken, WindowTried
 from cluster.inputs import SnapshotQuery
 from cluster.runtime.feeds import IncidentFacts
@@ -26,7 +25,6 @@ from tui.view.model import OBSERVER, ClusterView
 Step = tuple[str, ...] | float
 """A method of `Simulation` with its nodes, or a number of seconds to wait."""
 WHOLE_HISTORY: Final = 100_000
-_WAITS_S: Final = (0.3, 1, 3, 3, 5, 5, 12)
 _REPAIRS: Final = {"kill": "start", "pause": "resume"}
 
 
@@ -37,40 +35,13 @@ class Schedule(NamedTuple):
     facts_max: int = WHOLE_HISTORY
     """Number of events that each node retains."""
     seed: int = 1
+    config: Config = DEMO
 
 
 class SplitSide(NamedTuple):
     began: int
     ended: int
     nodes: set[str]
-
-
-def draw_schedule(seed: int) -> Schedule:
-    """Return three to six faults and repairs. At least two nodes keep running."""
-    rng = Random(seed)
-    names = [f"n{number}" for number in range(1, rng.choice((4, 5)) + 1)]
-    repairs: dict[str, tuple[str, ...]] = {}
-    steps: list[Step] = []
-    for _ in range(rng.randint(3, 6)):
-        running = [name for name in names if name not in repairs]
-        kinds = ["repair"] * 2 * len(repairs)
-        kinds += ["kill", "kill", "pause"] if len(running) > 2 else []
-        kinds += [] if "network" in repairs else ["split", "split"]
-        kind = rng.choice(kinds)
-        if kind == "repair":
-            steps.append(repairs.pop(rng.choice(list(repairs))))
-        elif kind == "split":
-            steps.append((kind, *rng.sample(names, rng.randint(1, 2))))
-            repairs["network"] = ("heal",)
-        else:
-            name = rng.choice(running)
-            steps.append((kind, name))
-            repairs[name] = (_REPAIRS[kind], name)
-        steps.append(rng.choice(_WAITS_S))
-    steps.append(rng.uniform(0, 4))
-    architecture = rng.choice(("masterless", "masterless", "failover", "majority"))
-    facts_max = rng.choice((WHOLE_HISTORY, WHOLE_HISTORY, 60, 12))
-    return Schedule(steps, len(names), architecture, facts_max, seed)
 
 
 class LateObserver:
@@ -83,6 +54,7 @@ class LateObserver:
             schedule.nodes,
             seed=schedule.seed,
             architecture=schedule.architecture,
+            config=schedule.config,
             on_fact=self._record,
         )
         self.world = self.simulation._world
@@ -110,10 +82,13 @@ class LateObserver:
             elif method == "heal":
                 self.split_sides = [s._replace(ended=s.ended or self.now) for s in self.split_sides]
             elif method in _REPAIRS:
-                self._first_stopped_at.setdefault(names[0], self.now)
-                self.stopped_at[NodeId(names[0])] = self.now
+                self.record_stop(names[0])
             elif method in _REPAIRS.values():
                 del self.stopped_at[NodeId(names[0])]
+
+    def record_stop(self, name: str) -> None:
+        self._first_stopped_at.setdefault(name, self.now)
+        self.stopped_at[NodeId(name)] = self.now
 
     @property
     def now(self) -> int:

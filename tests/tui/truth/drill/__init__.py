@@ -1,0 +1,5 @@
+"""The blind drill: unannounced faults, observers that see only a part, and a judge that sends requests.
+
+`cluster` injects the faults and opens the observers. `judge` compares the fields of each verdict with
+the simulator, and `operator` follows the advice. `run` plays one seed.
+"""
