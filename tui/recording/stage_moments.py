@@ -11,14 +11,14 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.analysis.incidents.model import IncidentStage
+from cluster.analysis.incidents.model import IncidentStage, StageName
 from cluster.config import SECOND
 from tui.recording.playback import TimelinePosition
 from tui.recording.timeline import FactTimeline
 from tui.status.details.pictures.model import Stage
 from tui.status.state.incident_accounts import IncidentAccount, incident_accounts
 from tui.status.state.masters import architecture_of
-from tui.view.episodes.model import episode_id_of
+from tui.view.episodes.model import OBSERVATION_US, episode_id_of
 from tui.view.model import ClusterView
 
 _WAITS: Final = ("silent", "suspected")
@@ -60,8 +60,8 @@ def stage_moment(
 ) -> TimelinePosition:
     """Return the position that shows a stage of `view`. A running stage is shown at the time `now`."""
     at = stage.ended
-    if not at or stage.name == "hints":
-        at = max(stage.began, at - _RESTART_US) if at else now
+    if not at or is_shown_in_progress(incident, stage.name):
+        at = _time_in_progress(timeline, incident, stage) if at else now
         return TimelinePosition(timeline.seq_at_time(at), at)
     seq = _position_of_end(timeline, incident, stage)
     if stage.name in _WAITS or stage.overtaken:
@@ -72,6 +72,21 @@ def stage_moment(
         at = max([at, *(each.at for each in work.arrivals)])
         seq = max(seq, timeline.seq_at_time(at))
     return TimelinePosition(max(seq, timeline.first_drawable_seq()), at)
+
+
+def is_shown_in_progress(incident: IncidentAccount, name: StageName) -> bool:
+    """Return whether a stage ends only with the repair, which its moment must not show yet."""
+    return name == "hints" or (name == "suspected" and incident.false_alarm)
+
+
+def _time_in_progress(
+    timeline: FactTimeline, incident: IncidentAccount, stage: IncidentStage
+) -> int:
+    """Return a time before the repair, but after the detection and the poll of the latest write."""
+    last = min(stage.ended, incident.stage("back").began or stage.ended) - 1
+    at = max(last - _RESTART_US, incident.stage("dead").ended or last)
+    at = max(at, timeline.view_at(at).followed.written_at + OBSERVATION_US)
+    return max(stage.began, min(at, last))
 
 
 def _position_of_end(

@@ -105,6 +105,17 @@ async def open_stage(start: int = 0, *, is_rehearsal: bool = False) -> AsyncGene
     assert stage.app.failure is None
 
 
+async def test_clicker_walks_through_the_stages_before_it_returns_to_the_slide() -> None:
+    async with open_stage() as stage:
+        await stage.press("D")
+        await stage.command("kill n2")
+        await stage.wait(2000)
+        await stage.press("r", "pagedown", " ", "pageup")
+        assert stage.app.dashboard.walk.stop.stage == "suspected"
+        await stage.press("escape", "pagedown")
+        assert stage.app.dashboard is None
+
+
 async def test_looking_and_rejected_faults_change_nothing() -> None:
     async with open_stage() as stage:
         await stage.press("D", *"234568901", " ", "L", "K", *"other", "enter")

@@ -86,15 +86,16 @@ def test_walk_explains_each_stage_and_then_returns(kind: str, is_inspected: bool
     options, steps, expected = INCIDENTS[kind]
     viewer = Viewer(is_inspected=is_inspected, **options).run(*steps)
     assert OFFER in viewer.text()
-    captions = {}
+    captions, times = {}, []
     stage = viewer.press("r")
     while stage:
         captions[stage] = pictured_story(viewer.scene, followed_copies(viewer.scene)).caption
         assert captions[stage].meanings, stage
+        times.append(viewer.scene.now)
         for size in ((80, 24), (120, 36)):
             assert viewer.frame(size).lines()[1].startswith(" PAST ")
         stage = viewer.press("space")
-    assert list(captions) == expected
+    assert (list(captions), times) == (expected, sorted(times))
     assert len(set(captions.values())) == len(expected)
     assert not viewer.scene.frozen
 

@@ -134,6 +134,13 @@ class Wiretap:
     def _state_of(self, host: Host) -> Iterator[tuple[str, Any]]:
         yield "values", self._values_on(host)
         yield "running", host.node is not None and not host.paused
+        is_cut, name = self.world.network.is_cut, host.name
+        links = {peer for peer in self.world.hosts if is_cut(name, peer) or is_cut(peer, name)}
+        yield "cut links", links
+        yield (
+            "link faults",
+            {(f.kind, f.subject) for f in self.faults if f.kind in ("loss", "delay")},
+        )
         if (node := host.node) is None:
             return
         yield "opinions", {name: claim.state.label for name, claim in node.members.claims.items()}

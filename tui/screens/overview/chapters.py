@@ -147,6 +147,8 @@ def _incident_chapters(scene: Scene, incident: IncidentAccount) -> Iterator[Chap
     dead, hints = incident.stage("dead"), incident.stage("hints")
     rebuilt, back = incident.stage("rebuilt"), incident.stage("back")
     detected_at = dead.ended or back.began or incident.ended
+    if incident.sides:  # A small side needs much longer for its last verdict.
+        detected_at = dead.began or detected_at
     if incident.is_network_wide:
         detected_at = incident.stage("suspected").began
     # An observer learns of a failure from its first suspicion, and a false alarm has a new caption.

@@ -8,6 +8,7 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from cluster.values.members import NodeId
+from tui.recording.stage_moments import is_shown_in_progress
 from tui.scene import Scene, WalkStop
 from tui.screens.overview.chapter_story import Section, chapter_story, section_rows
 from tui.screens.overview.chapters import (
@@ -210,11 +211,10 @@ def offers_rewrite(scene: Scene) -> bool:
 
 
 def _walked_story(scene: Scene, stop: WalkStop) -> PicturedStory:
-    """Return a chapter up to the walk's stage. Only the write that left a hint is taken from the
-    displayed moment, because a later write would contradict the cards.
-    """
+    """Return a chapter up to the walk's stage. A finished stage also has its late reports."""
     incident = stop.incident
-    if stop.stage != "hints" or scene.view.episodes.find(episode_id_of(incident)) is None:
+    is_known = scene.view.episodes.find(episode_id_of(incident)) is not None
+    if not (is_known and is_shown_in_progress(stop.latest_incident, stop.stage)):
         incident = stop.latest_incident
         scene = replace(scene, view=stop.latest_view, followed_key=highlighted_key(scene))
     return _chapter_story(scene, chapter_of_stage(incident, stop.stage)) or PicturedStory()

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from cluster.analysis.incidents.model import IncidentStage
 from cluster.config import SECOND
 from tui.scene import Scene, has_stage_pictures
 from tui.screens.panels.forecast import NOW, EventForecast, upcoming_events
@@ -20,23 +21,31 @@ def lasting_events(scene: Scene) -> list[EventForecast]:
     events = upcoming_events(scene)
     if not _is_moving(scene):
         return events
-    changes = (each for each in scene.view.episodes.active if each.id.kind in ("join", "drain"))
-    starts = [each.id.began for each in changes if not each.ended]
+    lasting = _lasting_work(scene)
+    if "suspected" not in lasting or has_poor_links(scene):
+        events = [each for each in events if each.stage != "dead"]
+    if lasting <= {"suspected", "dead"}:
+        events = [each for each in events if each.when != NOW]
+    return events
+
+
+def _lasting_work(scene: Scene) -> set[str]:
+    """Return the names of the stages, and "join" or "drain", that have been running for a while."""
+    episodes = (each.id for each in scene.view.episodes.active if not each.ended)
+    work: list[tuple[str, int]] = [
+        (e.kind, e.began) for e in episodes if e.kind in ("join", "drain")
+    ]
     for incident in unresolved_incidents(scene.view, scene.now):
-        starts += _running_since(incident)
-    if any(scene.now - began >= _LASTING_US for began in starts) and not has_poor_links(scene):
-        return events
-    return [each for each in events if each.when != NOW and each.stage != "dead"]
+        work += ((stage.name, stage.began) for stage in _running_stages(incident))
+    return {name for name, began in work if scene.now - began >= _LASTING_US}
 
 
 def is_between_waits(scene: Scene, incident: IncidentAccount | None) -> bool:
     """Return whether an incident is passing through stages, so that any sentence would soon change."""
     if incident is None or incident.ended or not _is_moving(scene) or has_poor_links(scene):
         return False
-    if incident.discarded:
-        return False  # A loss is never delayed.
-    starts = (*_running_since(incident), incident.stage("back").began)
-    return scene.now - max(starts) < _LASTING_US
+    stages = (*_running_stages(incident), incident.stage("back"))
+    return any(scene.now - stage.began < _LASTING_US for stage in stages)
 
 
 def has_poor_links(scene: Scene) -> bool:
@@ -46,9 +55,9 @@ def has_poor_links(scene: Scene) -> bool:
     return casebook.network_fault is not None or not kinds.isdisjoint(("delay", "loss"))
 
 
-def _running_since(incident: IncidentAccount) -> list[int]:
-    """Return the starts of the running stages, except for Hinted handoff, which is always a wait."""
-    return [stage.began for stage in incident.stages if stage.open and stage.name != "hints"]
+def _running_stages(incident: IncidentAccount) -> list[IncidentStage]:
+    """Return the running stages, except for Hinted handoff, which is always a wait."""
+    return [stage for stage in incident.stages if stage.open and stage.name != "hints"]
 
 
 def _is_moving(scene: Scene) -> bool:

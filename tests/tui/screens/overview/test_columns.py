@@ -267,8 +267,8 @@ def test_packet_loss_does_not_explain_a_killed_node() -> None:
         caption = explain_moment(scene.view, scene.now, followed_copies(scene))
         return " ".join(caption.wordings[0])
 
-    assert "can seem dead" in caption_after("lose 5%", 1)
-    assert "can seem dead" not in caption_after("lose 5%", 1, "kill n3", 1)
+    assert "lost or late" in caption_after("lose 5%", 1)
+    assert "lost or late" not in caption_after("lose 5%", 1, "kill n3", 1)
 
 
 def test_a_write_into_a_network_split_is_never_drawn_as_arrived() -> None:

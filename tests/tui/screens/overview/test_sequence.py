@@ -124,7 +124,7 @@ def test_detection_does_not_return_while_a_restarted_process_is_starting() -> No
     assert shown_in(replace(before, view=view, now=command.at + MS), (120, 36)).picture is None
 
 
-def test_stages_of_a_return_appear_in_turn_with_their_captions() -> None:
+def test_stages_of_a_return_appear_in_order_under_one_caption() -> None:
     cluster = SimulatedCluster(profile="interactive", partitions=8).run("kill n4", 7, "start n4")
     terms: dict[tuple[str, ...], str] = {}
     for _ in range(24):
@@ -134,5 +134,5 @@ def test_stages_of_a_return_appear_in_turn_with_their_captions() -> None:
         if caption is not None:
             terms[tuple(sorted(rows, key=rows.__getitem__))] = caption.term
     stages = ("Rejoin", "Catch up", "Anti-entropy", "Converged")
-    assert list(terms) == [stages[:count] for count in range(1, 5)]
-    assert list(terms.values()) == ["gossip", "hinted handoff", "anti-entropy", "converged"]
+    assert list(terms) == [stages[:3], stages]
+    assert set(terms.values()) == {"anti-entropy"}

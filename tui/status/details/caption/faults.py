@@ -112,7 +112,7 @@ def lost_data(moment: Moment) -> Caption | None:
 
 def moving_partitions(moment: Moment) -> Caption | None:
     assessment = moment.assessment
-    if not moment.is_masterless or assessment.ring is None:
+    if not moment.is_masterless or assessment.ring is None or moment.has_new_ring:
         return None
     if filling := [n.name for n in assessment.live_nodes if n.filling and not n.awaits_seeds]:
         first = f"{subject(filling, 'is', 'are')} copying partitions from other nodes."

@@ -16,6 +16,7 @@ from tui.status.details.meaning import MarkKind, Meaning
 from tui.status.details.short_values import shortened
 from tui.status.state.assessment import Assessment, assess
 from tui.status.state.node_states import NodeState, node_states, state_predicate
+from tui.view.episodes.model import OBSERVATION_US
 from tui.view.format import Tone, joined, singular_or_plural
 from tui.view.key_operation import KeyOperation
 from tui.view.model import ClusterView
@@ -82,6 +83,12 @@ class Moment(NamedTuple):
     @property
     def latest_write(self) -> KeyWrite | None:
         return self.copies.writes[-1] if self.copies.writes else None
+
+    @property
+    def has_new_ring(self) -> bool:
+        """Whether the ring has only just changed. Small partitions have moved by the next poll."""
+        changed_at = max((node.ring_changed_at for node in self.assessment.live_nodes), default=0)
+        return self.assessment.now - changed_at < OBSERVATION_US
 
     def nodes_in(self, *words: str) -> list[NodeId]:
         """Return the nodes that have one of these states."""

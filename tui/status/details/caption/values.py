@@ -138,7 +138,7 @@ def refused_write(moment: Moment) -> Caption | None:
         return caption(
             "quorum",
             "bad",
-            (f"{write.node} refused the latest write: no quorum.", f"A quorum is the {nodes} that a write needs."),
+            (f"{write.node} refused the latest write.", f"A write needs {nodes}, a quorum."),
         ).stating(refusal, Meaning("no quorum", part=assessment.write_quorum))  # fmt: skip
     return caption("refused", "bad", (first, "A refused write changes nothing.")).stating(refusal)
 
@@ -251,7 +251,7 @@ def missing_copy(moment: Moment) -> Caption | None:
     if not moment.is_masterless:
         second = "The master sends each replica what it has missed."
         return caption("replica", "warn", (first, second)).stating(*meanings)
-    if any(moment.view.nodes[name].filling for name in nodes):
+    if moment.has_new_ring or any(moment.view.nodes[name].filling for name in nodes):
         return None
     return caption(
         "anti-entropy",

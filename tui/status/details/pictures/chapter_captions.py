@@ -70,7 +70,8 @@ def _brief_stage_caption(view: ClusterView, incident: IncidentAccount, name: Sta
 
 
 def _detection(view: ClusterView, incident: IncidentAccount) -> Caption:
-    if incident.sides and not incident.false_alarm:
+    # An observer recognizes a split only after some seconds, and then keeps the second sentence.
+    if incident.fault in ("partition", "isolate") and not incident.false_alarm:
         return split_caption(incident.subjects)
     first = "The network split." if incident.sides else f"{incident.subject} went silent."
     text = caption("suspect", "warn", (first, "Unanswered pings make a node suspect, then dead."))

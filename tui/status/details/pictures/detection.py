@@ -169,7 +169,7 @@ def _suspicion_caption(stage: Stage, accused: Meaning) -> Caption:
         "suspect",
         "warn",
         (long, "A suspect might only be slow, so it gets time to refute the suspicion."),
-        (first, "A suspect that is only slow can refute that."),
+        (first, "A running suspect can refute that."),
     )
 
 

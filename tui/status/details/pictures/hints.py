@@ -8,7 +8,7 @@ from typing import Final
 from cluster.facts import HintStored
 from cluster.values.members import NOBODY, NodeId
 from tui.status.details.caption.moment import Caption, caption
-from tui.status.details.caption.values import CRDT_RULE
+from tui.status.details.caption.values import CRDT_RULE, HINTED_HANDOFF_RULE
 from tui.status.details.key_detail import is_mergeable
 from tui.status.details.meaning import Meaning
 from tui.status.details.pictures.model import Cell, Figure, Stage, StagePicture
@@ -144,10 +144,9 @@ def _write_caption(writes: Sequence[tuple[WriteExample, CausalTrace]]) -> Captio
             (first, "The write was saved, because a hint counts towards a sloppy quorum."),
             (first, "Counting that hint makes a sloppy quorum."),
         ).stating(*stored, saved)
-    copies = counted(len(saved.nodes), "node")
-    second = f"The write was saved all the same, because {copies} had stored it."
-    short = first, "The write was saved all the same."
-    return caption("hint", "warn", (first, second), short).stating(*stored, saved)
+    second = "The write was saved, and delivering the hint later is called hinted handoff."
+    text = caption("hinted handoff", "warn", (first, second), (first, HINTED_HANDOFF_RULE))
+    return text.stating(*stored, saved)
 
 
 def _request_meaning(example: WriteExample) -> Meaning:

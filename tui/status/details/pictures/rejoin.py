@@ -53,7 +53,15 @@ def rejoin(stage: Stage) -> StagePicture:
         first = f"{stage.subject} told {learners} that it is alive."
         text = caption("gossip", "good", (first, "No node had to pass that on by gossip."))
         learned = learned._replace(kind="news", nodes=(stage.subject,), targets=learned.nodes)
-    return picture(steps, steps[:1], text.stating(learned), opinions_figure(stage))
+    text = text.stating(learned)
+    is_false_alarm = stage.incident is not None and stage.incident.false_alarm
+    if stage.subject and is_false_alarm and stage.reports("refuted", across_return=True):
+        first = f"{stage.subject} refuted the suspicion before the timeout."
+        text = caption(
+            "dead", "good", (first, "It was a false alarm, so no node declared it dead.")
+        )
+        text = text.about("denial", [stage.subject])
+    return picture(steps, steps[:1], text, opinions_figure(stage))
 
 
 def _rejoin_without_news(stage: Stage) -> StagePicture:
