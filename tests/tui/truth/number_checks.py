@@ -68,6 +68,8 @@ class WatchedCluster(SimulatedCluster):
         """The rooms that each node served, after each change."""
         self.tokens: set[tuple[str, str, int]] = set()
         """Each node and room, with every token under which the room ran there."""
+        self.commits: dict[tuple[str, int], int] = {}
+        """The time at which each node's disk reached each number of commits."""
         self.earlier_keys: dict[str, int] = {}
         super().__init__(nodes, **options)
 
@@ -75,6 +77,7 @@ class WatchedCluster(SimulatedCluster):
         if self.tap is None:
             self.tap = Wiretap(self.session.simulation)
             self.tap.world.watchers.append(self._note_rooms)
+            self.tap.world.watchers.append(self._note_commit)
         self.earlier_keys = {name: self.keys_on(name) for name in self.running}
         return super().send(command)
 
@@ -86,6 +89,10 @@ class WatchedCluster(SimulatedCluster):
         owners = self.running[name].placement.ring.owners
         disk = self.tap.world.hosts[name].disk
         return sum(disk.keys(partition) for partition, each in enumerate(owners) if name in each)
+
+    def _note_commit(self, fact: Fact) -> None:
+        if host := self.tap.world.hosts.get(fact.node):
+            self.commits.setdefault((host.name, host.disk.commits), self.tap.world.now)
 
     def _note_rooms(self, _: Fact) -> None:
         rooms = {name: set(node.rooms.runner.running) for name, node in self.running.items()}
@@ -259,9 +266,7 @@ class NumberJudge:
         def is_moment(ms: str | int) -> bool:
             packets = (*self.tap.sent.values(), *self.tap.delivered.values())
             times = [message.at - began for each in packets for message in each]
-            times += [
-                at - began for name in self.running for at, _ in self.tap.changes(name, "values")
-            ]
+            times += [at - began for at in self.cluster.commits.values()]
             times += [*verdicts("suspect"), *verdicts("dead")]
             return any(is_rounded(f"{ms} ms", us) for us in times)
 
@@ -275,9 +280,17 @@ class NumberJudge:
             rf"(\d+) nodes marked n\d as dead within {TIME}": lambda n, time: (
                 n == len(verdicts("dead")) and is_rounded(time, verdicts("dead")[-1])
             ),
-            rf"saved in {TIME}": lambda time: is_rounded(time, call.answered_at - began),
-            r"quorum: (\d)(?: of 3)?": lambda n: n == len(call.response.replicas),
-            r"(\d)(?:st|nd|rd)\b": lambda n: n <= len(self.owners[0]),
+            # A room's own request has no client.
+            rf"(?:was saved|value) in {TIME}": lambda time: (
+                is_rounded(time, call.answered_at - began) if call else is_moment(time.split()[0])
+            ),
+            r"quorum: (\d)(?: of 3)?": lambda n: (
+                n == (len(call.response.replicas) if call else config.data.write_quorum)
+            ),
+            r"(\d) fallbacks? and all (\d) replicas": lambda n, m: (
+                (n + m, m) == (len(call.response.replicas), len(self.owners[0]))
+            ),
+            r"(\d)(?:st|nd|rd|th)\b": lambda n: n <= len(trace.participants),
         }
 
     # --- the rooms -------------------------------------------------------------------------------

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from tests.tui.truth.number_checks import NumberJudge, WatchedCluster, panels
 from tui.screens.registry import paint_screen
+from tui.status.stories.story_selection import select_adjacent_trace
 
 pytestmark = pytest.mark.wording
 
@@ -35,10 +36,20 @@ def judged_panels(run: str) -> Iterator[tuple[NumberJudge, str]]:
                 yield from ((judge, panel) for panel in panels(paint_screen(tab, scene, *size)))
 
 
-@pytest.mark.parametrize("run", ["demo", "join", pytest.param("removal", marks=pytest.mark.slow)])
+@pytest.mark.parametrize("run", RUNS)
 def test_every_number_is_judged_and_true(run: str) -> None:
     faults = {fault for judge, panel in judged_panels(run) for fault in judge.faults(panel)}
     assert not faults, "\n".join(sorted(faults))
+
+
+def test_the_numbers_of_other_stories_are_true() -> None:
+    cluster = WatchedCluster(5, rooms=6, answers_per_s=4, **DEMO).run("kill n4", 3)
+    scene = cluster.scene
+    for _ in range(10):
+        selection = select_adjacent_trace(scene.view, scene.now, scene.story_selection, 1)
+        scene = replace(scene, story_selection=selection)
+        for panel in panels(paint_screen("flow", scene, 120, 36)):
+            assert not list(NumberJudge(cluster, scene).faults(panel))
 
 
 def test_a_wrong_number_and_a_new_figure_are_faults() -> None:

@@ -467,7 +467,8 @@ def operation_result(trace: CausalTrace) -> OperationFinished | None:
     Return None if there is no result yet.
     """
     payloads = (step.fact.payload for step in trace.steps if step.fact.node == trace.about)
-    results = (payload for payload in payloads if isinstance(payload, OperationFinished))
+    kind = operation_kind(trace)  # A room's read can cause a write, which has its own result.
+    results = (p for p in payloads if isinstance(p, OperationFinished) and p.kind == kind)
     # A master can forward the request back to that node, whose inner operation then ends first.
     return max(results, key=lambda result: result.took_us, default=None)
 

@@ -193,11 +193,10 @@ def summary_sentences(trace: CausalTrace, read: KeyOperation | None = None) -> l
 
 
 def _summarize_message_exchange(trace: CausalTrace) -> StatusLine:
-    lost = sum(arrow.lost for arrow in trace.arrows)
-    text = (
-        f"{trace_title(trace).capitalize()} from {trace.about} to {trace.arrows[0].to}:"
-        f" {counted(len(trace.arrows), 'traced message')}{f', {lost} presumed lost' if lost else ''}."
-    )
+    lost = any(arrow.lost for arrow in trace.arrows)
+    text = f"{trace_title(trace).capitalize()} from {trace.about} to {trace.arrows[0].to}."
+    if lost:
+        text += " A message is presumed lost."
     return StatusLine(text, "warn" if lost else "plain", text)
 
 
