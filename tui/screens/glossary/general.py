@@ -31,6 +31,7 @@ from tui.screens.glossary.figures import (
 _PLOTS: Final[tuple[ScreenName, ...]] = ("plots",)
 
 ENTRIES: Final = (
+    E(("PAST",), "Every panel shows an earlier moment, from one stage of an incident. Press L to return."),
     E(("HEALTHY",), "Every member was read, and every health check has passed.", describe_alive_nodes),
     E(("STARTING",), "The nodes are still starting or discovering each other.", describe_reporting_nodes),
     E(("DEGRADED",), "A node, a link or a room has a problem, or some keys have fewer replicas than they should.",
