@@ -13,15 +13,17 @@ from cluster.facts import Fact, MessageReceived, MessageSent, WatchSampled
 from cluster.sim.interactive.commands import Setup
 from cluster.sim.interactive.session import WATCHED, WatchSession, sample_evenly
 from cluster.sim.simulator import FAULT_SOURCE, START
-from cluster.values.fault_actions import FaultAction
+from cluster.values.fault_actions import FaultAction, parse_fault
 from tests.sim.interactive.test_session import play
 from tui.fold.fold import fold
 from tui.scene import Scene
 from tui.screens.members.screen import paint as paint_matrix
 from tui.screens.panels.matrix_groups import group_nodes_to_fit
+from tui.screens.panels.ring_state import sides_in_order
 from tui.screens.ring.screen import paint as paint_ring
 from tui.status.health.verdict import verdict
 from tui.status.state.agreement import member_agreement
+from tui.status.state.assessment import assess
 from tui.view.model import ClusterView
 
 
@@ -97,3 +99,22 @@ def test_sampled_nodes_are_spread_evenly() -> None:
     assert len(set(chosen)) == 32
     assert chosen[0] == "n1"
     assert chosen[-1] == "n1000"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("size", "observed"), [(64, 64), (65, WATCHED)])
+def test_the_sides_of_a_split_include_unsampled_nodes(size: int, observed: int) -> None:
+    session = WatchSession(Setup(3, size, rooms=0, answers_per_s=0))
+    world = session.simulation.world
+    view = fold(ClusterView(), play(session, START + 2 * SECOND))
+    view = fold(view, session.handle_command(parse_fault("split n2,n3,n4,n5,n6")).facts)
+    near = {name for name in world.hosts if not world.network.is_cut("n1", name)}
+    sides = [near, world.hosts.keys() - near]
+    for second in (3, 9):  # Before and after the sides declare each other dead.
+        view = fold(view, play(session, START + second * SECOND))
+        assessment = assess(view, view.at)
+        assert len(assessment.membership.observers) == observed
+        assert [set(side.nodes) for side in assessment.sides] == sides
+        assert list(map(set, sides_in_order(Scene(view, view.at)))) == sides
+        assert not assessment.down
+        assert not assessment.unreachable

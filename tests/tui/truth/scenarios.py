@@ -116,6 +116,7 @@ COMMANDS: Final[dict[str, tuple[Step, ...]]] = {
     "pause": ("pause {a}", 5, "resume {a}", 4),
     "add": ("add", 4),
     "drain": ("drain {spare}", 4),
+    "undrain": ("drain {spare}", 4, "undrain {spare}", 4),
     "leave": ("leave {spare}", 5),
     "cut": ("cut {a} {b}", 4, "heal", 4),
     "one-way": ("cut {a} > {b}", 4, "reconnect", 4),

@@ -12,7 +12,6 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
-from itertools import product
 from typing import Final, NamedTuple
 
 from msgspec import Struct
@@ -31,6 +30,7 @@ from cluster.analysis.incidents.sides import (
     STALE_GOSSIP_US,
     Split,
     find_split,
+    groups_after_cuts,
 )
 from cluster.config import TimeUs
 from cluster.values.faults import FAULTS
@@ -106,6 +106,8 @@ class MemberViews(Struct, frozen=True):
     """The live observers on each side of `split`, largest first. Empty unless the cluster is split."""
     split: Split = NO_SPLIT
     """The sides as `cluster.analysis` has decided them, with the stopped nodes."""
+    group_members: NodeGroups = ()
+    """The `network_groups`, each with the unread nodes that it reaches."""
 
     def opinions_on_netsplit_side_of(self, name: NodeId) -> dict[NodeId, OpinionsAboutNode]:
         """Return the membership opinions that are relevant to the named node.
@@ -242,8 +244,11 @@ def compare_member_lists(
     if not groups:
         split = NO_SPLIT
     sides = groups if split.declared_at else ()
-    if sides:
-        subjects = subjects | _opinions_about_unread_members(nodes, observers, sides)
+    group_members: list[tuple[NodeId, ...]] = []
+    for group in groups:
+        unread = _unread_members_of(group, nodes, observers, split, incident_log.lives)
+        subjects = subjects | unread  # The other sides can't know the state of these nodes.
+        group_members.append(tuple(name for name in nodes if name in group or name in unread))
     # This exception applies only to external clusters. Masterless nodes act on the majority
     # opinion.
     isolated = (side[0] for side in sides if len(side) == 1)
@@ -255,21 +260,37 @@ def compare_member_lists(
     suspicions = suspicions_of_running_nodes(nodes, observers, subjects, now, healed_at)
     columns = tuple(summarize_all_opinions(nodes, side) if len(side) > 1 else {} for side in groups)
     return MemberViews(
-        observers, subjects, differing, sides, columns, cut_off, suspicions, groups, split
-    )
+        observers, subjects, differing, sides, columns, cut_off, suspicions, groups, split,
+        group_members=tuple(group_members),
+    )  # fmt: skip
 
 
-def _opinions_about_unread_members(
-    nodes: Mapping[NodeId, NodeView], observers: tuple[NodeId, ...], sides: NodeGroups
+def _unread_members_of(
+    side: tuple[NodeId, ...],
+    nodes: Mapping[NodeId, NodeView],
+    observers: tuple[NodeId, ...],
+    split: Split,
+    cluster: ObservedCluster,
 ) -> dict[NodeId, OpinionsAboutNode]:
-    """Return the opinions of the side that reaches each unread member. The other sides can't know."""
-    opinions: dict[NodeId, OpinionsAboutNode] = {}
-    for name, side in product(nodes.keys() - observers, sides):
-        if nodes[name].process == "unknown" and nodes[side[0]].engine_info is None:
-            column = summarize_opinions(name, nodes, side)
-            if column.majority is not None and not column.accusers:
-                opinions[name] = column
-    return opinions
+    """Return a side's opinions of the masterless nodes that it reaches, but that the observer
+    doesn't read. Injected cuts show which nodes those are before the side has noticed.
+    """
+    if nodes[side[0]].engine_info is not None or not (split.declared_at or split.is_injected):
+        return {}
+    unread = frozenset(
+        name
+        for name, node in nodes.items()
+        if node.process == "unknown" or (node.process == "running" and not node.beliefs)
+    ).difference(observers)
+    if not unread:
+        return {}
+    connected = groups_after_cuts(cluster.cuts, unread.union(observers))
+    reached = unread & next(group for group in connected if side[0] in group)
+    return {
+        name: each
+        for name, each in summarize_all_opinions(nodes, side).items()
+        if name in reached and each.majority and each.majority.state is MemberState.ALIVE
+    }
 
 
 def _split_of(

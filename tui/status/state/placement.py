@@ -55,7 +55,7 @@ def owned_partitions(
     come from the ring of its own side. Don't modify the result.
     """
     owned = partitions_by_node(ring)
-    for side in () if ring.led else membership.network_groups:
+    for side in () if ring.led else membership.group_members:
         own = partitions_by_node(ring_of_split_side(view.nodes, side, view.at) or ring)
         owned = owned | {name: own[name] for name in side if name in own}
     return owned

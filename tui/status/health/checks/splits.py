@@ -48,7 +48,7 @@ def check_split(assessment: Assessment) -> Iterator[Finding]:
         yield mismatch.alarm
         return
     if membership.sides:
-        yield _split_alarm(membership.sides)
+        yield _split_alarm(membership.group_members)
     elif impact := unconnected_nodes_text(view, membership.observers):
         yield Finding("unconnected", impact, nodes=membership.observers, subcode="no-peers")
     elif notice := lone_node_secret_mismatch(view, now):
@@ -80,7 +80,7 @@ def _is_detected(membership: MemberViews) -> bool:
 
 def _split_alarm(sides: NodeGroups) -> Finding:
     """Return an alarm that names the nodes outside the largest side, or all nodes in a tie."""
-    largest, *others = sides
+    largest, *others = sorted(sides, key=len, reverse=True)
     if len(largest) > len(others[0]):
         minority = tuple(chain(*others))
         impact = f"{joined(minority, len(minority))} cannot reach the other nodes"
