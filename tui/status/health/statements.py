@@ -61,11 +61,15 @@ def short_text(finding: Finding) -> str:
     return ", ".join(filter(None, (finding.short or finding.impact, finding.short_cause)))
 
 
-def pending_hints_finding(count: int, target: NodeId | None = None) -> Finding | None:
+def pending_hints_finding(
+    count: int, target: NodeId | None = None, *, is_sample: bool = False
+) -> Finding | None:
     """Return a message about undelivered hints, or None if there are none."""
     if not count:
         return None
     text = f"{counted(count, 'hint waits', 'hints wait')} for {target or 'delivery'}"
+    if is_sample:
+        text = f"At least {text}"
     return info_finding("hints-waiting", text, nodes=[target] if target else [])
 
 

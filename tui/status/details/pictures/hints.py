@@ -247,6 +247,8 @@ def _hints_total(stage: Stage, delivered: Sequence[Report]) -> list[Step]:
         return []
     meaning, at = _delivered_meaning(delivered), max(each.last_at for each in delivered)
     count, senders = counted(meaning.count, "hint"), who(meaning.nodes)
+    if stage.view.sample is not None:
+        count = f"at least {count}"
     if not stage.is_complete:
         return [note(meaning, f"{count} so far, from {senders}", f"{count} so far", count, at=at)]
     variants = f"✓ {count} in all, from {senders}", f"✓ {count} in all", f"✓ {count}"

@@ -48,7 +48,9 @@ def check_failures(assessment: Assessment) -> list[Finding]:
             return []  # `check_links` reports the fault itself.
         return [info_finding("node-returning", "The network is healed", subcode="merging")]
     if len(incidents) > 1:
-        hints = pending_hints_finding(sum(assessment.hints.values()))
+        hints = pending_hints_finding(
+            sum(assessment.hints.values()), is_sample=assessment.view.sample is not None
+        )
         return drop_none(_several_failures_finding(assessment, incidents), hints)
     return incident_findings(
         assessment.view, assessment.now, assessment.membership, incidents[0], assessment.down
