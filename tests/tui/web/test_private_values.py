@@ -78,7 +78,7 @@ async def test_lookup_with_the_token_shares_nothing_with_other_viewers() -> None
         await controlling.until("is stored on n1", within=60)
         await controlling.until('"private-value"')
         await read_only.press("9")
-        await read_only.until("Copies of demo/cart", within=60)
+        await read_only.until("Value of demo/cart", within=60)
         await read_only.until("is stored on n1")
         await look_up_in_vain(read_only)
 
@@ -86,6 +86,6 @@ async def test_lookup_with_the_token_shares_nothing_with_other_viewers() -> None
 async def look_up_in_vain(read_only: Viewer) -> None:
     await read_only.until("HEALTHY", within=120)
     await read_only.press(":get salary\r")
-    await read_only.until("Copies of salary", within=60)
+    await read_only.until("Value of salary", within=60)
     await read_only.until(NOT_SHARED)
     assert "private-value" not in read_only.screen()

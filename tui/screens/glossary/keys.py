@@ -16,7 +16,7 @@ ENTRIES: Final = (
     E(("prefix", "binary key", "several partitions"),
       "A trace cuts a key after 100 characters, so a prefix can cover several keys. A binary key is escaped.", screens=_KEY),
     E(("looked up",), "The keys that you have looked up in this dashboard.", screens=_KEY),
-    E(("Copies", "replica", "role", "stored on", "stores"),
+    E(("Value", "replica", "role", "stored on", "stores"),
       "Each card shows what its node stores. The replicas are the nodes that own this key's partition.", screens=_KEY),
     E(("hint for", "extra copy"), "The node stores the key although it is not one of the key's replicas.", screens=_KEY),
     E(("outdated", "no copy"),

@@ -111,7 +111,7 @@ def _render_panel(
     content = paint_panel(
         frame,
         box,
-        f"Copies of {name}" if key else "Copies",
+        f"Value of {name}" if key else "Value",
         subtitle=f"({SETS[scene.glyphs].yes} = saved)" if has_tick else "",
         status=_location_label(location),
     )

@@ -64,6 +64,8 @@ def paint_cards(
         if column.counts_others:
             title = first_fitting([f"{column.label} nodes", column.label], column.width)
             rows = [CardRow(title, _NEUTRAL_HEADER), *[CardRow("")] * (len(labels) - 1)]
+            if copies.caption.text:  # A blank value would mean that these nodes store nothing.
+                rows[-2] = CardRow(first_fitting(["not shown", "…"], column.width))
         else:
             rows = _node_card(scene, nodes, column, copies)
         rows[enlarged] = rows[enlarged]._replace(height=1 + padding)

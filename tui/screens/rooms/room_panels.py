@@ -19,7 +19,6 @@ from tui.status.details.room_lanes import locate_room
 from tui.status.health.rooms import (
     check_rooms,
     is_instance_running,
-    is_recovering,
     room_host_liveness,
 )
 from tui.status.state.agreement import is_live, member_agreement
@@ -191,9 +190,9 @@ def paint_moves_panel(frame: Frame, scene: Scene, box: Box) -> None:
     """Draw the recoveries from failures, and the recent events of the rooms."""
     inner = paint_panel(frame, box, "Moves", subtitle="and recoveries")
     lines = [
-        _format_recovery(scene, recovery, inner.width)
+        _format_recovery(scene, recovery)
         for recovery in reversed(scene.view.rooms.recoveries)
-        if recovery.began <= scene.now and not _kept_running(scene, recovery)
+        if _has_replaced_a_node(scene, recovery)
     ]
     _paint_lines(frame, inner, lines)
     _, rest = inner.split_top(len(lines) + bool(lines))
@@ -209,30 +208,18 @@ def paint_moves_panel(frame: Frame, scene: Scene, box: Box) -> None:
     )
 
 
-def _kept_running(scene: Scene, recovery: RoomsRecovery) -> bool:
-    """Return whether a node only seemed dead, as in a split, so that its rooms never stopped."""
+def _has_replaced_a_node(scene: Scene, recovery: RoomsRecovery) -> bool:
+    """Return whether all rooms have restarted, unless their node only seemed dead, as in a split."""
     node = scene.view.nodes.get(recovery.node)
-    if node is None or recovery.basis != "believed dead":
+    if recovery.basis == "believed dead" and node is not None and is_live(node, scene.now):
         return False
-    return node.started_at < recovery.began and is_live(node, scene.now)
+    return sum(recovery.began + us <= scene.now for us in recovery.times) >= recovery.rooms
 
 
-def _format_recovery(scene: Scene, recovery: RoomsRecovery, width: int) -> StyledText:
-    restarted = sum(recovery.began + us <= scene.now for us in recovery.times)
-    rooms = counted(recovery.rooms, "room")
-    line: StyledText = [
+def _format_recovery(scene: Scene, recovery: RoomsRecovery) -> StyledText:
+    return [
         (f"{format_clock(scene, recovery.began, 0)} ", "muted"),
         (recovery.node, "title"),
+        (f"'s {counted(recovery.rooms, 'room')}", ""),
+        (f" restarted within {duration(recovery.worst_us)}", "good"),
     ]
-    if restarted >= recovery.rooms:
-        line += [(f"'s {rooms}", ""), (f" restarted within {duration(recovery.worst_us)}", "good")]
-    else:
-        role = "warn" if is_recovering(scene.view, scene.now, recovery) else "muted"
-        line.append((f"'s {rooms}: {restarted:,} restarted", role))
-    nodes = list(recovery.nodes)
-    where = (
-        f" on {joined(nodes) if len(nodes) <= 2 else join_spaced(nodes, 2)}" if restarted else ""
-    )
-    # The lanes also show the new nodes, so the list is omitted instead of being truncated.
-    fits = sum(len(text) for text, _ in line) + len(where) <= width
-    return [*line, (where, "muted")] if fits else line

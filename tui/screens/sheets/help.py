@@ -27,7 +27,7 @@ _ABOUT: Final[dict[ScreenName, str]] = {
     "home": "The ring, membership, messages and recovery at a glance. The digit in a panel's title opens "
     "its tab.",
     "ring": "The band has one arc per partition: green with all replicas, amber with a quorum, and red with "
-    "fewer. Each node shows what it stores for the key at ◆. Select a node to see its partitions.",
+    "fewer. ◆ marks the partition of the followed key. Select a node to see its partitions.",
     "matrix": "Each row is one node's view of the other nodes. The panel beside it shows how the "
     "nodes learned of the latest membership change.",
     "flow": "A sequence diagram of one operation or failure, with time running down. Requests are solid, "

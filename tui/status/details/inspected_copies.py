@@ -58,9 +58,9 @@ def explain_version_vector(copies: KeyCopies, *, counts_one_key: bool) -> str:
     if not counts_one_key:
         return f"The version {format_context(context)} names the master that made this write, and the write's number."
     if len(writes) > _EXAMPLE_NODES_MAX:
-        return "A version vector counts the writes that a copy includes, by the node that coordinated them."
+        return "A version vector counts the writes that a value includes, by the node that coordinated them."
     (first, count), *others = sorted(writes.items())
     parts = [f"{counted(count, 'write')} coordinated by {first}"]
     parts += [f"{count:,} by {node}" for node, count in others]
     listed = f"{', '.join(parts[:-1])} and {parts[-1]}" if others else parts[0]
-    return f"The version vector {format_context(context)} means that the copy includes {listed}."
+    return f"The version vector {format_context(context)} means that the value includes {listed}."

@@ -281,7 +281,9 @@ def test_cards_show_the_values_and_versions_on_the_disks(size: tuple[int, int]) 
 @pytest.mark.wording
 def test_one_sentence_explains_a_version_vector() -> None:
     shown = text(paint(scene(forked()), 120, 36))
-    assert "n1:2 n5:1 means that the copy includes 2 writes coordinated by n1 and 1 by n5." in shown
+    assert (
+        "n1:2 n5:1 means that the value includes 2 writes coordinated by n1 and 1 by n5." in shown
+    )
 
 
 # --- the key prompt -----------------------------------------------------------------------------
