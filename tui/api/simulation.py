@@ -139,7 +139,10 @@ class Simulation:
             self._world.ask(node, SnapshotQuery(), responses.append)
         self._run_until(lambda: len(responses) == len(running), SNAPSHOT_WITHIN_S)
         snapshots = [response for response in responses if isinstance(response, Fact)]
-        return Status(fold(ClusterView(), snapshots), self._world.now)
+        # The snapshots don't say which absent node is paused, so only kills are known faults.
+        has_paused_node = any(self._host(node).paused for node in self.nodes)
+        view = ClusterView(launcher="" if has_paused_node else "simulation")
+        return Status(fold(view, snapshots), self._world.now)
 
     @_locked
     def digest(self) -> str:

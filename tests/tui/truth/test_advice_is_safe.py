@@ -119,7 +119,7 @@ def test_failures_that_have_ended_are_not_reported_as_present() -> None:
     observer.play([("heal",), 2])
     report = build_status(observer.status(), observer.now)
     assert report.fine
-    assert [n.subcode for n in report.notices if n.word == "client-effect"] == ["some-failed"]
+    assert [n.subcode for n in report.notices if n.word == "client-effect"] == []
 
 
 @pytest.mark.wording

@@ -186,7 +186,7 @@ def _added_nodes(assessment: Assessment, names: Sequence[NodeId]) -> list[NodeId
 def _separated_nodes(view: ClusterView, now: int) -> list[NodeId]:
     """Return the nodes that aren't on the largest side of a split."""
     sides = sorted((side.nodes for side in assess(view, now).sides), key=len, reverse=True)
-    return [name for side in sides[1:] for name in side]
+    return [name for side in sides[1:] for name in side] + assess(view, now).unjoined
 
 
 def _with_addresses(view: ClusterView, names: Sequence[NodeId]) -> str:
@@ -258,6 +258,8 @@ def _restart_step(view: ClusterView, lost: Sequence[NodeId]) -> AdviceStep:
             step = "press s in the demo's own terminal"
         case "talk":
             step = "press D and then s in the talk's own terminal"
+        case "simulation":
+            step = "call `Simulation.start`"
         case "plain-demo":
             step = "restart the demo, which deletes all its data"
         case "up":

@@ -59,6 +59,8 @@ from tui.view.model import ClusterView, NodeView
 Service = Literal["writes", "no-quorum", "no-master"]
 Partitions = frozenset[int]
 NO_PARTITIONS: Final[Partitions] = frozenset()
+JOIN_US: Final = 3_000_000
+"""Microseconds within which a node normally finds its peers."""
 
 
 class Side(Struct, frozen=True, kw_only=True):
@@ -220,6 +222,12 @@ class Assessment(Struct, frozen=True, kw_only=True):
         if self.ring is None or not self.sides or self.has_lost_data or self.unconfirmed_writes:
             return False
         return all(len(side.readable) == self.ring.partitions for side in self.sides)
+
+    @property
+    def unjoined(self) -> list[NodeId]:
+        """The restarted nodes that are on no side, because they still haven't found a peer."""
+        alone = (n for n in self.live_nodes if not n.beliefs and n.started_at < self.now - JOIN_US)
+        return [node.name for node in alone if self.side_of(node.name) is None]
 
     def nodes_with(self, *diagnoses: Diagnosis) -> list[NodeId]:
         return [name for name, each in self.diagnoses.items() if each in diagnoses]
@@ -488,6 +496,8 @@ def _master_access(
     )
     if _service(view, storing, master) != "writes":
         return _Access(readable)
+    if architecture_of(view) == "majority":  # The master's own disk is only one of the votes.
+        return _Access(readable, _all_partitions(ring.partitions))
     owned = partitions_by_node(ring)
     writable = NO_PARTITIONS
     for name in storing:

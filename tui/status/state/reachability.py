@@ -15,6 +15,7 @@ from tui.status.state.coverage import Holders
 from tui.status.state.masters import architecture_of
 from tui.status.state.placement import write_and_read_quorums
 from tui.status.state.sides import blocked_links
+from tui.status.state.system import is_inspected
 from tui.view.model import ClusterView
 
 
@@ -42,6 +43,10 @@ def can_requests_time_out(
         return True
     for fault in view.casebook.lives.faults:
         if fault.kind in ("loss", "delay") and fault.subject in nodes:
+            return True
+    for name in nodes if is_inspected(view) else ():
+        problems = view.nodes[name].path_problems
+        if any(each.kind != "udp-blocked" and each.peer in nodes for each in problems):
             return True
     if _is_cut_link_needed(view, nodes, holders, master):
         return True

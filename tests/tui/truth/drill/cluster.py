@@ -177,7 +177,7 @@ class DrillCluster(LateObserver):
     # --- Requests ---------------------------------------------------------------------------------
 
     def _send_traffic(self) -> None:
-        if self.running:
+        if self.has_traffic and self.running:
             name = Random(self.now).choice(self.running)
             request = PutRequest(b"traffic/%d" % self.now, b"x", "text/plain", {})
             self.world.ask(name, request, partial(self._on_traffic_response, name))

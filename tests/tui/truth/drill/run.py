@@ -40,7 +40,10 @@ class Drill:
         for vantage in vantages:
             self.counts[vantage.kind, "advice"] += 1
             self._record(vantage, "bad advice", in_copy(partial(follow_advice, cluster, vantage)))
-        # The last observer opens while the nodes are still reacting to a change.
+        # The last observer opens while the nodes are still reacting to a change. Its counts of
+        # failed requests are older than those of `status`, so the traffic ends first.
+        cluster.has_traffic = False
+        cluster.simulation.run(13)
         cluster.do_random_step()
         cluster.simulation.run(cluster.rng.uniform(0.3, 8))
         self._record(Vantage("all"), "history", late_observer_errors(cluster, watched_s=seed % 2))

@@ -14,6 +14,7 @@ from cluster.analysis.percentages import format_percent
 from cluster.config import SECOND
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
+from tui.status.health.checks.network import nodes_without_tcp_quorum
 from tui.status.health.refusals import SPAN_US, MeasuredFailures, measured_failures
 from tui.status.health.statements import SHORT_NAMES_MAX, info_finding
 from tui.status.state.assessment import Assessment, Side
@@ -106,15 +107,21 @@ def _decide_effect(assessment: Assessment) -> ClientEffect:
     unread.update(name for name, node in view.nodes.items() if node.window_fails)
     unread.difference_update(assessment.nodes_with("stopped"))
     failures = _current_failures(assessment)
-    outcomes: dict[NodeId, Outcome] = {}
-    blocked: list[NodeId] = []
+    # A node that has found no peer serves requests only if it has made itself master.
+    blocked = [name for name in assessment.unjoined if name not in assessment.masters]
+    outcomes: dict[NodeId, Outcome] = dict.fromkeys(blocked, "failing")
+    unconnected = nodes_without_tcp_quorum(assessment)
     writing: list[NodeId] = []
     for side in assessment.sides:
         predicted = _predict(assessment, side)
         is_certain = not (side.is_impaired or side.depends_on_unread)
         for name in (name for name in side.nodes if name not in unread):
             outcomes[name] = predicted
-            if name in side.without_master or not (side.readable or side.writable):
+            if (
+                name in side.without_master
+                or name in unconnected
+                or not (side.readable or side.writable)
+            ):
                 outcomes[name] = "failing"
                 blocked.append(name)
             elif predicted != "failing" and failures and name in failures.nodes:

@@ -132,8 +132,9 @@ def _partly_followed_findings(assessment: Assessment, master: NodeId) -> Iterato
         node.name for node in assessment.live_nodes if node.name != master and not node.rule.master
     ]
     if names:
-        short = client_effect(assessment).short
-        text = f"{short}: {with_verb(names, 'has', 'have')} no master"
+        text = short = f"{with_verb(names, 'has', 'have')} no master"
+        if (effect := client_effect(assessment)).nodes:
+            text, short = f"{effect.short}: {text}", effect.short
         yield info_finding("master-missing", text, short, subcode="unknown-to-some", nodes=names)
     if not assessment.is_split:
         yield from drop_none(

@@ -6,6 +6,7 @@ The nodes report only conclusive evidence (`cluster.runtime.network.reachability
 from __future__ import annotations
 
 from collections import defaultdict
+from itertools import chain
 from typing import Final, NamedTuple
 
 from cluster.values.findings import Finding
@@ -28,18 +29,27 @@ class _ReportedPathProblem(NamedTuple):
     problem: PathProblem
 
 
-def check_network(assessment: Assessment) -> list[Finding]:
-    """Return one alarm for each kind of network problem that the live nodes report."""
-    view, membership = assessment.view, assessment.membership
+def _reported_problems(assessment: Assessment) -> defaultdict[str, list[_ReportedPathProblem]]:
+    """Return the problems that no fault or outage explains, by their kind."""
     paths: defaultdict[str, list[_ReportedPathProblem]] = defaultdict(list)
-    exhausted: set[NodeId] = set()
     for node in assessment.live_nodes:
         for problem in node.path_problems:
-            if _is_due_to_fault_or_outage(view, membership, node, problem):
-                continue
-            paths[problem.kind].append(_ReportedPathProblem(node.name, problem))
-            if problem.error == "too-many-files":
-                exhausted.add(node.name)
+            if not _is_due_to_fault_or_outage(
+                assessment.view, assessment.membership, node, problem
+            ):
+                paths[problem.kind].append(_ReportedPathProblem(node.name, problem))
+    return paths
+
+
+def nodes_without_tcp_quorum(assessment: Assessment) -> set[NodeId]:
+    paths = _reported_problems(assessment)["tcp-blocked"]
+    return {each.node for each in paths if _lacks_quorum(assessment.view.nodes[each.node], paths)}
+
+
+def check_network(assessment: Assessment) -> list[Finding]:
+    """Return one alarm for each kind of network problem that the live nodes report."""
+    view, paths = assessment.view, _reported_problems(assessment)
+    exhausted = {p.node for p in chain(*paths.values()) if p.problem.error == "too-many-files"}
     alarms: list[Finding] = []
     if exhausted:
         alarms.append(_open_file_limit_alarm(sorted_nodes(exhausted)))
@@ -114,7 +124,7 @@ def _tcp_blocked_alarm(view: ClusterView, paths: list[_ReportedPathProblem]) -> 
         "queries-refused" if failing else "links-missing",
         "tcp-blocked",
         _affected_nodes(paths),
-        impact=f"Requests fail at {joined(failing)}" if failing else "Some requests can fail",
+        impact=f"{joined(failing)} cannot reach enough peers" if failing else "Some links are down",
         cause=f"TCP connections {_describe_paths(paths, 5)} {errors}{evidence}",
         next_step=f"allow {protocols} on the gossip port in every firewall between these nodes",
         short_text=f"TCP is blocked {_describe_paths(paths, SHORT_NAMES_MAX)}",

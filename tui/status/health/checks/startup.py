@@ -21,7 +21,7 @@ from tui.status.health.statements import info_finding
 from tui.status.state.agreement import is_live, is_node_monitored
 from tui.status.state.assessment import Assessment
 from tui.status.state.observed import is_adapter_detached
-from tui.status.state.system import LINKS_MISSING, nodes_reported_by_adapter
+from tui.status.state.system import LINKS_MISSING, is_inspected, nodes_reported_by_adapter
 from tui.view.format import counted, duration, joined, singular_or_plural, with_verb
 from tui.view.model import ClusterView, NodeView
 
@@ -118,6 +118,8 @@ def _expected_nodes(assessment: Assessment) -> list[NodeView]:
             continue
         if assessment.is_external and not is_live(node, assessment.now):
             continue
+        if is_inspected(view) and assessment.diagnoses[node.name] == "unread":
+            continue  # Its peers show that the node has joined.
         if is_node_monitored(view, node.name):
             expected.append(node)
     return expected

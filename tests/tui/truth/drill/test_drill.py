@@ -1,0 +1,95 @@
+"""The blind drill, and the conditions that it doesn't produce or that need a screen."""
+
+from __future__ import annotations
+
+from functools import partial
+
+import pytest
+
+from cluster.config import DEMO, LAN, MS
+from tests.tui.truth.drill.cluster import SERVED, DrillCluster, Vantage
+from tests.tui.truth.drill.operator import follow_advice, in_copy, stop_node
+from tests.tui.truth.drill.run import Drill
+from tests.tui.truth.late_observer import Schedule
+from tui.cli.text.status_report import build_status, predict_outage
+from tui.status.details.advice import advice_steps
+from tui.status.health.findings import assess_health
+from tui.status.health.verdict import brief_verdict
+
+ALL = Vantage("all")
+
+
+def cluster_after(*steps: str, nodes=3, architecture="masterless", config=DEMO) -> DrillCluster:
+    cluster = DrillCluster(Schedule((), nodes, architecture, config=config), has_traffic=True)
+    for step in steps:
+        cluster.do(*step.split())
+        cluster.settle()
+    return cluster
+
+
+def status_of(cluster: DrillCluster, vantage: Vantage = ALL):
+    return build_status(cluster.view_from(vantage), cluster.now)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", [28, 48, 42, *range(20)])
+def test_verdicts_predictions_and_advice_are_true(seed) -> None:
+    assert not Drill(seed).errors
+
+
+@pytest.mark.parametrize("fault", ["hang", "drain"])
+def test_a_node_that_stores_nothing_makes_a_stop_unsafe(fault) -> None:
+    cluster = cluster_after(f"{fault} n2")
+    assert status_of(cluster).fine == (fault == "drain")
+    assert predict_outage(cluster.view_from(ALL), cluster.now, ["n3"]).outcome == "fails"
+    assert in_copy(partial(stop_node, cluster, "n3")) == ["n1", "n2"]
+
+
+@pytest.mark.parametrize("is_rejected", [False, True])
+def test_a_split_seen_from_inside_says_nothing_about_the_other_side(is_rejected) -> None:
+    cluster = cluster_after("split n1")
+    status = status_of(cluster, Vantage("own side", frozenset({"n2", "n3"}), is_rejected))
+    assert [node.requests for node in status.nodes] == ["failing", "unknown", "unknown"]
+    assert status.nodes[1].diagnosis == ("refused" if is_rejected else "silent")
+    assert cluster.probe()["n2"] == SERVED
+
+
+@pytest.mark.parametrize("hidden", [{"n1"}, {"n2", "n3"}])
+def test_either_side_is_warned_of_the_writes_that_a_second_master_loses(hidden) -> None:
+    cluster = cluster_after("split n1", architecture="failover")
+    vantage = Vantage("own side", frozenset(hidden))
+    assert list(advice_steps(cluster.view_from(vantage), cluster.now)[0].at_risk) == ["n2", "n3"]
+    assert not list(follow_advice(cluster, vantage))
+
+
+def test_a_slow_link_leads_while_another_node_recovers() -> None:
+    cluster = cluster_after("kill n3", "start n3", nodes=4, config=LAN)
+    for peer in ("n1", "n3", "n4"):
+        cluster.world.network.set_link_delay("n2", peer, 150 * MS)
+    cluster.simulation.run(12)
+    view = cluster.view_from(ALL, is_dashboard=True)
+    assert "node-back" in {each.code for each in assess_health(view, cluster.now).findings}
+    first = brief_verdict(view, cluster.now, 62).spans[0].finding
+    assert (first.code, first.subcode, first.nodes) == ("node-slow", "link", ("n2",))
+    assert status_of(cluster).fine
+
+
+@pytest.mark.parametrize("architecture", ["masterless", "failover", "majority"])
+def test_only_a_node_without_its_disk_has_returned_empty(architecture) -> None:
+    status = status_of(
+        cluster_after("restart n2", "kill n3", "replace n3", architecture=architecture)
+    )
+    assert [each.nodes for each in status.notices if each.word == "returned-empty"] == [["n3"]]
+    assert status.fine
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("steps", [("kill n3", "start n3"), ("split n3", "heal")])
+def test_status_and_the_dashboard_end_a_recovery_together(steps) -> None:
+    cluster, states = cluster_after(*steps, config=LAN), []
+    for _ in range(6):
+        views = cluster.view_from(ALL), cluster.view_from(ALL, is_dashboard=True)
+        (state,) = {assess_health(view, cluster.now).state for view in views}
+        states.append(state)
+        cluster.simulation.run(10)
+    assert (states[0], states[-1]) == ("RECOVERING", "HEALTHY")
