@@ -98,6 +98,8 @@ def header_names_state(scene: Scene, nodes: PicturedNodes, column: Column) -> bo
 
 def _titles_with_state(scene: Scene, label: str, state: NodeState) -> list[str]:
     word = state.cause or state.label
+    if state.condition == "down":
+        word = state.note or word
     titles = [f"{state.glyph(scene.glyphs)} {label} {word}", f"{label} {word}"]
     # The peers consider a paused node dead, but that word alone would hide the pause.
     return titles if state.cause == "paused" else [*titles, f"{label} {state.label}"]
@@ -127,7 +129,7 @@ def _copy_rows(scene: Scene, copy: NodeCopy, width: int) -> list[CardRow]:
 
 def _title(scene: Scene, column: Column, state: NodeState) -> str:
     label = column.label
-    groups = [[label]]
+    groups = [[f"{label} {state.note}".strip()], [label]]
     if not state.healthy:
         symbol = state.glyph(scene.glyphs)
         groups = [_titles_with_state(scene, label, state), [f"{symbol} {label}", symbol + label]]

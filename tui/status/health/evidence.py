@@ -16,7 +16,7 @@ from cluster.values.members import MemberState, NodeId
 from cluster.values.observed import SkippedCheck
 from tui.status.health.statements import drop_none, info_finding
 from tui.status.state.agreement import MemberViews, is_node_monitored
-from tui.status.state.assessment import Assessment
+from tui.status.state.assessment import JOIN_US, Assessment
 from tui.status.state.client_writes import read_back_result
 from tui.status.state.hosts import host_risks, node_locations
 from tui.status.state.masters import architecture_of
@@ -48,6 +48,7 @@ def conclusions(
     unverified: tuple[SkippedCheck, ...] = ()
     if membership.observers:
         unread = members_without_reports(view, membership, evidence, alarms)
+        unread = [name for name in unread if not _is_reconnecting(assessment, name)]
         unverified = unverified_checks(view, evidence, unread)
         if not alarms and not unverified:
             unverified = unknown_replica_checks(replicas_in_state(evidence, "unknown"))
@@ -67,6 +68,13 @@ def conclusions(
     if not alarms:
         findings += drop_none(shared_host_finding(view, evidence))
     return findings, unverified
+
+
+def _is_reconnecting(assessment: Assessment, name: NodeId) -> bool:
+    """Return whether the demo has just restarted a node. Its peers can report it before it does."""
+    if assessment.is_external or assessment.is_calm:
+        return False
+    return assessment.view.nodes[name].process_since > assessment.now - JOIN_US
 
 
 def unknown_replica_checks(replicas: Sequence[Replica]) -> tuple[SkippedCheck, ...]:
