@@ -80,7 +80,7 @@ def row_of_columns(text: str, label: str) -> dict[str, float]:
     lines = text.splitlines()
     for y, line in enumerate(lines):
         if row := re.search(rf"│ {{0,2}}{label}  [^│]*", line):
-            top = max(n for n in range(y) if lines[n][row.start()] == "╭") + 1
+            top = max(n for n in range(y) if lines[n].startswith("╭", row.start())) + 1
             names = {m.start(): m[0] for m in re.compile(r"n\d").finditer(lines[top], *row.span())}
             numbers = re.compile(_NUMBER).finditer(line, *row.span())
             return {
