@@ -324,13 +324,19 @@ async def read_replica_state(http: HttpClient, address: Address, shard: Shard) -
         info = decode(body, type=FileInfo)
     except ValueError:
         raise PollError("other", f"unknown response (HTTP {status}) for {subject}") from None
-    # CouchDB keeps reporting the counts of a truncated file until a read of it fails.
-    if info.sizes.file < info.sizes.active:
-        raise PollError(
-            "other", f"the file of {subject} is smaller than its data, so it might be damaged"
-        )
     documents = info.doc_count + info.doc_del_count
-    return ReplicaState(info.uuid, documents, info.update_seq, is_cut_off=info.is_truncated)
+    replica = ReplicaState(info.uuid, documents, info.update_seq, is_cut_off=info.is_truncated)
+    if info.sizes.file >= info.sizes.active:
+        return replica
+    # The file is truncated, or CouchDB counts a copied attachment twice. The latest change is near
+    # the end of the file, so a read of it fails or hangs if the file is truncated.
+    try:
+        async with asyncio.timeout(REQUEST_TIMEOUT_S):
+            probed = await with_last_change_seq(http, address, shard, replica)
+    except TimeoutError:
+        detail = f"the file of {subject} is smaller than its data, and a read of it timed out"
+        raise PollError("other", detail) from None
+    return probed if probed.error else replica
 
 
 async def with_last_change_seq(

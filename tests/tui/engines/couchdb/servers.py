@@ -107,10 +107,10 @@ class RealCluster:
         return {line for log in logs for line in re.findall(rf" {user} ([A-Z]+ \S+) \d{{3}} ", log)}
 
     async def request(
-        self, name: NodeId, method: str, path: str, body: object = None
+        self, name: NodeId, method: str, path: str, body: object = None, headers=None
     ) -> tuple[int, Any]:
         url = URL(f"http://{host_of(name)}:{self.port}{path}", encoded=True)
-        async with self._session.request(method, url, json=body) as response:
+        async with self._session.request(method, url, json=body, headers=headers) as response:
             return response.status, await response.json()
 
     async def call(self, name: NodeId, method: str, path: str, body: object = None) -> Any:

@@ -122,14 +122,14 @@ async def test_response_that_breaks_off_is_blamed_on_the_shard(
     assert (alarms(seen), seen.finding.nodes) == (["copy-unreadable"], (C2,))
 
 
-async def test_file_that_is_smaller_than_its_data_is_not_verified(
+async def test_file_that_is_smaller_than_its_data_is_not_verified_by_an_unknown_response(
     cluster: FakeCluster, inspector: Inspector
 ) -> None:
     sizes = {"active": 9_142, "file": 4_100}
     cluster.nodes[C2].responses["shards%2F"] = 200, RECORDED["copy"] | {"sizes": sizes}
     seen = await inspector.settled()
     assert [check.nodes for check in seen.poll.skipped_checks] == [(C2,)]
-    assert not any("limit=1" in request for request in cluster.nodes[C2].requests)
+    assert any("limit=1" in request for request in cluster.nodes[C2].requests)
 
 
 async def test_failed_split_is_an_alarm(cluster: FakeCluster, inspector: Inspector) -> None:

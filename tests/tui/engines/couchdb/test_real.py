@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import asyncio
+import os
 import re
+from base64 import b64encode
 from pathlib import Path
 from urllib.parse import quote
 
 import pytest
 
+from tests.compat.support import masterless
 from tests.tui.engines.couchdb.drill import Drill
 from tests.tui.engines.couchdb.fake import C1, PASSWORD
 from tests.tui.engines.couchdb.inspector import inspecting
@@ -72,3 +76,31 @@ async def test_key_lookup_logins_and_tls(tmp_path: Path, monkeypatch: pytest.Mon
             failure = (await inspector.until(lambda seen: seen.failure)).failure
         assert failure is not None
         assert (failure.kind, failure.retry) == ("auth", False)
+
+
+async def test_copied_attachment_is_intact_and_a_truncated_shard_is_not(tmp_path: Path) -> None:
+    async def strict_status(*options: object, status: int) -> None:
+        arguments = ("status", cluster.address(), "--strict", *options)
+        await asyncio.to_thread(masterless, *arguments, status=status)
+
+    async with real_cluster(tmp_path) as cluster:
+        await cluster.call(C1, "PUT", "/shop?q=1&n=4")
+        photo = {"content_type": "image/jpeg", "data": b64encode(bytes(300_000)).decode()}
+        await cluster.call(C1, "PUT", "/shop/item?w=4", {"_attachments": {"photo": photo}})
+        status, _ = await cluster.request(C1, "COPY", "/shop/item", headers={"Destination": "copy"})
+        assert status == 201
+
+        files = {}
+        for file in tmp_path.glob("*/data/shards/*/shop.*.couch"):
+            name, shard = file.parents[3].name, f"shards/{file.parent.name}/{file.stem}"
+            files[file] = name, f"/_node/_local/{quote(shard, safe='')}"
+
+        async def a_file_is_smaller_than_its_data() -> bool:
+            infos = [await cluster.call(name, "GET", path) for name, path in files.values()]
+            return any(info["sizes"]["file"] < info["sizes"]["active"] for info in infos)
+
+        await eventually(a_file_is_smaller_than_its_data)
+        await strict_status("--wait", 90, status=0)
+        for file in files:  # With an intact replica, the differing counts would reveal the damage.
+            os.truncate(file, 4_100)
+        await strict_status(status=1)
