@@ -201,14 +201,19 @@ def find_unjoined_agents(
     join_address = own_state.address if own_state is not None and own_state.address else "ADDRESS"
     for part in rest:
         known = any(name in replies[other].opinions for other in largest for name in part)
-        if len(largest) == 1 and not known:
+        if len(replies[largest[0]].opinions) <= 1 and not known:
             continue
         status, pronoun = ("is up", "it") if len(part) == 1 else ("are up", "them")
         verb = "reports" if len(largest) == 1 else "report"
-        unaware = f"still {verb} {pronoun} as dead" if known else f"do not know {pronoun}"
+        negation = "does not" if len(largest) == 1 else "do not"
+        unaware = f"still {verb} {pronoun} as dead" if known else f"{negation} know {pronoun}"
         impact = f"{joined(part)} {status}, but {joined(largest)} {unaware}"
-        cause, step = "", f"serf join -rpc-addr={replies[part[0]].polled_address} {join_address}"
+        command = f"serf join -rpc-addr={replies[part[0]].polled_address} {join_address}"
+        cause, step = "", command
         subcode = "not-rejoined" if known else "never-joined"
+        if not known and len(replies[part[0]].opinions) > 1:
+            cause = "they belong to separate clusters"
+            step = f"if they should form one cluster, run {command}"
         # The two groups can't decode each other's messages.
         if (part[0] in encrypted_nodes) != (largest[0] in encrypted_nodes):
             encrypting = largest if largest[0] in encrypted_nodes else part
@@ -219,7 +224,7 @@ def find_unjoined_agents(
             subcode = "encryption-missing" if encrypting is largest else "encryption-unexpected"
         elif keys_differ and part[0] in encrypted_nodes:
             cause = "agents log that no installed key could decrypt a message"
-            step = f"give {joined(part)} the cluster's key, and run {step}"
+            step = f"give {joined(part)} the cluster's key, and run {command}"
         yield Finding(
             "links-missing",
             impact,

@@ -84,6 +84,7 @@ CLUSTERS = {
     "paused": lambda: _poll(Agent("s1", "s1", "s2"), Deaf("s2")),
     "member needs a key": lambda: _poll(Agent("s1", "s1", "s2"), Agent("s2", error=_NEEDS_KEY)),
     "never joined": lambda: _poll(*_pair(), Agent("s3", "s3")),
+    "separate clusters": lambda: _poll(Agent("s1", "s1", "s2", "s5"), Agent("s3", "s3", "s4")),
     "restarted alone": lambda: _poll(*_pair("s3", states={"s3": "failed"}), Agent("s3", "s3")),
     "only one encrypts": lambda: _poll(*_pair(), _agent("s3", "s3", encrypted=True)),
     "duplicate name": lambda: _poll(*_pair(), _agent("s2", "s1", "s2", ports={"s2": 7_947})),

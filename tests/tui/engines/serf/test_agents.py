@@ -191,6 +191,7 @@ DIAGNOSES = {
     "paused": (S2_AWAY, [("agent-stuck", ("s2",))]),
     "member needs a key": ([], [("key-rejected", ("s2",))]),
     "never joined": (S3_UNLINKED, [("never-joined", ("s3",))]),
+    "separate clusters": (S3_UNLINKED, [("never-joined", ("s3",))]),
     "restarted alone": (S3_UNLINKED, [("not-rejoined", ("s3",))]),
     "only one encrypts": (S3_UNLINKED, [("encryption-unexpected", ("s3",))]),
     "duplicate name": (S2_AWAY, [("duplicate-name", ("s2",))]),

@@ -51,6 +51,13 @@ FINDINGS = {
             "next_step": "serf join -rpc-addr=127.0.0.1:PORT 127.0.0.1:7946",
         }
     ],
+    "separate clusters": [
+        {
+            "impact": "s3 is up, but s1 does not know it",
+            "cause": "they belong to separate clusters",
+            "next_step": "if they should form one cluster, run serf join -rpc-addr=127.0.0.1:PORT 127.0.0.1:7946",
+        }
+    ],
     "restarted alone": [
         {
             "impact": "s3 is up, but s1 and s2 still report it as dead",
