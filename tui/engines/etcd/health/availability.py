@@ -28,9 +28,7 @@ BANDS_S: Final = (5, 2, 1, SLOW_S)
 
 
 REFUSED_ALL: Final = "All writes and linearizable reads fail"
-CHECK_PEER_URLS: Final = (
-    "look for a firewall, a slow link, a wrong peer URL or a TLS error in the members' logs"
-)
+CHECK_PEER_URLS: Final = "check the members' logs, peer URLs and certificates, and any firewall or slow link"
 """The next step if running members aren't connected, which doesn't show the cause."""
 
 
@@ -61,6 +59,9 @@ def check_quorum(poll: PollResult) -> Iterator[CandidateFinding]:
         stopped_voters = poll.down.intersection(poll.voters) - poll.hung - poll.replaced
         if stopped := poll.names_of(stopped_voters):
             finding = replace(finding, next_step=f"if this lasts, start {join_with_or(stopped)}")
+        elif not poll.down:
+            step = f"if this lasts, {CHECK_PEER_URLS}"
+            finding = replace(finding, next_step=step, short_step="read the members' logs")
         yield CandidateFinding(finding, ELECTION_US, report_at_once=True)
 
 
@@ -94,7 +95,7 @@ def check_peer_links(poll: PollResult) -> Iterator[CandidateFinding]:
         name = poll.names[id_]
         if near:
             impact = f"{joined(poll.names_of(near))} cannot connect to {name}"
-            check = f"check {name}'s --listen-peer-urls and firewalls"
+            check = f"check {name}'s log, --listen-peer-urls, peer certificate and firewalls"
             finding = Finding(
                 "links-missing", impact, "", (name,),
                 next_step=f"{check}; {name} might be unable to rejoin after a restart", short_step=check,
