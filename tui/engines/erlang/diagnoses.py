@@ -415,6 +415,12 @@ _RABBITMQ: Final = Section(
         ),
         Diagnosis(
             "queries-refused",
+            ("rabbitmq-tenant-limit",),
+            "affected",
+            "A virtual host or a user has reached `max-connections`, so its new clients are rejected.",
+        ),
+        Diagnosis(
+            "queries-refused",
             ("rabbitmq-listener-closed",),
             "affected",
             "A listener is suspended or stopped.",

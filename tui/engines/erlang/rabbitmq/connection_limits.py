@@ -1,6 +1,6 @@
 """Finds the client ports of a broker that have reached their connection limit.
 
-RabbitMQ raises no alarm for this, and the port still accepts TCP connections. There are two limits.
+RabbitMQ raises no alarm for this, and the port still accepts TCP connections. A port has two limits.
 Ranch, the library that accepts connections, lets new clients wait when each supervisor of a listener is
 full. Its setting is `ranch_connection_max`, or `connection_max` in older releases. Newer releases use
 `connection_max` to reject the clients of an AMQP listener during their handshake.
@@ -22,13 +22,18 @@ _SETTING_CALLS: Final = tuple(
     RemoteCall("application", "get_env", (Atom("rabbit"), Atom(name)))
     for name in ("connection_max", "ranch_connection_max")
 )
+_NO_LIMIT: Final = ("undefined", ("ok", "infinity"))
 
 
 async def read_full_listeners(
     send_calls: CallSender, amqp_ports: Collection[int]
 ) -> tuple[FullListener, ...] | None:
     """Return the listeners that accept no further client, or None if a response isn't understood."""
-    node_limit, ranch_limit = map(unwrap_ok, await send_calls([*_SETTING_CALLS]))
+    settings = await send_calls([*_SETTING_CALLS])
+    for response in settings:
+        if response not in _NO_LIMIT and not isinstance(unwrap_ok(response), int):
+            return None
+    node_limit, ranch_limit = map(unwrap_ok, settings)
     if not isinstance(node_limit, int) and not isinstance(ranch_limit, int):
         return ()
     (rows,) = await send_calls([RemoteCall("ets", "select", match_specs.LISTENER_LIMITS)])

@@ -8,6 +8,7 @@ broker, and they suggest only RabbitMQ's command-line tools.
 from __future__ import annotations
 
 import shlex
+from collections import Counter
 from collections.abc import Iterator
 
 from cluster.client.routing import silence_causes
@@ -17,7 +18,7 @@ from tui.engines.erlang.rabbitmq.cluster import BrokerCluster
 from tui.engines.erlang.rabbitmq.evidence import format_replica_sets
 from tui.engines.erlang.rabbitmq.match_specs import KHEPRI
 from tui.engines.erlang.rabbitmq.reader import FILE_ALARM
-from tui.engines.erlang.rabbitmq.state import ReplicaSet
+from tui.engines.erlang.rabbitmq.state import ReplicaSet, TenantLimit
 from tui.engines.erlang.replies import NodeStates
 from tui.engines.findings import connected_components
 from tui.engines.grouping import group_pairs
@@ -32,6 +33,7 @@ def find_broker_problems(cluster: BrokerCluster) -> Iterator[Finding]:
     yield from _find_unavailable_replica_sets(cluster)
     yield from _find_stopped_brokers(cluster)
     yield from _check_refused_connections(cluster)
+    yield from _find_full_tenants(cluster)
     yield from _find_missing_members(cluster)
     yield from _find_brokers_outside_cluster(cluster)
     yield from _find_stopped_replicas(cluster)
@@ -302,6 +304,32 @@ def _check_refused_connections(cluster: BrokerCluster) -> Iterator[Finding]:
             tuple(drained),
             next_step=f"to disable it, run {revive}",
             subcode="rabbitmq-maintenance",
+        )
+
+
+def _find_full_tenants(cluster: BrokerCluster) -> Iterator[Finding]:
+    """Report a virtual host or a user that has as many connections as the cluster allows it."""
+    for group in cluster.groups:
+        connections: Counter[TenantLimit] = Counter()
+        for broker in group:
+            connections.update(cluster.brokers[broker].tenant_connections)
+        full = sorted(tenant for tenant, count in connections.items() if count >= tenant.limit)
+        if not full:
+            continue
+        kind, name, limit = full[0]
+        more = f" and {len(full) - 1:,} more" if len(full) > 1 else ""
+        listing = cluster.format_command(
+            "rabbitmqctl", min(group), "list_connections vhost user peer_host"
+        )
+        yield Finding(
+            "queries-refused",
+            f"RabbitMQ accepts no new clients for the {kind} `{name}`{more}",
+            f"the {kind} has reached its limit of {counted(limit, 'connection')}",
+            next_step=f"look for a client that leaks connections with {listing}; "
+            f"otherwise raise max-connections with set_{kind}_limits",
+            short_cause="the connection limit is reached",
+            short_step="close idle connections, or raise max-connections",
+            subcode="rabbitmq-tenant-limit",
         )
 
 

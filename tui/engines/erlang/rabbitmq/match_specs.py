@@ -101,3 +101,25 @@ LISTENER_LIMITS: Final[tuple[Term, ...]] = (
     [(((Atom("max_conns"), (Atom("acceptor"), _ANY, _ANY)), _ANY), [], [Atom("$_")])],
 )
 """Arguments that select each listener's name, and the connections that each of its supervisors accepts."""
+_MAX_CONNECTIONS: Final = b"max-connections"
+_VHOST_LIMITS_KEY: Final = (_ROW, b"vhost-limits", _ANY)
+_VHOST_LIMIT: Final = (_MAX_CONNECTIONS, _SECOND)
+_BOTH: Final[Term] = [((_ROW, _SECOND),)]
+TENANT_LIMITS: Final[Term] = [
+    ((_ANY, _VHOST_LIMITS_KEY, [_VHOST_LIMIT]), [], _BOTH),
+    ((_ANY, _VHOST_LIMITS_KEY, [_VHOST_LIMIT, _ANY]), [], _BOTH),
+    ((_ANY, _VHOST_LIMITS_KEY, [_ANY, _VHOST_LIMIT]), [], _BOTH),
+    (
+        (Atom("internal_user"), _ROW, _ANY, _ANY, _ANY, _SECOND),
+        [(Atom("is_map_key"), _MAX_CONNECTIONS, _SECOND)],
+        [((_ROW, (Atom("map_get"), _MAX_CONNECTIONS, _SECOND)),)],
+    ),
+]
+"""A match specification that returns the name and the connection limit of each virtual host or user,
+and no password hash. The only other limit of a virtual host is `max-queues`.
+"""
+TENANT_CONNECTIONS: Final[Term] = [
+    ((_ROW, _SECOND), [(Atom("is_integer"), _SECOND)], _BOTH),
+    ((_ANY, _ROW, _SECOND), [(Atom("is_integer"), _SECOND)], _BOTH),
+]
+"""A match specification that returns each name and count from a plain or a Mnesia table."""

@@ -33,6 +33,7 @@ from tui.engines.erlang.rabbitmq.state import (
     Phase,
     ReplicaSet,
 )
+from tui.engines.erlang.rabbitmq.tenant_limits import read_tenant_connections
 from tui.engines.erlang.readers.stopped_applications import CallSender
 from tui.engines.erlang.replies import (
     as_list,
@@ -281,7 +282,10 @@ class _BrokerReader:
         }
         closed_ports = self._closed_ports(bound, amqp_ports)
         full_listeners = await read_full_listeners(self._call, amqp_ports)
-        self._mark_skipped_unless("RabbitMQ's connection limit", full_listeners is not None)
+        tenants = await read_tenant_connections(self._call, self._node, broker.store)
+        self._mark_skipped_unless(
+            "RabbitMQ's connection limit", None not in (full_listeners, tenants)
+        )
         # Mnesia can keep the maintenance table on a single member, and then reads it from there.
         # Maintenance mode suspends all listeners, so open listeners make that call unnecessary.
         is_listening = broker.store == "mnesia" and bool(as_list(bound)) and not closed_ports
@@ -293,6 +297,7 @@ class _BrokerReader:
             in_maintenance=not is_listening and await self._is_in_maintenance(),
             closed_ports=closed_ports,
             full_listeners=full_listeners or (),
+            tenant_connections=tenants or {},
             stopped_virtual_hosts=self._stopped_virtual_hosts(virtual_hosts),
         )
 

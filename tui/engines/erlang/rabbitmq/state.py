@@ -47,6 +47,17 @@ class FullListener(NamedTuple):
     """The name of the setting that contains the limit."""
 
 
+TenantKind = Literal["vhost", "user"]
+
+
+class TenantLimit(NamedTuple):
+    """The number of connections that a virtual host or a user may have in the whole cluster."""
+
+    kind: TenantKind
+    name: str
+    limit: int
+
+
 class ReplicaSet(NamedTuple):
     """The replicas of a queue, or of one of RabbitMQ's own Raft groups."""
 
@@ -98,3 +109,5 @@ class Broker(NamedTuple):
     version: str = ""
     """The version of RabbitMQ, or an empty string if the broker doesn't report it."""
     full_listeners: tuple[FullListener, ...] = ()
+    tenant_connections: Mapping[TenantLimit, int] = {}
+    """The number of this broker's connections that count towards each limit."""

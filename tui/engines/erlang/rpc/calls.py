@@ -244,6 +244,8 @@ ALLOWED: Final[dict[tuple[str, str, int], tuple[Arguments, ...] | None]] = {
         rabbitmq.RAFT_GROUPS,
         rabbitmq.LISTENERS,
         rabbitmq.LISTENER_LIMITS,
+        (rabbitmq.TENANT_LIMITS,),
+        (rabbitmq.TENANT_CONNECTIONS,),
     ),
     ("ets", "select", 3): (
         APPLICATION_LOCKS.arguments,

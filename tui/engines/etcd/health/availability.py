@@ -28,7 +28,9 @@ BANDS_S: Final = (5, 2, 1, SLOW_S)
 
 
 REFUSED_ALL: Final = "All writes and linearizable reads fail"
-CHECK_PEER_URLS: Final = "check the members' logs, peer URLs and certificates, and any firewall or slow link"
+CHECK_PEER_URLS: Final = (
+    "check the members' logs, peer URLs and certificates, and any firewall or slow link"
+)
 """The next step if running members aren't connected, which doesn't show the cause."""
 
 

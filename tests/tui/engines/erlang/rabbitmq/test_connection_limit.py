@@ -1,6 +1,7 @@
 """Fills the client port of a real broker, and compares the finding with what a new client gets."""
 
 import asyncio
+import json
 import struct
 
 import pytest
@@ -9,7 +10,13 @@ from tests.setup_errors import setting_up
 from tests.tui.engines.erlang.beams import HOST
 from tests.tui.engines.erlang.connecting import opened
 from tests.tui.engines.erlang.polling import until
-from tests.tui.engines.erlang.rabbitmq.brokers import HAS_RABBITMQ, HAS_RABBITMQ_4, MQ1, Brokers
+from tests.tui.engines.erlang.rabbitmq.brokers import (
+    HAS_RABBITMQ,
+    HAS_RABBITMQ_4,
+    MQ1,
+    MQ2,
+    Brokers,
+)
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 DEBIAN = [pytest.mark.skipif(not HAS_RABBITMQ, reason="Debian's rabbitmq-server is not installed")]
@@ -81,6 +88,43 @@ async def test_broker_at_its_connection_limit_is_an_alarm(tmp_path, is_release_4
             for writer in writers:
                 writer.close()
             await until(adapter, lambda poll: not alarms(poll) and not poll.skipped_checks)
+    finally:
+        for writer in writers:
+            writer.close()
+        await brokers.end()
+
+
+@pytest.mark.parametrize(
+    "is_release_4", [pytest.param(False, marks=DEBIAN), pytest.param(True, marks=CONDA)]
+)
+async def test_limits_of_a_vhost_and_a_user_count_the_clients_of_all_brokers(
+    tmp_path, is_release_4
+):
+    async def set_limit(command, limit, others):
+        limits = json.dumps({"max-connections": limit, **others})
+        assert await brokers.run_command(f"rabbitmqctl -n {MQ1} {command} '{limits}'") == 0
+
+    def is_healthy(poll):
+        return poll.evidence and not (poll.unsettled or alarms(poll) or poll.skipped_checks)
+
+    brokers, writers = Brokers(tmp_path, is_release_4), []
+    try:
+        with setting_up("two RabbitMQ brokers"):
+            await brokers.start([MQ1, MQ2])
+        assert await connect(brokers.client_ports[MQ1], writers)
+        async with opened(brokers.address(MQ1)) as adapter:
+            for command, limit, others in (
+                ("set_vhost_limits -p /", 2, {"max-queues": 1}),
+                ("set_user_limits guest", 3, {"max-channels": 1}),
+            ):
+                await set_limit(command, limit, others)
+                await until(adapter, is_healthy)
+                assert await connect(brokers.client_ports[MQ2], writers)
+                poll = await until(adapter, lambda poll: any(each.alarm for each in poll.findings))
+                assert alarms(poll) == ["rabbitmq-tenant-limit"]
+                assert not await connect(brokers.client_ports[MQ1], writers)
+                await set_limit(command, -1, others)
+                await until(adapter, is_healthy)
     finally:
         for writer in writers:
             writer.close()
