@@ -78,6 +78,10 @@ async def test_key_lookup_logins_and_tls(tmp_path: Path, monkeypatch: pytest.Mon
         assert (failure.kind, failure.retry) == ("auth", False)
 
 
+def shard_files(folder: Path, database: str) -> list[Path]:
+    return list(folder.glob(f"*/data/shards/*/{database}.*.couch"))
+
+
 async def test_copied_attachment_is_intact_and_a_truncated_shard_is_not(tmp_path: Path) -> None:
     async def strict_status(*options: object, status: int) -> None:
         arguments = ("status", cluster.address(), "--strict", *options)
@@ -91,7 +95,7 @@ async def test_copied_attachment_is_intact_and_a_truncated_shard_is_not(tmp_path
         assert status == 201
 
         files = {}
-        for file in tmp_path.glob("*/data/shards/*/shop.*.couch"):
+        for file in shard_files(tmp_path, "shop"):
             name, shard = file.parents[3].name, f"shards/{file.parent.name}/{file.stem}"
             files[file] = name, f"/_node/_local/{quote(shard, safe='')}"
 
