@@ -299,8 +299,7 @@ def _forget_advice(lost: Sequence[NodeId]) -> AdviceStep:
     return AdviceStep(
         f"If {names} will never return, use `forget` to remove {pronoun} from the cluster. "
         "That gives up every write that no other node has, and a node that is only cut off can "
-        "still be accepting writes.",
-        applies_now=False,
+        "still be accepting writes."
     )
 
 

@@ -70,9 +70,9 @@ def _several_masters_warning(assessment: Assessment) -> AdviceStep:
 
 def _absent_master_warnings(assessment: Assessment) -> Iterator[AdviceStep]:
     """Warn about the dead members that might be running, with a master of their own."""
-    absent = [name for name in assessment.nodes_with(*ABSENT) if name in assessment.down]
+    absent = assessment.nodes_with(*ABSENT)
     present = sorted_nodes(name for side in assessment.sides for name in side.nodes)
-    if not absent or not present:
+    if set(absent).isdisjoint(assessment.down) or not present:
         return
     master = min(assessment.masters or present)
     if rivals := [name for name in absent if name < master]:
@@ -83,9 +83,13 @@ def _absent_master_warnings(assessment: Assessment) -> Iterator[AdviceStep]:
             at_risk=present,
         )
     if others := [name for name in absent if name > master]:
-        yield AdviceStep(
+        text = (
             f"If {' or '.join(others)} is only cut off, it can be a second master. Healing the "
             f"network then discards the writes made through {joined(absent)}, so first stop the "
-            "clients there, and copy the keys that you need.",
-            at_risk=absent,
+            "clients there, and copy the keys that you need."
         )
+        short = (
+            f"A second master might serve {joined(absent)}. Healing the network would discard its "
+            "writes, so first copy them."
+        )
+        yield AdviceStep(text, (text, short), at_risk=absent)

@@ -43,6 +43,8 @@ def master_role(view: ClusterView, node: NodeView, now: int) -> MasterRole:
         return ""
     if status := master_status_of(view, node, now):
         return "master" if status == "acting" else "silent master"
+    if node.name in acting_masters(view, now):
+        return "master"
     if node.rule.leads:
         return "former master"
     if not node.reported_at and any(span.node == node.name for span in view.court.terms):

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import re
 from functools import partial
 
 import pytest
+from msgspec import json
 
 from cluster.config import DEMO, LAN, MS
 from tests.tui.truth.drill.cluster import SERVED, DrillCluster, Vantage
@@ -12,9 +14,12 @@ from tests.tui.truth.drill.operator import follow_advice, in_copy, stop_node
 from tests.tui.truth.drill.run import Drill
 from tests.tui.truth.late_observer import Schedule
 from tui.cli.text.status_report import build_status, predict_outage
+from tui.scene import Scene
+from tui.screens.registry import paint_screen
 from tui.status.details.advice import advice_steps
 from tui.status.health.findings import assess_health
 from tui.status.health.verdict import brief_verdict
+from tui.view.model import ClusterView
 
 ALL = Vantage("all")
 
@@ -93,3 +98,13 @@ def test_status_and_the_dashboard_end_a_recovery_together(steps) -> None:
         states.append(state)
         cluster.simulation.run(10)
     assert (states[0], states[-1]) == ("RECOVERING", "HEALTHY")
+
+
+@pytest.mark.wording
+def test_long_names_leave_room_for_the_effect_on_clients() -> None:
+    cluster = cluster_after("split n1", config=LAN)
+    view = cluster.view_from(Vantage("own side", frozenset({"n2", "n3"})))
+    renamed = re.sub(rb'"n(\d)"', rb'"orders-fra-0\1"', json.encode(view))
+    scene = Scene(json.decode(renamed, type=ClusterView), cluster.now)
+    banner = " ".join(" ".join(paint_screen("home", scene, 80, 24).lines()[1:3]).split())
+    assert re.search("orders-fra-03 are stopped or cut off.*orders-fra-01.* fail", banner)

@@ -169,16 +169,16 @@ def _unstarted_voters_alarm(names: tuple[NodeId, ...]) -> Finding:
 
 def _voters_down_alarm(electorate: _Electorate) -> Finding:
     names, total = electorate.absent, len(electorate.founders)
-    count = f"{electorate.voter_count} of {total} founders can vote"
+    count = f"{electorate.voter_count} of {total} founders can vote here"
     return build_alarm(
         "no-master",
         "voters-down",
         names,
-        impact="No master can be elected",
+        impact="The reachable nodes cannot elect a master",
         cause=f"{count}, and an election needs {electorate.majority_size}",
         next_step=f"start or reconnect {joined(names)} with the original data",
-        short_text=f"There is no master, because {count}",
-        short_step=f"start {joined(names, SHORT_NAMES_MAX)}",
+        short_text=f"No master is reachable, and {count}",
+        short_step=f"start or reconnect {joined(names, SHORT_NAMES_MAX)}",
         must_start=names,
     )
 
