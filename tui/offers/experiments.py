@@ -62,7 +62,8 @@ def _is_ready(scene: Scene) -> bool:
         return False
     if not scene.takes_keys or not is_available(BY_ACTION["add"], scene):
         return False
-    if any(each.sides and scene.now < each.ended + _MERGE_SHOWN_US for each in view.incidents):
+    merges = (each for each in view.incidents if each.sibling_keys or each.merged_rooms)
+    if any(scene.now < each.ended + _MERGE_SHOWN_US for each in merges):
         return False
     has_fault = any(fault.kind not in ("join", "leave") for fault in view.casebook.lives.faults)
     return not (has_fault or node_to_restart(view, None) or unresolved_incidents(view, scene.now))

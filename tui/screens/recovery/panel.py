@@ -101,7 +101,7 @@ def paint_incident_panel(
     if step is None:
         step = next_step_lines(scene, box.width - 4)
     split = ""
-    if (tab or drawn is not None) and not step and not _has_countdown(scene):
+    if (tab or drawn is not None) and not (step or _has_countdown(scene) or next_experiment(scene)):
         split = netsplit_summary_line(scene, incident, box.width - 4)
     strip_rows = max(0, min(strip_rows, box.height - 2 - len(step)))
     forecast_rows = 0 if split else max(1, box.height - 2 - strip_rows) - len(step)
