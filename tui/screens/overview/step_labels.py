@@ -201,7 +201,7 @@ def _combined_texts(marks: Sequence[Remark], nodes: int) -> tuple[str, ...]:
         return counted(hints, "hint"), str(hints)
     shared = [text for text in marks[0].labels if all(text in mark.labels for mark in marks)]
     count = len(marks)
-    is_uniform = count == nodes and all(mark.labels == marks[0].labels for mark in marks)
+    is_uniform = count == nodes and not any(each.count for each in meanings)
     texts = shared if is_uniform else [f"{text} on {counted(count, 'node')}" for text in shared]
     return *texts, counted(count, "node"), f"{count} of {nodes}", f"{count}/{nodes}"
 
