@@ -145,7 +145,7 @@ class PageClusterApp(PageApp):
         status = replace(status, live=bool(status.verdict) and not self.source.rewinding_to)
         if (story := self._playing_story()) is not None:
             return _story_status(story, notice=status.notice)
-        if scene.walk is not None and self._shows_walk:
+        if scene.walk is not None and self.state.selection.screen == "home":
             return _walk_status(scene, scene.walk, status)
         if scene.stepping is not None:
             self.shows_diagram = False  # Only the dashboard draws the waiting messages.
@@ -215,6 +215,8 @@ class PageClusterApp(PageApp):
 
     def _show_diagram(self, *, is_shown: bool) -> None:
         self.perform_offer("cancel")
+        if is_shown:
+            self.walk.try_handle_action("live")
         if is_shown and self.source.stepping is not None:
             self.state.show_notice("Step mode needs the dashboard. Press Run to leave it.")
         if is_shown != self.shows_diagram:
@@ -311,7 +313,7 @@ def _main_buttons(offers: list[Offer]) -> list[PageButton]:
 
 
 def _walk_status(scene: Scene, stop: WalkStop, status: PageStatus) -> PageStatus:
-    """Describe a stop of the walk. The card repeats the caption, which a phone's picture lacks."""
+    """Describe a stop of the walk. The card repeats the caption, for screen readers."""
     caption = pictured_story(scene, followed_copies(scene)).caption
     text = " ".join(caption.wordings[0]) if caption is not None else ""
     main = main_buttons(

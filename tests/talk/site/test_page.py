@@ -147,6 +147,17 @@ async def visiting(fragment: str = "") -> AsyncGenerator[Visit]:
             await visit.task
 
 
+async def test_buttons_walk_through_the_stages_and_return_to_the_picture() -> None:
+    async with visiting(f"{MILK}&{HINTED}") as visit:
+        await visit.play_until(12)
+        for name in ("replay", "next stage", "next stage", "previous stage"):
+            await visit.press(name)
+        await visit.until(lambda: visit.shows("In the past.*2 of 4: Suspect", SIZES[0]))
+        assert visit.status.picture == "terminal"
+        await visit.press("live")
+        await visit.until(lambda: visit.status.picture == "diagram")
+
+
 @pytest.mark.parametrize(("page", "fragment"), SCENARIOS, ids=[page for page, _ in SCENARIOS])
 async def test_a_scenario_shows_what_the_manual_promises(page: str, fragment: str) -> None:
     async with visiting(fragment) as visit:
