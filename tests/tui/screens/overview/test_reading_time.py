@@ -8,6 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.config import MS, SECOND
+from tests.tui.export.readme_animation import readme_frames
 from tests.tui.screens.overview.reading_time import Reader, Showing, paragraphs, parts_of
 from tests.tui.screens.overview.simulated import InspectedCluster, SimulatedCluster
 from tui.offers.faults import SLOW_MS, node_offers, split_offers
@@ -98,6 +99,15 @@ def test_recovery_explains_a_stage_only_once_it_has_lasted() -> None:
     cluster.run("kill n3", "kill n2", "kill n1", 2)
     assert not any(paragraphs(painted_parts(cluster)["Recovery", SIZES[0]]))
     assert any(paragraphs(painted_parts(cluster.run(5))["Recovery", SIZES[0]]))
+
+
+@pytest.mark.slow
+def test_every_caption_of_the_readme_animation_stays_long_enough() -> None:
+    reader, frames = Reader([]), readme_frames()
+    for now_s, frame in frames:
+        reader.read(parts_of(frame.lines())["caption"], now_s, action_s=-1)
+    reader.read([], frames[-1][0], action_s=-1)
+    assert [each.is_readable for each in reader.judged] == [True] * 8, reader.judged
 
 
 @pytest.mark.slow
