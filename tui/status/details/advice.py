@@ -171,7 +171,7 @@ def _recovery_advice(
     if not has_master:
         yield from _replacement_advice(assess(view, now), lost, can_restart=can_restart)
     elif added := _added_nodes(assess(view, now), lost):
-        yield _forget_advice(added)
+        yield _forget_advice(assess(view, now), added)
 
 
 def _added_nodes(assessment: Assessment, names: Sequence[NodeId]) -> list[NodeId]:
@@ -291,16 +291,17 @@ def _replacement_advice(
         yield AdviceStep(
             f"{step} {_empty_start_warning(assessment, lost)}".strip(), applies_now=False
         )
-    yield _forget_advice(lost)
+    yield _forget_advice(assessment, lost)
 
 
-def _forget_advice(lost: Sequence[NodeId]) -> AdviceStep:
-    names, pronoun = joined(lost, len(lost)), "it" if len(lost) == 1 else "them"
-    return AdviceStep(
-        f"If {names} will never return, use `forget` to remove {pronoun} from the cluster. "
-        "That gives up every write that no other node has, and a node that is only cut off can "
-        "still be accepting writes."
-    )
+def _forget_advice(assessment: Assessment, lost: Sequence[NodeId]) -> AdviceStep:
+    condition = f"If {joined(lost, len(lost))} will never return"
+    text = f"{condition}, use `forget` with `--at ADDRESS {' '.join(lost)}`."
+    if assessment.architecture == "majority":  # Only a node without a vote can be forgotten.
+        return AdviceStep(f"{text} A forgotten node must not be running.")
+    warning = "gives up every write that no other node has"
+    text += f" That {warning}, and a node that is only cut off can still be accepting writes."
+    return AdviceStep(text, (text, f"{condition}, use `forget`, which {warning}."))
 
 
 def _empty_start_warning(assessment: Assessment, lost: Sequence[NodeId]) -> str:

@@ -18,7 +18,7 @@ class Sentence(NamedTuple):
     step: str = ""
     """The form of the finding's next step that the sentence has, or an empty string."""
     locates_effect: bool = False
-    """Whether the sentence is `ClientEffect.where`."""
+    """Whether the sentence names or counts `ClientEffect.nodes`."""
 
 
 def sentence_of(entry: Entry, wording: Wording) -> Sentence:

@@ -289,16 +289,15 @@ class _Layout(NamedTuple):
         """
         effect = self.report.effect
         is_named = not shown.finding.alarm and set(effect.nodes) <= set(shown.finding.nodes)
-        if not effect.nodes or is_named or effect.short in shown.finding.short:
+        if not effect.nodes or is_named:
             return
         finding = info_finding(
             "client-effect", effect.where, subcode=effect.kind, nodes=effect.nodes
         )
         ending = self.sentence(entry_of(finding))
         for sentences in lines:
-            if any(sentence.locates_effect for sentence in sentences):
-                return  # The further lines have shortened the shown effect to this sentence.
-            yield [*sentences, ending]
+            is_located = any(sentence.locates_effect for sentence in sentences)
+            yield sentences if is_located else [*sentences, ending]
 
     # --- A line that starts with the worst finding ------------------------------------------------
 
@@ -482,7 +481,9 @@ class _Layout(NamedTuple):
 
     def _worded(self, entry: Entry, wording: Wording) -> Sentence:
         sentence = sentence_of(entry, wording)
-        return sentence._replace(locates_effect=wording.text == self.report.effect.where)
+        effect = self.report.effect
+        quotes_effect = any(t in wording.text for t in (effect.text, effect.short, effect.where))
+        return sentence._replace(locates_effect=bool(effect.nodes) and quotes_effect)
 
 
 def _join(sentences: Iterable[Sentence]) -> str:
