@@ -80,10 +80,9 @@ class Prometheus:
 def monitored(addresses: tuple[str, ...], folder: Path) -> Generator[Prometheus]:
     """Run Prometheus with the manual's files. Only the targets, intervals and delays differ."""
     configuration = re.sub(r"targets: .*", f"targets: {json.dumps(addresses)}", CONFIGURATION)
-    configuration = configuration.replace("15s", "1s") + "global: {evaluation_interval: 1s}\n"
-    (folder / "prometheus.yml").write_text(configuration)
+    (folder / "prometheus.yml").write_text(configuration.replace("15s", "1s"))
     rules = re.sub(r"for: \w+", "for: 1s", RULES) + "      - {record: evaluated, expr: '1'}\n"
-    (folder / "masterless-alerts.yml").write_text(rules)
+    (folder / "masterless-alerts.yml").write_text(rules.replace("15s", "1s"))
     server = Prometheus()
     command = ["prometheus", "--config.file=prometheus.yml", "--storage.tsdb.path=series"]
     command += [f"--web.listen-address={server.address}", "--log.level=error"]
@@ -118,6 +117,12 @@ def test_unchanged_files_are_valid_and_a_faulty_machine_fires(tmp_path: Path) ->
 def test_cluster_without_targets_fires(tmp_path: Path) -> None:
     with monitored((), tmp_path) as prometheus:
         prometheus.expect("NoNodeReady")
+
+
+def test_rules_are_evaluated_more_often_than_their_shortest_delay(tmp_path: Path) -> None:
+    """Prometheus evaluates rules once a minute by default, which can miss a 90-second outage."""
+    with monitored((), tmp_path) as prometheus:
+        until(lambda: prometheus.query("count_over_time(evaluated[30s]) > 1"))
 
 
 def test_each_outage_fires_but_no_mistake_of_a_client_does(tmp_path: Path) -> None:
