@@ -137,7 +137,7 @@ def add_arguments(parser: ArgumentParser) -> None:
         "--founders",
         metavar="NAME,NAME",
         default="",
-        help="Comma-separated names of the initial members, which can vote or become master; required unless the architecture is masterless",
+        help="Comma-separated names of the initial members, which are the only voters of a majority cluster; required unless the architecture is masterless",
     )
     add_flag(
         "--restored",
