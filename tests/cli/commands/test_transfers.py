@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
+import masterless
 from cluster.config import DEMO, ArchitectureConfig
 from cluster.inputs import DrainCommand, ForgetCommand, TransferCommand
 from cluster.store.ring import PlanError
@@ -122,6 +123,29 @@ def test_plan_predicts_the_moves_of_a_join() -> None:
     assert "n4" in text[0]
     assert any(line.startswith("n4") for line in text)
     assert {"joins", "drains", "moves", "shares", "keys", "short_after"} <= set(plan_json(found))
+
+
+@pytest.mark.parametrize(
+    ("replicas", "size", "status", "loses_quorum"),
+    [(3, 3, 1, False), (3, 2, 1, True), (5, 4, 1, False), (2, 3, 0, False), (2, 2, 1, True)],
+)
+def test_plan_reports_each_loss_of_replicas_or_of_the_quorum(
+    replicas: int,
+    size: int,
+    status: int,
+    loses_quorum: bool,
+    monkeypatch: pytest.MonkeyPatch,
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    quorum = replicas // 2 + 1
+    data = replace(DEMO.data, read_quorum=quorum, write_quorum=quorum)
+    world = World(size, config=replace(DEMO, ring=replace(DEMO.ring, replicas=replicas), data=data))
+    world.until(world.agreed, 10)
+    monkeypatch.setattr(
+        "tui.cli.commands.operate.cluster_view", lambda _: (view_of(world), world.now)
+    )
+    assert masterless.main(["plan", "127.0.0.1:1", "--drain", "n2"]) == status
+    assert ("would fail" in capsys.readouterr().out) == loses_quorum
 
 
 def test_plan_warns_about_too_few_replicas_and_rejects_unknown_nodes() -> None:

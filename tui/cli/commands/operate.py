@@ -114,7 +114,7 @@ def transfers_command(args: argparse.Namespace) -> ExitStatus:
 
 def plan_command(args: argparse.Namespace) -> ExitStatus:
     """Print how data would move if nodes joined or were drained. Return exit status 1 if the change
-    would leave more partitions under-replicated.
+    would reduce the number of replicas.
     """
     from cluster.store.ring import PlanError
     from cluster.values.members import NodeId
@@ -128,7 +128,8 @@ def plan_command(args: argparse.Namespace) -> ExitStatus:
         joins, drains = (tuple(map(NodeId, dict.fromkeys(n))) for n in (args.join, args.drain))
         result = plan_rebalance(view, now, joins, drains)
     print_result(to_json(plan_json(result)) if args.json else plan_text(result))
-    return EXIT_FAILURE if result.short_after > result.short_before else EXIT_OK
+    lost_replicas = sum(share.before - share.after for share in result.shares)
+    return EXIT_FAILURE if lost_replicas > 0 else EXIT_OK
 
 
 def drain_command(args: argparse.Namespace) -> ExitStatus:

@@ -45,11 +45,15 @@ def plan_rebalance(
             "partitions among its nodes"
         )
     # A cluster with fewer members than the replication factor N reports a smaller N. Its write
-    # quorum is still a majority of the configured N, so derive N from the quorum.
+    # quorum is still a majority of the configured N, and the ring's digest depends on that N.
     quorum = max(node.write_quorum for node in view.nodes.values())
-    replicas = max(current_ring.replicas, 2 * quorum - 1)
-    ring = build_ring(current_ring.members, current_ring.partitions, replicas, SLACK)
-    if ring.digest != current_ring.digest or _partition_owner_indexes(ring) != current_ring.owners:
+    for candidate in (2 * quorum - 1, 2 * quorum - 2):
+        replicas = max(current_ring.replicas, candidate)
+        ring = build_ring(current_ring.members, current_ring.partitions, replicas, SLACK)
+        owners = _partition_owner_indexes(ring)
+        if ring.digest == current_ring.digest and owners == current_ring.owners:
+            break
+    else:
         raise PlanError(
             "this command and the nodes calculate partition owners differently. Use the same "
             "version as the nodes."
@@ -95,6 +99,12 @@ def plan_text(plan: RingPlan) -> list[str]:
 def plan_warnings(plan: RingPlan) -> list[str]:
     if not plan.short_after:
         return []
+    owners, quorum = sum(share.after > 0 for share in plan.shares), plan.owners_wanted // 2 + 1
+    if owners < quorum:
+        return [
+            f"Reads and writes would fail, because the quorum is {quorum} nodes, and only "
+            f"{owners} would own partitions."
+        ]
     partitions = counted(plan.short_after, "partition")
     note = " (some already do)" if plan.short_before else ", because too few nodes would remain"
     return [f"{partitions} would have fewer than {plan.owners_wanted} replicas{note}."]
