@@ -217,6 +217,8 @@ class Inbox:
                 self.prober.on_ping(ping, sender, event.source)
             case Ack() as ack:
                 self.prober.on_ack(ack, sender)
+                if ack.forgets_under_master:
+                    self.members.record_forget_support(sender, event.packet.epoch)
                 self.members.moves.on_ack(sender, event.packet.epoch, ack.number)
                 self.transfers.on_peer_filled(sender, event.packet.epoch, ack.filled_ring)
             case PingReq() as request:

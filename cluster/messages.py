@@ -71,6 +71,8 @@ class Ack(Struct, frozen=True, array_like=True, tag=2):
     """Number of commits to the sender's disk, as in `PushPull.commits`."""
     filled_ring: Annotated[str, Meta(max_length=8)] = ""
     """The digest of the sender's ring if the sender has finished all of its transfers."""
+    forgets_under_master: bool = False
+    """Whether the sender's release supports `forget` under `failover` and `majority`."""
 
 
 class PingReq(Struct, frozen=True, array_like=True, tag=3):

@@ -98,6 +98,8 @@ class Membership:
         self.since: dict[NodeId, int] = {out.name: 0}
         self.last_heard: dict[NodeId, int] = {}
         self._round_trips: dict[NodeId, int] = {}
+        self._forget_support: dict[NodeId, int] = {}
+        """For each member, the latest boot epoch in which it sent `Ack.forgets_under_master`."""
         self._current_sender = (NOBODY, 0)
         """Name and boot epoch of the sender of the packet that is being processed."""
         self._unconfirmed_epochs: dict[NodeId, int] = {}
@@ -497,7 +499,7 @@ class Membership:
     def _remove_member(self, name: NodeId) -> None:
         self.roster.remove_member(name)
         self.restarts.forget(name)
-        for table in (self.since, self.last_heard):
+        for table in (self.since, self.last_heard, self._forget_support):
             table.pop(name, None)
 
     def _store_member_record(self, claim: Claim) -> None:
@@ -589,7 +591,25 @@ class Membership:
                     "instead"
                 )
             case None:
-                return ""
+                return self._forget_support_error()
+
+    def record_forget_support(self, name: NodeId, boot_epoch: int) -> None:
+        if name in self.claims:
+            self._forget_support[name] = boot_epoch
+
+    def _forget_support_error(self) -> str:
+        unconfirmed = [
+            peer
+            for peer in self.peers(MemberState.SUSPECT)
+            if self._forget_support.get(peer) != self.claims[peer].epoch
+        ]
+        if not unconfirmed or self._out.config.architecture.kind == "masterless":
+            return ""
+        return (
+            f"every running node needs version 0.10.0 or later, and {self.me} can't confirm that "
+            f"for {', '.join(unconfirmed)}. Upgrade older nodes, or try again when all nodes have "
+            "been reachable for a few seconds"
+        )
 
     def forget(self, name: NodeId) -> None:
         """Declare a member permanently lost.

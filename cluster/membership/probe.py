@@ -159,7 +159,13 @@ class Prober:
         """Acknowledge a ping, unless it is meant for a node that previously had this address."""
         if ping.target == self._members.me:
             self._members.record_disk_commit_count(sender, ping.commits)
-            ack = Ack(ping.number, ping.target, self._members.disks.commits, self.filled_ring())
+            ack = Ack(
+                ping.number,
+                ping.target,
+                self._members.disks.commits,
+                self.filled_ring(),
+                forgets_under_master=True,
+            )
             self._out.send(sender, source, "datagram", ack, piggyback_bytes=PIGGYBACK_BYTES_MAX)
 
     def on_ping_req(self, request: PingReq, sender: NodeId) -> None:
