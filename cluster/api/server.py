@@ -451,6 +451,8 @@ class HttpApi:
         """Report an application's request that was refused before the node could count it."""
         if isinstance(error, CountedError) or error_class(error.error) == "normal":
             return
+        if (request.method, request.query) == ("GET", "here=1"):
+            return  # Dashboards poll a replica in this way.
         segment, separator, name = request.path[1:].partition("/")
         if separator and segment in _SERVICES:
             key = unquote_to_bytes(name) if self._is_authenticated(request) else b""

@@ -85,3 +85,10 @@ async def test_status_and_the_dashboard_recognize_the_overload(
         node.answer = lambda _: None  # The node isn't ready for another reason.
         assert await source._probe_http_failure(address, 30) == ""
         await source.close()
+
+
+async def test_poll_of_a_replica_is_not_a_failed_request(node: FakeNode) -> None:
+    async with window(node) as address:
+        for path in ("/kv/polled?here=1", "/kv/read"):
+            assert parse(await exchange(address, http("GET", path)))[0] == 503
+    assert [refusal.key for refusal in node.refused] == [b"read"]
