@@ -169,7 +169,7 @@ def test_a_request_can_use_a_node_that_joins_later() -> None:
         "#do=1801+heal", "#do=-1+heal", "#do=1", "#do=1+eval+1", "#do=1+put+n1", "#do=1+get+n1+'",
         "#do=1+get+n1+k+r=99", "#do=1+kill+%3Cb%3E", "#lesson=x", "#do=1+get+n1+%1B[2J", "#tab=" + "x" * 16_000,
         "#" + "do=1+heal&" * 501, "#do=1+get+n1+k+zz=1", "#do=1+get+n6+k", "#do=1+put+n0+k+v",
-        "#do=1+put+n1+a%E2%80%AEb+v", "#do=1+put+n1+k+%E2%80%8B", "#seed=1&seed=2", "#lesson=0", "#lesson=1&seed=2",
+        "#do=1+put+n1+a%E2%80%AEb+v", "#do=1+put+n1+k+%E2%81%A6", "#seed=1&seed=2", "#lesson=0", "#lesson=1&seed=2",
     ],
     ids=lambda text: text[:30],
 )  # fmt: skip
