@@ -12,6 +12,8 @@ from typing import Final, Literal
 from msgspec import Struct
 from msgspec.structs import replace
 
+from cluster.values.key_names import is_text
+
 LineKind = Literal[":", "/"]
 LINE_MAX: Final = 200
 """Maximum length of a line, in characters."""
@@ -41,8 +43,8 @@ class TypedLine(Struct, frozen=True):
 
 
 def insert_text(line: TypedLine, text: str) -> TypedLine:
-    """Return the line with `text` inserted at the cursor. Unprintable characters are dropped."""
-    text = "".join(c for c in text if c.isprintable())[: LINE_MAX - len(line.text)]
+    """Return the line with `text` inserted at the cursor. Control characters are dropped."""
+    text = "".join(filter(is_text, text))[: LINE_MAX - len(line.text)]
     new_text = line.text[: line.cursor] + text + line.text[line.cursor :]
     return TypedLine(line.kind, new_text, line.cursor + len(text))
 
@@ -141,7 +143,7 @@ class LineEditor:
         elif key in ("tab", "shift+tab"):
             step = 1 if key == "tab" else -1
             self._set_current_line(cycle_completion(line, self._completions(line), step))
-        elif character is not None and character.isprintable():
+        elif character is not None and is_text(character):
             self._set_current_line(insert_text(line, character))
         else:
             self._set_current_line(apply_edit_key(line, key))

@@ -15,7 +15,7 @@ from msgspec import Struct
 
 NAME_CHARACTERS_MAX: Final = 100
 SHORT_CHARACTERS_MAX: Final = 40
-_NOT_TEXT: Final = re.compile(r"[\x00-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069\udc80-\udcff]")
+_NOT_TEXT: Final = re.compile(r"[\x00-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069\ud800-\udfff]")
 """Control characters, bidirectional controls, and the surrogates of invalid UTF-8."""
 
 
@@ -50,6 +50,18 @@ def escape_key(text: str) -> str:
     if text.isprintable():
         return text.replace("\\", "\\\\")
     return "".join(map(_escape_character, text))
+
+
+def escape_invisible(text: str) -> str:
+    """Escape like `escape_key`, but keep backslashes, so that `text` can already be a label."""
+    if text.isprintable():
+        return text
+    return "".join(c if c.isprintable() else _escape_character(c) for c in text)
+
+
+def is_text(text: str) -> bool:
+    """Return whether prompts and links accept the text. It can have special spaces and joiners."""
+    return _NOT_TEXT.search(text) is None
 
 
 def _escape_character(character: str) -> str:

@@ -64,7 +64,7 @@ class StepCommand(Struct, frozen=True, tag="choice"):
 
 def parse_step(text: str) -> StepCommand:
     """Parse the text form of a command. Raise `ValueError` with a message for the user."""
-    name, *words = text.split() or [""]
+    name, *words = re.findall(r"\S+", text, re.ASCII) or [""]
     verb = next((verb for verb in STEP_SYNTAX if verb == name), None)
     if verb is None:
         raise ValueError(f"unknown step command {name!r}; use one of: {', '.join(STEP_SYNTAX)}")

@@ -4,7 +4,11 @@ from __future__ import annotations
 
 from random import Random
 
+from tui.commands import PutKey, parse_command
+from tui.draw.frame import Frame
 from tui.line_editor import HISTORY_MAX, LINE_MAX, LineEditor, TypedLine
+from tui.screens.chrome.prompt import paint_input
+from tui.view.model import ClusterView
 
 
 def offer(text: str) -> tuple[str, ...]:
@@ -119,3 +123,12 @@ def test_cursor_stays_within_the_line_for_any_keys() -> None:
         console.handle_key(key, key if len(key) == 1 else " " if key == "space" else None)
         line = console.line or TypedLine(":")
         assert 0 <= line.cursor <= len(line.text), (step, key)
+
+
+def test_special_spaces_and_joiners_are_kept_and_shown() -> None:
+    line = at_work("put \xa0a\u200db\x1b\u202e v\u3000").line
+    assert line is not None
+    assert parse_command(line.text, ClusterView()) == PutKey("\xa0a\u200db", "v\u3000")
+    frame = Frame(80, 1)
+    paint_input(frame, line)
+    assert r":put \u00a0a\u200db v\u3000 " in "".join(frame.chars[0])

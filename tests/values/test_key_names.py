@@ -10,6 +10,9 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from cluster.facts import SiblingsKept
+from cluster.messages import GetRequest
+from cluster.sim.interactive.manual_requests import ManualRequest
+from cluster.sim.stepping.contents import message_fields, summarize_message
 from cluster.values.key_names import (
     format_key,
     is_about_key,
@@ -17,6 +20,8 @@ from cluster.values.key_names import (
     name_to_report,
     reported_name,
 )
+from cluster.values.members import NodeId
+from cluster.values.steps import parse_step
 
 
 def fact_for(key: bytes) -> SiblingsKept:
@@ -67,3 +72,11 @@ def test_label_of_an_earlier_release_matches_its_key_but_is_not_whole(label: str
     assert is_about_key(fact, key)
     assert name.is_cut or name.is_binary
     assert name.label == label == fact_for(key.encode()).key
+
+
+def test_step_mode_uses_the_whole_name() -> None:
+    key, label = "k" * 99 + "\xa0", "k" * 99 + r"\u00a0"
+    assert ManualRequest(1, "get", NodeId("n1"), key.encode()).label == f"get {label}"
+    assert summarize_message(GetRequest(key.encode())) == f"get {label}"
+    assert ("key", label) in message_fields(GetRequest(key.encode()))
+    assert parse_step(f"drop n1 n2 write {key}").key == key

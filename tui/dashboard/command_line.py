@@ -7,6 +7,7 @@ from typing import Final, Protocol
 from msgspec.structs import replace
 
 from cluster.values.fault_actions import FaultAction
+from cluster.values.key_names import escape_invisible, is_text
 from cluster.values.steps import StepCommand
 from tui.commands import (
     AddTimelineMark,
@@ -103,7 +104,7 @@ class CommandLine:
     def input_line(self) -> TypedLine | None:
         line = self._editor.line
         if self._prompt.line is not None:
-            key = truncate_label(self._write_key)
+            key = truncate_label(escape_invisible(self._write_key))
             prompt = f"Value of {key}: " if key else "Key to write: "
             hint = f"{self._write_instruction(self._prompt.line.text)}, esc cancels"
             line = replace(self._prompt.line, prompt=prompt, hint=hint)
@@ -116,7 +117,7 @@ class CommandLine:
             return "enter writes" if self._write_key else "enter asks for the value"
         if not self._write_key:
             key = self._default_key
-            return f"enter uses {truncate_label(key)}" if key else "type a key"
+            return f"enter uses {truncate_label(escape_invisible(key))}" if key else "type a key"
         if self._default_write is None:
             return "type a value"
         return f"enter writes {truncate_label(self._default_write.value)}"
@@ -134,7 +135,7 @@ class CommandLine:
         """The key that has been typed at the write prompt, or None if that prompt is closed."""
         if self._prompt.line is None:
             return None
-        return self._write_key or self._prompt.line.text.strip()
+        return self._write_key or self._prompt.line.text.strip(" ")
 
     @property
     def filter_text(self) -> str:
@@ -172,7 +173,7 @@ class CommandLine:
 
     def _flag_if_too_long(self, text: str) -> None:
         if (line := self.input_line) is not None:
-            self._truncated |= len(line.text) + sum(map(str.isprintable, text)) > LINE_MAX
+            self._truncated |= len(line.text) + sum(map(is_text, text)) > LINE_MAX
 
     def _submit_prompt(self, text: str) -> None:
         key, self._write_key = self._write_key, ""
@@ -182,10 +183,10 @@ class CommandLine:
             self._keys.submit_operation("put", key, text)
         elif key and self._default_write is not None:
             self._keys.submit_operation("put", key, self._default_write.value)
-        elif key or not (text.strip() or self._default_key):
+        elif key or not (text.strip(" ") or self._default_key):
             self._state.show_notice(EMPTY_VALUE if key else EMPTY_KEY)
         else:
-            self._write_key = text.strip() or self._default_key
+            self._write_key = text.strip(" ") or self._default_key
             self._default_write = self._host.default_write(self._write_key)
             self._prompt.open(":")
 

@@ -22,6 +22,7 @@ from cluster.config import SECOND
 from cluster.demo_key.writer import CONTENT_TYPE
 from cluster.runtime import clock
 from cluster.undecodable import UNDECODABLE
+from cluster.values.key_names import escape_invisible, is_text
 from cluster.values.members import Address, NodeId
 from cluster.values.versions import ReplicaJson
 from tui.line_editor import ENTERS, TypedLine, apply_edit_key, insert_text
@@ -102,7 +103,7 @@ class KeyInspector:
             return None
         hint = "enter follows it, esc cancels"
         if not text and self.seen.offered:
-            hint = f"down inserts {truncate_label(self.seen.offered[0])}, esc cancels"
+            hint = f"down inserts {truncate_label(escape_invisible(self.seen.offered[0]))}, esc cancels"
         return TypedLine("/", text, len(text), prompt="Find key: ", hint=hint)
 
     def open_prompt(self) -> None:
@@ -167,7 +168,7 @@ class KeyInspector:
         line = TypedLine("/", text, len(text))
         if key in ENTERS:
             return text
-        if character is not None and character.isprintable():
+        if character is not None and is_text(character):
             return insert_text(line, character).text
         after = apply_edit_key(line, key)
         return after.text if after is not None else None if key == "escape" else ""

@@ -14,6 +14,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.runtime.tasks import TaskSet
+from cluster.values.key_names import is_text
 from cluster.values.members import NodeId
 from tui.keys import is_isolated
 from tui.line_editor import LINE_MAX
@@ -57,7 +58,7 @@ def validation_error(operation: KeyOperation) -> str:
         return "the key is empty"
     if max(len(operation.key), len(operation.value)) > LINE_MAX:
         return f"the dashboard accepts keys and values of up to {LINE_MAX} characters"
-    if not (operation.key + operation.value).isprintable():
+    if not is_text(operation.key + operation.value):
         return "the dashboard doesn't accept control characters"
     if not (0 <= operation.r <= QUORUM_MAX and 0 <= operation.w <= QUORUM_MAX):
         return f"a quorum must be between 1 and {QUORUM_MAX}"

@@ -39,6 +39,7 @@ from cluster.values.fault_actions import (
     resolve_nodes,
     toggle_if_repeated,
 )
+from cluster.values.key_names import is_text
 from cluster.values.steps import STEP_SYNTAX, StepCommand, parse_step
 
 DEFAULT_SETUP: Final = Setup(seed=1, nodes=5, duration_us=600 * SECOND)
@@ -129,9 +130,9 @@ def parse_link(text: str, valid_tabs: Collection[str] | None = None) -> ReplayLi
     if "#" not in text:
         raise ReplayLinkError("a link describes its run after a #, as in '#seed=7&do=8+kill+n3'")
     parts = _split_fragment(text.partition("#")[2])
-    # The dashboard's prompt has the same rule, because it could not show such a key.
-    if not all((name + value).isprintable() for name, value in parts):
-        raise ReplayLinkError("a link cannot contain control characters or invisible characters")
+    # The dashboard's prompt has the same rule.
+    if not all(is_text(name + value) for name, value in parts):
+        raise ReplayLinkError("a link cannot contain control characters")
     actions = _parse_timed_actions([value for name, value in parts if name == "do"])
     named = {name: value for name, value in parts if name != "do"}
     if len(named) + len(actions) < len(parts):

@@ -27,7 +27,7 @@ from cluster.sim.stepping.focus import UserRequest
 from cluster.sim.stepping.stepper import Stepper
 from cluster.store.ring import partition_of
 from cluster.values.crdt import CounterAdd
-from cluster.values.key_names import format_key
+from cluster.values.key_names import format_key, name_of_key
 from cluster.values.members import NodeId
 from cluster.values.receipts import derive_write_id
 from cluster.values.versions import Versions
@@ -60,9 +60,9 @@ class ManualRequest(Struct, frozen=True, tag="request"):
     def label(self) -> str:
         """The request in words, such as "put cat = new"."""
         if self.increments:
-            return f"increment {format_key(self.key)}"
+            return f"increment {name_of_key(self.key).label}"
         value = f" = {format_key(self.value)}" if self.kind == "put" else ""
-        return f"{self.kind} {format_key(self.key)}{value}"
+        return f"{self.kind} {name_of_key(self.key).label}{value}"
 
 
 class ReplicaQuery(Struct, frozen=True, tag="replicas"):

@@ -6,7 +6,7 @@ import json
 from typing import Final
 
 from cluster import messages as m
-from cluster.values.key_names import format_key
+from cluster.values.key_names import format_key, name_of_key
 from cluster.values.members import MemberState
 from cluster.values.steps import MessageKind
 from cluster.values.typed_records import type_and_value
@@ -87,13 +87,13 @@ def summarize_message(body: object) -> str:
         case m.Forward(_, inner) | m.Relay(_, inner) | m.Forwarded(_, inner) | m.Relayed(_, inner):
             return summarize_message(inner)
         case m.PutRequest(key, value):
-            return f"put {format_key(key)} = {format_key(value)}"
+            return f"put {name_of_key(key).label} = {format_key(value)}"
         case m.GetRequest(key):
-            return f"get {format_key(key)}"
+            return f"get {name_of_key(key).label}"
         case m.UpdateRequest(key):
-            return f"update {format_key(key)}"
+            return f"update {name_of_key(key).label}"
         case m.ReplicaRead():
-            return format_key(body.key)
+            return name_of_key(body.key).label
         case m.ReplicaValue():
             return format_values(body.versions) if display_values(body.versions) else "(none)"
         case m.ReadResponse():
@@ -119,7 +119,7 @@ def message_fields(body: object) -> tuple[tuple[str, str], ...]:
     body = getattr(body, "request", getattr(body, "response", body))
     versions, outcome = getattr(body, "versions", None), getattr(body, "outcome", "")
     fields = {
-        "key": format_key(message_key(body)),
+        "key": name_of_key(message_key(body)).label,
         "value": format_values(versions) if versions else format_key(getattr(body, "value", b"")),
         "version": format_version_vector(versions) if versions else "",
         "hint for": getattr(body, "hint_for", ""),

@@ -25,7 +25,7 @@ from cluster.sim.stepping.gate import (
     StepRefusedError,
 )
 from cluster.values.faults import DELAY_MS_MAX
-from cluster.values.key_names import format_key
+from cluster.values.key_names import name_of_key
 from cluster.values.steps import (
     ANY,
     CLIENT,
@@ -300,7 +300,7 @@ class Stepper:
                 self._sentence,
                 focus.latest.title if focus.latest else "",
                 focus.describe_progress(),
-                format_key(key),
+                name_of_key(key).label,
                 tuple(
                     self.to_display_message(e) if isinstance(e, SentMessage) else e
                     for e in self._history

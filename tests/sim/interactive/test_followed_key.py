@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
+from cluster.api.http_client import OVERLOADED
 from cluster.config import MS, SECOND, TEACHING_PARTITIONS, ArchitectureName
 from cluster.demo_key.writer import KEY, PERIOD_US, REAL_PREFIX, DemoKeyWriter
 from cluster.sim.interactive.commands import AdvanceTime, ObserveKey, Rewind, Setup, SimCommand
@@ -16,6 +17,7 @@ from cluster.store.ring import partition_of
 from cluster.values.fault_actions import FaultAction, parse_fault
 from cluster.values.members import NodeId
 from cluster.values.steps import StepCommand
+from tests.tui.draw.every_screen import paint
 from tui.fold.fold import fold
 from tui.offers.faults import split_offers
 from tui.scene import Scene
@@ -337,3 +339,29 @@ def test_every_kill_has_a_key_to_follow_with_eight_partitions(victim: NodeId) ->
     world, key = viewer.session.simulation.world, viewer.view.followed.key.encode()
     ring = next(host.node.placement.ring for host in world.hosts.values() if host.node)
     assert victim in ring.owners[partition_of(key, ring.partitions)]
+
+
+def test_running_replica_that_cannot_be_read_is_unknown_and_not_outdated() -> None:
+    viewer = Viewer()
+    unread = replace(viewer.view.followed.copies[N4], responds=False)
+    viewer.wait(2 * PERIOD_US)
+    view = viewer.view
+    view = replace(
+        view,
+        nodes={**view.nodes, N4: replace(view.nodes[N4], window_fails=OVERLOADED)},
+        followed=replace(view.followed, copies={**view.followed.copies, N4: unread}),
+    )
+    assert key_copies(view, KEY, viewer.now).nodes[N4].state == "unknown"
+
+
+def test_screens_escape_the_invisible_characters_of_the_followed_key() -> None:
+    key, viewer = "q\u200dz", Viewer()
+    viewer.send(ObserveKey(key))
+    viewer.put(key, "milk")
+    viewer.wait(SECOND)
+    scene = Scene(viewer.view, viewer.now, followed_key=key)
+    for screen in ("home", "ring"):
+        for size in ((120, 36), (80, 24)):
+            text = "\n".join(map("".join, paint(screen, scene, *size).chars))
+            assert r"q\u200dz" in text
+            assert "qz" not in text

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from cluster.values.key_names import escape_invisible
 from tui.draw.frame import Frame
 from tui.glyphs import SETS
 from tui.line_editor import TypedLine
@@ -28,15 +29,16 @@ def paint_input(frame: Frame, line: TypedLine) -> None:
     frame.text(0, y, " " * frame.width, bg=_BG)
     x = frame.text(1, y, line.prompt or line.kind, "notice", bg=_BG, bold=True)
     room = max(1, frame.width - x - 2)
-    start = max(0, line.cursor - room + 1)
-    while text_width(line.text[start : line.cursor]) >= room:
+    text, cursor = escape_invisible(line.text), len(escape_invisible(line.text[: line.cursor]))
+    start = max(0, cursor - room + 1)
+    while text_width(text[start:cursor]) >= room:
         start += 1
-    frame.text(x, y, clip(line.text[start:], room), "title", bg=_BG)
-    under_cursor = line.text[line.cursor : line.cursor + 1] or " "
-    cursor_x = x + text_width(line.text[start : line.cursor])
+    frame.text(x, y, clip(text[start:], room), "title", bg=_BG)
+    under_cursor = text[cursor : cursor + 1] or " "
+    cursor_x = x + text_width(text[start:cursor])
     frame.text(cursor_x, y, under_cursor, "frozen", bg="frozen.bg", bold=True)
     hint = line.hint or _HINTS.get(line.kind, "")
-    if x + text_width(line.text) + len(hint) + 6 < frame.width:
+    if x + text_width(text) + len(hint) + 6 < frame.width:
         frame.text_right(frame.width - 1, y, hint, "muted", bg=_BG)
 
 

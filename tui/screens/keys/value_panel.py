@@ -14,6 +14,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from cluster.values.key_names import escape_key
 from cluster.values.members import NodeId
 from cluster.values.rooms import room_name_from_key
 from tui.draw.frame import Frame, StyledSpan
@@ -106,7 +107,7 @@ def _render_panel(
     notes = _caption_lines(scene, inspection, copies, max(10, inner.width - 2), free_rows)
     box, _ = area.split_top(column_rows + gap + len(notes) + 2)
     frame = Frame(box.width, box.height)
-    name = truncate_label(key, max(8, area.width - 40))
+    name = truncate_label(escape_key(key), max(8, area.width - 40))
     has_tick = any(copy.is_saved for copy in copies.nodes.values())
     content = paint_panel(
         frame,

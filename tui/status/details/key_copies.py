@@ -14,6 +14,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from cluster.config import SECOND
+from cluster.values.key_names import escape_invisible
 from cluster.values.members import NodeId
 from cluster.values.versions import Context, ReplicaJson, join_contexts
 from tui.status.details.key_detail import is_mergeable, key_hash_partition_and_owners
@@ -26,6 +27,7 @@ from tui.status.details.key_writes import (
 )
 from tui.status.details.short_values import shortened
 from tui.status.state.coverage import most_common_ring
+from tui.status.state.node_states import node_states
 from tui.status.state.system import has_left
 from tui.view.episodes.model import ClusterSnapshot
 from tui.view.followed_key import FollowedKey, ObservedCopy, includes
@@ -45,7 +47,7 @@ CopyState = Literal[
 - `missing`: nothing, although the node is a replica and the key has been written.
 - `wiped`: nothing, because the node's disk was erased.
 - `none`: nothing, as expected.
-- `unknown`: the node has not responded since the key was chosen.
+- `unknown`: the node has not responded since the key was chosen, or is alive but can't be read.
 """
 ARRIVAL_US: Final = 4 * SECOND
 """Time for which a node is marked after it has received a write that it had missed."""
@@ -149,6 +151,9 @@ def key_copies(view: ClusterView, key: str, now: int) -> KeyCopies:
         stopped=paused + exited,
         paused=paused,
         departed=departed,
+        silent=tuple(
+            name for name, state in node_states(view, now).items() if state.word == "silent"
+        ),
         arrived=_recent_arrivals(followed, now),
     )
     return _cache.get(followed, situation, lambda: _compare_copies(followed, situation))
@@ -166,6 +171,7 @@ def snapshot_copies(snapshot: ClusterSnapshot, key: str) -> KeyCopies:
         stopped=tuple(node.name for node in nodes if node.process in ("paused", "gone")),
         paused=tuple(node.name for node in nodes if node.process == "paused"),
         departed=tuple(node.name for node in nodes if node.word == "left"),
+        silent=tuple(node.name for node in nodes if node.word == "silent"),
         arrived=_recent_arrivals(followed, snapshot.at),
     )
     return _cache.get(followed, situation, lambda: _compare_copies(followed, situation))
@@ -188,6 +194,7 @@ class _Situation(Struct, frozen=True):
     stopped: tuple[NodeId, ...]
     paused: tuple[NodeId, ...]
     departed: tuple[NodeId, ...]
+    silent: tuple[NodeId, ...]
     arrived: tuple[NodeId, ...]
 
 
@@ -199,6 +206,10 @@ def _compare_copies(followed: FollowedKey, situation: _Situation) -> KeyCopies:
     observed = {name: followed.copies.get(name, _NO_RESPONSE) for name in situation.names}
     for name in situation.departed:  # A node that has left never returns with its data.
         observed[name] = ObservedCopy(ReplicaJson(name, owner=False, context={}, siblings=()))
+    has_response = any(copy.responds for copy in observed.values())
+    for name in situation.silent:  # Such a node can still receive writes from its peers.
+        if has_response and not observed[name].responds:
+            observed[name] = _NO_RESPONSE
     newest = _newest_histories([copy.history for copy in observed.values() if copy.history])
     writes = key_writes(followed)
     saved = {write.version_id for write in writes if write.outcome == "saved"}
@@ -334,7 +345,7 @@ def _label_and_tone(copy: NodeCopy) -> tuple[str, Tone]:
 
 def _caption(situation: _Situation, copies: list[NodeCopy], *, was_stored: bool) -> StatusLine:
     """Describe the most notable thing about the copies in one or two short sentences."""
-    key = shortened(situation.key)
+    key = shortened(escape_invisible(situation.key))
     holders = [copy for copy in copies if copy.is_newest]
     if not holders:
         return _caption_without_value(key, copies, was_stored=was_stored)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from cluster.values.key_names import escape_invisible
 from tui.draw.cluster_diagram import ClientBox
 from tui.scene import Scene
 from tui.screens.panels.followed import followed_copies
@@ -48,10 +49,14 @@ def client_box(scene: Scene) -> ClientBox | None:
 
 def _request_text(operation: KeyOperation) -> str:
     if operation.kind == "get":
-        return f"read {operation.key}"
+        return f"read {escape_invisible(operation.key)}"
     if operation.increments:
-        return f"{operation.key} + 1"
-    return f"{operation.key} = {operation.value}" if operation.value else f"write {operation.key}"
+        return f"{escape_invisible(operation.key)} + 1"
+    return (
+        f"{escape_invisible(operation.key)} = {operation.value}"
+        if operation.value
+        else f"write {escape_invisible(operation.key)}"
+    )
 
 
 def _latest_operation(scene: Scene) -> KeyOperation | None:

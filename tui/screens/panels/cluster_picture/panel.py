@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from cluster.values.key_names import escape_invisible
 from cluster.values.members import NodeId
 from tui.draw.cluster_diagram import Arrow
 from tui.draw.cluster_drawing import draw_cluster
@@ -191,7 +192,12 @@ def diagram_legend(
     if len(state.states) > CIRCLE_NODES_MAX:
         entries.append([(glyphs.alive, "band"), (" node", "muted")])
     if key_location is not None and key_location.key:
-        entries.append([(KEY_MARK, "accent"), (f" key “{shorten(key_location.key, 16)}”", "muted")])
+        entries.append(
+            [
+                (KEY_MARK, "accent"),
+                (f" key “{shorten(escape_invisible(key_location.key), 16)}”", "muted"),
+            ]
+        )
     return entries
 
 
