@@ -6,14 +6,12 @@ import re
 
 import pytest
 
-from cluster.analysis.incidents import log
 from cluster.analysis.incidents.member_views import affected_member
 from cluster.config import PROFILES, SECOND
 from cluster.facts import Fact, MemberChanged, SnapshotTaken
 from cluster.values.members import MemberState
 from tests.tui.truth.late_observer import LateObserver, Schedule
 from tui.api.simulation import Simulation
-from tui.cli.text import incidents
 from tui.cli.text.incidents import IncidentsDocument, build_incidents_document, incidents_text
 
 SPLIT = [("split", "n1", "n2"), 5, ("heal",), 4]
@@ -78,8 +76,8 @@ def test_recovery_without_a_witness_is_a_lower_bound() -> None:
 
 
 def test_list_has_more_incidents_than_a_log_keeps(monkeypatch) -> None:
-    for module in (log, incidents):
-        monkeypatch.setattr(module, "INCIDENTS_MAX", 2)
+    for module in ("cluster.analysis.incidents.log", "tui.cli.text.incidents"):
+        monkeypatch.setattr(f"{module}.INCIDENTS_MAX", 2)
     observer = LateObserver(Schedule(4 * restart("n3"), nodes=3))
     assert len(listed(observer).incidents) == 4
 
