@@ -12,9 +12,9 @@ _FAULT: Final = (
     r"split|packet loss|[\w ,@.]+? "
     r"(?:killed|paused|isolated|wiped|went silent|lost a link|lost packets|slowed down)"
 )
-_RECOVERY: Final = re.compile(rf"╭ Stages .*─ (?:incident \d+ of \d+: )?({_FAULT}) at \d")
+_RECOVERY: Final = re.compile(rf"╭ Stages .*─ ({_FAULT}) at \d")
 _MESSAGES: Final = re.compile(rf"^│ ({_FAULT}) +││", re.MULTILINE)
-_EVENTS: Final = re.compile(rf"^│ +[✓▸–✕] ([A-Z][\w -]*?)  .*─(?: ({_FAULT}))? │$")
+_EVENTS: Final = re.compile(rf"^│ +[✓▸–✕] ([A-Z][\w -]*?) [ ─].*─(?: ({_FAULT}))? │$")
 _ACCUSED: Final = re.compile(
     r"╭ Sequence (?:(?:failure|suspicion) of (\w+)|(\w+) across the split)"
 )

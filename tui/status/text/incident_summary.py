@@ -102,6 +102,8 @@ def fault_label(incident: Incident) -> str:
         return _NETWORK_FAULT_LABELS[incident.fault]
     if incident.wiped:
         return "wiped"
+    if incident.fault == "isolate":
+        return "isolated"
     if (fault := FAULTS.get(incident.fault)) is not None:
         return fault.done if incident.sides else _LINK_FAULT_LABELS.get(incident.fault, fault.done)
     if incident.sides:

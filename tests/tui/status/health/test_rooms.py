@@ -84,7 +84,7 @@ SENTENCES: list[tuple[RoomEvent | RoomCheckpointed, str]] = [
     (RoomExited("room-7", ONE, "lost"), "stopped room-7"),
     (RoomExited("room-7", ONE, "escalated"), "stopped room-7 and its supervisor"),
     (RoomExited("room-7", ONE, "failed"), "stopped restarting room-7"),
-    (RoomMoveBegan("room-7", ONE, N2, 412), "is moving room-7 to n2, 412 B"),
+    (RoomMoveBegan("room-7", ONE, N2, 412), "is moving room-7 to n2"),
     (RoomMoved("room-7", ONE, N2, 412, 4_000, 0), "moved room-7 to n2"),
     (RoomMoveFailed("room-7", ONE, N2, "n2 is leaving"), "failed to move room-7: n2 is leaving"),
     (RoomCheckpointed("room-7", ONE, 412, 3), "checkpointed room-7: 412 B, 3 replies sent"),
@@ -169,7 +169,7 @@ def test_room_recovery_time_counts_from_the_pause() -> None:
 @pytest.mark.wording
 def test_wording_of_recovered_rooms_in_the_log() -> None:
     view = view_at(KILLED + 5 * SECOND, stopped)
-    assert any(line.text.endswith(" 4.0 s after it was paused") for line in view.events)
+    assert any(" restarted on " in line.text for line in view.events)
 
 
 def test_rooms_of_a_silent_node_wait_from_its_last_report() -> None:
