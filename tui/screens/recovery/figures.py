@@ -95,7 +95,7 @@ def impact_metrics(
             count, noun = format_partitions(ring, worst).split(" ", 1)
             series = _worst_value_series(axis, samples, count_partitions)
             label = f"{up} of {replicas} replicas"
-            meaning = f"{noun} with {counted(up, 'replica')} up"
+            meaning = f"{noun} with {counted(up, 'replica')}"
             rows.append(ImpactMetric(label, series, f"max {count}", role, meaning))
     rows += _writes_metrics(scene, axis)
     interval_us = POLLED_GAP_US if engine_info(scene.view) else 2 * MOMENT_US

@@ -94,7 +94,7 @@ TERMS: Final[dict[StageName, StageTexts]] = {
         "Rejoin", ("the node returns", "it returns", "returns"),
         "{node} rejoins when it runs and is reachable again. The stage ends when every live node "
         "has marked it as alive.",
-        result="every peer has seen the return",
+        result="every peer saw the return",
         in_split="The sides rejoin when the network is healed and every node has marked the others as "
             "alive.",
         on_every_link="The stage ends when the network is healed and every node has marked the others as "
@@ -103,7 +103,7 @@ TERMS: Final[dict[StageName, StageTexts]] = {
         "Catch up", ("it receives its hints", "gets hints", "hints"),
         "{node} receives the hints that other nodes stored for it, and copies the partitions that "
         "it lacks.",
-        result="nothing remains to be delivered",
+        result="nothing is left to deliver",
         in_split="The sides exchange their hints and return to one ring. Concurrent writes become "
             "siblings, and duplicate rooms are merged."),
     "trees clean": StageTexts(
@@ -117,7 +117,7 @@ TERMS: Final[dict[StageName, StageTexts]] = {
         "Converged", ("all views agree", "views agree", "all agree"),
         "The cluster has converged when all live nodes report the same members and the same data "
         "placement.",
-        result="all agree on members and ring"),
+        result="members and rings agree"),
 }
 # fmt: on
 
