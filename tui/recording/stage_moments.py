@@ -76,7 +76,8 @@ def stage_moment(
 
 def is_shown_in_progress(incident: IncidentAccount, name: StageName) -> bool:
     """Return whether a stage ends only with the repair, which its moment must not show yet."""
-    return name == "hints" or (name == "suspected" and incident.false_alarm)
+    is_refuted = incident.false_alarm or incident.is_network_wide
+    return name == "hints" or (name == "suspected" and is_refuted)
 
 
 def _time_in_progress(

@@ -100,6 +100,13 @@ def test_walk_explains_each_stage_and_then_returns(kind: str, is_inspected: bool
     assert not viewer.scene.frozen
 
 
+def test_failover_that_precedes_the_recognition_of_its_split_has_a_picture() -> None:
+    viewer = Viewer(is_inspected=True, architecture="failover", partitions=0).run("split n1,n2", 5)
+    assert viewer.click("promoted") == "promoted"
+    caption = pictured_story(viewer.scene, followed_copies(viewer.scene)).caption
+    assert [each.kind for each in caption.meanings] == ["takeover"]
+
+
 def test_each_stop_has_the_opinions_and_the_cards_of_its_moment() -> None:
     viewer = Viewer().run(*RESTART)
 

@@ -5,7 +5,7 @@ Every decision depends on the facts alone, and not on how they were divided into
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Final, Protocol
 
 from msgspec.structs import replace
@@ -52,6 +52,7 @@ _FORMATION_US: Final = 3 * SECOND
 """Time after its start during which a node's new peers are forming the cluster, and not joining it."""
 _JOIN_QUIET_US: Final = SECOND
 """Time without a report after which a join has ended, unless its node is receiving partitions."""
+_FAILOVER: Final = ("lost master", "vote", "chosen", "term began", "follows")
 _AFTER_REPAIR: Final = ("rebuilt", "returned", "trees clean", "one view", END)
 """The snapshots that show the result of a repair."""
 
@@ -100,6 +101,7 @@ class EpisodeRecorder:
             episode = self._active.get(scope.id) or self._reactivate(scope.id)
             if episode is None:
                 episode, has_new = _start_episode(state, scope, fact), True
+                episode = _with_earlier_failover(episode, self._active.values())
             earlier = _incident_of(before, scope.id)
             episode = with_reports(episode, counted_hints(fact, scope, earlier))
             self._active[scope.id] = _with_progress(episode, state, scope, earlier)
@@ -208,6 +210,17 @@ def _start_episode(state: DraftState, scope: Scope, opening_fact: Fact) -> Episo
         if type(fact.payload) in REPORTED_KINDS:
             episode = with_reports(episode, reports_from(fact, scope, NodeId("")))
     return with_indirect_probes(episode, state.trace_index, state.at)
+
+
+def _with_earlier_failover(episode: Episode, others: Iterable[Episode]) -> Episode:
+    """Add the failover that happened while a split still looked like the failures of single nodes."""
+    if episode.id.kind != "split" or episode.reports_of("chosen"):
+        return episode
+    for other in others:
+        reports = [r for r in other.reports if r.kind in _FAILOVER and r.at >= episode.id.began]
+        if reports and not any(each.is_after_return for each in reports):
+            return with_reports(episode, reports)
+    return episode
 
 
 def _with_progress(
