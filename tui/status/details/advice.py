@@ -240,7 +240,9 @@ def _empty_disk_advice(alarms: Sequence[Finding]) -> Iterator[AdviceStep]:
 
 def _restart_advice(assessment: Assessment, lost: Sequence[NodeId]) -> Iterator[AdviceStep]:
     view = assessment.view
-    if silent := [name for name in lost if assessment.diagnoses[name] == "silent"]:
+    # The last report of a vanished host still counts for some seconds, and proves no stopped process.
+    fading = assessment.membership.observers if is_inspected(view) and not view.launcher else ()
+    if silent := [n for n in lost if assessment.diagnoses[n] == "silent" or n in fading]:
         check = "Check the host and the network of"
         restart = f"Restart a stopped node {_HOW_TO_RESTART}."
         text = f"{check} {_with_addresses(view, silent)}. {restart}"
