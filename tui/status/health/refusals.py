@@ -10,6 +10,7 @@ from typing import Final, NamedTuple
 
 from cluster.analysis.percentages import format_percent
 from cluster.config import DEMO, SECOND
+from cluster.values.faults import FAULTS
 from cluster.values.members import MemberState, NodeId
 from cluster.values.request_errors import RequestService
 from cluster.values.snapshot import RECENT_US
@@ -90,7 +91,8 @@ def _last_leftover_at(view: ClusterView, service: RequestService) -> int:
     """Return the time by which the requests from before the last member's return have timed out, or 0
     while a fault remains. The member lists show that return even to an observer without history.
     """
-    if view.casebook.lives.faults or view.casebook.network_fault:
+    is_injected = any(FAULTS[each.kind].affects_network for each in view.casebook.lives.faults)
+    if is_injected or view.casebook.network_fault:
         return 0
     returned_at = 0
     for name in member_agreement(view, view.at).observers:

@@ -7,6 +7,7 @@ import re
 import pytest
 
 from cluster.config import ArchitectureName
+from cluster.sim.interactive.commands import Setup
 from masterless import Simulation
 from tests.tui.screens.overview.simulated import SimulatedCluster
 from tests.tui.status.diagnoses import figures, shown
@@ -18,6 +19,7 @@ from tui.scene import Scene
 from tui.screens.panels.forecast import RECONNECTED, upcoming_events
 from tui.status.health.findings import assess_health
 from tui.status.health.verdict import brief_verdict
+from tui.status.state.coverage import nodes_failing_operations
 
 pytestmark = pytest.mark.slow
 
@@ -86,3 +88,14 @@ def test_the_verdict_says_whose_hints_it_counts_while_another_node_has_hints() -
 def test_no_node_is_back_after_a_split_because_none_was_away() -> None:
     cluster = SimulatedCluster(partitions=8).run("split n1,n2", 2, "heal", 4)
     assert brief_verdict(cluster.view, cluster.now, 200).text.startswith("The split has ended.")
+
+
+@pytest.mark.slow
+def test_calls_from_before_a_heal_do_not_degrade_the_cluster() -> None:
+    load = {"rooms": Setup(1, 7).rooms, "answers_per_s": Setup(1, 7).answers_per_s}
+    cluster = SimulatedCluster(
+        7, 15456, profile="interactive", partitions=8, rotate_writes=True, **load
+    )
+    cluster.run(3, "leave n6", 4, "isolate n3", 7, "heal", 7)
+    assert nodes_failing_operations(cluster.view.nodes, cluster.now, of_rooms=True)
+    assert assess_health(cluster.view, cluster.now).state == "HEALTHY"
