@@ -22,6 +22,7 @@ from tests.tui.truth.data import Requests
 from tests.tui.truth.late_observer import WHOLE_HISTORY, LateObserver, Schedule
 from tui.fold.fold import fold
 from tui.sources.history import first_view
+from tui.status.state.coverage import REFUSING_US
 from tui.view.model import OBSERVER, ClusterView
 
 PARTITIONS: Final = 8
@@ -119,6 +120,8 @@ class DrillCluster(LateObserver):
         disk = self.world.host(name).disk
         if verb in ("fill", "free"):
             disk.full = verb == "fill"
+            if verb == "free":  # A dashboard remembers the last rejected write, unlike `status`.
+                self.simulation.run(REFUSING_US / SECOND)
         elif verb == "hang":
             disk.sync_us = HUNG_US
         elif verb in ("drain", "undrain"):
