@@ -12,10 +12,11 @@ from typing import Final
 
 from talk.deck.grammar.tokens import quote_for_error
 from talk.deck.model import Deck, Slide
-from talk.deck.notes import note_paragraphs, split_speech_and_key_presses
+from talk.deck.notes import note_paragraphs, split_speech_and_key_presses, step_count
+from tui.view.format import counted
 
-_BRACKETED: Final = re.compile(r"\[ *(\w+)\b[^][]*\](?!\()")
-"""Pattern for text in brackets that isn't a link. The group is its first word."""
+_BRACKETED: Final = re.compile(r"\[ *(\w+)\b(?:[^][]*\](?!\()|(?![^][]*\]))")
+"""Pattern for brackets that aren't a link, or that aren't closed. The group is their first word."""
 _SIMILARITY_MIN: Final = 0.8
 
 
@@ -28,11 +29,24 @@ def find_misspellings(deck: Deck) -> Iterator[str]:
             "lets no digit choose a node; name a cue with `on key as NAME`"
         )
     for slide in deck.slides:
-        for mark in _misspelt_marks(slide):
+        misspelt = list(_misspelt_marks(slide))
+        marks, needed = _count_marks(slide), step_count(slide) - 1
+        if marks not in (0, needed) and not misspelt:
+            yield (
+                f"{slide.path}:{slide.line}: note: this slide's notes have "
+                f"{counted(marks, '[Space] mark')} instead of {needed}, so they don't follow its "
+                "steps; mark every key press except the one that leaves the slide"
+            )
+        for mark in misspelt:
             yield (
                 f"{slide.path}:{slide.line}: note: {quote_for_error(mark)} in this slide's notes "
                 "marks no step; write [Space] or [Space: TEXT] after a space"
             )
+
+
+def _count_marks(slide: Slide) -> int:
+    parts = map(split_speech_and_key_presses, note_paragraphs(slide))
+    return sum(key.startswith("Space") for each in parts for key in each[1::2])
 
 
 def _misspelt_marks(slide: Slide) -> Iterator[str]:

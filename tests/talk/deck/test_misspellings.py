@@ -11,7 +11,9 @@ from talk.cli_files import lint_deck_file
 from talk.deck.misspellings import find_misspellings
 
 
-@pytest.mark.parametrize("mark", ["[Spcae]", "[space: next]", "[Space next]", "[Spce: next]"])
+@pytest.mark.parametrize(
+    "mark", ["[Spcae]", "[space: next]", "[Space next]", "[Spce: next]", "[Space"]
+)
 def test_lint_mentions_misspellings_and_still_succeeds(
     mark: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -25,6 +27,20 @@ def test_lint_mentions_misspellings_and_still_succeeds(
     setting, step, _speaking_time = capsys.readouterr().out.splitlines()
     assert "chosn" in setting
     assert mark in step
+
+
+@pytest.mark.parametrize(("marks", "is_noted"), [(0, False), (1, True), (2, False), (3, True)])
+def test_lint_mentions_too_few_or_too_many_marks(
+    marks: int, is_noted: bool, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    path = tmp_path / "deck.md"
+    path.write_text(
+        "<!--\ntalk:\n  duration: 1min\n-->\n\n"
+        "Title\n===\n\nA\n<!-- pause -->\nB\n<!-- pause -->\nC\n<!--\ntalk:\n  plan: 9s\n-->\n"
+        f"<!-- speaker_note: First.{' [Space] Next.' * marks} -->\n"
+    )
+    assert lint_deck_file(path) == 0
+    assert ("instead of 2" in capsys.readouterr().out) == is_noted
 
 
 def test_bundled_talk_has_no_misspellings() -> None:
