@@ -180,6 +180,8 @@ class Lab:
         self.architecture = ArchitectureConfig()
         """The cluster's architecture. `start` sets the final value."""
         self.leave_timeout_s = PROFILES[options.profile].data.drain_max_us / 1e6 + LEAVE_TIMEOUT_S
+        self.crashed_node: NodeId | None = None
+        """The latest node whose process exited although the lab hadn't stopped it."""
         self._replicas = options.replicas
         self._undo_stack = UndoStack()
         self.links = LabNetworkFaults(self.nodes, facts, self._undo_stack)
@@ -591,6 +593,8 @@ class Lab:
     async def _watch_process_exit(self, node: LabNode, process: NodeProcess) -> None:
         node.exit_reason = await process.wait_for_exit_reason()
         node.failure = process.failure
+        if not process.is_exit_expected:
+            self.crashed_node = node.name
         node.process = None
         if self._cleanup is not None:
             self._cleanup.unregister(process.pid)

@@ -204,6 +204,7 @@ class NodeProcess:
         self._errors = stderr_tail
         self.ready = ready
         self.paused = False
+        self.is_exit_expected = False
 
     @property
     def pid(self) -> int:
@@ -218,6 +219,7 @@ class NodeProcess:
         """Kill the process with SIGKILL, so that it neither leaves the cluster nor flushes its
         writes.
         """
+        self.is_exit_expected = True
         send_signal(self._process, signal.SIGKILL)
 
     def pause(self) -> None:
@@ -231,6 +233,7 @@ class NodeProcess:
 
     def terminate(self) -> None:
         """Send SIGTERM, which makes the node leave the cluster gracefully."""
+        self.is_exit_expected = True
         send_signal(self._process, signal.SIGTERM)
 
     async def wait_for_exit_reason(self) -> str:

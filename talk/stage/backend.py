@@ -138,6 +138,15 @@ class ManualBackend(Protocol):
         ...
 
 
+@runtime_checkable
+class ProcessBackend(Protocol):
+    """A backend whose nodes are processes, which can crash or be killed by another program."""
+
+    def crashed_node(self) -> str | None:
+        """Return a node of the current cluster that has exited without being told to."""
+        ...
+
+
 class SeekableBackend(TalkBackend, Protocol):
     """A backend that replays a recording and can seek to any slide."""
 

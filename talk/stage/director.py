@@ -251,8 +251,10 @@ class DeckRunner:
         """Whether to issue `PrepareCluster` for every slide, which a recording needs in order to seek."""
         self.manual_changes = 0
         """Number of faults and requests that the user has sent to the cluster on this slide."""
+        self.crashed_node: str | None = None
+        """The node whose unexpected exit has stopped this slide."""
         self._is_cluster_spoiled = False
-        """Whether the user changed the running cluster on an earlier slide, which rules out its reuse."""
+        """Whether the running cluster left the script on an earlier slide, which rules out its reuse."""
         self._revisited = False
         self._return_index: int | None = None
         """Index of the main-sequence slide to return to after a question or the appendix."""
@@ -310,8 +312,8 @@ class DeckRunner:
 
     @property
     def is_off_script(self) -> bool:
-        """Whether the user has changed the cluster. The slide's cues and claims then stand still."""
-        return self.manual_changes > 0
+        """Whether the user or a crash has changed the cluster. Cues and claims then stand still."""
+        return self.manual_changes > 0 or self.crashed_node is not None
 
     @property
     def restarts_on_key(self) -> bool:
@@ -640,6 +642,14 @@ class DeckRunner:
                 self._advance_cue(cue_index, moment)
         return self._take_pending_commands()
 
+    def on_node_crashed(self, node: str) -> list[StageCommand]:
+        """Stop the slide, whose captions and waits assume that the node is running."""
+        self.crashed_node, self.notice = node, ""
+        steps_left = (step for run in self.runs for step in run.cue.steps[run.at :])
+        if any(isinstance(step, Wait) and step.fallback for step in steps_left):
+            self._orders.append(SwitchToRecording(self.place, f"{node} exited unexpectedly"))
+        return self._take_pending_commands()
+
     def on_resumed(self, suspended_us: int) -> None:
         """Stop counting the time for which the talk was suspended toward any delay or timeout."""
         self.entered += suspended_us
@@ -729,6 +739,7 @@ class DeckRunner:
         self.visit += 1
         if self.is_off_script:
             self.manual_changes, self.need, self._is_cluster_spoiled = 0, None, True
+            self.crashed_node = None
         need = self.deck.cluster_spec(self.place)
         if need is not None and slide.need is None and not new_cluster and slide.is_static:
             # A static slide keeps the running cluster. If there is none, prepare the next one in

@@ -130,6 +130,9 @@ class LiveBackend:
         self._facts.clear()
         return facts
 
+    def crashed_node(self) -> str | None:
+        return self._demo.lab.crashed_node if self._demo is not None else None
+
     # --- preparing the cluster -------------------------------------------------------------------
 
     async def prepare(
@@ -166,7 +169,7 @@ class LiveBackend:
                 await demo.undo()
         except LabError:
             return False
-        if len(demo.http_addresses_by_node()) != spec.nodes:
+        if self.crashed_node() or len(demo.http_addresses_by_node()) != spec.nodes:
             return False
         return await demo.lab.wait_until_serving() and await demo.lab.wait_for_hint_delivery()
 

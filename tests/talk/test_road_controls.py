@@ -16,11 +16,10 @@ from talk.cli import TITLE_KEY_HINT, bundled_outline
 from talk.deck.model import Act, Sleep, Slide, Wait, is_in_main_sequence, slide_actions
 from talk.deck.notes import passage_after, step_count
 from talk.stage.app import StageApp, StageOptions
-from talk.stage.dashboard import has_python_cluster
 from talk.stage.director import SKIP_HINT
 from talk.stage.layout.notes import notes_pages
-from talk.stage.painting import SlideScene
-from talk.stage.performance import RunningTalk
+from talk.stage.painting import SlideScene, paint_slide
+from talk.stage.performance import RunningTalk, has_python_cluster
 from talk.stage.simulated import SimulatedBackend
 from tests.talk.stage.decks import Board
 from tui.scene import Scene
@@ -157,3 +156,20 @@ def test_every_page_of_the_notes_ends_with_a_sentence() -> None:
             scene = SlideScene(slide, 0, 0, cluster, key_presses=presses, notes_page=0)
             for page in notes_pages(scene, 80, 24):
                 assert page[-1].rstrip('"”)')[-1] in ".!?", slide.number
+
+
+async def test_space_restarts_an_interrupted_slide_instead_of_turning_its_notes() -> None:
+    async with open_slide(2) as app:
+        await finish_step(app)
+        await press(app, "e", "9", "enter")
+        await press(app, "2", "enter")
+        assert "Space restarts" in footer(app)
+        await press(app, "space")
+        assert app.performance.director.slide.number == 2
+
+
+async def test_ring_keeps_its_heading_in_a_small_terminal() -> None:
+    async with open_slide(23) as app:
+        await finish_step(app)
+        await press(app, "e")
+        assert "8 partitions" in " ".join(paint_slide(app.slide_scene(), 60, 18).lines())

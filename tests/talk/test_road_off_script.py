@@ -15,8 +15,7 @@ from talk.cli import BUNDLED_DECK, bundled_outline
 from talk.deck.model import Slide, is_in_main_sequence
 from talk.stage.app import StageApp, StageOptions
 from talk.stage.backend import TalkBackend
-from talk.stage.dashboard import has_python_cluster
-from talk.stage.performance import RunningTalk
+from talk.stage.performance import RunningTalk, has_python_cluster
 from talk.stage.recorded import RecordedBackend, open_recording
 from talk.stage.simulated import SimulatedBackend
 from tui.names import TAB_DIGITS

@@ -63,7 +63,7 @@ def paint_notes(frame: Frame, stage: SlideScene, rows: int) -> StyledText:
     if page:
         keys = [(" ↑", "accent"), (" back  ", "muted"), *keys]
     action, must_wait = _next_action(stage), stage.is_busy
-    if page + 1 < len(pages):
+    if page + 1 < len(pages) and not stage.restarts_on_key:
         action, must_wait = f"page {page + 2} of {len(pages)}", False
     space = [("Running… then " if must_wait else "", "notice"), ("Space: ", "accent")]
     room = frame.width - 2 * LEFT - sum(text_width(text) for text, _ in (*space, *keys))
