@@ -86,6 +86,8 @@ class EventForecast(Struct, frozen=True):
     stage: StageName | None = None
     """The stage that this event starts for `nodes`."""
     nodes: tuple[NodeId, ...] = ()
+    is_early: bool = False
+    """Whether the event follows from a failure that the peers are still about to detect."""
 
     @property
     def descriptions(self) -> TextVariants:
@@ -423,7 +425,10 @@ def _hint_handoff_forecast(scene: Scene, target: NodeId, hint_count: int) -> Tim
         return now, EventForecast(NOW, f"{hints} for {target} {verb} to the new replicas")
     user = target if node is not None and node.process == "gone" else None
     return now + _UNSCHEDULED_US, EventForecast(
-        f"once {target} is back", f"it receives {hints}", user=user
+        f"once {target} is back",
+        f"it receives {hints}",
+        user=user,
+        is_early=state is MemberState.ALIVE,
     )
 
 

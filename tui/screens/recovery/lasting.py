@@ -25,7 +25,7 @@ def lasting_events(scene: Scene) -> list[EventForecast]:
     if "suspected" not in lasting or has_poor_links(scene):
         events = [each for each in events if each.stage != "dead"]
     if lasting <= {"suspected", "dead"}:
-        events = [each for each in events if each.when != NOW]
+        events = [each for each in events if each.when != NOW and not each.is_early]
     return events
 
 
