@@ -367,7 +367,7 @@ _PAINTERS: Final[dict[str, _Painter]] = {
     ),
     "join": _paint_join,
     "duplicate": _node_row_painter(
-        final_design.DUPLICATE, "In a netsplit, the room runs twice, with different answers."
+        final_design.DUPLICATE, "Each side picks its own replicas, so the room runs twice."
     ),
     "merge": _node_row_painter(
         final_design.MERGE, "The duplicate sends its answers home, and stops."

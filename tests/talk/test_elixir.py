@@ -89,7 +89,7 @@ def test_diagrams_place_the_rooms_as_the_elixir_code_does() -> None:
     for nodes, homes in HOMES.items():
         questions += [(f"room-{number}", nodes, (home,)) for number, home in enumerate(homes, 1)]
     script = "".join(
-        f'IO.puts(Enum.join(Quiz.Placement.owners("{room}", '
+        f'IO.puts(Enum.join(Quiz.Placement.replicas("{room}", '
         f'for(name <- ~w({" ".join(nodes)}), do: :"#{{name}}@127.0.0.1")), " "));'
         for room, nodes, _ in questions
     )

@@ -153,6 +153,10 @@ def test_standard_term_appears_in_the_deck(term: str) -> None:
     assert any(term in visible_text(slide) for slide in road().slides)
 
 
+def test_no_slide_calls_the_replicas_owners() -> None:
+    assert [slide.title for slide in road().slides if "owners(" in repr(slide.blocks)] == []
+
+
 def visible_text(slide: Slide) -> str:
     """Return a slide's headings and table cells."""
     cells = (cell for block in slide.blocks for row in block.rows for cell in row)

@@ -267,7 +267,7 @@ defmodule FiveNodesTest do
           {room, choice}
         end
 
-      # The quorum is on the side with two owners, which isn't always the larger side.
+      # The quorum is on the side with two replicas, which isn't always the larger side.
       assert acknowledged |> Enum.map(&elem(&1, 1)) |> Enum.uniq() |> Enum.sort() == [:b, :c]
       for room <- @rooms, do: heal(n, {SafeRoom, room})
 
@@ -276,16 +276,16 @@ defmodule FiveNodesTest do
     end
 
     test "an answer that is acknowledged after :try_again is the one that is kept", %{n: n} do
-      [owner | _] = owners(n)
-      cut(n, owner)
-      assert on(n, owner, SafeRoom, :answer, [@room, "bo", :c]) == :try_again
+      [replica | _] = replicas(n)
+      cut(n, replica)
+      assert on(n, replica, SafeRoom, :answer, [@room, "bo", :c]) == :try_again
       heal(n, @safe)
-      assert on(n, owner, SafeRoom, :answer, [@room, "bo", :b]) == :got_it
-      assert on(n, owner, SafeRoom, :answers, [@room]) == %{"bo" => :b}
+      assert on(n, replica, SafeRoom, :answer, [@room, "bo", :b]) == :got_it
+      assert on(n, replica, SafeRoom, :answers, [@room]) == %{"bo" => :b}
     end
 
     test "one slow replica is tolerated, and two cause :try_again", %{n: n} do
-      [first, second, _third] = owners(n)
+      [first, second, _third] = replicas(n)
       suspend(n, first, SafeReplica)
       assert answer(n, :n1, @safe, 10) == 10
       suspend(n, second, SafeReplica)
@@ -296,8 +296,8 @@ defmodule FiveNodesTest do
       assert map_size(answers) == 11
     end
 
-    test "acknowledged answers survive the kill of the room's node, which is an owner", %{n: n} do
-      [first, second, _third] = owners(n)
+    test "acknowledged answers survive the kill of the room's node, which is a replica", %{n: n} do
+      [first, second, _third] = replicas(n)
       assert answer(n, first, @safe, 10) == 10
       n = kill(n, first)
       eventually(fn -> count(n, second, @safe) == 10 end)
@@ -305,11 +305,12 @@ defmodule FiveNodesTest do
       assert count(n, second, @safe) == 15
     end
 
-    test "a restarted owner doesn't count until it has copied the other two", %{n: n} = context do
-      [first, second, third] = owners(n)
+    test "a restarted replica doesn't count until it has copied the other two",
+         %{n: n} = context do
+      [first, second, third] = replicas(n)
       cut(n, third)
       assert answer(n, first, @safe, 10) == 10
-      # Only `second` still has the answers, and the two other owners can't reach it.
+      # Only `second` still has the answers, and the two other replicas can't reach it.
       cut(n, second)
       side = n |> kill(first) |> Map.delete(second) |> restart(first, apart())
       n = Map.merge(n, side)
@@ -363,9 +364,9 @@ defmodule FiveNodesTest do
     end
 
     test "a side without any replica of a room accepts answers for it", %{n: n} do
-      [side, _] = others = @names -- owners(n)
+      [side, _] = others = @names -- replicas(n)
       cut(n, others)
-      assert answer(n, hd(owners(n)), @merging, 5) == 5
+      assert answer(n, hd(replicas(n)), @merging, 5) == 5
       assert on(n, side, MergingRoom, :answer, [@room, "bo", :a]) == :got_it
       heal(n, @merging)
       eventually(fn -> count(n, side, @merging) == 6 end)
@@ -407,15 +408,15 @@ defmodule FiveNodesTest do
   end
 
   describe "placement and failover" do
-    test "all nodes compute the same owners, also during a netsplit", %{n: n} do
+    test "all nodes compute the same replicas, also during a netsplit", %{n: n} do
       cut(n, @minority)
-      assert [[_, _, _]] = Enum.uniq(for name <- @names, do: owners(n, name))
+      assert [[_, _, _]] = Enum.uniq(for name <- @names, do: replicas(n, name))
     end
 
     test "only a killed node's rooms move, with their answers, despite a slow replica", %{n: n} do
       before = open_at_home(n)
       victim = home(n, @room)
-      suspend(n, hd(@names -- owners(n)), Replica)
+      suspend(n, hd(@names -- replicas(n)), Replica)
       n = kill(n, victim)
       await_all_at_home(n)
 
@@ -569,9 +570,9 @@ defmodule FiveNodesTest do
 
   defp short_name(n, node), do: Enum.find(@names, &(node_of(n, &1) == node))
 
-  defp owners(n, name \\ :n1) do
+  defp replicas(n, name \\ :n1) do
     members = on(n, name, Placement, :members, [])
-    for node <- on(n, name, Placement, :owners, [@room, members]), do: short_name(n, node)
+    for node <- on(n, name, Placement, :replicas, [@room, members]), do: short_name(n, node)
   end
 
   defp open_all(n, name, module) do

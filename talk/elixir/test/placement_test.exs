@@ -21,8 +21,8 @@ defmodule PlacementTest do
              8_341
   end
 
-  test "the owners don't depend on the order of the nodes" do
-    assert [_, _, _] = owners = Placement.owners("room-7", @five)
-    assert Placement.owners("room-7", Enum.reverse(@five)) == owners
+  test "the replicas don't depend on the order of the nodes" do
+    assert [_, _, _] = replicas = Placement.replicas("room-7", @five)
+    assert Placement.replicas("room-7", Enum.reverse(@five)) == replicas
   end
 end

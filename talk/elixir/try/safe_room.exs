@@ -1,4 +1,4 @@
-# In a netsplit, only the side with two of the three owners acknowledges answers.
+# In a netsplit, only the side with two of the three replicas acknowledges answers.
 join(n)
 clear(n)
 cut(n, :n1)

@@ -19,7 +19,8 @@ defmodule Quiz.Drain do
     deadline = now() + @limit_ms
     Placement.leave()
     send_rooms_home()
-    hand_over(Replica.close(), deadline)
+    answers = Replica.close()
+    hand_over(answers, deadline)
   end
 
   # The replicas have the answers too, so a slow room can stay behind.
@@ -31,7 +32,7 @@ defmodule Quiz.Drain do
 
   defp hand_over(sets, deadline) do
     timeout = min(@attempt_ms, max(deadline - now(), 0))
-    left = Map.drop(sets, send_to_owners(sets, timeout))
+    left = Map.drop(sets, send_to_replicas(sets, timeout))
 
     cond do
       count_answers(left) == 0 ->
@@ -47,7 +48,7 @@ defmodule Quiz.Drain do
   end
 
   # Returns the keys that at least one other node has stored.
-  defp send_to_owners(sets, timeout) do
+  defp send_to_replicas(sets, timeout) do
     peers = Placement.reachable()
 
     peers
@@ -67,7 +68,7 @@ defmodule Quiz.Drain do
 
   defp owned_by(peer, peers, sets) do
     Map.filter(sets, fn {{_module, room}, _set} ->
-      peer in Placement.owners(room, peers)
+      peer in Placement.replicas(room, peers)
     end)
   end
 

@@ -2,7 +2,7 @@ defmodule Quiz.MergingRoom do
   @moduledoc """
   A room with a sloppy quorum, which stays available in a netsplit.
 
-  The owners are chosen from the reachable nodes, so every side with
+  The replicas are chosen from the reachable nodes, so every side with
   at least two nodes accepts answers. The state is a grow-only set of
   `{player, choice}`, and duplicate rooms merge by union. If a player
   submits different choices, the set keeps all of them (siblings).
@@ -150,7 +150,7 @@ defmodule Quiz.MergingRoom do
   def handle_info(message, state), do: Stray.ignore(message, state)
 
   defp replicate(room, answers) do
-    owners = Placement.owners(room, Placement.reachable())
-    Replica.write(owners, {__MODULE__, room}, answers)
+    replicas = Placement.replicas(room, Placement.reachable())
+    Replica.write(replicas, {__MODULE__, room}, answers)
   end
 end

@@ -24,14 +24,17 @@ defmodule Quiz.Placement do
   end
 
   @doc "Returns the three of `nodes` that store a room's replicas."
-  def owners(room, nodes) do
+  def replicas(room, nodes) do
     nodes
     |> Enum.sort_by(&{:erlang.phash2({&1, room}), &1}, :desc)
     |> Enum.take(3)
   end
 
+  @deprecated "Use replicas/2 instead"
+  def owners(room, nodes), do: replicas(room, nodes)
+
   @doc "Returns the one of `nodes` that runs a room's process."
   def home(room, nodes \\ reachable()) do
-    List.first(owners(room, nodes), node())
+    List.first(replicas(room, nodes), node())
   end
 end

@@ -6,7 +6,7 @@ defmodule Quiz.SafeReplica do
   A replica starts empty, although it might have acknowledged writes
   before a restart. It therefore requests a copy from every member,
   and rejects the reads and reservations of a room until it has the
-  copies of the room's other owners. When it stops, it sends its own
+  data of the room's other replicas. When it stops, it sends its own
   copy to the connected nodes.
   """
   use GenServer
@@ -19,8 +19,12 @@ defmodule Quiz.SafeReplica do
     GenServer.start_link(__MODULE__, nil, name: __MODULE__)
   end
 
-  @doc "Returns a room's owners among the configured members."
-  def owners(room), do: Placement.owners(room, Placement.members())
+  @doc "Returns a room's replicas among the configured members."
+  def replicas(room),
+    do: Placement.replicas(room, Placement.members())
+
+  @deprecated "Use replicas/1 instead"
+  def owners(room), do: replicas(room)
 
   @doc """
   Returns the members whose data this node hasn't copied yet. In a
@@ -123,13 +127,13 @@ defmodule Quiz.SafeReplica do
 
   defp merge_owned(ours, theirs, merge) do
     for {room, value} <- theirs,
-        node() in owners(room),
+        node() in replicas(room),
         reduce: ours do
       ours -> Map.update(ours, room, value, &merge.(&1, value))
     end
   end
 
   defp refilled?(state, room) do
-    not Enum.any?(owners(room), &(&1 in state.missing))
+    not Enum.any?(replicas(room), &(&1 in state.missing))
   end
 end
