@@ -277,7 +277,7 @@ def _node(node: NodeBox, layout: NodeLayout) -> Markup:
 def _node_description(node: NodeBox, heading: str) -> str:
     if node.stored is None:
         return heading
-    values = " and ".join(node.stored.values) or node.stored.placeholder or "no copy"
+    values = " and ".join(node.stored.values) or node.stored.placeholder or "no value"
     return ", ".join(dict.fromkeys((heading, values, *node.stored.notes[:1])))
 
 

@@ -33,12 +33,12 @@ def test_picture_of_mix_runs_the_project_and_workload_that_are_printed_above_it(
     ("picture", "pattern"),
     [
         ("mix", "DATA LOSS.*a second :cart starts"),
-        ("messages", "2nd copy.*quorum: 2 of 3.*saved.*late reply"),
-        ("write", "put greeting = hello.*2nd copy.*saved.*quorum: 2 of 3"),
+        ("messages", "2nd ack.*quorum: 2 of 3.*saved.*late reply"),
+        ("write", "put greeting = hello.*2nd ack.*saved.*quorum: 2 of 3"),
         ("members", "n4 is dead.*gossip from"),
         ("slide", "HEALED.*hint B.*KEPT"),
         ("inspect", "n4 is dead.*Messages.*hint.*SIMULATED"),
-        ("start", "forward.*2nd copy.*quorum: 2 of 3.*saved"),
+        ("start", "forward.*2nd ack.*quorum: 2 of 3.*saved"),
         ("node", r"removal from ring after 20\.0 s dead"),  # The timing of `demo`
         ("split", r"NETWORK SPLIT.*Messages.*put (\w+).*hint \1"),
         ("siblings", "bread.*honey|honey.*bread"),

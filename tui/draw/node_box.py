@@ -66,7 +66,7 @@ class StoredValue(NamedTuple):
     """Whether the node has stopped responding, so that this is the last value that it reported."""
     note_role: ColourRole = "muted"
     placeholder: str = ""
-    """The text in place of a missing value, such as "no copy"."""
+    """The text in place of a missing value, such as "no value"."""
 
 
 _VALUE_STYLES: Final[dict[ValueKind, CellStyle]] = {

@@ -183,7 +183,7 @@ def test_measurements_say_what_they_count(title: str) -> None:
 
 
 def test_quorum_write_reaches_one_more_replica_with_each_request() -> None:
-    missing = [body_text(step).count("no copy") for step in sequence_steps(WRITE)]
+    missing = [body_text(step).count("no value") for step in sequence_steps(WRITE)]
     assert missing == [2, 1, 0, 0, 0, 0]
 
 

@@ -12,7 +12,7 @@ from tests.tui.truth.checks import Faults
 from tests.tui.truth.scenario_run import Observation, ScenarioRun
 from tui.draw.frame import Frame
 
-_NO_VALUE: Final = ("", "no copy", "none", "empty")
+_NO_VALUE: Final = ("", "no value", "none", "empty")
 _OUTCOME_MARKS: Final = re.compile(r"^✓ ?|\?")
 
 

@@ -70,7 +70,7 @@ ENTRIES: Final = (
     E(("heard",), "The time since this node last received a message directly from the peer.", screens=_NODE),
     E(("round trip", "RTT"), "The time that the peer took to respond to the last probe.", screens=_NODE,
       external_definition="The expected time for a message to the peer and its response."),
-    E(("Node", "value of", "role", "follower"), "The node's card from the Overview: its state, and its copy of the followed key.",
+    E(("Node", "value of", "role", "follower"), "The node's card from the Overview: its state, and its value of the followed key.",
       screens=_NODE),
     E(("owns", "replicas"), "The partitions of which this node owns a replica. The Ring tab lists them.",
       screens=_NODE),

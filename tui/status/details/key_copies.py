@@ -54,7 +54,7 @@ ARRIVAL_US: Final = 4 * SECOND
 _STATE_LABELS: Final[dict[CopyState, tuple[str, Tone]]] = {
     "unknown": ("unknown", "muted"),
     "wiped": ("wiped", "bad"),
-    "missing": ("no copy", "bad"),
+    "missing": ("no value", "bad"),
     "outdated": ("outdated", "bad"),
 }
 

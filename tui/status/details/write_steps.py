@@ -123,7 +123,7 @@ def _labels_of(row: SequenceRow) -> tuple[str, ...]:
     arrival = row.fact.payload
     if isinstance(arrival, MessageReceived) and arrival.kind == "replicavalue":
         return (*numbered, f"reply {row.copy_number}", f"read {row.copy_number}")
-    return (*numbered, f"copy {row.copy_number}")
+    return (*numbered, f"ack {row.copy_number}")
 
 
 def _meaning_of(row: SequenceRow, values: tuple[str, ...] = ()) -> Meaning | None:

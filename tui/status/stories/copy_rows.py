@@ -23,8 +23,10 @@ class CopyRows:
     def own_copy(self, fact: Fact) -> SequenceRow:
         """Return the row in which a coordinator stores or reads its own copy."""
         if self._is_read:
-            text = f"{fact.node} reads its own copy, which needs no message."
-            return annotation_row(fact, "note", ("own copy",), "good", "Quorum read", text)
+            text = f"{fact.node} reads its own replica, which needs no message."
+            return annotation_row(
+                fact, "note", ("own replica", "own read"), "good", "Quorum read", text
+            )
         text = f"{fact.node} stores the write on its own disk, which needs no message."
         return annotation_row(fact, "note", ("stored",), "good", "Disk write", text)
 
@@ -34,9 +36,7 @@ class CopyRows:
             return self._numbered(row, number, *self._details_of(row))
         coordinator = row.fact.node
         if row.fact.id in self._count.late:
-            labels = (
-                ("late reply", "late") if row.is_arrow else ("own copy, late", "late copy", "late")
-            )
+            labels = ("late reply", "late") if row.is_arrow else ("own disk, late", "late")
             text = f"{coordinator} has already reported the result, so the client didn't wait."
         elif row.fact.id in self._count.ignored:
             labels = ("reply, not counted", "not counted", "extra")
@@ -62,14 +62,15 @@ class CopyRows:
 
     def _details_of(self, row: SequenceRow) -> tuple[str, ...]:
         if not self._is_read:
-            return (" stored",)
+            return (": stored",)
         is_plain = row.labels == labels_for_message_kind("replicavalue").labels
         return () if is_plain else (f": {row.labels[0]}",)
 
     def _numbered(self, row: SequenceRow, number: int, *details: str) -> SequenceRow:
         """Label a row with its place in the count. `details` continue the longer labels."""
         place = ordinal(number)
-        counted = f"{place} reply" if self._is_read else f"{place} copy"
+        # A sloppy quorum also counts hints, so an ack doesn't always come from a replica.
+        counted = f"{place} reply" if self._is_read else f"{place} ack"
         labels = (*(f"{counted}{detail}" for detail in details), counted)
         brief = row.labels[:1] if self._is_read else ("stored",)
         text = f"{row.fact.node} counts this as the {counted}."

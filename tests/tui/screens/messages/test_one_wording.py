@@ -85,8 +85,8 @@ def after_a_kill() -> Scene:
 @pytest.mark.parametrize("screen", ["home", "flow"])
 def test_write_has_the_same_labels_on_both_tabs(screen: ScreenName) -> None:
     text = text_of(screen, write_and_reads()[0])
-    assert re.search("write tea.*2nd copy.*saved", text, re.DOTALL)
-    assert not re.search(r"ack: copy|after the result|\bok\b", text)
+    assert re.search("write tea.*2nd ack.*saved", text, re.DOTALL)
+    assert not re.search(r"\bcopy\b|after the result|\bok\b", text)
 
 
 def test_step_mode_has_the_labels_of_the_tabs() -> None:

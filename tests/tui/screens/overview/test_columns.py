@@ -135,7 +135,7 @@ def test_arrows_name_the_operation_the_value_and_the_result(size) -> None:
         "put (cart = )?tea",
         "write tea",
         "hint( tea)?[ ─]*▶",
-        "2nd copy|copy 2",
+        "2nd ack|ack 2",
         "saved",
         "quorum",
     ):

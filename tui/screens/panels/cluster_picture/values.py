@@ -46,7 +46,7 @@ def stored_value(copy: NodeCopy) -> StoredValue:
     if copy.state == "conflicting" and copy.branch:
         kind = "concurrent"
     if copy.state == "missing":
-        placeholder, notes = "no copy", ("replica",)
+        placeholder, notes = "no value", ("replica",)
     elif copy.state == "wiped":
         placeholder = "empty"
     elif copy.is_unconfirmed:
