@@ -20,7 +20,7 @@ kind of repair is therefore the same step, sending a state to an owner, with a d
 - A fallback node delivers the keys that an owner has missed (`hints`).
 - A read updates the owners that returned an older state (`reads`).
 - Owners compare hash trees in the background, which finds all other differences (`antientropy`,
-  `merkle`).
+  `merkle`, `skipped_leaves`).
 - A new owner fetches a whole partition after the ring has changed (`transfer`, `progress`,
   `sender`, `drain`).
 

@@ -39,6 +39,7 @@ from cluster.store.misplaced import MisplacedCopies
 from cluster.store.operations import OpenOperations
 from cluster.store.placement import Placement
 from cluster.store.replica import Replica
+from cluster.store.skipped_leaves import LeafId, SkippedLeaves
 from cluster.values.members import NodeId
 from cluster.values.snapshot import TreeComparison
 from cluster.values.versions import Versions, fingerprint, merge
@@ -73,6 +74,7 @@ class ComparisonRound(Struct):
     """Root hashes, by partition, of the misplaced copies that this round might still confirm at the
     peer.
     """
+    skipped: SkippedLeaves = field(default_factory=SkippedLeaves)
 
 
 class AntiEntropy:
@@ -105,6 +107,7 @@ class AntiEntropy:
         self._shared_cache_key: tuple[str, tuple[int, ...]] = ("", ())
         self._due: dict[NodeId, int] = {}
         self._comparisons: dict[NodeId, TreeComparison] = {}
+        self._skipped: dict[NodeId, SkippedLeaves] = {}
         self._consecutive_rounds: dict[NodeId, int] = {}
         """Number of consecutive rounds with each peer that ran without a pause."""
         self._round: ComparisonRound | None = None
@@ -171,6 +174,10 @@ class AntiEntropy:
         """Store the result of a Merkle tree comparison with a peer. Report an event if the
         comparison found differences, or if the trees have become equal.
         """
+        skipped = round_.skipped if round_ is not None else SkippedLeaves(comparison.at)
+        self._skipped[comparison.peer] = skipped
+        if comparison.is_in_sync:
+            comparison = replace(comparison, unverified_us=comparison.at - skipped.all_matched_at())
         previous = self._comparisons.get(comparison.peer)
         self._comparisons[comparison.peer] = comparison
         differing_leaves = round_.leaves_differ if round_ is not None else 0
@@ -278,6 +285,7 @@ class AntiEntropy:
         The previous result is discarded, because the member might have restarted since then.
         """
         self._comparisons.pop(name, None)
+        self._skipped.pop(name, None)
         self._due[name] = self._out.now + self._round_interval(name) // 4
         self._schedule_tick()
 
@@ -305,6 +313,7 @@ class AntiEntropy:
         """
         self._round = None
         self._comparisons.clear()
+        self._skipped.clear()
         self._misplaced.on_ring_changed()
         soon = self._out.now + self._config.quiet_us
         self._due.update(dict.fromkeys(self._misplaced.current_owners(), soon))
@@ -361,6 +370,7 @@ class AntiEntropy:
             self._abort_round(round_)
             return
         differing = moving = 0
+        busy_leaves: dict[LeafId, int] = {}
         if response.unready:
             # The response doesn't name the partitions that aren't ready, so an unlisted partition
             # can't be assumed to be equal.
@@ -383,6 +393,8 @@ class AntiEntropy:
                 return
             changed = [i for i, leaf in enumerate(local_leaves) if leaf != remote_leaves[i]]
             stable_leaves = [i for i in changed if not self._trees.recently_changed(partition, i)]
+            for leaf in sorted(set(changed).difference(stable_leaves)):
+                busy_leaves[partition, leaf] = remote_leaves[leaf]
             differing += bool(stable_leaves)
             moving += bool(changed) and not stable_leaves
             round_.leaves_differ += len(stable_leaves)
@@ -394,7 +406,27 @@ class AntiEntropy:
             moving=moving,
             unready=round_.comparison.unready + response.unready,
         )
+        self._skip_or_queue_busy_leaves(round_, response, busy_leaves)
         self._send_next_key_page()
+
+    def _skip_or_queue_busy_leaves(
+        self, round_: ComparisonRound, response: TreeLeaves, remote_hashes: dict[LeafId, int]
+    ) -> None:
+        """Record the differing leaves that have recent writes, and queue those that are overdue."""
+        now, limit = self._out.now, self._config.leaves_per_round
+        previous = self._skipped.get(round_.peer, SkippedLeaves())
+        has_all_hashes = all(hashes for _, hashes in response.differing)
+        is_complete = round_.comparison.is_in_sync or (
+            has_all_hashes and not round_.comparison.unready and len(round_.leaves) < limit
+        )
+        round_.skipped = SkippedLeaves(round_.started if is_complete else previous.all_matched_at())
+        for leaf, remote_hash in remote_hashes.items():
+            state = previous.carry_over(leaf, now, self._trees.had_hash_until(*leaf, remote_hash))
+            if state.due_at <= now and len(round_.leaves) < limit:
+                round_.leaves.append(leaf)
+                round_.leaves_differ += 1
+            else:
+                round_.skipped.leaves[leaf] = state
 
     def _queue_misplaced_leaves(
         self, round_: ComparisonRound, partition: int, remote_hashes: tuple[int, ...]

@@ -134,8 +134,8 @@ class MerkleTrees:
         self._build: _TreeBuild | None = None
         self._totals = _RebuildTotals()
         self._rebuild_at = 0
-        self._changed_at: dict[tuple[int, int], int] = {}
-        """Time of the latest change to each (partition, leaf), in microseconds."""
+        self._changes: dict[tuple[int, int], tuple[int, int]] = {}
+        """Time and XOR delta of the latest change to each (partition, leaf)."""
         self._prune_threshold = HOT_MAX
         self._fingerprints: dict[tuple[int, bytes], int] = {}
         """Cached fingerprints of recently written keys. The next write to a key needs its old
@@ -159,8 +159,14 @@ class MerkleTrees:
         """Return whether a leaf changed so recently that the write might not have reached the other
         replicas.
         """
-        at = self._changed_at.get((partition, leaf))
-        return at is not None and self._out.now - at < self._config.quiet_us
+        change = self._changes.get((partition, leaf))
+        return change is not None and self._out.now - change[0] < self._config.quiet_us
+
+    def had_hash_until(self, partition: int, leaf: int, leaf_hash: int) -> int:
+        """Return the time of a leaf's latest change if that change replaced `leaf_hash`, or 0."""
+        at, xor_delta = self._changes.get((partition, leaf), (0, 0))
+        previous_hash = self._leaves.get(partition, self._empty)[leaf] ^ xor_delta
+        return at if previous_hash == leaf_hash else 0
 
     # --- incremental updates ------------------------------------------------------------------
 
@@ -181,8 +187,8 @@ class MerkleTrees:
             return
         key_position = scan_position(key)
         leaf = merkle_leaf_index(key_position, self._config.tree_leaves)
-        self._changed_at[partition, leaf] = self._out.now
-        if len(self._changed_at) > self._prune_threshold:
+        self._changes[partition, leaf] = self._out.now, xor_delta
+        if len(self._changes) > self._prune_threshold:
             self._prune_leaf_change_times()
         if partition not in self._invalid:
             leaves = self._leaves.get(partition)
@@ -196,8 +202,8 @@ class MerkleTrees:
 
     def _prune_leaf_change_times(self) -> None:
         cutoff = self._out.now - self._config.quiet_us
-        self._changed_at = {leaf: at for leaf, at in self._changed_at.items() if at > cutoff}
-        self._prune_threshold = max(HOT_MAX, 2 * len(self._changed_at))
+        self._changes = {leaf: each for leaf, each in self._changes.items() if each[0] > cutoff}
+        self._prune_threshold = max(HOT_MAX, 2 * len(self._changes))
 
     # --- building -----------------------------------------------------------------------------
 

@@ -91,6 +91,8 @@ class TreeComparison(Struct, frozen=True, array_like=True, gc=False):
     """Number of shared partitions that differ only in leaves with recent writes."""
     unready: int = 0
     """Number of shared partitions that either node is still indexing or transferring."""
+    unverified_us: int = 0
+    """Length of the period before `at` whose writes might differ in the leaves that were skipped."""
 
     @property
     def is_in_sync(self) -> bool:

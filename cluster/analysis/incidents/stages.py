@@ -466,7 +466,8 @@ def _update_anti_entropy_stage(update: IncidentUpdate) -> None:
             update.skip_stages("trees clean")  # No live node shares a hash tree with the subject.
         return
     update.begin_stage("trees clean", since, update["back"].witness)
-    lagging = {each.peer if n in subjects else n for n, each in pairs if each.at <= since}
+    outdated = [(n, each) for n, each in pairs if each.at - each.unverified_us <= since]
+    lagging = {each.peer if n in subjects else n for n, each in outdated}
     differing = {each.peer if n in subjects else n for n, each in pairs if not each.is_in_sync}
     if lagging:
         possessive = "its" if len(lagging) == 1 else "their"

@@ -14,8 +14,10 @@ from cluster.messages import PutRequest, WriteResponse
 from cluster.sim.interactive.commands import AdvanceTime, Setup
 from cluster.sim.interactive.session import WatchSession
 from cluster.store.hints import Hints
+from cluster.store.merkle import MerkleTrees
 from cluster.store.ring import partition_of
 from cluster.values.fault_actions import parse_fault
+from cluster.values.versions import merkle_leaf_index, scan_position
 from tests.tui.screens.overview.simulated import SimulatedCluster
 
 WRITE_INTERVAL_US = 50 * MS
@@ -30,7 +32,8 @@ FAULTS = {
 class AuditedRecovery:
     """Writes new keys throughout, and reads the disks at the fact that ends anti-entropy."""
 
-    def __init__(self, seed: int) -> None:
+    def __init__(self, seed: int, interval_us: int = WRITE_INTERVAL_US) -> None:
+        self._interval_us = interval_us
         self._session = WatchSession(Setup(seed, 5, rooms=0, answers_per_s=0, partitions=8))
         self._world = self._session.simulation.world
         self._world.watchers.append(self._on_fact)
@@ -62,9 +65,9 @@ class AuditedRecovery:
             if isinstance(response, WriteResponse) and response.outcome == "ok":
                 self.acknowledged[key] = world.now
 
-        node = ("n1", "n4")[world.now // WRITE_INTERVAL_US % 2]
+        node = ("n1", "n4")[world.now // self._interval_us % 2]
         world.ask(node, PutRequest(key, b"x", "text/plain", {}), on_response)
-        world.after(WRITE_INTERVAL_US, self._write)
+        world.after(self._interval_us, self._write)
 
     def _on_fact(self, fact: Fact) -> None:
         self._log = update_incident_log(self._log, fact)
@@ -92,6 +95,33 @@ def test_disks_agree_when_the_stage_ends(monkeypatch, seed: int, fault: str) -> 
     recovery.play(*FAULTS[fault])
     assert len(recovery.acknowledged) > 50
     assert recovery.missing == []
+
+
+def test_recent_write_does_not_hide_a_missing_key_in_its_leaf(monkeypatch) -> None:
+    monkeypatch.setattr(Hints, "add", lambda *_: None)
+    recovery = AuditedRecovery(3, interval_us=4 * MS)
+    recovery.play(*FAULTS["kill"])
+    assert recovery.missing == []
+
+
+def test_stage_ends_although_a_leaf_is_never_quiet(monkeypatch) -> None:
+    monkeypatch.setattr(Hints, "add", lambda *_: None)
+    monkeypatch.setattr(MerkleTrees, "recently_changed", lambda *_: True)
+    recovery = AuditedRecovery(1)
+    recovery.play(*FAULTS["kill"])
+    assert recovery.missing == []
+
+
+@pytest.mark.parametrize("writes", [1, 2])
+def test_only_the_latest_write_explains_a_difference(writes: int) -> None:
+    cluster = SimulatedCluster(3, partitions=1, answers_per_s=0, background_writes=False)
+    world = cluster.session.simulation.world
+    trees = world.hosts["n1"].node.trees
+    for _ in range(writes):
+        world.ask("n1", PutRequest(b"key", b"x", "text/plain", {}), lambda _: None)
+        cluster.advance(100 * MS)
+    leaf = merkle_leaf_index(scan_position(b"key"), world.config.repair.tree_leaves)
+    assert bool(trees.had_hash_until(0, leaf, 0)) == (writes == 1)
 
 
 def test_comparison_counts_for_both_of_its_nodes() -> None:
