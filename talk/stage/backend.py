@@ -157,3 +157,7 @@ class SeekableBackend(TalkBackend, Protocol):
     def skip(self, act: Act) -> None:
         """Seek to just after an action on the current slide. Raise `TalkBackendError` on failure."""
         ...
+
+    def skip_time(self, duration_us: int) -> None:
+        """Seek forward by `duration_us`, but not beyond the next action or the end of the slide."""
+        ...

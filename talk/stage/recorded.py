@@ -281,7 +281,7 @@ class RecordedBackend:
         recorded = self._next_action()
         return recorded.label if recorded is not None else ""
 
-    def _advance_playback(self, duration_us: int) -> None:
+    def skip_time(self, duration_us: int) -> None:
         self._t = min(self._t + duration_us, self._next_pause_time_us())
 
     def _sync_to_wall_clock(self) -> None:
@@ -292,7 +292,7 @@ class RecordedBackend:
         """
         before, self._last_ns = self._last_ns, self._clock_ns()
         if self._real and before is not None:
-            self._advance_playback(min((self._last_ns - before) // 1_000, CATCH_UP_MAX_US))
+            self.skip_time(min((self._last_ns - before) // 1_000, CATCH_UP_MAX_US))
 
     def take(self) -> list[Fact]:
         self._sync_to_wall_clock()
@@ -307,7 +307,7 @@ class RecordedBackend:
         if self._real:
             await asyncio.sleep(duration_us / 1e6)
         else:
-            self._advance_playback(duration_us)
+            self.skip_time(duration_us)
 
     # --- slides and actions ------------------------------------------------------------------------
 
