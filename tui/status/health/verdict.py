@@ -394,6 +394,8 @@ class _Layout(NamedTuple):
         if fitting := [wording for wording in with_cause if self._has_room_for([wording])]:
             return fitting
         finding, rule = entry.finding, entry.rule
+        if finding.alarm and finding.cause and rule.part == "cause" and not self.is_dashboard:
+            return [self.sentence(entry)]  # The complete verdict can continue in `rest`.
         texts = [short_text(finding), self._shortest_cause(entry)]
         if rule.part != "cause":
             texts.append(min(finding.short or finding.impact, finding.impact, key=len))
