@@ -48,6 +48,8 @@ def _figures(node: NodeView, now: int) -> dict[str, str]:
     for heading, rate, format_value in _RATES:
         value = current_rate([node], now, rate)
         texts[heading] = format_value(value) if value else ""
+    if node_detail.is_simulated(node):
+        texts["sent/s"] = ""
     texts["slowest ping"] = latency(max(node.round_trips.values())) if node.round_trips else ""
     return texts | {"peers alive": _format_alive_peers(node)}
 

@@ -18,6 +18,7 @@ from tui.status.details import node_detail
 from tui.status.state.agreement import is_live
 from tui.status.state.rates import (
     Rate,
+    complete_slots,
     current_latency,
     current_rate,
     format_rate,
@@ -61,17 +62,13 @@ _EXTERNAL_METRICS: Final = (
 
 
 def reported_metrics(scene: Scene, node: NodeView) -> list[Metric]:
-    """Return the metrics that a node reports. A simulated node uses no memory, and has no machine metrics."""
+    """Return the metrics that a node reports. A simulated node has no machine metrics."""
     known = _METRICS if engine_info(scene.view) is None else _EXTERNAL_METRICS
     metrics = [metric for metric in known if reports_metric(scene.view, metric.figure)]
-    if (
-        node.engine_info is None
-        and node.samples
-        and not any(map(node_detail.memory_mb, node.samples))
-    ):
+    if node_detail.is_simulated(node):
         machine = (m for m in metrics if m.figure in _MACHINE_FIGURES)
         unused = [m for m in machine if callable(m.value) and not any(map(m.value, node.samples))]
-        return [m for m in metrics if m not in unused]
+        return [m for m in metrics if m not in unused and m.figure != "network"]
     return metrics
 
 
@@ -88,7 +85,8 @@ def paint_metrics_panel(
     columns = box.width - 4 - _LABEL_WIDTH - _VALUE_WIDTH
     samples = node.samples
     first_at = samples[0].at if samples else scene.now
-    slots = history_buckets(first_at, scene.now, columns, SECOND)
+    end = complete_slots(scene.now).end - 1
+    slots = history_buckets(first_at, end, columns - 1, SECOND)
     seconds = max(1, round(min(slots.span_us, scene.now - first_at) / 1e6))
     span = [f"last {seconds} s" if samples else "no samples"]
     inner = paint_panel(frame, box, "Metrics", status=span)
@@ -97,22 +95,23 @@ def paint_metrics_panel(
     metrics = reported_metrics(scene, node)[: inner.height // chart_rows]
     for index, metric in enumerate(metrics):
         chart = Box(inner.x + _LABEL_WIDTH, inner.y + index * chart_rows, columns, chart_rows)
-        series = _metric_series(scene, node, metric, slots)
-        role = "warn" if metric.figure == "hints" and any(series) else "band"
-        _paint_chart(frame, scene, chart, stretch_to_width(series, columns), role)
         y, latest = chart.bottom - 1, _current_metric_value(scene, node, metric)
+        # A slot can span several seconds, so the last column repeats the figure beside it.
+        series = [*stretch_to_width(_metric_series(node, metric, slots, end), columns - 1), latest]
+        role = "warn" if metric.figure == "hints" and any(series) else "band"
+        _paint_chart(frame, scene, chart, series, role)
         frame.text(inner.x, y, metric.label, "muted")
         text = "–" if latest is None else format_rate(latest)
         frame.text_right(inner.right, y, text, "" if latest else "faint")
     paint_fields(frame, inner.split_top(len(metrics) * chart_rows)[1], details)
 
 
-def _metric_series(scene: Scene, node: NodeView, metric: Metric, slots: TimeBuckets) -> Series:
+def _metric_series(node: NodeView, metric: Metric, slots: TimeBuckets, end: int) -> Series:
     if isinstance(metric.value, int):
-        row = sparkline_slots(node, scene.now, slots.number, slots.span_us)
+        row = sparkline_slots(node, end, slots.number, slots.span_us)
         return [slot_latency([slot], metric.value) for slot in row]
     return node_series(
-        node, scene.now, slots.number, metric.value, slots.span_us, use_max=metric.is_gauge
+        node, end, slots.number, metric.value, slots.span_us, use_max=metric.is_gauge
     )
 
 
