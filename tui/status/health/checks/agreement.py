@@ -41,7 +41,8 @@ def check_membership(assessment: Assessment) -> Iterator[Finding]:
     if not _members_differ(assessment):
         return
     names = tuple(name for name, disputed in membership.differing.items() if disputed)
-    predicate = "with the majority about membership"
+    is_minority = 2 * len(names) < len(membership.observers)
+    predicate = "with the majority about membership" if is_minority else "about membership"
     short = f"{with_verb(names, 'disagrees', 'disagree')} {predicate}"
     yield Finding(
         "views-differ",
