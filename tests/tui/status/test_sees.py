@@ -19,3 +19,7 @@ def test_a_live_peer_is_never_counted() -> None:
 @pytest.mark.parametrize("state", [SUSPECT, DEAD])
 def test_a_count_does_not_look_like_a_name(state: MemberState) -> None:
     assert all(re.search("3 nodes|×3", text) for text in sees_texts(state, 3))
+
+
+def test_the_whole_word_is_preferred_to_its_abbreviation() -> None:
+    assert next(text for text in sees_texts(SUSPECT, 2) if len(text) <= 9) == "suspect×2"

@@ -82,7 +82,7 @@ def drawn_values(run: ScenarioRun, seen: Observation) -> Faults:
                 yield f"the disk of {name} has {_values(disks.get(name))}, but its card says {text!r}"
             if name not in disks or any(each != disks for each in history):
                 continue
-            is_called_old = notes[0] in ("outdated", "old")
+            is_called_old = notes[0] in ("outdated", "old", "old, temporary")
             if notes[0] in ("last saved", "saved", "unconfirmed", "unacked"):
                 continue  # The disks don't record what the clients were told.
             if _has_wrong_age(run, name, disks, is_called_old=is_called_old):

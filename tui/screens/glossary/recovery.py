@@ -90,7 +90,7 @@ ENTRIES: Final = (
     E(("details", "seen by", "waiting for", "Waiting for", "needs"),
       "What the stage achieved, or the event that it is waiting for.", screens=_RECOVERY,
       external_definition="The node that observed the end of the stage, or the event that the stage is waiting for."),
-    E(("Next", "Now", "Once", "Nothing is scheduled", "Nothing has failed"),
+    E(("Next", "Now", "Once", "No recovery is running", "Nothing has failed"),
       "The events that will happen unless something changes. Countdowns follow from the nodes' deadlines and settings.",
       screens=_RECOVERY),
     E(("Other incidents", "incident"), "An incident is one failure and its recovery.",

@@ -95,6 +95,9 @@ def paint_clients_panel(frame: Frame, scene: Scene, box: Box) -> None:
     rows = _rows(scene.view, audit, body.height)
     _, plot = body.split_left(max(text_width(row.label) for row in rows) + 2)
     columns = dict(_COLUMNS)
+    longest_us = max(lane.totals.longest_outage_us for lane in clients.lanes.values())
+    if scene.view.load is not None and longest_us < OUTAGE_MIN_US:
+        del columns["outage"]
     while len(columns) > 1 and plot.width - sum(columns.values()) < _STRIP_MIN_WIDTH:
         del columns[next(iter(columns))]
     if plot.width - sum(columns.values()) < _NARROW_STRIP_MIN_WIDTH:

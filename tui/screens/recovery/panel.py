@@ -328,8 +328,7 @@ def _paint_next_step_advice(
     if incident is not None and action is not None and action.key:
         offer = f"Press |{action.key}| to {action.command}."
         is_electing = any(stage.name == "promoted" and stage.open for stage in stages)
-        state = "A failover is running." if is_electing else "Nothing is scheduled."
-        variants = [f"{state} {offer}", offer]
+        variants = [f"A failover is running. {offer}", offer] if is_electing else [offer]
     elif scene.view.is_stopped:
         state = "No node is running."
         offers = _suggest_action_when_idle(scene)
@@ -344,9 +343,9 @@ def _paint_next_step_advice(
     elif older := missing_history_texts(scene.view, scene.now):
         variants = older
     elif experiment := next_experiment(scene):
-        variants = [experiment.text, "Nothing is scheduled."]
+        variants = [experiment.text, "No recovery is running."]
     else:
-        state = "Nothing is scheduled." if scene.view.incidents else "Nothing has failed."
+        state = "No recovery is running." if scene.view.incidents else "Nothing has failed."
         unresolved = unresolved_incidents(scene.view, scene.now)
         if incident is not None and unresolved and incident not in unresolved:
             state = "Another incident is still open."

@@ -200,12 +200,19 @@ def paint_moves_panel(frame: Frame, scene: Scene, box: Box) -> None:
 
     def recent_facts() -> list[Fact]:
         facts = (fact for room in by_name.values() for fact in room.trail)
-        moves = (fact for fact in facts if not isinstance(fact.payload, NameClaimed | NameFenced))
+        moves = (fact for fact in facts if not _is_bookkeeping(fact))
         return nlargest(_EVENTS_MAX, moves, key=lambda fact: fact.at)[::-1]
 
     _paint_lines(
         frame, rest, _event_lines(scene, _RECENT_FACTS.get(by_name, "", recent_facts), rest)
     )
+
+
+def _is_bookkeeping(fact: Fact) -> bool:
+    """Return whether a fact only accompanies a start or a move, which has its own line."""
+    if isinstance(fact.payload, RoomExited):
+        return fact.payload.why == "moved"
+    return isinstance(fact.payload, NameClaimed | NameFenced)
 
 
 def _has_replaced_a_node(scene: Scene, recovery: RoomsRecovery) -> bool:

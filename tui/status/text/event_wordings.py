@@ -36,6 +36,8 @@ class EventWording(NamedTuple):
     """The short wordings, in order of preference. One with `subject` needs exactly one subject."""
     bad_news: tuple[str, ...] = ()
     """The short wordings of a failure, if the same kind of line can also report a success."""
+    good_news: tuple[str, ...] = ()
+    """The short wordings of a success, if `briefs` must also fit other outcomes."""
     collapsed: str = ""
     """The sentence that replaces many rows, and names only their subjects."""
     mutual: str = ""
@@ -127,7 +129,9 @@ WORDINGS: Final[dict[str, EventWording]] = {
     ),
     "xfer.cancel": EventWording(briefs=("{nodes} cancelled a transfer",)),
     "drain.progress": EventWording(briefs=("{nodes} is draining",)),
-    "drain.end": EventWording(briefs=("{nodes} ended its drain",)),
+    "drain.end": EventWording(
+        briefs=("{nodes} stopped draining",), good_news=("{nodes} finished draining",)
+    ),
     "hints.stored": EventWording(
         "{nodes} kept the writes for {subjects} as hints",
         repeats=True,
@@ -196,6 +200,8 @@ def brief_texts(lines: Sequence[EventLine]) -> Iterator[str]:
     templates = wording.briefs
     if first.tone == "bad":
         templates = wording.bad_news or templates
+    elif first.tone == "good":
+        templates = wording.good_news or templates
     if first.kind == "follows" and subjects:
         templates = templates[:1]
     for template in templates:

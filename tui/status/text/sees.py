@@ -27,4 +27,4 @@ def sees_texts(state: MemberState, count: int, names: Sequence[str] = ()) -> tup
     if state is MemberState.ALIVE:
         return *named, *words
     nodes = f"{counted(count, 'node')} {words[0]}"
-    return *named, nodes, f"{words[-1]} ×{count}", f"{words[-1]}×{count}"
+    return *named, nodes, *(f"{word}{gap}×{count}" for word in words for gap in (" ", ""))

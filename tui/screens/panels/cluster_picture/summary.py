@@ -205,7 +205,7 @@ def _summarise_ring(
         short = f"{total} replicas moved"
         highlight = _Highlight(move.partitions, "accent", short, predicates, "did not move")
         if role != "bad":
-            changes = (move.joined, "joined"), (move.left, "removed")
+            changes = _member_changes(scene, move.joined, move.left)
             text = ", ".join(f"{joined(names, 2)} {verb}" for names, verb in changes if names)
             status, role = [text], "accent"
     elif scene.selected is not None and scene.selected in by_node:
@@ -304,6 +304,19 @@ def share_text(ring: RingTable, partitions: int) -> str:
     if ring.slots:
         return f"{percent_of_ring(ring, partitions)}% of slots"
     return counted(partitions, "replica")
+
+
+def _member_changes(
+    scene: Scene, added: Sequence[NodeId], left: Sequence[NodeId]
+) -> list[tuple[list[NodeId], str]]:
+    """Group the nodes that entered or left the ring by the reason. A drained node stays a member."""
+    groups = {"joined": list(added)}
+    for name in left:
+        node, verb = scene.view.nodes.get(name), "removed"
+        if node is not None and node.drain is not None:
+            verb = "drained" if node.drain.done else "draining"
+        groups.setdefault(verb, []).append(name)
+    return [(names, verb) for verb, names in groups.items()]
 
 
 def _change_text(change: int) -> str:

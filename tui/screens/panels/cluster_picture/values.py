@@ -20,6 +20,7 @@ _KINDS: Final[dict[CopyState, ValueKind]] = {
     "none": "none",
     "unknown": "none",
 }
+_PLACEHOLDERS: Final[dict[CopyState, str]] = {"missing": "no value", "wiped": "empty"}
 
 
 def pictured_copies(scene: Scene, location: PartitionLocation | None) -> KeyCopies:
@@ -42,15 +43,15 @@ def caption_variants(copies: KeyCopies) -> tuple[str, ...]:
 
 def stored_value(copy: NodeCopy) -> StoredValue:
     """Return the content of a node's card."""
-    kind, notes, placeholder = _KINDS[copy.state], (copy.label,), ""
+    kind, notes = _KINDS[copy.state], (copy.label,)
     if copy.state == "conflicting" and copy.branch:
         kind = "concurrent"
     if copy.state == "missing":
-        placeholder, notes = "no value", ("replica",)
-    elif copy.state == "wiped":
-        placeholder = "empty"
+        notes = ("replica",)
     elif copy.is_unconfirmed:
         kind, notes = "unconfirmed", (copy.label, "unacked")
+    elif kind == "outdated" and not (copy.is_replica or copy.last_known):
+        notes = ("old, temporary", copy.label)
     elif copy.values and kind != "outdated":
         if copy.is_last_saved:
             notes += ("saved",)
@@ -71,5 +72,5 @@ def stored_value(copy: NodeCopy) -> StoredValue:
         notes=notes,
         is_last_known=copy.last_known,
         note_role=copy.tone,
-        placeholder=placeholder,
+        placeholder=_PLACEHOLDERS.get(copy.state, ""),
     )
