@@ -321,6 +321,9 @@ def with_unobserved_members(cluster: ObservedCluster, sides: SplitSides) -> Spli
             for peer, each in opinions.items()
             if not each.reports_failure or heard_at <= (each.suspected_at or each.since)
         }
+        if all(each.reports_failure for each in opinions.values()):
+            # A side whose shortened history doesn't mention the member might have reached it.
+            in_contact.update(*(side for side in sides if opinions.keys().isdisjoint(side)))
         reached = [side for side in sides if in_contact.intersection(side) - severed[name]]
         if len(reached) == 1:
             completed[reached[0]].add(name)
