@@ -309,13 +309,11 @@ def describe_merkle_comparison(payload: TreeCompared, *_: object) -> Phrase | No
 def describe_merkle_rebuild(payload: TreeRebuilt, *_: object) -> Phrase | None:
     if not payload.corrected_leaves:
         return None
-    leaves = counted(payload.corrected_leaves, "leaf", "leaves")
-    return Phrase(f"rebuilt its Merkle tree: {leaves} didn't match the data on disk", "bad")
+    return Phrase("rebuilt its Merkle tree, which didn't match the data on disk", "bad")
 
 
 def describe_corrupt_record(payload: RecordCorrupted, *_: object) -> Phrase:
-    records = counted(payload.count, f"corrupt {payload.what} record")
-    return Phrase(f"found {records} on its disk", "bad")
+    return Phrase(f"found corrupt {payload.what} records on its disk", "bad")
 
 
 def describe_dropped_replicas(*_: object) -> Phrase:
@@ -323,9 +321,8 @@ def describe_dropped_replicas(*_: object) -> Phrase:
 
 
 def describe_hints_expired(payload: HintsExpired, *_: object) -> Phrase:
-    hints = counted(payload.count, "expired hint")
     return Phrase(
-        f"dropped {hints} for {payload.target}, leaving the repair to anti-entropy", "bad"
+        f"dropped expired hints for {payload.target}, leaving the repair to anti-entropy", "bad"
     )
 
 
@@ -368,8 +365,7 @@ def describe_dropped_message(payload: MessageDropped, *_: object) -> Phrase | No
 
 
 def describe_missed_messages(payload: MessagesMissed, *_: object) -> Phrase:
-    count = counted(payload.count, "message")
-    return Phrase(f"missed {count} from {payload.origin} that can't be recovered", "bad")
+    return Phrase(f"missed messages from {payload.origin} that can't be recovered", "bad")
 
 
 def describe_topic_publish(payload: TopicPublished, *_: object) -> Phrase | None:
@@ -403,20 +399,20 @@ def describe_flow_start(payload: FlowStarted, *_: object) -> Phrase:
 
 def describe_flow_stop(payload: FlowStopped, *_: object) -> Phrase:
     queued = sum(stage.queue for stage in payload.rows)
-    dropped = f", dropping {counted(queued, 'queued item')}" if queued else ""
+    dropped = ", dropping its queued items" if queued else ""
     return Phrase(f"stopped flow {payload.flow}{dropped}", "warn" if queued else "plain")
 
 
 def describe_flow_overflow(payload: FlowOverflowed, *_: object) -> Phrase:
-    full = f"{payload.stage} of flow {payload.flow} is full ({payload.limit:,})"
+    full = f"{payload.stage} of flow {payload.flow} is full"
     return Phrase(f"is rejecting items: {full}", "warn")
 
 
 def describe_flow_loss(payload: FlowLost, *_: object) -> Phrase:
     route = f"of flow {payload.flow} that {payload.stage} sent to {payload.to}"
     if payload.count < 0:
-        return Phrase(f"recovered {counted(-payload.count, 'item')} {route}")
-    return Phrase(f"lost {counted(payload.count, 'item')} {route}", "bad")
+        return Phrase(f"recovered items {route}")
+    return Phrase(f"lost items {route}", "bad")
 
 
 def _master_role_name(draft: ViewDraft) -> str:
@@ -462,9 +458,7 @@ def describe_room_name_claim(payload: NameClaimed, *_: object) -> Phrase:
 
 
 def describe_room_fenced(payload: NameFenced, *_: object) -> Phrase:
-    # A node might remember only the number.
-    holder = f" of {payload.by.node}" if payload.by.node else ""
-    newer = f"token {payload.by.number}{holder} is above {payload.token.number}"
+    newer = f"{payload.by.node or 'another node'} holds a newer token"
     return Phrase(f"is fenced off from {payload.room}: {newer}", "warn")
 
 
@@ -503,15 +497,9 @@ def describe_room_move(payload: RoomMoved, *_: object) -> Phrase:
 
 
 def describe_supervisor_escalation(payload: SupervisorEscalated, *_: object) -> Phrase:
-    crashes = (
-        f"{counted(payload.restarts, 'crash', 'crashes')} within {duration(payload.window_us)}"
-    )
     if payload.level >= 2:
-        return Phrase(
-            f"stopped restarting {payload.room}: its supervisor failed after {crashes}", "bad"
-        )
-    rooms = counted(payload.children, "room")
-    return Phrase(f"restarted the supervisor of {payload.room} and its {rooms}: {crashes}", "bad")
+        return Phrase(f"stopped restarting {payload.room}: its supervisor kept failing", "bad")
+    return Phrase(f"restarted the supervisor and its rooms: {payload.room} kept crashing", "bad")
 
 
 def describe_room_counts(payload: RoomCounted, *_: object) -> Phrase:

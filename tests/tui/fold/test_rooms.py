@@ -411,7 +411,7 @@ def test_log_lines_about_rooms_have_this_wording() -> None:
         "stopped a duplicate of room-7 after a merge on n2": view_after(started(N1, 1), lost),
         "rooms restarted on 4 nodes": view_at(HOME_AGAIN, thousand),
         "rooms that also ran on": view_at(HEALED, twins),
-        "4 crashes of room-": view_at(KILLED + 5 * SECOND, drained),
+        "crashes of room-": view_at(KILLED + 5 * SECOND, drained),
         "stopped restarting": view_at(KILLED + 5 * SECOND, drained),
     }
     for phrase, view in lines.items():

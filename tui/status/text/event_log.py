@@ -202,19 +202,16 @@ _BURST_TONES: Final[dict[BurstKind, Tone]] = {
 
 def describe_room_burst(burst: RoomEventBurst) -> Phrase:
     """Return one log line that summarizes a series of similar room events on one node."""
-    rooms, others = counted(burst.count, "room"), joined(burst.others)
+    others = joined(burst.others)
     holds = "holds" if len(burst.others) == 1 else "hold"
-    first, several = "".join(burst.rooms[:1]), len(burst.rooms) > 1
-    crashes = counted(burst.count, "crash", "crashes")
+    rooms = burst.rooms[0] if len(burst.rooms) == 1 else "rooms"
     texts: dict[BurstKind, str] = {
         "opened": f"opened {rooms}",
         "closed": f"closed {rooms}",
-        "crashed": f"reported {crashes} of {first}{' and other rooms' if several else ''}",
-        "restarted": f"restarted {rooms} after crashes"
-        if several
-        else f"restarted {first} {burst.count} times",
-        "escalated": f"reported {burst.count} supervisors that restarted all their rooms or failed",
-        "failed": f"stopped restarting {rooms} that kept crashing",
+        "crashed": f"reported crashes of {rooms}",
+        "restarted": f"restarted {rooms} after crashes",
+        "escalated": "reported supervisors that restarted all their rooms or failed",
+        "failed": f"stopped restarting {rooms} after repeated crashes",
         "won": f"merged {rooms} that also ran on {others}",
         "lost": f"stopped duplicates of {rooms} after a merge on {others}",
         "fenced": f"is fenced off from {rooms}: {others or 'other nodes'} {holds} newer tokens",

@@ -64,7 +64,7 @@ SENTENCES: list[tuple[RoomEvent | RoomCheckpointed, str]] = [
     (NameClaimed("room-7", TWO, ONE), "claimed room-7 with token 2, above n1's 1"),
     (NameWon("room-7", TWO, ONE), "merged a duplicate of room-7 from n1"),
     (NameLost("room-7", ONE, N2), "stopped a duplicate of room-7 after a merge on n2"),
-    (NameFenced("room-7", ONE, TWO), "is fenced off from room-7: token 2 of n2 is above 1"),
+    (NameFenced("room-7", ONE, TWO), "is fenced off from room-7: n2 holds a newer token"),
     (RoomStarted("room-7", "quiz", ONE, "opened", 0, 900), "opened room-7"),
     (RoomStarted("room-7", "quiz", ONE, "crashed", 412, 900),
      "restarted room-7 after a crash, with its state"),
@@ -89,9 +89,9 @@ SENTENCES: list[tuple[RoomEvent | RoomCheckpointed, str]] = [
     (RoomMoveFailed("room-7", ONE, N2, "n2 is leaving"), "failed to move room-7: n2 is leaving"),
     (RoomCheckpointed("room-7", ONE, 412, 3), "checkpointed room-7: 412 B, 3 replies sent"),
     (SupervisorEscalated(1, "room-7", 12, 4, 5 * SECOND),
-     "restarted the supervisor of room-7 and its 12 rooms: 4 crashes within 5.0 s"),
+     "restarted the supervisor and its rooms: room-7 kept crashing"),
     (SupervisorEscalated(2, "room-7", 12, 4, 5 * SECOND),
-     "stopped restarting room-7: its supervisor failed after 4 crashes within 5.0 s"),
+     "stopped restarting room-7: its supervisor kept failing"),
 ]  # fmt: skip
 
 
@@ -111,10 +111,10 @@ def test_every_kind_of_room_fact_has_a_message() -> None:
 
 
 @pytest.mark.parametrize("kind", get_args(BurstKind))
-def test_burst_is_one_line_with_a_count(kind: BurstKind) -> None:
+def test_burst_is_one_line_without_a_count(kind: BurstKind) -> None:
     burst = RoomEventBurst(kind, N1, START, START, 41, ("room-1", "room-2"), (N2,), 12_000)
     described = describe_room_burst(burst)
-    assert "41" in described.text
+    assert "41" not in described.text
     assert "\n" not in described.text
 
 
