@@ -111,6 +111,7 @@ def tap_simulation(simulation: Any, ledger: Ledger) -> None:
         ask(name, request, on_response)
 
     def on_end(operation) -> None:
+        add(CLIENTS, ["succeeded" if operation.outcome == "ok" else "gave up"])
         if operation.is_mutation:
             add(CLIENTS, ["saved" if operation.outcome == "ok" else "failed"])
         end(operation)

@@ -10,6 +10,8 @@ import re
 from collections import Counter
 from collections.abc import Callable, Iterator
 from hashlib import blake2b
+from itertools import combinations, pairwise
+from math import ceil
 from typing import Any, Final
 
 from cluster.config import MS, SECOND
@@ -35,6 +37,7 @@ _SCALES: Final = (
     r"#\d|(?m:^ +0(?: +\d+)+ *$)",
     r"one column = \d partitions?|\d partitions?/column|last \d+ s",
     r"\d+ steps?|(?:story|steps) [\d-]+ of \d+|\d+-\d+ of \d+|… \d+ more|\d+ more nodes?|\+\d+ ",
+    r"[Ss]tep \d+(?: of \d+)?|and \d+ ?(?:more|\w*…)|(?m:^ +0(?= ))",
     r"usually 64|7 stands for",
 )
 """Axes, and positions in a list, which say nothing about the cluster."""
@@ -115,7 +118,7 @@ class NumberJudge:
         self.owners = self.rings[-1].owners
         self.owned = Counter(name for owners in self.owners for name in owners)
         self.panel = ""
-        self.rules = self._members() | self._messages() | self._rooms() | self._ring()
+        self.rules = self._messages() | self._members() | self._rooms() | self._ring()
 
     def faults(self, panel: str) -> Iterator[str]:
         if panel.startswith(_PANELS_JUDGED_ELSEWHERE):
@@ -206,19 +209,26 @@ class NumberJudge:
         return {
             r"(\d+)(?: of |/)(\d+) alive": lambda n, m: (n, m) == (len(running), len(hosts)),
             r"all (\d+) views agree": lambda n: [n] == list(views.values()),
+            r"(\d+) nodes? per column, (\d+) views? per row": self._is_grouping,
             r"(\d+) sides": lambda n: n == len(set(map(self._side, running))),
             r"dead ×(\d+)": lambda n: len(hosts) - n in map(len, map(self._side, running)),
             r"(\d+) nodes dead": lambda n: len(hosts) - n in map(len, map(self._side, running)),
             # test_figures_are_true.py judges the hints, the latency and the rate in this row.
-            r"^.(n\d) +\S \w+ +(\d+) +\S+ +(\d+|–) .*": self._is_row_of_node,
-            rf"\+{TIME}[\s│├└▶]+(n\d)": lambda time, name: is_rounded(
+            r"^.(n\d+) +\S \w+ +(\d+) +\S+ +(\d+|–) .*": self._is_row_of_node,
+            rf"\+{TIME}[ │├└▶]+(n\d+)": lambda time, name: is_rounded(
                 time, self._learned_at()[name] - min(self._learned_at(name).values())
             ),
-            r"(n\d(?:(?:,|\s+and)\s+n\d)*|\d+ nodes) (?:marked|declared|removed) n\d[^.]+\. Gossip carried the news to (\d+)": self._is_everyone,
+            r"(n\d+(?:(?:,|\s+and)\s+n\d+)*|\d+ nodes) (?:marked|declared|removed) n\d+[^.]+\. Gossip carried the news to (\d+)": self._is_everyone,
             r"(\d+) nodes (?:declared|removed)": lambda n: n == len(self._learned_at()),
             r"hints for (\d+) nodes": lambda n: n == len(set().union(*hinted)),
             r"(?<=for\sn\d) on (\d+) nodes": lambda n: n == sum(map(bool, hinted)),
         }
+
+    def _is_grouping(self, per_column: int, per_row: int) -> bool:
+        rows = re.findall(r"(?m)^ n\d+(?:–n\d+)? +([●◐✕ ]+)", self.panel)
+        columns = {len(row.replace(" ", "")) for row in rows}
+        has_all_views = len(rows) == ceil(len(self.running) / per_row)
+        return has_all_views and columns == {ceil(len(self.world.hosts) / per_column)}
 
     def _side(self, name: str) -> frozenset[str]:
         return frozenset(n for n in self.world.hosts if not self.world.network.is_cut(name, n))
@@ -231,7 +241,9 @@ class NumberJudge:
 
     def _learned_at(self, side_of: str = "") -> dict[str, int]:
         """Return when each node came to its opinion of the node in the panel's title."""
-        subject, times = re.findall(r"n\d", self.panel)[0], {}
+        named = re.findall(r"n\d+", self.panel.partition("\n")[0])
+        stopped = self.world.hosts.keys() - self.running.keys()  # A narrow title names no node.
+        subject, times = [*named, *stopped][0], {}
         for name in self.running.keys() - {subject}:
             opinion = None
             for at, opinions in self.tap.changes(name, "opinions"):
@@ -240,7 +252,7 @@ class NumberJudge:
         return {n: at for n, at in times.items() if not side_of or n in self._side(side_of)}
 
     def _is_everyone(self, first: str, further: int) -> bool:
-        names = re.findall(r"n\d", first)
+        names = re.findall(r"n\d+", first)
         return (len(names) or int(first.split()[0])) + further == len(self._learned_at(*names[:1]))
 
     # --- the story on the Messages tab -----------------------------------------------------------
@@ -270,15 +282,50 @@ class NumberJudge:
             times += [*verdicts("suspect"), *verdicts("dead")]
             return any(is_rounded(f"{ms} ms", us) for us in times)
 
+        moments = sorted(step.fact.at for step in trace.steps)
+
+        def is_step(ms: str | int) -> bool:
+            return is_moment(ms) and any(is_rounded(f"{ms} ms", at - began) for at in moments)
+
+        def is_flight(sender: str, receiver: str, time: str) -> bool:
+            return any(
+                sent.body == arrived.body and is_rounded(time, arrived.at - sent.at)
+                for sent in self.tap.sent[sender, receiver]
+                if sent.at in moments
+                for arrived in self.tap.delivered[sender, receiver]
+            )
+
+        def is_result(time: str) -> bool:
+            if call:
+                return is_rounded(time, call.answered_at - began)
+            # A room has no client, and its write can follow its read in one story.
+            return any(is_rounded(time, end - start) for start, end in combinations(moments, 2))
+
+        def is_partition(key: str, number: int) -> bool:
+            digest = blake2b(key.encode(), digest_size=4).hexdigest()
+            return number == int(digest, 16) * len(self.owners) // 2**32
+
+        axis: Rules = {
+            r"\+([\d.]+) ms": is_step,
+            rf"┆{TIME}": lambda time: any(is_rounded(time, b - a) for a, b in pairwise(moments)),
+        }
         return {
-            r"^ {1,5}([\d.]+)(?=  .*[│╎├┤])": is_moment,
-            rf"no reply in {TIME}": lambda time: is_rounded(
+            **(axis if scene.story_selection.true_scale else {}),
+            rf"(n\d) → (n\d).*arrived after {TIME}": is_flight,
+            rf"(?:”|saved|value|found) after {TIME}": is_result,
+            r"(\S+) to n\d\. The key hashes to partition (\d+)": is_partition,
+            r"^[ ▸]{1,5}([\d.]+)(?=  .*[│╎├┤])": is_moment,
+            rf"no (?:reply|response) (?:from n\d\s+)?(?:with)?in {TIME}": lambda time: is_rounded(
                 time, config.membership.probe_timeout_us
             ),
             rf"(\w+) on (\d+) nodes, {TIME} later": is_spread,
             r"(suspect|dead) on (\d+) nodes": lambda state, n: n == len(verdicts(state)),
             rf"(\d+) nodes marked n\d as dead within {TIME}": lambda n, time: (
                 n == len(verdicts("dead")) and is_rounded(time, verdicts("dead")[-1])
+            ),
+            r"(\d+) nodes marked n\d as dead": lambda n: n == len(verdicts("dead")),
+            rf"as (\w+) within {TIME} of each": lambda state, time: is_spread(
+                state, len(verdicts(state)), time
             ),
             # A room's own request has no client.
             rf"(?:was saved|value) in {TIME}": lambda time: (

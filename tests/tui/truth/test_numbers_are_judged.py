@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from itertools import product
 
 import pytest
 from msgspec.structs import replace
 
+from cluster.config import MS
 from tests.tui.truth.number_checks import NumberJudge, WatchedCluster, panels
+from tui.scene import Scene
 from tui.screens.registry import paint_screen
-from tui.status.stories.story_selection import select_adjacent_trace
+from tui.status.stories.story_selection import displayed_trace, select_adjacent_trace
 
 pytestmark = pytest.mark.wording
 
@@ -50,6 +53,63 @@ def test_the_numbers_of_other_stories_are_true() -> None:
         scene = replace(scene, story_selection=selection)
         for panel in panels(paint_screen("flow", scene, 120, 36)):
             assert not list(NumberJudge(cluster, scene).faults(panel))
+
+
+def faults_on(cluster: WatchedCluster, scene: Scene, tab: str) -> set[str]:
+    judge = NumberJudge(cluster, scene)
+    return {
+        fault
+        for panel in panels(paint_screen(tab, scene, 120, 36))
+        for fault in judge.faults(panel)
+    }
+
+
+@pytest.mark.parametrize("true_scale", [False, True])
+def test_the_numbers_of_each_step_are_true(true_scale: bool) -> None:
+    cluster = WatchedCluster(5, rooms=6, answers_per_s=4, **DEMO).run("kill n4", 3)
+    scene, faults = cluster.scene, set()
+    story = scene.story_selection
+    for _ in range(6):
+        story = select_adjacent_trace(scene.view, scene.now, story, 1)
+        for step in displayed_trace(scene.view, scene.now, story).steps:
+            selection = replace(story, step=step.id, true_scale=true_scale)
+            faults |= faults_on(cluster, replace(scene, story_selection=selection), "flow")
+    assert not faults, "\n".join(sorted(faults))
+
+
+def test_the_numbers_of_a_grouped_matrix_are_true() -> None:
+    cluster = WatchedCluster(18, rooms=0, answers_per_s=0, **DEMO).run("kill n4", 2)
+    judge = NumberJudge(cluster, cluster.scene)
+    matrix, *others = panels(paint_screen("matrix", cluster.scene, 80, 24))
+    assert not [fault for panel in (matrix, *others) for fault in judge.faults(panel)]
+    assert any(judge.faults(matrix.replace("1 node per", "2 nodes per")))
+
+
+def test_the_progress_of_a_transfer_is_true() -> None:
+    cluster = WatchedCluster(4, rooms=0, answers_per_s=10, partitions=16, profile="interactive")
+    cluster.run("slow n1 100ms", "slow n2 100ms", "add")
+    seen = set()
+    for _ in range(30):
+        cluster.advance(100 * MS)
+        # A figure can be as old as the node's latest periodic report.
+        period = cluster.now - 300 * MS, cluster.now
+        pending = set(map(len, cluster.tap.states("n5", "receiving", *period)))
+        owned = {
+            ring.replica_counts().get("n5") for ring in cluster.tap.states("n5", "ring", *period)
+        }
+        for tab, pattern in (
+            ("ring", r"│ n5 \D+(\d+) of (\d+)"),
+            ("home", r"│ *partitions  .* (\d+) of (\d+)"),
+        ):
+            text = "\n".join(paint_screen(tab, cluster.scene, 200, 55).lines())
+            for done, total in re.findall(pattern, text):
+                assert int(total) in owned
+                assert int(total) - int(done) in pending
+                seen.add(tab)
+            for count in re.findall(r"n5 is receiving (\d+)", text):
+                assert int(count) in pending
+                seen.add("note")
+    assert seen == {"ring", "home", "note"}
 
 
 def test_a_wrong_number_and_a_new_figure_are_faults() -> None:

@@ -8,16 +8,18 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterator
 from functools import cached_property
+from itertools import permutations
 from typing import Any
 
 import pytest
 from msgspec.structs import replace
 
 from cluster.config import SECOND
-from cluster.messages import TreeRoots
+from cluster.messages import TreeLeaves, TreeRoots
 from cluster.sim.interactive.commands import SimCommand
 from tests.tui.screens.overview.simulated import SimulatedCluster
 from tests.tui.truth.figure_ledger import CLIENTS, CountedCluster
+from tests.tui.truth.number_checks import WatchedCluster
 from tests.tui.truth.wiretap import Wiretap
 from tui.screens.registry import paint_screen
 from tui.status.details.pictures import stage_picture
@@ -139,7 +141,7 @@ class Failure(CountedCluster):
         yield rf"from the ring after {TIME}", period(self.began, removed)
 
 
-def painted_rows(cluster: Failure) -> list[str]:
+def painted_rows(cluster: SimulatedCluster) -> list[str]:
     """Return the rows of the panels Checks, Stages, Next and Events."""
     rows, is_judged = [], False
     for tab in ("recovery", "events"):
@@ -151,13 +153,17 @@ def painted_rows(cluster: Failure) -> list[str]:
     return rows
 
 
-def assert_true(rows: list[str], truths: list[tuple[str, Range]]) -> None:
+def assert_figures(rows: list[str], truths: list[tuple[str, Range]]) -> None:
     for pattern, (least, most) in truths:
         figures = [figure for row in rows for figure in re.findall(pattern, row)]
         assert figures, pattern
         for figure in figures:
             value = float(figure.split()[0]) / (1_000 if figure.endswith("ms") else 1)
             assert least <= value <= most, pattern
+
+
+def assert_true(rows: list[str], truths: list[tuple[str, Range]]) -> None:
+    assert_figures(rows, truths)
     # All rows of Events get their offset in the same way as the two that are judged.
     known = "|".join((LABELS, JUDGED_ELSEWHERE, rf"\+{TIME}"))
     for pattern in (*(pattern for pattern, _ in truths), known):
@@ -176,6 +182,80 @@ def test_figures_of_a_return_are_true(seed: int) -> None:
 def test_figures_of_a_removal_are_true() -> None:
     cluster = Failure(1, "pause").run(14)
     assert_true(painted_rows(cluster), [*cluster.common_truths(), *cluster.truths_of_removal()])
+
+
+def truths_of_split(tap: Wiretap, began: int, healed: int) -> Truths:
+    pairs = [(a, b) for a, b in permutations(tap.world.hosts, 2) if (a <= "n2") != (b <= "n2")]
+
+    def marked(states: tuple[str, ...], since: int) -> list[int]:
+        return sorted(
+            next(at for at, of in tap.changes(a, "opinions") if at >= since and of[b] in states)
+            for a, b in pairs
+        )
+
+    suspected, dead = marked(("suspect", "dead"), began)[0], marked(("dead",), began)
+    rejoined = marked(("alive",), healed)[-1]
+    hints = sorted(at for n in tap.world.hosts for at, _ in tap.changes(n, "hints") if at > began)
+    yield rf"Silent\W+{TIME}", period(began, suspected)
+    yield rf"Suspect\W+{TIME}", period(suspected, dead[0])
+    yield rf"Dead\W+{TIME}", period(dead[0], dead[-1])
+    yield rf"declared dead after {TIME}", period(began, dead[0])
+    yield rf"Hinted handoff\W+{TIME}", period(hints[0], healed)
+    yield rf"returned after {TIME}", period(began, healed)
+    yield rf"Rejoin\W+{TIME}", period(healed, rejoined)
+    yield rf"Catch up\W+{TIME}", period(healed, max(rejoined, hints[-1]), REPORT_S)
+    yield rf"Converged\W+{TIME}", (0, REPORT_S)
+
+
+def first_comparison_and_match(tap: Wiretap, one: str, other: str, since: int) -> tuple[int, int]:
+    """Return when two nodes first compared their root hashes, and when all of those were equal.
+    The stage can end in between, if the roots differ only by a write that is in flight.
+    """
+    messages = (*tap.sent[one, other], *tap.sent[other, one])
+    replies = [each for each in messages if isinstance(each.body, TreeLeaves) and each.at > since]
+    matches = [each for each in replies if not (each.body.differing or each.body.refused)]
+    return min(each.at for each in replies), min(each.at for each in matches)
+
+
+@pytest.mark.wording
+@pytest.mark.parametrize("seed", range(1, 4))
+def test_durations_of_a_split_are_true(seed: int) -> None:
+    cluster = WatchedCluster(5, seed=seed, partitions=8, answers_per_s=5, profile="interactive")
+    began = cluster.now
+    healed = cluster.run("split n1,n2", 7).now
+    tap = cluster.run("heal", 5).tap
+    caught_up = cluster.view.incidents[0].stage("returned").ended
+    owners = cluster.running["n1"].placement.ring.owners
+    pairs = {(a, b) for each in owners for a, b in permutations(each, 2) if a <= "n2" < b}
+    times = [first_comparison_and_match(tap, *pair, caught_up) for pair in pairs]
+    compared, matched = map(max, zip(*times, strict=True))
+    late_s = (matched - compared) / SECOND + REPORT_S
+    truths = [
+        *truths_of_split(tap, began, healed),
+        (rf"Anti-entropy\W+{TIME}", period(caught_up, compared, late_s)),
+        (rf"another {TIME}", period(healed, compared, late_s)),
+    ]
+    assert_figures(painted_rows(cluster), truths)
+
+
+@pytest.mark.wording
+def test_share_of_served_requests_is_true_after_an_outage() -> None:
+    cluster = CountedCluster(lambda facts, _: facts, 3, architecture="single", answers_per_s=10)
+    ledger = cluster.run("kill n1", 8, "start n1", 8).ledger
+    reported_at = ledger.reported[CLIENTS][-1][1]
+    served = len(ledger.durations(CLIENTS, "succeeded", 0, reported_at))
+    share = 100 * served / (served + len(ledger.durations(CLIENTS, "gave up", 0, reported_at)))
+    assert share < 99
+    assert_figures(painted_rows(cluster), [(r"([\d.]+)% served", (share - 0.1, share + 0.1))])
+
+
+@pytest.mark.wording
+def test_stall_is_as_long_as_the_pause() -> None:
+    cluster = Failure(1, "pause").run(2, "resume n3", 1)
+    least, most = period(cluster.began, cluster.first("n3", "running", bool, cluster.began))
+    # A node measures the stall from its first overdue timer.
+    truth = rf"stalled for {TIME}", (least - REPORT_S / 2, most)
+    assert_figures([line.text for line in cluster.view.events], [truth])
 
 
 @pytest.mark.parametrize("fault", [("slow n2 500ms", "slow n2 nothing"), ("split n1,n2", "heal")])
