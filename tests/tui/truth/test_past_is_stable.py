@@ -5,14 +5,17 @@ from __future__ import annotations
 import re
 
 import pytest
+from msgspec.structs import replace
 
 from cluster.analysis.incidents.member_views import affected_member
 from cluster.config import PROFILES, SECOND
 from cluster.facts import Fact, MemberChanged, SnapshotTaken
 from cluster.values.members import MemberState
+from tests.tui.screens.overview.simulated import SimulatedCluster
 from tests.tui.truth.late_observer import LateObserver, Schedule
 from tui.api.simulation import Simulation
 from tui.cli.text.incidents import IncidentsDocument, build_incidents_document, incidents_text
+from tui.screens.registry import paint_screen
 
 SPLIT = [("split", "n1", "n2"), 5, ("heal",), 4]
 
@@ -73,6 +76,26 @@ def test_recovery_without_a_witness_is_a_lower_bound() -> None:
     assert partial.ended <= whole.ended
     assert "at least" not in whole.summary
     assert "recovered after at least" in partial.summary
+
+
+@pytest.mark.wording
+@pytest.mark.parametrize(
+    ("mark", "steps", "phrases"),
+    [
+        ("lacks_witnesses", ("start n3", 3), ("took at least", "recovered at least", "  at least")),
+        ("began_earlier", ("start n3", 3), ("returned after at least", "  at least")),
+        ("began_earlier", (), ("killed at least",)),
+    ],
+)
+def test_overview_gives_the_same_bounds(mark: str, steps: tuple, phrases: tuple) -> None:
+    scene = SimulatedCluster(4, partitions=8, answers_per_s=10).run("kill n3", 3, *steps).scene
+    (whole,) = scene.view.incidents
+    marked = replace(whole, **{mark: True})
+    for each in (whole, marked):
+        view = replace(scene.view, incidents=(each,))
+        frame = paint_screen("home", replace(scene, view=view), 200, 55)
+        for phrase in phrases:
+            assert (phrase in "\n".join(frame.lines())) == (each is marked), phrase
 
 
 def test_list_has_more_incidents_than_a_log_keeps(monkeypatch) -> None:

@@ -21,8 +21,12 @@ from tui.screens.recovery.sides import paint_lines
 from tui.status.state.client_writes import read_back_result
 from tui.status.state.incident_accounts import IncidentAccount, incident_accounts
 from tui.status.state.node_states import node_states
-from tui.status.text.incident_summary import headline, missing_data_text, summary
-from tui.view.format import duration
+from tui.status.text.incident_summary import (
+    headline,
+    missing_data_text,
+    summary,
+    time_since_failure,
+)
 from tui.view.text_width import text_width
 
 INTRODUCTION: Final = (
@@ -60,7 +64,7 @@ def _describe_incident(scene: Scene, incident: IncidentAccount) -> str:
     """Summarize an incident. It counts as recovered only if the workload finds its writes."""
     read_back = read_back_result(scene.view)
     if incident.ended and incident.returned and read_back and read_back.state != "passed":
-        took = duration(incident.ended - incident.began)
+        took = time_since_failure(incident, incident.ended)
         return f"{fault_label(scene, incident)}: the membership settled after {took}"
     return headline(incident, scene.now, node_states(scene.view, scene.now))
 

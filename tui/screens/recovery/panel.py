@@ -55,11 +55,13 @@ from tui.status.state.system import engine_info, has_suspect_state
 from tui.status.text.incident_summary import (
     missing_data_text,
     outage_and_recovery_us,
+    recovery_duration,
     summary,
+    time_since_failure,
 )
 from tui.status.text.older_failures import missing_history_texts
 from tui.status.text.stage_text import describe_stage_blocker
-from tui.view.format import capitalized, duration, with_verb
+from tui.view.format import capitalized, with_verb
 from tui.view.text_width import text_width
 
 COUNTDOWN_COLUMNS: Final = 8
@@ -247,7 +249,7 @@ def _panel_status_label(scene: Scene, incident: IncidentAccount | None) -> Style
                 return [f"{label} · {audit.brief}", audit.brief], "bad"
             texts = [*(f"{text} · {audit.brief}" for text in texts), *texts]
         return texts, role if incident.returned else "muted"
-    age = f"{duration(scene.now - incident.began)} ago"
+    age = f"{time_since_failure(incident, scene.now)} ago"
     if others:
         return [f"{label}, the last {age}", label, age], "warn"
     return [f"{label} {age}", age], "warn"
@@ -265,7 +267,7 @@ def _undetected_failed_node(scene: Scene) -> NodeId | None:
 
 
 def _outcome_text_variants(scene: Scene, incident: IncidentAccount, mark: str) -> list[str]:
-    took = duration(incident.ended - incident.began)
+    took = time_since_failure(incident, incident.ended)
     if incident.false_alarm:
         result = f"{mark}responded again after {took}"
     elif incident.interrupted:
@@ -274,13 +276,13 @@ def _outcome_text_variants(scene: Scene, incident: IncidentAccount, mark: str) -
         result = f"{mark}{summary(incident, incident.ended)}"
     elif incident.returned:
         outage, recovery = outage_and_recovery_us([incident])
-        result = f"{mark}returned after {duration(outage)}"
+        result = f"{mark}returned after {time_since_failure(incident, incident.began + outage)}"
         if recovery and mark:
-            both = f"{result}, recovered {duration(recovery)} later"
-            brief = f"{mark}back, recovered {duration(recovery)} later"
+            both = f"{result}, recovered {recovery_duration(incident)} later"
+            brief = f"{mark}back, recovered {recovery_duration(incident)} later"
             return [f"{fault_label(scene, incident)} · {both}", both, brief, f"{mark}recovered"]
     elif incident.removed:
-        result = f"removed after {duration(incident.removed_at - incident.began)}"
+        result = f"removed after {time_since_failure(incident, incident.removed_at)}"
     else:
         result = f"ended after {took}"
     return [f"{fault_label(scene, incident)} · {result}", result]

@@ -54,6 +54,7 @@ from tui.status.state.incident_accounts import IncidentAccount
 from tui.status.state.observed import stage_progress_text
 from tui.status.text.incident_summary import (
     format_stage_item_count,
+    has_partial_figures,
     stage_count_text_and_verb,
 )
 from tui.view.text_width import center
@@ -299,6 +300,8 @@ def _progress_captions(
     took, (amount, _) = stage_duration(scene, stage), stage_count_text_and_verb(stage)
     if stage.overtaken:
         return (f"cut short after {took}", "cut short"), "faint"
+    if stage.ended and has_partial_figures(incident, stage):
+        return (f"at least {took}", f"≥ {took}"), "muted"
     if stage.ended:
         return (f"{took}, {amount}" if amount else took, took), "muted"
     if amount and stage.name == "hints" and len(assess(scene.view, scene.now).hints) > 1:

@@ -10,7 +10,7 @@ from tui.screens.panels.stages import fault_label, stage_titles
 from tui.screens.recovery.lasting import has_poor_links
 from tui.screens.recovery.strip import paint_strip
 from tui.status.state.incident_accounts import IncidentAccount
-from tui.view.format import duration
+from tui.status.text.incident_summary import time_since_failure
 
 
 def walk_offer(scene: Scene, incident: IncidentAccount | None) -> list[StyledText]:
@@ -28,7 +28,7 @@ def walk_offer(scene: Scene, incident: IncidentAccount | None) -> list[StyledTex
 
 def paint_walk_panel(frame: Frame, scene: Scene, box: Box, stop: WalkStop) -> None:
     incident, stages = stop.incident, list(stop.incident.stages)
-    age = duration(scene.now - incident.began)
+    age = time_since_failure(incident, scene.now)
     label = fault_label(scene, incident, is_dated=True)
     status = f"the past: {label} {age} earlier", f"the past: {age} after the fault", "the past"
     inner = paint_panel(

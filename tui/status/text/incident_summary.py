@@ -166,8 +166,10 @@ def detection_time_us(incident: Incident) -> int:
 
 def time_to_declare_dead_us(incident: Incident) -> int:
     """Return the microseconds until the failed node was declared dead, or 0 if not every node
-    marked it as dead. In a network split, the first declaration counts.
+    marked it as dead or the failure is undated. In a network split, the first declaration counts.
     """
+    if incident.began_earlier:
+        return 0
     known = detection_time_us(incident)
     if known and incident.fault == "partition":
         return incident.stage("dead").began - incident.began
@@ -182,8 +184,22 @@ def _network_fault_summary(incident: Incident, now: int) -> str:
     return ", ".join(filter(None, (missing_data_text(incident), outcome)))
 
 
-def _time_until(incident: Incident, at: int) -> str:
+def time_since_failure(incident: Incident, at: int) -> str:
+    """Format the time from the failure until `at`, as a lower bound if no witness can date it."""
     return _at_least(incident.began_earlier) + duration(at - incident.began)
+
+
+def recovery_duration(incident: Incident, qualifier: str = "") -> str:
+    """Format the time from the return until the end, as a lower bound if a witness is missing."""
+    _, recovery = outage_and_recovery_us([incident])
+    return _at_least(incident.lacks_witnesses) + f"{qualifier} {duration(recovery)}".lstrip()
+
+
+def has_partial_figures(incident: Incident, stage: IncidentStage) -> bool:
+    """Return whether a stage's duration and count might omit the work of a missing witness."""
+    if stage.name == "hints" and incident.began_earlier:
+        return True
+    return incident.lacks_witnesses and stage.name in (*_COUNTED_NOUNS, "trees clean")
 
 
 def summary(incident: Incident, now: int, states: NodeStates = NO_STATES) -> str:
@@ -195,22 +211,22 @@ def summary(incident: Incident, now: int, states: NodeStates = NO_STATES) -> str
         label = incident_state_label(incident, states)
         # No stage records when such a state began.
         if label != incident_state_label(incident) or incident.began_earlier:
-            return f"{label}, {_time_until(incident, now)} after the failure"
+            return f"{label}, {time_since_failure(incident, now)} after the failure"
         return f"{label} for {duration(now - _state_start_us(incident))}"
-    total, bound = _time_until(incident, incident.ended), _at_least(incident.lacks_witnesses)
+    total, bound = time_since_failure(incident, incident.ended), _at_least(incident.lacks_witnesses)
     if incident.false_alarm:
         noticed = incident.stage("suspected").began
         return f"{'not declared dead' if noticed else 'undetected'}, over after {total}"
     missing = incident.discarded or incident.missing_partitions
     parts = [missing_data_text(incident)]  # A narrow list drops the last parts.
-    if not incident.began_earlier and (declared := time_to_declare_dead_us(incident)):
+    if declared := time_to_declare_dead_us(incident):
         parts.append(f"declared dead after {duration(declared)}")
     if not incident.returned and not incident.interrupted:
         if not missing and (rebuilt := format_stage_item_count(incident.stage("rebuilt"))):
             parts.append(bound + rebuilt)
         if incident.removed:
             parts.append(
-                f"removed from the ring after {_time_until(incident, incident.removed_at)}"
+                f"removed from the ring after {time_since_failure(incident, incident.removed_at)}"
             )
         else:
             parts.append(f"ended after {total}")
@@ -218,8 +234,8 @@ def summary(incident: Incident, now: int, states: NodeStates = NO_STATES) -> str
         parts.append(f"rejoined and failed again after {total}")
     else:
         away, recovery = outage_and_recovery_us([incident])
-        parts.append(f"returned after {_time_until(incident, incident.began + away)}")
+        parts.append(f"returned after {time_since_failure(incident, incident.began + away)}")
         parts += hint_outcome_texts([incident])
         if recovery and not missing and incident.stage("one view").ended:
-            parts.append(f"recovered after {bound}another {duration(recovery)}")
+            parts.append(f"recovered after {recovery_duration(incident, 'another')}")
     return ", ".join(part for part in parts if part)
