@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from cluster.config import TEACHING_PARTITIONS
+from cluster.config import MS, TEACHING_PARTITIONS
 from cluster.values.members import NodeId
 from tests.tui.screens.overview.simulated import SimulatedCluster, figures
 from tui.cli.text.ring import ring_json, ring_text
@@ -13,6 +13,8 @@ from tui.cli.text.status import status_text
 from tui.cli.text.status_report import build_status
 from tui.names import ScreenName
 from tui.screens.glossary.figures import describe_partitions, describe_room_count
+from tui.screens.panels.cluster_picture.summary import failed_nodes
+from tui.screens.panels.ring_state import ring_state
 from tui.screens.registry import paint_screen
 from tui.status.details.incident_stages import incident_stages
 from tui.status.state.coverage import most_common_ring
@@ -105,3 +107,13 @@ def test_demo_stays_healthy_while_it_grows_to_thirty_nodes() -> None:
     for _ in range(25):
         assert_healthy(cluster.run("add", 1))
     assert len(idle_nodes(cluster)) == 6
+
+
+def test_a_killed_replica_stays_marked_while_it_is_suspect() -> None:
+    cluster = SimulatedCluster(partitions=TEACHING_PARTITIONS).run("kill n5")
+    states: set[str] = set()
+    for _ in range(15):
+        cluster.advance(100 * MS)
+        states.add(ring_state(cluster.scene).states[NodeId("n5")].word)
+        assert failed_nodes(cluster.scene) == {"n5"}
+    assert {"suspect", "dead"} <= states

@@ -330,9 +330,13 @@ def needs_monochrome(scene: Scene) -> bool:
 
 
 def failed_nodes(scene: Scene) -> frozenset[NodeId]:
-    """Return the nodes that the picture draws as down."""
-    conditions = ring_state(scene).conditions
-    return frozenset(name for name, condition in conditions.items() if condition == "down")
+    """Return the nodes that the picture draws as down, even while their peers only suspect them."""
+    return frozenset(
+        name
+        for name, state in ring_state(scene).states.items()
+        if state.condition == "down"
+        or (state.word == "suspect" and state.cause in ("killed", "wiped"))
+    )
 
 
 def replica_marks(
