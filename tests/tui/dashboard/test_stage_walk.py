@@ -90,7 +90,7 @@ def test_walk_explains_each_stage_and_then_returns(kind: str, is_inspected: bool
     stage = viewer.press("r")
     while stage:
         captions[stage] = pictured_story(viewer.scene, followed_copies(viewer.scene)).caption
-        assert captions[stage].meanings, stage
+        assert captions[stage].meanings[0].kind != "no report", stage
         times.append(viewer.scene.now)
         for size in ((80, 24), (120, 36)):
             assert viewer.frame(size).lines()[1].startswith(" PAST ")

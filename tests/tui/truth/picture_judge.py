@@ -174,6 +174,9 @@ class Judge:
     def untraced(self, meaning: Meaning) -> bool:
         return any(set(each.replicas) == set(meaning.targets) for each in self._results())
 
+    def unobserved(self, meaning: Meaning) -> bool:
+        return all(any(self.sent(peer, name) for peer in self.hosts) for name in meaning.nodes)
+
     # --- Membership ------------------------------------------------------------------------------
 
     def unanswered_ping(self, meaning: Meaning) -> bool:
@@ -256,6 +259,14 @@ class Judge:
 
         return all(map(holds, meaning.nodes))
 
+    def forming(self, meaning: Meaning) -> bool:
+        running = (name for name in self.hosts if any(self.states(name, "running")))
+        return any(self.joining(meaning._replace(nodes=(name,))) for name in running)
+
+    def wiped(self, meaning: Meaning) -> bool:
+        wiped = {name for name in self.hosts if len(self.wiretap.changes(name, "disk")) > 1}
+        return bool(wiped) and wiped.issuperset(meaning.nodes)
+
     def fault(self, meaning: Meaning) -> bool:
         """Without nodes, the whole network has the fault."""
         if meaning.code == "cut":
@@ -333,7 +344,13 @@ class Judge:
             return are_among(meaning.values, sorted(self.wiretap.values))
         return self.every_node(meaning, "values", lambda held: are_among(meaning.values, held))
 
+    def concurrent(self, meaning: Meaning) -> bool:
+        copies = (held for name in meaning.nodes for held in self.states(name, "values"))
+        return len({value for held in copies for value in held}) > 1
+
     def lacks(self, meaning: Meaning) -> bool:
+        if not meaning.values:
+            return self.every_node(meaning, "values", lambda held: not held)
         return self.every_node(meaning, "values", lambda held: not are_among(meaning.values, held))
 
     def siblings(self, meaning: Meaning) -> bool:
@@ -436,6 +453,10 @@ class Judge:
     def no_master(self, meaning: Meaning) -> bool:
         return self.every_node(meaning, "rule", lambda rule: not rule.master)
 
+    def vacancy(self, _meaning: Meaning) -> bool:
+        running = (name for name in self.hosts if all(self.states(name, "running")))
+        return not any(all(rule.leads for rule in self.states(name, "rule")) for name in running)
+
     def vote(self, meaning: Meaning) -> bool:
         def holds(voter: NodeId, candidate: NodeId) -> bool:
             votes = (each.body for each in self.delivered(voter, candidate, Vote))
@@ -499,6 +520,7 @@ RULES: Final[dict[str, Callable[[Judge, Meaning], bool]]] = {
     "no quorum": Judge.no_quorum,
     "read repair": Judge.read_repair,
     "untraced": Judge.untraced,
+    "unobserved": Judge.unobserved,
     "unanswered ping": Judge.unanswered_ping,
     "probe request": Judge.probe_request,
     "opinion": Judge.opinion,
@@ -512,6 +534,8 @@ RULES: Final[dict[str, Callable[[Judge, Meaning], bool]]] = {
     "unreliable": Judge.unreliable,
     "healed": Judge.healed,
     "joining": Judge.joining,
+    "forming": Judge.forming,
+    "wiped": Judge.wiped,
     "fault": Judge.fault,
     "drain": Judge.drain,
     "drained": Judge.drained,
@@ -521,6 +545,7 @@ RULES: Final[dict[str, Callable[[Judge, Meaning], bool]]] = {
     "value changed": Judge.value_changed,
     "stores": Judge.stores,
     "lacks": Judge.lacks,
+    "concurrent": Judge.concurrent,
     "siblings": Judge.siblings,
     "replicas": Judge.replicas,
     "receiving": Judge.receiving,
@@ -532,6 +557,7 @@ RULES: Final[dict[str, Callable[[Judge, Meaning], bool]]] = {
     "comparison": Judge.comparison,
     "keys repaired": Judge.keys_repaired,
     "master": Judge.master,
+    "vacancy": Judge.vacancy,
     "no master": Judge.no_master,
     "vote": Judge.vote,
     "takeover": Judge.takeover,

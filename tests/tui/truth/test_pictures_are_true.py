@@ -52,6 +52,20 @@ def test_pictures_of_one_fault_are_true(steps, architecture, kinds) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize(
+    ("steps", "architecture", "kinds"),
+    [
+        (("kill n1", 10), "single", {"vacancy"}),
+        (("wipe n1", "wipe n2", "wipe n3", 1, "start n1", "start n2", "start n3", 12), "masterless", {"wiped"}),
+    ],
+)  # fmt: skip
+def test_captions_of_an_outage_are_true(steps, architecture, kinds) -> None:
+    check = PictureCheck(Schedule(Scenario(steps, 3, architecture=architecture)))
+    assert not check.faults()
+    assert kinds <= check.judged.keys()
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", dict.fromkeys([42, 4, *range(100)]))
 def test_pictures_of_overlapping_faults_are_true(seed: int) -> None:
     schedule = draw_schedule(seed)

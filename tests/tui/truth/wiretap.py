@@ -133,6 +133,7 @@ class Wiretap:
 
     def _state_of(self, host: Host) -> Iterator[tuple[str, Any]]:
         yield "values", self._values_on(host)
+        yield "disk", host.disk  # A wipe replaces it.
         yield "running", host.node is not None and not host.paused
         is_cut, name = self.world.network.is_cut, host.name
         links = {peer for peer in self.world.hosts if is_cut(name, peer) or is_cut(peer, name)}

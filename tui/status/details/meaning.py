@@ -19,6 +19,7 @@ MarkKind = Literal[
     "no quorum",  # The operation failed. A write needed `part` copies, if that is stated.
     "read repair",  # The node sent the newest version to `targets`.
     "untraced",  # `targets` confirmed the operation, but the trace lacks some of their messages.
+    "unobserved",  # The nodes took part in the operation, but their reports are missing.
     # Membership.
     "unanswered ping",  # A ping to `about` got no reply.
     "probe request",  # The source asked the target to ping `about`.
@@ -33,6 +34,8 @@ MarkKind = Literal[
     "unreliable",  # The network loses or delays packets.
     "healed",  # A fault of the network has ended.
     "joining",  # The nodes have started, and haven't caught up with the cluster yet.
+    "forming",  # Some node has only just started, or isn't known to all of its peers.
+    "wiped",  # The nodes' disks were erased. Without nodes, some disk was.
     "fault",  # The nodes have an injected fault of the kind `code`. A cut link leads to `targets`.
     "drain",  # The node has begun to give up its partitions.
     "drained",  # The node owns no partitions any more.
@@ -42,7 +45,8 @@ MarkKind = Literal[
     "followed hint",  # One hint. It has `values` if it carried the followed key.
     "replicas",  # The ring assigns the key `code` to the nodes, and the configured quorum is `count`.
     "stores",  # The node's copy of the followed key has `values`.
-    "lacks",  # The node's copy of the followed key doesn't have `values`.
+    "lacks",  # The node's copy of the followed key doesn't have `values`. Without them, it has none.
+    "concurrent",  # The nodes have had several versions of the followed key.
     "value changed",  # The node's copy of the followed key changed from `before` to `values`.
     "receiving",  # The nodes are copying partitions.
     "replicas copied",  # The nodes received `count` partition replicas.
@@ -55,6 +59,7 @@ MarkKind = Literal[
     # Masters.
     "master",  # The nodes act as master.
     "no master",  # The node stopped following its master.
+    "vacancy",  # No running node acts as master.
     "vote",  # The source voted for the target.
     "takeover",  # The node chose itself as master for the term `count`.
     "serves",  # The node began to serve as master in the term `count`.

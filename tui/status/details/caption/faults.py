@@ -31,12 +31,15 @@ UNRELIABLE_NETWORK: Final = caption(
 def no_running_node(moment: Moment) -> Caption | None:
     if moment.assessment.membership.observers or moment.nodes_in("starting", "joining"):
         return None
-    if not moment.nodes_in("gone", "paused"):
-        return caption("node", "bad", ("No node is reporting.", "The picture shows the last known state."))  # fmt: skip
+    if not (stopped := moment.nodes_in("gone", "paused")):
+        sentences = "No node is reporting.", "The picture shows the last known state."
+        return caption("node", "bad", sentences).without_report("running")
     if all(state.cause == "wiped" for state in moment.states.values()):
-        return caption("replica", "bad", ("Every node was wiped.", "No replica of any key is left."))  # fmt: skip
+        sentences = "Every node was wiped.", "No replica of any key is left."
+        return caption("replica", "bad", sentences).about("wiped", moment.states)
     first = "No node is running, so no request is answered."
-    return caption("durable", "bad", (first, "Saved writes are durable: they wait on disk."))
+    second = "Saved writes are durable: they wait on disk."
+    return caption("durable", "bad", (first, second)).about("stopped", stopped)
 
 
 def forming(moment: Moment) -> Caption | None:
@@ -44,7 +47,8 @@ def forming(moment: Moment) -> Caption | None:
     if assessment.membership.observers and cluster_state(moment.view, assessment.now) != "STARTING":
         return None
     first = "The nodes are starting and finding each other."
-    return caption("gossip", "plain", (first, "They pass on what they learn, which is gossip."))
+    second = "They pass on what they learn, which is gossip."
+    return caption("gossip", "plain", (first, second)).about("forming")
 
 
 def split(moment: Moment) -> Caption | None:
@@ -107,7 +111,8 @@ def lost_data(moment: Moment) -> Caption | None:
     if not assessment.has_lost_data:
         return None
     first = "Some keys were only on disks that are now empty."
-    return caption("replica", "bad", (first, "A key survives only while one replica does."))
+    second = "A key survives only while one replica does."
+    return caption("replica", "bad", (first, second)).about("wiped")
 
 
 def moving_partitions(moment: Moment) -> Caption | None:

@@ -20,9 +20,13 @@ def several_masters(moment: Moment) -> Caption | None:
 
 
 def no_master(moment: Moment) -> Caption | None:
-    assessment = moment.assessment
-    if moment.is_masterless or assessment.masters:
+    if moment.is_masterless or moment.assessment.masters:
         return None
+    return _vacancy_caption(moment).about("vacancy")
+
+
+def _vacancy_caption(moment: Moment) -> Caption:
+    assessment = moment.assessment
     if assessment.has_fixed_master:
         first = "The master isn't running, and no node can replace it."
         return caption("single point of failure", "bad", (first, "It is a single point of failure."))  # fmt: skip
@@ -38,8 +42,9 @@ def split(moment: Moment) -> Caption | None:
         return None
     serving = [side.master for side in assessment.sides if side.master and side.service == "writes"]
     if not serving:
-        first = "No side has enough nodes to save a write."
-        return caption("majority", "bad", (first, "A master needs a majority of the founders."))
+        first = "No master reaches enough nodes to save a write."
+        text = caption("majority", "bad", (first, "A master needs a majority of the founders."))
+        return text.about("master", assessment.masters).about("unreachable", assessment.masters)
     first = f"Only the side of the master, {serving[0]}, can save writes."
     term, second = "single point of failure", "The master is a single point of failure."
     if assessment.architecture == "majority":

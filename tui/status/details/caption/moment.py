@@ -34,7 +34,7 @@ class Caption(NamedTuple):
     wordings: tuple[Sentences, ...]
     """Variants of the two sentences, longest first."""
     meanings: tuple[Meaning, ...] = ()
-    """What the sentences state about particular nodes, counts and values."""
+    """What the sentences state about particular nodes, counts and values. A shown caption has some."""
 
     @property
     def reading_us(self) -> int:
@@ -43,9 +43,13 @@ class Caption(NamedTuple):
     def stating(self, *meanings: Meaning) -> Caption:
         return self._replace(meanings=meanings)
 
-    def about(self, kind: MarkKind, nodes: Iterable[NodeId]) -> Caption:
+    def about(self, kind: MarkKind, nodes: Iterable[NodeId] = ()) -> Caption:
         """Add a meaning that has only nodes."""
         return self.stating(*self.meanings, Meaning(kind, tuple(nodes)))
+
+    def without_report(self, kind: MarkKind) -> Caption:
+        """Add the meaning that no node has reported work of this kind."""
+        return self.stating(*self.meanings, Meaning("no report", code=kind))
 
 
 def caption(term: str, tone: Tone, *wordings: Sentences) -> Caption:

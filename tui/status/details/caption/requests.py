@@ -63,7 +63,7 @@ def unobserved(moment: Moment) -> Caption | None:
         "muted",
         (f"No report of this request came from {names(moment.drawn.unobserved)}.", second),
         ("The dashboard lacks some reports.", second),
-    )
+    ).about("unobserved", moment.drawn.unobserved)
 
 
 def forwarded(moment: Moment) -> Caption | None:

@@ -61,7 +61,8 @@ def lost_key(moment: Moment) -> Caption | None:
     if moment.newest or not was_stored or any(copy.state == "unknown" for copy in copies):
         return None
     first = f"{moment.key} is lost: no node stores it any more."
-    return _loss(moment, first, "A key survives only while one replica does.")
+    text = _loss(moment, first, "A key survives only while one replica does.")
+    return text.about("lacks", moment.copies.nodes)
 
 
 def _loss(moment: Moment, first: str, without_replicas: str) -> Caption:
@@ -160,7 +161,7 @@ def mergeable_versions(moment: Moment) -> Caption | None:
     if not any(copy.is_mergeable and copy.state != "current" for copy in moment.newest):
         return None
     first = f"{moment.key} has concurrent updates, which reads merge."
-    return caption("CRDT", "plain", (first, CRDT_RULE))
+    return caption("CRDT", "plain", (first, CRDT_RULE)).about("concurrent", holders(moment.newest))
 
 
 def conflict(moment: Moment) -> Caption | None:

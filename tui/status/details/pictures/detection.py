@@ -109,7 +109,7 @@ def _silent_without_probe(stage: Stage) -> StagePicture:
             steps = [no_report("unanswered ping", "no node is running")]
             first = "No node is left to notice the failure."
         text = caption("probe", "warn", (first, "A node finds out when its probe gets no reply."))
-        return picture(steps, steps, text)
+        return picture(steps, steps, text.without_report("unanswered ping"))
     return unobserved("unanswered ping", "a missed probe")
 
 

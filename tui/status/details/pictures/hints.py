@@ -277,7 +277,7 @@ def _nothing_delivered(stage: Stage, arrivals: Sequence[KeyArrival]) -> StagePic
     steps = [*arrival_rows(arrivals), no_report("hints delivered", label, "no hints")]
     first = "No hint has been delivered yet." if stage.is_running else "No hint was delivered."
     text = caption("hint", "plain", (first, "A hint is a write that a replica has missed."))
-    return picture(steps, steps, text)
+    return picture(steps, steps, text.without_report("hints delivered"))
 
 
 def _delivered_figure(stage: Stage, delivered: Sequence[Report]) -> Figure | None:
@@ -336,7 +336,8 @@ def _catch_up_caption(
 def _siblings_caption(stage: Stage, siblings: Sequence[KeyArrival]) -> Caption:
     if follows_mergeable_value(stage.view):
         first = f"The sides exchanged their updates of {shortened(escape_invisible(stage.key))}."
-        return caption("CRDT", "good", (first, CRDT_RULE))
+        receivers = sorted_nodes(each.node for each in siblings)
+        return caption("CRDT", "good", (first, CRDT_RULE)).about("concurrent", receivers)
     after = siblings[-1].after
     holders = sorted_nodes(each.node for each in siblings if set(each.after) == set(after))
     values, has = values_text(after), singular_or_plural(holders, "has", "have")

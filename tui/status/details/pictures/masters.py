@@ -74,7 +74,8 @@ def _without_new_master(stage: Stage, steps: list[Step]) -> StagePicture:
     if stage.record.overtaken:
         steps = [*steps, no_report("serves", "no other node became master", "no new master")]
         first = "No other node became master before the fault ended."
-        return picture(steps, steps, caption("failover", "plain", (first, "There was no failover.")))  # fmt: skip
+        text = caption("failover", "plain", (first, "There was no failover."))
+        return picture(steps, steps, text.without_report("serves"))
     if not stage.is_running:
         return unobserved("takeover", "a new master")
     steps = [*steps, no_report("takeover", "no node has taken over yet", "no new master yet")]
@@ -83,7 +84,7 @@ def _without_new_master(stage: Stage, steps: list[Step]) -> StagePicture:
         text = caption("election", "bad", (first, "An election needs votes from a majority."))
     else:
         text = caption("failover", "bad", (first, "A follower's timer will start a failover."))
-    return picture(steps, steps, text)
+    return picture(steps, steps, text.without_report("takeover"))
 
 
 def _failover_caption(stage: Stage, master: NodeId, voters: Sequence[NodeId]) -> Caption:

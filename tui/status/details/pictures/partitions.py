@@ -165,7 +165,7 @@ def _rebuild_caption(stage: Stage, absent: str) -> Caption:
         second = "No node has finished any re-replication yet."
         if not stage.is_running:
             second = "No node copied data, so there was no re-replication."
-        return caption("re-replication", "warn", (short, second))
+        return caption("re-replication", "warn", (short, second)).without_report("replicas copied")
     clause, meanings = _copies_in_words(stage)
     count = replicas(meanings[0].count)
     return caption(
@@ -185,7 +185,8 @@ def join(stage: Stage) -> StagePicture:
     if not steps:
         return unobserved("news", "the new node")
     brief = [*announcement[:1], *(brief or copy[:1])]
-    return picture(steps, brief, _join_caption(stage, bool(copy)), _figure(stage, END))
+    text = _join_caption(stage, bool(copy)).about("running", [stage.subject])
+    return picture(steps, brief, text, _figure(stage, END))
 
 
 def _join_caption(stage: Stage, has_copied_master: bool) -> Caption:
@@ -223,4 +224,5 @@ def drain(stage: Stage) -> StagePicture:
         clause, meanings = _copies_in_words(stage)
         during = f"During its drain, {clause}."
         text = caption("drain", "plain", (first, during), (first, second)).stating(*meanings)
+    text = text.about("absent" if departures else "drain", [name])
     return picture(steps, brief or steps[:2], text, _figure(stage, END))

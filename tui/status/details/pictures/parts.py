@@ -186,4 +186,4 @@ def unobserved(kind: MarkKind, work: str) -> StagePicture:
     """Return the picture of a stage whose `work`, such as "a missed probe", no node reported."""
     steps = (no_report(kind, "not observed"),)
     text = caption("node", "muted", ("This stage wasn't observed.", f"No node reported {work}."))
-    return StagePicture(steps, steps, text, is_observed=False)
+    return StagePicture(steps, steps, text.without_report(kind), is_observed=False)

@@ -69,12 +69,14 @@ def _rejoin_without_news(stage: Stage) -> StagePicture:
     if stage.is_running:
         steps = [no_report("news", "no node has reported the return yet", "no news yet")]
         second = "The news will spread by gossip."
-        return picture(steps, steps, caption("gossip", "plain", (f"{returned}.", second)))
+        text = caption("gossip", "plain", (f"{returned}.", second))
+        return picture(steps, steps, text.without_report("news"))
     if stage.incident is None or stage.incident.stage("suspected").began:
         return unobserved("news", "the return")
     steps = [no_report("opinion", "no node had noticed the fault", "not noticed")]
     second = "No node had marked another node as suspect."
-    return picture(steps, steps, caption("suspect", "good", (f"{returned}.", second)), opinions_figure(stage))  # fmt: skip
+    text = caption("suspect", "good", (f"{returned}.", second))
+    return picture(steps, steps, text.without_report("opinion"), opinions_figure(stage))
 
 
 def anti_entropy(stage: Stage) -> StagePicture:
@@ -87,7 +89,8 @@ def anti_entropy(stage: Stage) -> StagePicture:
             return unobserved("comparison", "a comparison")
         steps = [no_report("comparison", "waiting for the first comparison", "waiting")]
         first = "The replicas will now compare their data."
-        return picture(steps, steps, caption("anti-entropy", "plain", (first, "That is called anti-entropy.")))  # fmt: skip
+        text = caption("anti-entropy", "plain", (first, "That is called anti-entropy."))
+        return picture(steps, steps, text.without_report("comparison"))
     steps = [_comparison_row(each, repairs) for each in comparisons[:ROWS_MAX]]
     steps.sort(key=lambda row: row.at)
     elsewhere = catch_up_arrivals(stage)
@@ -157,6 +160,7 @@ def converged(stage: Stage) -> StagePicture:
         steps = [no_report("agreement", "the nodes don't all agree yet", "no agreement yet")]
         first = f"The nodes don't all agree on the members and {topic} yet."
         text = caption("gossip", "plain", (first, "They exchange their views by gossip."))
+        text = text.without_report("agreement")
     elif not agreeing or not stage.is_complete:
         return unobserved("agreement", "its view at that time")
     else:
