@@ -34,7 +34,7 @@ ENTRIES: Final = (
     E(("outage", "no acks"), "The longest time from a write through this node until the node next acknowledged one.", screens=_RECOVERY),
     E(("Silent", "went silent", "unnoticed"), "The node has stopped responding, but no node suspects it yet.",
       describe_incidents, screens=_RECOVERY, external_definition="The node has stopped responding, but no peer has noticed yet."),
-    E(("Suspect", "others try", "a timeout"), "The node missed a probe. It has until a timeout to respond before it is declared dead.",
+    E(("Suspect", "others try", "a timeout", "no response came in time"), "The node missed a probe. It has until a timeout to respond before it is declared dead.",
       describe_incidents, screens=_RECOVERY),
     E(("Dead", "Detected", "detected"), "One node has declared the node dead. The stage ends when every live node knows.",
       describe_incidents, screens=_RECOVERY),
