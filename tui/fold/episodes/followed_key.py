@@ -83,6 +83,18 @@ def with_observed_copy(
     return replace(episode, arrivals=(*episode.arrivals, arrival)[-ENTRIES_MAX:])
 
 
+def awaits_observation(episode: Episode, scope: Scope, followed: FollowedKey) -> bool:
+    """Return whether a poll has yet to show the effect of a message with the followed key."""
+    if any(each.key == followed.key and not each.is_confirmed for each in episode.deliveries):
+        return True
+    return bool(scope.returned_at) and any(
+        scope.concerns(holder, NodeId(target))
+        for holder, copy in followed.copies.items()
+        if copy.held is not None
+        for target in copy.held.hints_for
+    )
+
+
 def _track_hints(
     known: Sequence[KeyDelivery], scope: Scope, before: FollowedKey, new: ReplicaJson
 ) -> list[KeyDelivery]:

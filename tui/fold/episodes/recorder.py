@@ -24,7 +24,7 @@ from cluster.facts import (
 )
 from cluster.values.members import MemberState, NodeId
 from tui.fold.episodes.examples import with_indirect_probes, with_latest_write
-from tui.fold.episodes.followed_key import with_observed_copy, with_transfer
+from tui.fold.episodes.followed_key import awaits_observation, with_observed_copy, with_transfer
 from tui.fold.episodes.reports import REPORTED_KINDS, counted_hints, reports_from, with_reports
 from tui.fold.episodes.scope import Scope
 from tui.fold.episodes.snapshots import are_states_known, latest_writes_only, take_snapshot
@@ -130,7 +130,8 @@ class EpisodeRecorder:
             return
         node = state.node(fact.node)
         for episode, scope in self._scopes(state):
-            if _is_superseded(episode, state) or _has_other_cause(scope, state, fact):
+            is_closed = _is_superseded(episode, state) or _has_lingered(episode, fact.at)
+            if is_closed or _has_other_cause(scope, state, fact):
                 continue
             episode = with_reports(episode, reports_from(fact, scope, node.rule.master))
             if isinstance(payload, TransferFinished):
@@ -168,7 +169,7 @@ class EpisodeRecorder:
                 episode = _with_end_of_change(episode, state, scope, now)
             elif not episode.ended:
                 episode = _with_examples(episode, state, scope, now)
-            if episode.ended and now - episode.ended > _LINGER_US:
+            if _has_lingered(episode, now) and not _awaits_poll(episode, state, scope):
                 del self._active[scope.id]
                 self._packed = (*self._packed, pack_episode(episode))
             else:
@@ -186,6 +187,17 @@ def _is_superseded(episode: Episode, state: DraftState) -> bool:
     """Return whether an episode has ended and an incident has begun since, which explains new facts."""
     incidents = state.incident_log.incidents
     return bool(episode.ended and incidents and incidents[-1].began >= episode.ended)
+
+
+def _has_lingered(episode: Episode, now: int) -> bool:
+    return bool(episode.ended) and now - episode.ended > _LINGER_US
+
+
+def _awaits_poll(episode: Episode, state: DraftState, scope: Scope) -> bool:
+    """Return whether an episode must stay active for a late poll. The next incident ends the wait."""
+    if not scope.has_moved_all_data or _is_superseded(episode, state):
+        return False
+    return awaits_observation(episode, scope, state.followed)
 
 
 def _has_other_cause(scope: Scope, state: DraftState, fact: Fact) -> bool:
