@@ -95,9 +95,9 @@ def _update_detection_stages(update: IncidentUpdate) -> None:
     """
     if update["dead"].settled and update["suspected"].settled and update["silent"].settled:
         return
-    epoch = update.incident.epoch
+    epoch, began = update.incident.epoch, update.incident.began
     fault_causes = update.incident.milestone("fault").causes
-    update.begin_stage("silent", update.incident.began, NOBODY, fault_causes)
+    update.begin_stage("silent", began, NOBODY, fault_causes)
     update.set_wait_reason("silent", "a node to detect the failure", code="detection")
     accused = {n: o for n, o in update.accusing.items() if o.epoch == epoch}
     current = _current_failure_reports(update, accused)
@@ -107,16 +107,17 @@ def _update_detection_stages(update: IncidentUpdate) -> None:
     update.backdate_stage_start("silent", "suspected", since, first)
     if update["silent"].open or not update["suspected"].began:
         update.end_stage("silent", since, first)
-        update.begin_stage("suspected", max(since, update.incident.began), first)
+        update.begin_stage("suspected", max(since, began), first)
     suspected = update["suspected"]
     dead = {n: o for n, o in accused.items() if o.state >= MemberState.DEAD}
-    # The other side of a split can have declared the member dead before it failed.
-    if len(dead) < len(accused) and not _current_failure_reports(update, dead):
+    # The other side of a split can have accused the member before it failed.
+    verdicts = [n for n in dead if n in current or (not current and dead[n].since >= began)]
+    if len(dead) < len(accused) and not verdicts:
         due = min((o.due for o in accused.values() if o.due), default=0)
         waiting = f"{update.subject} to respond; {format_names_with_verb(list(accused), 'suspects', 'suspect')} it"
         update.set_wait_reason("suspected", waiting, due, code="refutation", nodes=accused)
         return
-    declarer = min(_current_failure_reports(update, dead) or dead, key=lambda n: (dead[n].since, n))
+    declarer = min(verdicts or dead, key=lambda n: (dead[n].since, n))
     update.backdate_stage_start("suspected", "dead", dead[declarer].since, declarer)
     if suspected.open or not update["dead"].began:
         update.end_stage("suspected", dead[declarer].since, declarer)
@@ -133,12 +134,13 @@ def _update_detection_stages(update: IncidentUpdate) -> None:
 def _current_failure_reports(
     update: IncidentUpdate, reports: dict[NodeId, PeerStatus]
 ) -> dict[NodeId, PeerStatus]:
-    """Return the reports that marked the member as suspect or dead during this incident.
+    """Return the reports that first accused the member during this incident.
 
     Older reports are omitted, because they can be left over from an earlier failure of the same
     process.
     """
-    return {n: o for n, o in reports.items() if o.since >= update.incident.began}
+    began = update.incident.began
+    return {n: o for n, o in reports.items() if (o.suspected_at or o.since) >= began}
 
 
 def _update_hints_stage(update: IncidentUpdate) -> None:

@@ -18,6 +18,7 @@ from tui.screens.overview.chapters import current_chapter
 from tui.screens.overview.pictured_story import PicturedStory, pictured_story
 from tui.screens.overview.screen import paint
 from tui.screens.panels.followed import followed_copies
+from tui.status.details.pictures import stage_picture
 from tui.status.details.write_steps import Step
 
 FRAME_US = 500 * MS
@@ -141,6 +142,37 @@ def test_late_poll_still_names_the_value_that_the_hint_carried() -> None:
     text = "".join(paint(cluster.scene, 120, 36).lines())
     assert "hint eggs" in text
     assert "tea → eggs" in text
+
+
+def test_poll_long_after_the_incident_still_names_the_value_of_the_hint() -> None:
+    cluster = interactive().run("kill n4", 6)
+    polls: dict[str, Fact] = {}
+
+    def withhold_polls(fact: Fact) -> Fact | None:
+        if not isinstance(fact.payload, CopyObserved):
+            return fact
+        polls.pop(fact.payload.subject, None)  # The facts must stay in order.
+        polls[fact.payload.subject] = fact
+        return None
+
+    cluster.observed = withhold_polls
+    cluster.run("start n4", 12)
+    view = fold(cluster.view, [replace(each, at=cluster.now) for each in polls.values()])
+    (incident,) = view.incidents
+    picture = stage_picture(view, incident, incident.stage("returned"), view.followed.key)
+    assert picture.brief_steps[0].meaning.values == ("eggs",)
+    del cluster.observed
+    cluster.view = view
+    assert not cluster.run(2).view.episodes.active
+
+
+def test_pause_does_not_inherit_a_verdict_from_across_a_split() -> None:
+    view = interactive().run("split n1,n2", 3, "pause n4", 5).view
+    pause = view.incidents[-1]
+    assert pause.stage("dead").began - pause.began > 3 * SECOND
+    for name in ("silent", "suspected", "dead"):
+        meaning = stage_picture(view, pause, pause.stage(name), "").caption.meanings[0]
+        assert set() < set(meaning.nodes) <= {"n3", "n5"}, name
 
 
 def test_values_of_an_earlier_key_are_not_drawn_after_the_user_follows_another() -> None:

@@ -196,6 +196,8 @@ def _gossip_labels(report: Report) -> tuple[str, ...]:
 
 def dead(stage: Stage) -> StagePicture:
     verdicts = stage.reports("dead")
+    if stage.subject:  # An earlier verdict has another cause, such as a split.
+        verdicts = [each for each in verdicts if each.at >= stage.record.began]
     if not verdicts:
         return unobserved("opinion", "a dead node")
     own = [each for each in verdicts if not each.peer]
