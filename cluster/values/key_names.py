@@ -52,13 +52,6 @@ def escape_key(text: str) -> str:
     return "".join(map(_escape_character, text))
 
 
-def escape_invisible(text: str) -> str:
-    """Escape like `escape_key`, but keep backslashes, so that `text` can already be a label."""
-    if text.isprintable():
-        return text
-    return "".join(c if c.isprintable() else _escape_character(c) for c in text)
-
-
 def is_text(text: str) -> bool:
     """Return whether prompts and links accept the text. It can have special spaces and joiners."""
     return _NOT_TEXT.search(text) is None

@@ -7,7 +7,7 @@ from typing import Final, Protocol
 from msgspec.structs import replace
 
 from cluster.values.fault_actions import FaultAction
-from cluster.values.key_names import escape_invisible, is_text
+from cluster.values.key_names import escape_key, is_text
 from cluster.values.steps import StepCommand
 from tui.commands import (
     AddTimelineMark,
@@ -104,7 +104,7 @@ class CommandLine:
     def input_line(self) -> TypedLine | None:
         line = self._editor.line
         if self._prompt.line is not None:
-            key = truncate_label(escape_invisible(self._write_key))
+            key = truncate_label(escape_key(self._write_key))
             prompt = f"Value of {key}: " if key else "Key to write: "
             hint = f"{self._write_instruction(self._prompt.line.text)}, esc cancels"
             line = replace(self._prompt.line, prompt=prompt, hint=hint)
@@ -117,7 +117,7 @@ class CommandLine:
             return "enter writes" if self._write_key else "enter asks for the value"
         if not self._write_key:
             key = self._default_key
-            return f"enter uses {truncate_label(escape_invisible(key))}" if key else "type a key"
+            return f"enter uses {truncate_label(escape_key(key))}" if key else "type a key"
         if self._default_write is None:
             return "type a value"
         return f"enter writes {truncate_label(self._default_write.value)}"

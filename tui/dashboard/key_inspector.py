@@ -22,7 +22,7 @@ from cluster.config import SECOND
 from cluster.demo_key.writer import CONTENT_TYPE
 from cluster.runtime import clock
 from cluster.undecodable import UNDECODABLE
-from cluster.values.key_names import escape_invisible, is_text
+from cluster.values.key_names import escape_key, is_text
 from cluster.values.members import Address, NodeId
 from cluster.values.versions import ReplicaJson
 from tui.line_editor import ENTERS, TypedLine, apply_edit_key, insert_text
@@ -103,7 +103,7 @@ class KeyInspector:
             return None
         hint = "enter follows it, esc cancels"
         if not text and self.seen.offered:
-            hint = f"down inserts {truncate_label(escape_invisible(self.seen.offered[0]))}, esc cancels"
+            hint = f"down inserts {truncate_label(escape_key(self.seen.offered[0]))}, esc cancels"
         return TypedLine("/", text, len(text), prompt="Find key: ", hint=hint)
 
     def open_prompt(self) -> None:

@@ -7,6 +7,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from cluster.values.key_names import escape_key
 from tui.commands import GetKey, PutKey
 from tui.offers.model import FollowKey, Offer, OpenSubmenu
 from tui.scene import Scene
@@ -47,7 +48,7 @@ def suggested_write(scene: Scene, key: str) -> PutKey:
 
 def write_offer(scene: Scene, key: str) -> Offer:
     write = suggested_write(scene, key)
-    label = f"Write {truncate_label(key)} = {write.value}{_through(scene)}"
+    label = f"Write {truncate_label(escape_key(key))} = {write.value}{_through(scene)}"
     return Offer("write", label, "data", write)
 
 
@@ -56,7 +57,9 @@ def data_offers(scene: Scene) -> Iterator[Offer]:
         return
     key = suggested_key(scene)
     yield write_offer(scene, key)
-    yield Offer("read", f"Read {truncate_label(key)}{_through(scene)}", "data", GetKey(key))
+    yield Offer(
+        "read", f"Read {truncate_label(escape_key(key))}{_through(scene)}", "data", GetKey(key)
+    )
     yield Offer("menu key", "Choose another key…", "data", OpenSubmenu("key"))
     if (rule := quorum_rule(scene.view, scene.quorums)) is not None:
         label = f"Change quorums R={rule.r} W={rule.w}…"
@@ -75,7 +78,7 @@ def key_offers(scene: Scene) -> Iterator[Offer]:
     current = suggested_key(scene)
     for key in dict.fromkeys((current, *scene.recent_keys, *EXAMPLE_KEYS)):
         if not key.startswith(WORKLOAD_PREFIX):
-            label = f"Use the key {truncate_label(key)}"
+            label = f"Use the key {truncate_label(escape_key(key))}"
             yield Offer(f"key {key}", label, "prompt", FollowKey(key), chosen=key == current)
 
 

@@ -7,7 +7,7 @@ from typing import Final, Literal, Protocol
 
 from msgspec import Struct
 
-from cluster.values.key_names import escape_invisible
+from cluster.values.key_names import escape_key
 from cluster.values.members import NodeId
 from tui.view.format import counted, joined
 from tui.view.model import ClusterView
@@ -138,7 +138,7 @@ def printable_text(text: str) -> str:
 def describe_operation(operation: KeyOperation, max_value_chars: int = LABEL_CHARS_MAX) -> str:
     """Return the state of an operation as a sentence that starts with the outcome."""
     key, via = (
-        truncate_label(escape_invisible(operation.key), max_value_chars),
+        truncate_label(escape_key(operation.key), max_value_chars),
         f"via {operation.node}",
     )
     writing = operation.kind == "put"
@@ -186,4 +186,4 @@ def timeline_label(operation: KeyOperation) -> str:
     """Return the label of a finished operation on the timeline."""
     suffix = {"failed": " failed", "unknown": ": outcome unknown"}.get(operation.outcome, "")
     suffix = ": stale" if operation.missed else suffix
-    return f"{operation.kind} {truncate_label(escape_invisible(operation.key), 12)}{suffix}"
+    return f"{operation.kind} {truncate_label(escape_key(operation.key), 12)}{suffix}"

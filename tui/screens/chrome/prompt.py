@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from cluster.values.key_names import escape_invisible
+from cluster.values.key_names import escape_key
 from tui.draw.frame import Frame
 from tui.glyphs import SETS
 from tui.line_editor import TypedLine
@@ -29,7 +29,7 @@ def paint_input(frame: Frame, line: TypedLine) -> None:
     frame.text(0, y, " " * frame.width, bg=_BG)
     x = frame.text(1, y, line.prompt or line.kind, "notice", bg=_BG, bold=True)
     room = max(1, frame.width - x - 2)
-    text, cursor = escape_invisible(line.text), len(escape_invisible(line.text[: line.cursor]))
+    text, cursor = escape_key(line.text), len(escape_key(line.text[: line.cursor]))
     start = max(0, cursor - room + 1)
     while text_width(text[start:cursor]) >= room:
         start += 1
@@ -45,7 +45,7 @@ def paint_input(frame: Frame, line: TypedLine) -> None:
 def _paint_completions(frame: Frame, line: TypedLine, scene: Scene, y: int) -> None:
     """Draw the last word of as many completions as fit, including the selected one."""
     frame.text(0, y, " " * frame.width, bg=_BG)
-    words = [text.rpartition(" ")[2] for text in line.completions]
+    words = [escape_key(text.rpartition(" ")[2]) for text in line.completions]
     widths = [text_width(word) + 2 for word in words[: line.completion_index + 1]]
     first = 0
     while first < line.completion_index and sum(widths[first:]) > frame.width - 6:

@@ -16,7 +16,7 @@ from typing import Final
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, RemainingBox, first_fitting, fit, paint_panel
 from tui.scene import Scene
-from tui.screens.panels.ring_state import node_labels
+from tui.screens.panels.ring_state import node_labels, shorten
 from tui.status.details.busiest_keys import rank_keys
 from tui.status.details.key_detail import KEY_TARGET
 from tui.status.state.system import engine_info
@@ -39,6 +39,8 @@ def paint_key_list(
     frame: Frame, scene: Scene, area: Box, inspection: KeyInspection
 ) -> RemainingBox:
     """Paint the list at the bottom of the area, and return the rest of the area."""
+    if area.height < 3:
+        return area
     ranking = inspection.ranking or rank_keys(scene.view, scene.now)
     known = {row.key for row in ranking.keys}
     others = dict.fromkeys((inspection.key, *inspection.offered))
@@ -56,7 +58,7 @@ def paint_key_list(
         inner = paint_panel(frame, box, "Busiest keys", subtitle="estimated share of requests")
     if rows:
         _paint_rows(frame, scene, inner, rows, inspection.typing or inspection.key)
-    elif inner.height:
+    else:
         frame.text(inner.x, inner.y, fit(_empty_list_text(scene), inner.width), "muted")
     return rest
 
@@ -75,7 +77,8 @@ def _paint_rows(frame: Frame, scene: Scene, box: Box, rows: list[ListedKey], sel
     for y, row in enumerate(rows[first : first + box.height], box.y):
         is_selected = row.key == selected
         remark = _REMARKS[row.kind]
-        name = truncate_label(row.label, max(2, key_width - 2 - len(remark)))
+        cut = shorten if row.kind == "whole" else truncate_label
+        name = cut(row.label, max(2, key_width - 2 - len(remark)))
         text = f"{'◆' if is_selected else ' '} {name}"
         end = frame.text(box.x, y, text, "accent" if is_selected else "", bold=is_selected)
         frame.text(end, y, remark, "muted")

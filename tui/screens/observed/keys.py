@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from cluster.values.key_names import escape_key
 from cluster.values.observed import ObservedRing
 from tui.draw.frame import Frame, StyledSpan
 from tui.draw.panel import Box, paint_panel
@@ -58,7 +59,9 @@ def _paint_key_owners(
 ) -> None:
     terms, shown = rings[0].layout.terms, rings[: max(0, box.height - 3)]
     hidden = scene.view.observed.ring_total - sum(ring.count for ring in shown)
-    title = f"{shorten(scene.followed_key, max(8, box.width // 3))} in each {terms.ring}"
+    title = (
+        f"{shorten(escape_key(scene.followed_key), max(8, box.width // 3))} in each {terms.ring}"
+    )
     inner = paint_panel(
         frame, box, title, legend=[[(f"{hidden:,} not listed", "muted")]] * (hidden > 0)
     )

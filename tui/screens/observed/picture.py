@@ -11,6 +11,7 @@ from functools import lru_cache
 from typing import Final
 
 from cluster.analysis.percentages import format_percent
+from cluster.values.key_names import escape_key
 from cluster.values.members import NodeId
 from cluster.values.observed import ObservedRing, RingLayout
 from tui.draw.cluster_diagram import Arrow, ClusterDiagram, RingMarker
@@ -340,7 +341,8 @@ def _build_ring_drawing(
         turn = (marked.position - layout.lowest) / ring_size(layout) % 1.0
         texts = (range_label(layout, marked.range), str(marked.range))
         if scene.partition is None:
-            texts = tuple(shorten(scene.followed_key, n) for n in (max(9, box.width // 4), 9))
+            key_text = escape_key(scene.followed_key)
+            texts = tuple(shorten(key_text, n) for n in (max(9, box.width // 4), 9))
         pin = RingMarker(turn, texts)
     return ClusterDiagram(
         sides=tuple(

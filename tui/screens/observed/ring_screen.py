@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from cluster.analysis.percentages import format_percent
+from cluster.values.key_names import escape_key
 from cluster.values.members import NodeId, natural_sort_key
 from cluster.values.observed import ObservedRing, RingLayout
 from tui.draw.frame import Frame, StyledSpan
@@ -198,7 +199,9 @@ def paint_key_lookup(frame: Frame, scene: Scene, box: Box, layout: RingLayout) -
     key = scene.followed_key
     if marked is None and key and (problem := invalid_key_reason(scene.view, layout, key)):
         key = shorten(key, max(8, inner.width - 2))
-        paint_paragraphs(frame, inner, [(f"◆ {key}", "accent"), (f"Invalid: {problem}.", "warn")])
+        paint_paragraphs(
+            frame, inner, [(f"◆ {escape_key(key)}", "accent"), (f"Invalid: {problem}.", "warn")]
+        )
         return
     if marked is None:
         text = f"The hash function of this {terms.ring} is unknown, so keys can't be looked up."
@@ -221,7 +224,7 @@ def paint_key_lookup(frame: Frame, scene: Scene, box: Box, layout: RingLayout) -
     if scene.partition is None and function is not None:
         key = shorten(key, max(8, inner.width // 3))
         position = format_position(layout, marked.position)
-        lines.append((f"◆ {key} ─▶ {function.label} {position}", "accent"))
+        lines.append((f"◆ {escape_key(key)} ─▶ {function.label} {position}", "accent"))
     lines += [
         (f"{range_label(layout, marked.range)}, {share} of the ring", ""),
         (f"{plural(terms.replica)}: {owners}", "title"),

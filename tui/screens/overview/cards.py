@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
-from cluster.values.key_names import escape_invisible
+from cluster.values.key_names import escape_key
 from tui.draw.frame import CONTROL_REPLACEMENTS, CellStyle, Frame, ScreenLink
 from tui.draw.node_box import FILLS, paint_centred, value_style
 from tui.draw.panel import Box, first_fitting, fit
@@ -44,7 +44,7 @@ def card_labels(scene: Scene, copies: KeyCopies, width: int) -> list[str]:
     if architecture_of(scene.view) != "masterless":
         labels.append("role")
     if copies.caption.text:
-        key = escape_invisible(copies.key)
+        key = escape_key(copies.key)
         labels += [first_fitting([f"value of {key}"], width) or shorten(key, width), ""]
     return labels
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from cluster.values.key_names import escape_invisible
+from cluster.values.key_names import escape_key
 from tui.draw.frame import Frame, StyledText
 from tui.draw.node_box import KEY_MARK
 from tui.draw.panel import INVERTED, Box, first_fitting, fit, paste_with_click_targets
@@ -275,7 +275,7 @@ def _paint_legend(
     room = box.width - 4
     lines = _entry_lines(scene, entries, box.width - 1, box.height)
     if location is not None and location.key:
-        key = escape_invisible(location.key)
+        key = escape_key(location.key)
         variants = [f"the partition of “{key}”", shorten(key, room)]
         lines.append([(f" {KEY_MARK}", "accent"), (f" {first_fitting(variants, room)}", "muted")])
     if suggests_selection and scene.takes_keys and scene.selected is None:

@@ -15,7 +15,7 @@ from itertools import product
 from math import hypot
 from typing import Final, NamedTuple
 
-from cluster.values.key_names import escape_invisible
+from cluster.values.key_names import escape_key
 from cluster.values.members import NodeId
 from cluster.values.snapshot import RingTable
 from tui.draw.frame import DOTS_X, DOTS_Y, CellStyle, Frame
@@ -107,7 +107,7 @@ def _forms(scene: Scene, ring: ListedRing, reach: int) -> Iterator[list[_Line]]:
         yield [[_Span(total)]]
         return
     location = ring.followed[0] if ring.followed else None
-    key = escape_invisible(location.key) if location else ""
+    key = escape_key(location.key) if location else ""
     titles = _key_titles(key)
     footer = [[], [_Span(f"of {total}", _FAINT)]]
     for count in range(reach, min(reach, 1) - 1, -1):
@@ -134,7 +134,7 @@ def _comparisons(scene: Scene, ring: ListedRing) -> Iterator[list[_Line]]:
     for width, gap in product(_KEY_WIDTHS, (1, 0)):
         rows = _table(scene, ring, ring.followed, gap=gap)
         first, second = (
-            [_Span(shorten(escape_invisible(each.key), width), _KEY)] for each in ring.followed
+            [_Span(shorten(escape_key(each.key), width), _KEY)] for each in ring.followed
         )
         yield [first, rows[0], [], second, rows[1]]
 

@@ -11,7 +11,7 @@ from collections.abc import Iterator, Sequence
 from itertools import product, zip_longest
 from typing import Final, NamedTuple
 
-from cluster.values.key_names import escape_invisible
+from cluster.values.key_names import escape_key
 from tui.draw.frame import CellStyle, Frame, StyledText
 from tui.draw.node_box import KEY_MARK
 from tui.draw.panel import INVERTED, first_fitting
@@ -178,9 +178,7 @@ def _name_style(state: ReplicaState, *, is_selected: bool, is_followed: bool) ->
 
 def _key_labels(followed: Sequence[PartitionLocation], partition: int) -> tuple[str, ...]:
     """Return the wordings of the label of a followed partition, longest first."""
-    keys = [
-        escape_invisible(each.key) for each in followed if each.key and each.partition == partition
-    ]
+    keys = [escape_key(each.key) for each in followed if each.key and each.partition == partition]
     if not keys:
         return (f" {KEY_MARK} ",)
     # The cards also name a key by its last part.

@@ -14,7 +14,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from cluster.config import SECOND
-from cluster.values.key_names import escape_invisible
+from cluster.values.key_names import escape_key
 from cluster.values.members import NodeId
 from cluster.values.versions import Context, ReplicaJson, join_contexts
 from tui.status.details.key_detail import is_mergeable, key_hash_partition_and_owners
@@ -345,7 +345,7 @@ def _label_and_tone(copy: NodeCopy) -> tuple[str, Tone]:
 
 def _caption(situation: _Situation, copies: list[NodeCopy], *, was_stored: bool) -> StatusLine:
     """Describe the most notable thing about the copies in one or two short sentences."""
-    key = shortened(escape_invisible(situation.key))
+    key = shortened(escape_key(situation.key))
     holders = [copy for copy in copies if copy.is_newest]
     if not holders:
         return _caption_without_value(key, copies, was_stored=was_stored)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from cluster.values.key_names import escape_invisible
+from cluster.values.key_names import escape_key
 from tui.draw.cluster_diagram import ClientBox
 from tui.scene import Scene
 from tui.screens.panels.followed import followed_copies
@@ -49,13 +49,13 @@ def client_box(scene: Scene) -> ClientBox | None:
 
 def _request_text(operation: KeyOperation) -> str:
     if operation.kind == "get":
-        return f"read {escape_invisible(operation.key)}"
+        return f"read {escape_key(operation.key)}"
     if operation.increments:
-        return f"{escape_invisible(operation.key)} + 1"
+        return f"{escape_key(operation.key)} + 1"
     return (
-        f"{escape_invisible(operation.key)} = {operation.value}"
+        f"{escape_key(operation.key)} = {operation.value}"
         if operation.value
-        else f"write {escape_invisible(operation.key)}"
+        else f"write {escape_key(operation.key)}"
     )
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from cluster.values.key_names import escape_invisible, is_about_key
+from cluster.values.key_names import escape_key, is_about_key
 from cluster.values.members import NodeId
 from cluster.values.snapshot import RingTable
 from tui.draw.cluster_diagram import (
@@ -172,9 +172,7 @@ def _key_marker(
     if not location.key:
         labels = (place,) if ring.slots else (place, str(location.partition))
         return RingMarker(turn, labels, replicas=replicas)
-    labels = tuple(
-        dict.fromkeys(shorten(escape_invisible(location.key), width) for width in _KEY_WIDTHS)
-    )
+    labels = tuple(dict.fromkeys(shorten(escape_key(location.key), width) for width in _KEY_WIDTHS))
     if len(location.key) > _SHORT_KEY_MAX:
         # A short word beside the marker is clearer than the key itself several rows away.
         labels += ("key",)

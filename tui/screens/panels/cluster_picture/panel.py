@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from cluster.values.key_names import escape_invisible
+from cluster.values.key_names import escape_key
 from cluster.values.members import NodeId
 from tui.draw.cluster_diagram import Arrow
 from tui.draw.cluster_drawing import draw_cluster
@@ -195,7 +195,7 @@ def diagram_legend(
         entries.append(
             [
                 (KEY_MARK, "accent"),
-                (f" key “{shorten(escape_invisible(key_location.key), 16)}”", "muted"),
+                (f" key “{shorten(escape_key(key_location.key), 16)}”", "muted"),
             ]
         )
     return entries

@@ -7,7 +7,7 @@ from typing import Final, NamedTuple
 
 from cluster.config import SECOND
 from cluster.values.faults import FaultKind
-from cluster.values.key_names import escape_invisible, is_about_key
+from cluster.values.key_names import escape_key, is_about_key
 from cluster.values.members import NodeId
 from tui.status.details.caption.drawn import DrawnOperation
 from tui.status.details.key_copies import KeyCopies, NodeCopy
@@ -75,7 +75,7 @@ class Moment(NamedTuple):
 
     @property
     def key(self) -> str:
-        return shortened(escape_invisible(self.copies.key))
+        return shortened(escape_key(self.copies.key))
 
     @property
     def draws_other_key(self) -> bool:

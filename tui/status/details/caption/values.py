@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-from cluster.values.key_names import escape_invisible
+from cluster.values.key_names import escape_key
 from cluster.values.members import NodeId
 from tui.status.details.caption.drawn import DrawnOperation
 from tui.status.details.caption.moment import (
@@ -282,7 +282,8 @@ def quorum(moment: Moment) -> Caption:
     meanings = [Meaning("replicas", tuple(replicas), count=needed, part=count, code=key)]
     first = unnamed = f"The ring assigns each key to {count} of the nodes."
     if replicas:
-        first = f"The ring assigns {shortened(escape_invisible(key))} to {names(replicas)}."
+        label = key if drawn is not None else escape_key(key)
+        first = f"The ring assigns {shortened(label)} to {names(replicas)}."
     have = "has" if needed == 1 else "have"
     second = f"A write is saved once {needed} of {count}, a quorum, {have} it."
     if is_read:

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from cluster.facts import HintStored
-from cluster.values.key_names import escape_invisible
+from cluster.values.key_names import escape_key
 from cluster.values.members import NOBODY, NodeId
 from tui.status.details.caption.moment import Caption, caption
 from tui.status.details.caption.values import CRDT_RULE, HINTED_HANDOFF_RULE
@@ -335,7 +335,7 @@ def _catch_up_caption(
 
 def _siblings_caption(stage: Stage, siblings: Sequence[KeyArrival]) -> Caption:
     if follows_mergeable_value(stage.view):
-        first = f"The sides exchanged their updates of {shortened(escape_invisible(stage.key))}."
+        first = f"The sides exchanged their updates of {shortened(escape_key(stage.key))}."
         receivers = sorted_nodes(each.node for each in siblings)
         return caption("CRDT", "good", (first, CRDT_RULE)).about("concurrent", receivers)
     after = siblings[-1].after
