@@ -29,9 +29,8 @@ def incident_errors(user: CuriousUser, text: str) -> Iterator[str]:
         yield f"the screen says {claim[0]!r} during a fault"
     if not user.running and "UNAVAILABLE" not in text:
         yield "the cluster isn't UNAVAILABLE without a running node"
-    for name in re.findall(
-        r"(?:found out about|return of|without|You killed|You paused) (n\d)", text
-    ):
+    in_events = re.findall(r"(?:\d s|:\d\d)\W+(n\d) was (?:killed|paused)", text)
+    for name in (*re.findall(r"(?:found out about|return of|without) (n\d)", text), *in_events):
         if name not in title:
             yield f"a panel is about {name}, but the strip isn't"
     if "since the split" in text and SPLIT not in title:

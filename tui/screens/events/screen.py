@@ -20,7 +20,6 @@ from tui.screens.chrome.layout import body_box
 from tui.screens.chrome.painter import paint_chrome
 from tui.screens.events.stage_groups import StageGroup, group_by_stage, without_other_incidents
 from tui.screens.panels.event_list import (
-    can_user_inject_faults,
     merged_event_rows,
     paint_event_rows,
 )
@@ -129,9 +128,9 @@ def _lines_under_headings(scene: Scene) -> list[_Line]:
 
 
 def _single_reports(scene: Scene, known: list[EventLine]) -> list[_Line]:
-    by_user, group = can_user_inject_faults(scene), StageGroup(None, None, [])
+    group = StageGroup(None, None, [])
     return [
-        _Line(group, EventRow((line,), (format_log_line(line, faults_by_user=by_user),)))
+        _Line(group, EventRow((line,), (format_log_line(line),)))
         for line in filtered_lines(scene, known)
     ]
 

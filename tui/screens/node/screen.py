@@ -27,7 +27,7 @@ from tui.screens.node.metrics_panel import paint_metrics_panel, reported_metrics
 from tui.screens.node.peers_panel import paint_peers_panel
 from tui.screens.node.processes_panel import PROCESSES_HEIGHT_MIN, paint_processes_panel
 from tui.screens.observed.ranges import paint_node_rings_panel
-from tui.screens.panels.event_list import can_user_inject_faults, paint_event_rows
+from tui.screens.panels.event_list import paint_event_rows
 from tui.status.details.node_detail import summarize_node
 from tui.status.state.system import engine_info
 from tui.status.text.event_rows import EventRow, merge_lines
@@ -146,14 +146,12 @@ def _paint_events(frame: Frame, scene: Scene, box: Box, node: NodeView) -> None:
     inner = paint_panel(frame, box, "Events", subtitle="from or about this node")
     if inner.height < 1:
         return
-    events, by_user = scene.view.events, can_user_inject_faults(scene)
+    events = scene.view.events
     shown_until = min(scene.now, events[-1].at) if events else 0
     rows = _ROWS.get(
         events,
-        (node.name, shown_until, by_user, len(scene.view.nodes)),
-        lambda: merge_lines(
-            node_events(scene, node.name), scene.view.nodes, faults_by_user=by_user
-        ),
+        (node.name, shown_until, len(scene.view.nodes)),
+        lambda: merge_lines(node_events(scene, node.name), scene.view.nodes),
     )
     paint_event_rows(frame, scene, inner, rows[-inner.height :])
     if not rows:

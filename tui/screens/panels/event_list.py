@@ -41,13 +41,13 @@ def merged_event_rows(scene: Scene) -> list[EventRow]:
     while end and events[end - 1].at > scene.now:
         end -= 1
 
-    sampled, by_user = scene.view.sample is not None, can_user_inject_faults(scene)
+    sampled = scene.view.sample is not None
 
     def merge() -> list[EventRow]:
         lines = filtered_lines(scene, (e for e in events[:end] if scene.filter or _is_notable(e)))
-        return merge_lines(lines, scene.view.nodes, faults_by_user=by_user, nodes_sampled=sampled)
+        return merge_lines(lines, scene.view.nodes, nodes_sampled=sampled)
 
-    return _ROWS.get(events, (end, scene.filter, by_user, len(scene.view.nodes), sampled), merge)
+    return _ROWS.get(events, (end, scene.filter, len(scene.view.nodes), sampled), merge)
 
 
 def _is_notable(line: EventLine) -> bool:

@@ -80,12 +80,8 @@ _IMPORTANT: Final = frozenset(
 )
 
 
-def format_log_line(line: EventLine, *, faults_by_user: bool = False) -> str:
-    """Format an event log line as a complete sentence. If `faults_by_user` is true, injected faults are
-    attributed to the user ("You killed n4").
-    """
-    if faults_by_user and line.kind in WORDINGS and WORDINGS[line.kind].by_user:
-        return WORDINGS[line.kind].by_user.format(line.subject)
+def format_log_line(line: EventLine) -> str:
+    """Format an event log line as a complete sentence."""
     if line.node in (LAB, OBSERVER):
         return line.text
     return f"{line.node} {line.text}" if line.kind else f"{line.node}: {line.text}"
@@ -95,7 +91,6 @@ def merge_lines(
     lines: Iterable[EventLine],
     nodes: Collection[NodeId],
     *,
-    faults_by_user: bool = False,
     nodes_sampled: bool = False,
 ) -> list[EventRow]:
     """Merge chronologically ordered log lines into rows. Each row takes the position of its first
@@ -105,14 +100,12 @@ def merge_lines(
     are labelled accordingly.
     """
     groups = _merge_groups_across_nodes(_group_same_event_lines(_with_causes_first(lines)))
-    options = frozenset(nodes), faults_by_user, nodes_sampled
+    options = frozenset(nodes), nodes_sampled
     return [_ROWS.get_for_all(each, options, partial(_row_of, each, *options)) for each in groups]
 
 
-def _row_of(
-    lines: list[EventLine], nodes: Collection[NodeId], faults_by_user: bool, nodes_sampled: bool
-) -> EventRow:
-    texts = _merged_text_variants(lines, nodes, faults_by_user, nodes_sampled)
+def _row_of(lines: list[EventLine], nodes: Collection[NodeId], nodes_sampled: bool) -> EventRow:
+    texts = _merged_text_variants(lines, nodes, nodes_sampled)
     return EventRow(tuple(lines), texts)
 
 
@@ -210,10 +203,10 @@ def _merge_groups_across_nodes(groups: list[list[EventLine]]) -> list[list[Event
 
 
 def _merged_text_variants(
-    lines: Sequence[EventLine], nodes: Collection[NodeId], faults_by_user: bool, nodes_sampled: bool
+    lines: Sequence[EventLine], nodes: Collection[NodeId], nodes_sampled: bool
 ) -> tuple[str, ...]:
     first = lines[0]
-    alone = (format_log_line(first, faults_by_user=faults_by_user),) if len(lines) == 1 else ()
+    alone = (format_log_line(first),) if len(lines) == 1 else ()
     summary = _SUMMARIES.get(first.kind)
     if summary is None or (first.kind == "follows" and not first.subject):
         return alone

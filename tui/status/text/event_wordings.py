@@ -42,31 +42,22 @@ class EventWording(NamedTuple):
     """The sentence that replaces many rows, and names only their subjects."""
     mutual: str = ""
     """The same for nodes or sides that report on each other, so that none of them has failed."""
-    by_user: str = ""
-    """The sentence for a fault that the viewer has injected."""
 
 
 WORDINGS: Final[dict[str, EventWording]] = {
     "fault.begin.cut": EventWording(briefs=("{subject} lost a link",)),
     "fault.begin.delay": EventWording(briefs=("{subject}'s links are slow",)),
-    "fault.begin.isolate": EventWording(by_user="You isolated {}"),
-    "fault.begin.kill": EventWording(by_user="You killed {}"),
     "fault.begin.loss": EventWording(
         "Packet loss began on {subjects}", per_subject=False, briefs=("Packet loss began",)
     ),
     "fault.begin.partition": EventWording(briefs=("The network split",)),
-    "fault.begin.pause": EventWording(by_user="You paused {}"),
-    "fault.begin.resume": EventWording(by_user="You resumed {}"),
-    "fault.begin.start": EventWording(by_user="You started {}"),
     "fault.begin.undrain": EventWording(briefs=("{subject} stopped draining",)),
-    "fault.begin.wipe": EventWording(briefs=("{subject} was wiped",), by_user="You wiped {}"),
+    "fault.begin.wipe": EventWording(briefs=("{subject} was wiped",)),
     "fault.end.cut": EventWording(briefs=("{subject}'s link was healed",)),
-    "fault.end.kill": EventWording(by_user="You restarted {}"),
     "fault.end.loss": EventWording(
         "Packet loss ended on {subjects}", per_subject=False, briefs=("Packet loss ended",)
     ),
     "fault.end.partition": EventWording(briefs=("The network was healed",)),
-    "fault.end.pause": EventWording(by_user="You resumed {}"),
     "node.start": EventWording("{nodes} started", briefs=("{nodes} started",)),
     "node.stop": EventWording(briefs=("{nodes} stopped",)),
     "met": EventWording(

@@ -40,7 +40,7 @@ def test_events_involving_the_selected_node_are_marked() -> None:
     lines = paint(scene_at(DEAD, selected=NodeId("n5")), 120, 36).lines()
     marked = [line for line in lines if line.startswith("│▸")]
     assert any("n5 suspect n4" in line for line in marked)
-    assert not any("You killed n4" in line for line in marked)
+    assert not any("n4 was killed" in line for line in marked)
 
 
 @pytest.mark.wording
@@ -71,7 +71,7 @@ def panel(scene: Scene, rows: int) -> list[str]:
 @pytest.mark.wording
 def test_the_panel_keeps_the_most_informative_rows_with_offsets_from_the_fault() -> None:
     killed, suspected, dead = panel(scene_at(DEAD, can_inject_faults=True), 3)
-    assert killed == "+0.00 s  ✕ You killed n4"
+    assert killed == "+0.00 s  ✕ n4 was killed"
     assert suspected.startswith("+0.31 s  ◐ n1, n2")
     assert suspected.endswith("suspect n4")
     assert dead.endswith("✕ All four marked n4 as dead")
