@@ -35,6 +35,8 @@ from cluster.config import (
 from cluster.effects import Response
 from cluster.facts import (
     Fact,
+    FaultHealed,
+    FaultInjected,
     MemberChanged,
     MessageReceived,
     MessageSent,
@@ -290,6 +292,24 @@ class InteractiveSim:
         and lists the sample of nodes whose events are reported.
         """
         self.world.after(SECOND, self._emit_cluster_summary)
+        self._emit_sample()
+
+    def _sample_every_side(self) -> None:
+        """Add a node of each side that has no running node in the sample. Without its reports, the
+        side would appear dead.
+        """
+        running = [host.name for host in self.world.hosts.values() if host.running]
+        observers = [name for name in running if name in self.watched]
+        is_cut = self.world.network.is_cut
+        for name in running:
+            if all(is_cut(name, observer) for observer in observers):
+                observers.append(name)
+                self.watched.append(name)
+                self._sampled_nodes = frozenset(self.watched)
+                self._emit_sample()
+                self._request_snapshot(name)
+
+    def _emit_sample(self) -> None:
         running = [host.name for host in self.world.hosts.values() if host.running]
         views = Counter(self._views[name] for name in running if name in self._views)
         largest = max(views.values(), default=0)
@@ -316,6 +336,8 @@ class InteractiveSim:
                 self.facts.append(fact)
             return
         self.facts.append(fact)
+        if self._sampled_nodes is not None and isinstance(payload, FaultInjected | FaultHealed):
+            self.world.after(0, self._sample_every_side)
         if isinstance(payload, ProcessObserved) and payload.state == "running":
             if self._sampled_nodes is not None and payload.subject not in self._sampled_nodes:
                 return

@@ -4,6 +4,7 @@ totals for the whole cluster.
 
 from __future__ import annotations
 
+import re
 from functools import cache
 
 import pytest
@@ -20,6 +21,7 @@ from tui.scene import Scene
 from tui.screens.members.screen import paint as paint_matrix
 from tui.screens.panels.matrix_groups import group_nodes_to_fit
 from tui.screens.panels.ring_state import sides_in_order
+from tui.screens.registry import paint_screen
 from tui.screens.ring.screen import paint as paint_ring
 from tui.status.health.verdict import verdict
 from tui.status.state.agreement import member_agreement
@@ -118,3 +120,42 @@ def test_the_sides_of_a_split_include_unsampled_nodes(size: int, observed: int) 
         assert list(map(set, sides_in_order(Scene(view, view.at)))) == sides
         assert not assessment.down
         assert not assessment.unreachable
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("faults", [["split n2,n4"], ["split n2,n3,n4", "kill n3"], ["isolate n2"]])
+def test_the_sample_has_a_node_on_every_side(faults: list[str]) -> None:
+    session = WatchSession(Setup(3, 65, rooms=0, answers_per_s=0))
+    world = session.simulation.world
+    assert {"n2", "n4"}.isdisjoint(session.simulation.watched)
+    view = fold(ClusterView(), play(session, START + 2 * SECOND))
+    for fault in faults:
+        view = fold(view, session.handle_command(parse_fault(fault)).facts)
+    running = {name for name, host in world.hosts.items() if host.running}
+    far = {name for name in running if world.network.is_cut("n1", name)}
+    for second in (3, 11):
+        view = fold(view, play(session, START + second * SECOND))
+        assessment = assess(view, view.at)
+        assert [running & {*side.nodes} for side in assessment.sides] == [running - far, far]
+        assert running.isdisjoint(assessment.down)
+    assert view.sample is not None
+    assert len(view.sample.watched) == WATCHED + 1
+
+
+@pytest.mark.slow
+def test_counts_from_a_sample_are_lower_bounds() -> None:
+    session = WatchSession(Setup(3, 65, rooms=0, answers_per_s=100))
+    view = fold(ClusterView(), play(session, START + 4 * SECOND))
+    texts: list[str] = []
+    for fault, second in (("kill n3", 7), ("start n3", 13)):
+        view = fold(view, session.handle_command(parse_fault(fault)).facts)
+        view = fold(view, play(session, START + second * SECOND))
+        for screen in ("home", "ring", "recovery", "events"):
+            for size in ((160, 50), (80, 24), (40, 30)):
+                texts += paint_screen(screen, Scene(view, view.at), *size).lines()
+    total = r"\b\d+ (hints? (stored|delivered|so far|for|in all)|nodes (marked|declared|suspect))"
+    assert any(re.search(f"at least {total}", text) for text in texts)
+    assert any("sampled nodes only" in text for text in texts)
+    assert any(f"All {WATCHED} sampled nodes agree" in text for text in texts)
+    unqualified = rf"(?<!least )(?<!keeps ){total}|(receives|delivered) \d+ hint"
+    assert [text for text in texts if re.search(unqualified, text)] == []

@@ -99,6 +99,8 @@ ENTRIES: Final = (
       screens=_RECOVERY, external_definition="The same split cut off these nodes, and they can still reach each other."),
     E(("Checks", "measured", "failing"), "Properties that the cluster should have, each with its latest measurement.",
       screens=("recovery",)),
+    E(("sampled nodes only",),
+      "The picture counts only the nodes that a large simulation reads.", screens=("recovery",)),
     E(("No acknowledged write lost", "sampled writes", "writes lost", "lost writes", "writes unreadable", "in a sample of", "audit", "audited writes", "not checked yet", "not rechecked yet"),
       "An audit reads back a random sample of the writes that the cluster acknowledged, and counts those that are missing."),
     E(("failed after retries", "failed since start", "unacked since start", "writes acknowledged"),

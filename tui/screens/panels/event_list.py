@@ -113,7 +113,7 @@ def paint_event_rows(
         frame.add_hitbox(box.x, y, time_width, 1, link_for_event_line(scene, row.lines[0]))
         x = (frame.text(x + 2, y, *_event_symbol_and_colour(glyphs, row)) if has_symbols else x) + 1
         text = first_fitting(row.texts, room) or _SHORTENED.get(
-            row, room, partial(_shortened_text, row, room)
+            row, room, partial(_shortened_text, scene, row, room)
         )
         frame.text(x, y, text, "" if _is_notable(row.lines[0]) and row.tone != "muted" else "muted")
         reporters = {line.node for line in row.lines}
@@ -123,9 +123,10 @@ def paint_event_rows(
             frame.add_hitbox(x, y, text_width(text), 1, node)
 
 
-def _shortened_text(row: EventRow, width: int) -> str:
+def _shortened_text(scene: Scene, row: EventRow, width: int) -> str:
     """Return the row's first clauses if they fit, and otherwise a wording for narrow panels."""
     clauses = fit_sentence(row.texts[-1], width)
     if not clauses.endswith("…"):
         return clauses
-    return next((text for text in brief_texts(row.lines) if text_width(text) <= width), clauses)
+    texts = brief_texts(row.lines, nodes_sampled=scene.view.sample is not None)
+    return next((text for text in texts if text_width(text) <= width), clauses)

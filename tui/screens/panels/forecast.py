@@ -32,6 +32,7 @@ from tui.status.state.hint_backlogs import pending_hints
 from tui.status.state.incident_accounts import incident_accounts
 from tui.status.state.masters import architecture_of
 from tui.status.state.placement import partitions_by_node
+from tui.status.state.rates import qualify_total
 from tui.status.state.sides import links_cut_one_way
 from tui.status.state.system import engine_info, nodes_not_replicating, traits_of
 from tui.status.text.external_systems import reconnect_conditions_and_actions
@@ -398,9 +399,8 @@ def _hint_delivery_forecasts(scene: Scene, assessment: Assessment) -> list[Timed
     ):
         if counts:
             subject = with_verb(sorted(counts, key=natural_sort_key), "receives", "receive")
-            due.append(
-                (at, EventForecast(when, f"{subject} {counted(sum(counts.values()), 'hint')}"))
-            )
+            hints = qualify_total(scene.view, counted(sum(counts.values()), "hint"))
+            due.append((at, EventForecast(when, f"{subject} {hints}")))
     return due
 
 
@@ -417,7 +417,7 @@ def _countdown_forecast(now: int, start_us: int, deadline_us: int, event: str) -
 def _hint_handoff_forecast(scene: Scene, target: NodeId, hint_count: int) -> TimedForecast:
     """Forecast when the hints stored for an unreachable node will be delivered, and to which nodes."""
     now, node = scene.now, scene.view.nodes.get(target)
-    hints = counted(hint_count, "hint")
+    hints = qualify_total(scene.view, counted(hint_count, "hint"))
     assessment = assess(scene.view, now)
     state = assessment.membership.majority_state(target)
     if state in (MemberState.REMOVED, MemberState.LEFT) and not assessment.is_split:

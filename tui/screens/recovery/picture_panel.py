@@ -63,6 +63,8 @@ def paint_picture_panel(
         status=status,
         status_role="warn" if stage.open else "muted",
     )
+    if has_happened and scene.view.sample is not None:
+        legend = [[("sampled nodes only", "muted")], *legend]
     paint_bottom_border(frame, scene, box, legend, shortcuts)
     inner = box.inset(2, 1)
     if incident is not None and has_happened:

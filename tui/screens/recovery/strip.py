@@ -52,6 +52,7 @@ from tui.status.state.assessment import assess
 from tui.status.state.client_writes import ReadBack, read_back_result
 from tui.status.state.incident_accounts import IncidentAccount
 from tui.status.state.observed import stage_progress_text
+from tui.status.state.rates import qualify_total
 from tui.status.text.incident_summary import (
     format_stage_item_count,
     has_partial_figures,
@@ -298,6 +299,7 @@ def _progress_captions(
 ) -> StyledVariants:
     """Return the duration and the count of a stage that has begun."""
     took, (amount, _) = stage_duration(scene, stage), stage_count_text_and_verb(stage)
+    amount = qualify_total(scene.view, amount)
     if stage.overtaken:
         return (f"cut short after {took}", "cut short"), "faint"
     if stage.ended and has_partial_figures(incident, stage):
@@ -309,5 +311,6 @@ def _progress_captions(
         scope = "between sides" if incident.sides else f"for {incident.subject}"
         if stage.count == sum(assess(scene.view, scene.now).hints.values()):
             scope = "in all"
-        return (f"{amount} {scope}", f"{stage.count:,} {scope}", took), "warn"
+        count = qualify_total(scene.view, f"{stage.count:,}")
+        return (f"{amount} {scope}", f"{count} {scope}", took), "warn"
     return ((f"{amount} so far", amount, took) if amount else (f"{took} so far", took)), "warn"

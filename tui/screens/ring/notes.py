@@ -11,9 +11,10 @@ from tui.screens.panels.ring_state import ring_state
 from tui.screens.panels.wrapping import wrap
 from tui.status.details.detail_labels import display_label
 from tui.status.state.hint_backlogs import pending_hints
+from tui.status.state.rates import qualify_total
 from tui.status.state.system import nodes_not_replicating
 from tui.status.text.finding_text import as_listed, headline
-from tui.view.format import counted, format_partitions, joined
+from tui.view.format import capitalized, counted, format_partitions, joined
 from tui.view.model import NodeView
 
 
@@ -71,19 +72,19 @@ def _replication_activity_notes(scene: Scene) -> list[StyledSpan]:
                 for k, v in node.extras
                 if k.startswith(MOVES_PREFIX)
             ]
-    return notes + _hint_notes(running, scene.now)
+    return notes + _hint_notes(scene, running)
 
 
-def _hint_notes(running: list[NodeView], now: int) -> list[StyledSpan]:
+def _hint_notes(scene: Scene, running: list[NodeView]) -> list[StyledSpan]:
     """Return at most one note for all stored hints, because in a split every node has hints waiting."""
-    pending = pending_hints(running, now)
+    pending = pending_hints(running, scene.now)
     if not pending:
         return []
     targets, queues = sorted(pending, key=natural_sort_key), pending.values()
     waiting = f"{counted(sum(queue.total for queue in queues), 'hint')} for {joined(targets, 4)}"
     if len(targets) == 1:
         waiting += f" on {joined(list(pending[targets[0]].by_holder), 4)}"
-    return [(f"{waiting}.", "warn")]
+    return [(f"{capitalized(qualify_total(scene.view, waiting))}.", "warn")]
 
 
 def _describe_incoming_transfer(node: NodeView) -> str:

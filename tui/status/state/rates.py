@@ -87,6 +87,11 @@ def current_rate(nodes: Iterable[NodeView], now: int, rate: Rate) -> float | Non
     return total_series(nodes, now, complete_slots(now), rate)[0]
 
 
+def qualify_total(view: ClusterView, total: str) -> str:
+    """Mark a total of the nodes' reports as a lower bound if only a sample of the nodes reports."""
+    return f"at least {total}" if total and view.sample is not None else total
+
+
 def scope_suffix(view: ClusterView, now: int) -> str:
     """Return the words to append to a total's unit if it might omit a running node."""
     if view.sample is not None:

@@ -182,7 +182,7 @@ WORDINGS: Final[dict[str, EventWording]] = {
 }
 
 
-def brief_texts(lines: Sequence[EventLine]) -> Iterator[str]:
+def brief_texts(lines: Sequence[EventLine], *, nodes_sampled: bool = False) -> Iterator[str]:
     """Yield short sentences for the merged lines of one row, the most informative first."""
     first = lines[0]
     nodes = sorted({line.node for line in lines}, key=natural_sort_key)
@@ -199,8 +199,9 @@ def brief_texts(lines: Sequence[EventLine]) -> Iterator[str]:
         if "{subject}" in template and len(subjects) != 1:
             continue
         for most_nodes, most_subjects in ((5, 5), (1, 5), (1, 1)):
+            is_count = nodes_sampled and len(nodes) > most_nodes
             yield template.format(
-                nodes=join_spaced(nodes, most_nodes),
+                nodes=f"{len(nodes):,}+ nodes" if is_count else join_spaced(nodes, most_nodes),
                 subjects=join_spaced(subjects, most_subjects),
                 subject=first.subject,
                 peers="each other" if nodes == subjects else counted(len(subjects), "peer"),

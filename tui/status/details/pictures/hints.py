@@ -44,6 +44,7 @@ from tui.status.details.short_values import shortened
 from tui.status.details.write_steps import Step, steps_of
 from tui.status.health.statements import sorted_nodes
 from tui.status.state.agreement import is_live
+from tui.status.state.rates import qualify_total
 from tui.status.stories.message_wording import KnownValues
 from tui.status.stories.sequence import sequence_diagram_of
 from tui.status.stories.story import LATE_US, CausalTrace, build_trace, operation_result
@@ -248,8 +249,7 @@ def _hints_total(stage: Stage, delivered: Sequence[Report]) -> list[Step]:
         return []
     meaning, at = _delivered_meaning(delivered), max(each.last_at for each in delivered)
     count, senders = counted(meaning.count, "hint"), who(meaning.nodes)
-    if stage.view.sample is not None:
-        count = f"at least {count}"
+    count = qualify_total(stage.view, count)
     if not stage.is_complete:
         return [note(meaning, f"{count} so far, from {senders}", f"{count} so far", count, at=at)]
     variants = f"✓ {count} in all, from {senders}", f"✓ {count} in all", f"✓ {count}"
@@ -325,7 +325,7 @@ def _catch_up_caption(
     else:
         hints = _delivered_meaning(delivered)
         meanings.append(hints)
-        count = counted(hints.count, "hint")
+        count = qualify_total(stage.view, counted(hints.count, "hint"))
         first = short = (
             f"{who(hints.nodes)} delivered {count} to {stage.subject or 'the other side'}."
         )

@@ -177,7 +177,8 @@ def converged(stage: Stage) -> StagePicture:
 
 
 def _agreement_caption(stage: Stage, count: int, topic: str) -> Caption:
-    nodes = "Both running nodes" if count == 2 else f"All {count} running nodes"
+    which = "running" if stage.view.sample is None else "sampled"
+    nodes = f"Both {which} nodes" if count == 2 else f"All {count} {which} nodes"
     first, short = f"{nodes} agree on the members and {topic}.", f"{nodes} agree."
     if count == 1:
         first = short = "The only running node has a settled view."
