@@ -16,6 +16,7 @@ from tui.names import TAB_DIGITS, ScreenName
 from tui.offers.faults import split_offers
 from tui.scene import ExperimentName, Scene
 from tui.status.state.incident_accounts import unresolved_incidents
+from tui.status.state.masters import architecture_of
 from tui.status.state.system import engine_info
 from tui.view.model import ClusterView
 
@@ -53,6 +54,16 @@ def next_experiment(scene: Scene, screen: ScreenName = "home") -> Experiment | N
     if screen not in _SCREENS or not (done or scene.view.incidents) or not _is_ready(scene):
         return None
     return next((each for each in _possible_experiments(scene) if each.name not in done), None)
+
+
+def return_suggestion(scene: Scene, key: str, command: str) -> list[str]:
+    """Return the wordings of the experiment that follows a rebuild, which is to end the fault."""
+    if scene.source not in _SOURCES or scene.stepping is not None:
+        return []
+    step = f"Next, press |{key}| to {command}"
+    if architecture_of(scene.view) != "masterless":
+        return [f"{step}."]
+    return [f"{step} and watch the replicas move back.", f"{step}."]
 
 
 def _is_ready(scene: Scene) -> bool:

@@ -53,6 +53,14 @@ async def test_the_suggestions_skip_what_the_user_has_done() -> None:
         assert next_experiment(replace(scene, source="slide 8")) is None
 
 
+async def test_the_suggestions_continue_after_a_rebuild() -> None:
+    async with simulated_user() as user:
+        await user.inject("kill n4", seconds=20)
+        await follow_suggestion(user)
+        await follow_suggestion(user)
+        assert user.recorded == ["kill n4", "start n4", "split n1 n2"]
+
+
 async def test_enter_in_the_menu_splits_only_where_that_is_suggested() -> None:
     async with simulated_user() as user:
         await user.inject("kill n4", "start n4", seconds=6)

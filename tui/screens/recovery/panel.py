@@ -24,7 +24,7 @@ from tui.draw.panel import (
 from tui.glyphs import SETS
 from tui.keys import BY_ACTION, is_available, node_to_restart
 from tui.names import ScreenName
-from tui.offers.experiments import next_experiment
+from tui.offers.experiments import next_experiment, return_suggestion
 from tui.scene import Scene
 from tui.screens.observed.recovery import (
     find_recovery,
@@ -331,6 +331,8 @@ def _paint_next_step_advice(
         offer = f"Press |{action.key}| to {action.command}."
         is_electing = any(stage.name == "promoted" and stage.open for stage in stages)
         variants = [f"A failover is running. {offer}", offer] if is_electing else [offer]
+        if incident.removed and not is_electing:
+            variants = return_suggestion(scene, action.key, action.command) + variants
     elif scene.view.is_stopped:
         state = "No node is running."
         offers = _suggest_action_when_idle(scene)
