@@ -126,7 +126,7 @@ def _join_or_drain(view: ClusterView, episode: EpisodeId) -> Caption:
     if episode.kind == "drain":
         if not is_masterless:
             return join_or_drain_picture(view, episode, view.followed.key).caption
-        first = f"{name} gives up its partitions."
+        first = f"{name} was told to drain."
         return caption("drain", "plain", (first, DRAIN_RULE)).about("drain", [name])
     term, rule = "gossip", "Such news spreads by gossip."
     if is_masterless:
