@@ -303,6 +303,11 @@ def _split_of(
     split = find_split(cluster, incident_log.incidents)
     if not split.declared_at and any(nodes[name].engine_info for name in observers):
         return NO_SPLIT
+    if split.sides and not split.declared_at and not split.is_injected:
+        # A slowed node and its peers suspect each other, although their packets arrive.
+        slowed = {fault.subject for fault in cluster.faults if fault.kind == "delay"}
+        if all(map(slowed.issuperset, sorted(split.sides, key=len)[:-1])):
+            return NO_SPLIT
     return split
 
 
