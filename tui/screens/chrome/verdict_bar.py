@@ -16,6 +16,7 @@ from tui.names import ScreenName
 from tui.scene import Scene
 from tui.screens.panels.links import status_line_links
 from tui.screens.panels.wrapping import wrap
+from tui.screens.recovery.lasting import has_begun_rebalancing
 from tui.status.health.cluster_state import cluster_state
 from tui.status.health.rule import ClusterState
 from tui.status.health.verdict import brief_verdict, shortest_texts_with_cause
@@ -118,6 +119,8 @@ def paint_health_summary(
 
 
 def _verdict_in_rows(scene: Scene, screen: ScreenName, width: int, rows: int) -> StatusLine:
+    if has_begun_rebalancing(scene):
+        return StatusLine("Rebalancing.", "plain")
     verdict_within = partial(
         brief_verdict,
         scene.view,

@@ -1,6 +1,6 @@
-"""Decides what lasts long enough for a sentence in the Overview's Recovery panel.
+"""Decides what lasts long enough for a sentence in the banner, the advice and the Recovery panel.
 
-A suspicion or a transfer is usually over before its sentence can be read, so the panel describes it
+A suspicion or a transfer is usually over before its sentence can be read, so it is described
 only once it has lasted. The strip, the Recovery tab and a display that stands still omit nothing.
 """
 
@@ -10,11 +10,23 @@ from typing import Final
 
 from cluster.analysis.incidents.model import IncidentStage
 from cluster.config import SECOND
+from cluster.values.members import NodeId
 from tui.scene import Scene, has_stage_pictures
 from tui.screens.panels.forecast import NOW, EventForecast, upcoming_events
+from tui.status.details.advice import advice_steps
+from tui.status.details.advice_step import AdviceStep
+from tui.status.health.findings import assess_health
+from tui.status.health.verdict import FLEETING_US
 from tui.status.state.incident_accounts import IncidentAccount, unresolved_incidents
+from tui.status.state.masters import architecture_of
 
 _LASTING_US: Final = 5 * SECOND
+_PLANNED_MOVES: Final = (
+    ("node-draining", "staying"),
+    ("node-draining", "leaving"),
+    ("partitions-copying", "running"),
+)
+"""The codes and subcodes of the notices about replicas that move without a failure."""
 
 
 def lasting_events(scene: Scene) -> list[EventForecast]:
@@ -27,6 +39,36 @@ def lasting_events(scene: Scene) -> list[EventForecast]:
     if lasting <= {"suspected", "dead"}:
         events = [each for each in events if each.when != NOW and not each.is_early]
     return events
+
+
+def lasting_advice(scene: Scene) -> list[AdviceStep]:
+    """Return the advice, without the checks of nodes whose state is about to be decided."""
+    steps = advice_steps(scene.view, scene.now)
+    if not _is_moving(scene):
+        return steps
+    undecided: set[NodeId] = set()
+    for incident in unresolved_incidents(scene.view, scene.now):
+        if not incident.stage("dead").ended and scene.now - incident.began < _LASTING_US:
+            undecided.update(incident.subjects, *incident.sides)
+    return [step for step in steps if not _only_checks(step, undecided)]
+
+
+def _only_checks(step: AdviceStep, nodes: set[NodeId]) -> bool:
+    is_check = step.action in ("check-host", "check-network", "open-route")
+    return is_check and not step.at_risk and nodes.issuperset(step.nodes)
+
+
+def has_begun_rebalancing(scene: Scene) -> bool:
+    """Return whether replicas have just begun to move, and the cluster has no other problem."""
+    view, since = scene.view, scene.now - FLEETING_US
+    report = assess_health(view, scene.now)
+    if report.alarms or not _is_moving(scene) or architecture_of(view) != "masterless":
+        return False
+    has_new_episode = any(each.began > since for each in view.episodes.ids)
+    if not has_new_episode and all(node.ring_changed_at <= since for node in view.nodes.values()):
+        return False
+    moves = [e for e in report.entries if (e.finding.code, e.finding.subcode) in _PLANNED_MOVES]
+    return bool(moves) and all(each.tone == "good" or each in moves for each in report.entries)
 
 
 def _lasting_work(scene: Scene) -> set[str]:

@@ -72,7 +72,8 @@ def _notice_advice(findings: Sequence[Finding]) -> Iterator[AdviceStep]:
         elif finding.code == "requests-failed":
             if not any(each.alarm for each in findings):
                 step = f"If that continues, {finding.next_step}."
-            shorter = (f"Requests failed with {finding.cause}. {step}", f"{finding.short}. {step}")
+            # The cause names the latest key, which changes faster than a person reads.
+            shorter = (f"{finding.short}. {step}",)
             text = f"{finding.impact} with {finding.cause}. {step}"
             yield AdviceStep(text, shorter, repeats_notice=True)
         elif finding.code == "requests-invalid":

@@ -785,6 +785,7 @@ RULES: Final[tuple[Rule, ...]] = (
             "loss": "Packets are being dropped.",
             "delay": "Packets are being delayed.",
         },
+        dashboard="short",
         explains_suspicions=True,
     ),
     Rule(

@@ -148,6 +148,8 @@ def brief_verdict(
         lasting = [entry for entry in entries if not entry.rule.is_fleeting] or entries
         is_brief_recovery = report.state == "RECOVERING" and not report.effect.is_impaired
         entries = lasting[:1] if is_brief_recovery else lasting
+        if report.effect.kind == "can-time-out":  # Good news is about to be outdated.
+            entries[1:] = [each for each in entries[1:] if each.rule.part or each.tone != "good"]
     if not show_details:
         entries[1:] = [each for each in entries[1:] if each.rule.part or each in report.headlines]
     if show_rates and report.tone == "good":

@@ -116,7 +116,7 @@ def test_the_verdict_fits_and_has_few_figures(scenario: str) -> None:
 def test_the_main_fact_is_bold() -> None:
     frame = chrome((120, 36))
     cells = zip(frame.chars[1], map(style_by_id, frame.inks[1]), strict=True)
-    assert "".join(c for c, ink in cells if ink.bold and ink.bg == "warn.bg") == "n4 is dead."
+    assert "".join(c for c, ink in cells if ink.bold and ink.bg == "warn.bg") == "n4 was killed."
 
 
 def test_marks_are_labelled_and_a_notice_leaves_the_timeline_alone() -> None:

@@ -20,7 +20,7 @@ from tui.status.health.statements import SHORT_NAMES_MAX, info_finding
 from tui.status.state.assessment import Assessment, Side
 from tui.status.state.diagnoses import ABSENT
 from tui.status.state.system import is_inspected
-from tui.view.format import joined
+from tui.view.format import joined, singular_or_plural
 from tui.view.memo import IdentityCache
 
 Outcome = Literal["served", "failing", "unknown"]
@@ -174,7 +174,9 @@ def _outage_of_some_nodes(
     short = f"Requests fail through {names}"
     if all(outcomes[name] == "served" for name in others):
         text = f"{short}, but not through {joined(others, SHORT_NAMES_MAX)}"
-        short = short if scope else f"Only requests through {names} fail"
+        # Masterless peers stop waiting before a person has read the first wording, so it stays.
+        if not scope and assessment.architecture != "masterless":
+            short = f"Only requests through {names} fail"
     elif any(side.is_impaired and side.writable for side in assessment.sides):
         text = f"{short}, and can time out elsewhere"
     else:
@@ -231,7 +233,8 @@ def _effect_without_outage(
         return ClientEffect("unverified", f"{text} (not read)", "The effect on clients is unknown")
     if assessment.is_split and not scope:
         return ClientEffect("served", _sides_accept_writes(assessment))
-    shortest = "The other nodes serve clients" if scope else ""
+    others = singular_or_plural(assessment.membership.observers, "node serves", "nodes serve")
+    shortest = f"The other {others} clients" if scope else ""
     return ClientEffect("served", f"Clients can read and write{scope}", shortest=shortest)
 
 
