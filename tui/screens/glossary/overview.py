@@ -31,7 +31,7 @@ ENTRIES: Final = (
       screens=_COLUMNS),
     E(("last saved",), "The newest value of which a client was told that it is saved. Newer values are unconfirmed.",
       screens=_COLUMNS),
-    E(("saved", "refused", "waiting"),
+    E(("saved", "refused", "new value refused", "put refused", "waiting"),
       "The response to the client. A refused write changes nothing, and an unknown one might take effect.",
       screens=_OVERVIEW),
     E(("role", "follower", "proxy", "worker"),
