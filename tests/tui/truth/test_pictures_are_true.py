@@ -11,15 +11,16 @@ from msgspec.structs import replace
 from cluster.config import MS
 from cluster.sim.interactive.commands import ObserveKey
 from cluster.sim.interactive.manual_requests import ManualRequest
+from cluster.sim.simulator import START
 from cluster.values.members import NodeId
 from tests.tui.screens.overview.simulated import SimulatedCluster
 from tests.tui.truth.picture_checks import PictureCheck
-from tests.tui.truth.picture_judge import RULES
+from tests.tui.truth.picture_judge import RULES, Judge
 from tests.tui.truth.scenarios import Scenario
 from tests.tui.truth.schedules import Schedule, draw_schedule
 from tui.fold.episodes import recorder, reports
 from tui.screens.overview.screen import paint
-from tui.status.details.meaning import MarkKind
+from tui.status.details.meaning import MarkKind, Meaning
 from tui.status.details.pictures import stage_picture
 
 RESTART = Schedule(Scenario(("kill n4", 7, "start n4", 3), operations_per_s=20))
@@ -56,6 +57,7 @@ def test_pictures_of_one_fault_are_true(steps, architecture, kinds) -> None:
     ("steps", "architecture", "kinds"),
     [
         (("kill n1", 10), "single", {"vacancy"}),
+        (("wipe n1", 5, "start n1", 5), "single", {"lacks"}),
         (("wipe n1", "wipe n2", "wipe n3", 1, "start n1", "start n2", "start n3", 12), "masterless", {"wiped"}),
     ],
 )  # fmt: skip
@@ -63,6 +65,20 @@ def test_captions_of_an_outage_are_true(steps, architecture, kinds) -> None:
     check = PictureCheck(Schedule(Scenario(steps, 3, architecture=architecture)))
     assert not check.faults()
     assert kinds <= check.judged.keys()
+
+
+def test_caption_of_a_forming_cluster_is_true_only_at_the_start() -> None:
+    check = PictureCheck(RESTART)
+    now, forming = check.run.now, Meaning("forming")
+    assert Judge(check.wiretap, START, START + 500 * MS).forming(forming)
+    assert not Judge(check.wiretap, now, now).forming(forming)
+
+
+@pytest.mark.parametrize("kind", ["wiped", "concurrent", "lacks", "vacancy"])
+def test_meaning_of_an_outage_is_false_in_a_healthy_cluster(kind: MarkKind) -> None:
+    check = PictureCheck(Schedule(Scenario((), 3, architecture="single")))
+    now = check.run.now
+    assert not RULES[kind](Judge(check.wiretap, now, now), Meaning(kind, (NodeId("n1"),)))
 
 
 @pytest.mark.slow

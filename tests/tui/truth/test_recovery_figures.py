@@ -96,7 +96,7 @@ class Failure(CountedCluster):
         yield rf"Suspect\W+{TIME}", period(suspected[0], dead[0])
         yield rf"Dead\W+{TIME}", period(dead[0], dead[-1])
         yield rf"declared dead after {TIME}", period(self.began, dead[-1])
-        yield rf"\+{TIME}\W+You (?:killed|paused)", (0, 0)
+        yield rf"\+{TIME}\W+n3 was (?:killed|paused)", (0, 0)
         yield rf"\+{TIME}.* n3 (?:as )?dead", period(self.began, dead[0])
         yield rf"{COUNT} hints", exactly(self.stored_hints)
         yield rf"2 of 3 replicas\W+max {COUNT}  partitions with 2", exactly(self.replicas)

@@ -26,7 +26,9 @@ pytestmark = pytest.mark.slow
 def caption_of(cluster: SimulatedCluster) -> Caption:
     copies = followed_copies(cluster.scene)
     story = pictured_story(cluster.scene, copies)
-    return story.caption or explain_moment(cluster.view, cluster.now, copies)
+    caption = story.caption or explain_moment(cluster.view, cluster.now, copies)
+    assert caption.meanings, caption
+    return caption
 
 
 def captions(cluster: SimulatedCluster, steps) -> Iterator[Caption]:
