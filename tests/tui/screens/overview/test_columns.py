@@ -188,9 +188,9 @@ def test_result_of_a_failed_write_is_unknown_or_refused() -> None:
         cluster.advance(500 * MS)
         write = cluster.view.followed.writes[-1]
         if write.result is not None:
-            drawn = re.search(r"◀╌* ?([a-z ]*[a-z])", messages(paint(cluster.scene, 120, 36)))
+            drawn = re.search(r"◀╌* ([a-z ]+) ╌", messages(paint(cluster.scene, 120, 36)))
             results.add((write.result.outcome, drawn and drawn[1]))
-    assert results >= {("maybe written", "unknown"), ("not written", "new value refused")}
+    assert results >= {("maybe written", "unknown"), ("not written", "put refused")}
 
 
 @pytest.mark.parametrize("key", ["demo/cart", "鍵" * 30, "a\x1b[31m" * 9])
