@@ -91,7 +91,8 @@ class DemoScript:
     async def _try_inject_faults(self, target: ScriptTarget) -> bool:
         """Inject each fault at its time. Return False if the cluster never became healthy."""
         if not await _holds_in_time(lambda: _has_formed(target)):
-            self._fail(target, f"the cluster was not healthy within {TIMEOUT_S} s of its start")
+            reason = f"the workload was not running on a healthy cluster within {TIMEOUT_S} s"
+            self._fail(target, f"no fault was injected, because {reason}")
             return False
         self._began_s = asyncio.get_running_loop().time()
         for at_s, request in self.faults:
