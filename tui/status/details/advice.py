@@ -20,6 +20,7 @@ from tui.status.health.findings import assess_health
 from tui.status.health.statements import ACCEPT_LOSS, sorted_nodes
 from tui.status.state.agreement import member_agreement
 from tui.status.state.assessment import Assessment, assess
+from tui.status.state.diagnoses import ABSENT
 from tui.status.state.legacy_findings import disk_error_cause
 from tui.status.state.masters import architecture_of
 from tui.status.state.node_states import node_states
@@ -115,10 +116,7 @@ def describe_disk_failure(node: NodeView) -> str:
 def _recovery_advice(
     view: ClusterView, now: int, alarms: Sequence[Finding], *, has_master: bool
 ) -> Iterator[AdviceStep]:
-    """Yield advice on restoring the unavailable nodes, or on removing them permanently.
-
-    Under a master, an empty disk can lose data, so the advice doesn't include one.
-    """
+    """Yield advice on restoring the unavailable nodes, or on removing them permanently."""
     states, reporting = node_states(view, now), member_agreement(view, now).observers
     misconfigured = {
         name
@@ -149,21 +147,22 @@ def _recovery_advice(
             nodes=hung,
         )
     suspects = [n for n, s in unexplained.items() if s.word == "suspect" and n not in reporting]
-    if suspects:
+    silent = [name for name in suspects if states[name].diagnosis == "silent"]
+    if others := [name for name in suspects if name not in silent]:
         yield AdviceStep(
-            f"Check {joined(suspects, len(suspects))} with ps: resume a paused process with "
+            f"Check {joined(others, len(others))} with ps: resume a paused process with "
             "kill -CONT, restart one that has exited, or else test the network.",
-            (f"Check {joined(suspects)} with ps, and then test the network.",),
+            (f"Check {joined(others)} with ps, and then test the network.",),
             action="check-host",
-            nodes=suspects,
+            nodes=others,
         )
     down = [name for name, state in unexplained.items() if state.word in ("dead", "removed")]
     lost = [name for name in down if name not in (*cut_off, *hung)]
+    can_restart = not emptied.issuperset(lost)
+    to_restart = sorted_nodes(silent + lost) if can_restart else silent
+    yield from _restart_advice(assess(view, now), to_restart)
     if not lost:
         return
-    can_restart = not emptied.issuperset(lost)
-    if can_restart:
-        yield from _restart_advice(assess(view, now), lost)
     for node in assess(view, now).live_nodes:
         if node.waiting_on:
             yield AdviceStep(
@@ -171,8 +170,8 @@ def _recovery_advice(
             )
     if not has_master:
         yield from _replacement_advice(assess(view, now), lost, can_restart=can_restart)
-    elif added := _added_nodes(assess(view, now), lost):
-        yield _forget_advice(assess(view, now), added)
+    else:
+        yield from _replacement_advice_with_master(assess(view, now), lost)
 
 
 def _added_nodes(assessment: Assessment, names: Sequence[NodeId]) -> list[NodeId]:
@@ -295,6 +294,32 @@ def _replacement_advice(
             f"{step} {_empty_start_warning(assessment, lost)}".strip(), applies_now=False
         )
     yield _forget_advice(assessment, lost)
+
+
+def _replacement_advice_with_master(
+    assessment: Assessment, lost: Sequence[NodeId]
+) -> Iterator[AdviceStep]:
+    """Yield the steps for a lost disk or host. Empty founders that reach no node with data can found
+    a new cluster, and an empty master of `single` or `primary` has no node to copy from.
+    """
+    present = sorted_nodes(node.name for node in assessment.live_nodes)
+    if present and assessment.architecture in ("failover", "majority"):
+        text = "If a node has lost its disk or its host, "
+        if len(assessment.nodes_with("stopped", *ABSENT)) > 1:
+            text += "first bring back every node that has its data. Then start the lost node"
+        else:
+            text += "start it"
+        text += (
+            " with an empty data directory and the same name and options, on a host that can reach "
+            f"{joined(present)}."
+        )
+        if assessment.architecture == "failover":
+            text += " Writes that no other node has are lost."
+        else:
+            text += " A founder has no vote until it has copied a master's data."
+        yield AdviceStep(text, applies_now=False)
+    if added := _added_nodes(assessment, lost):
+        yield _forget_advice(assessment, added)
 
 
 def _forget_advice(assessment: Assessment, lost: Sequence[NodeId]) -> AdviceStep:
