@@ -111,6 +111,7 @@ def test_summary_counts_the_whole_list_and_names_the_alarm() -> None:
     document = listed(observer)
     lines = incidents_text(document)
     assert lines[0].startswith("Summary: 1 network split, 1 restart, 1 node failure in ")
+    assert "n1 and n2 split off: " in lines[2]
     assert "1 of 3 incidents still open." in lines
     assert any(re.match("Active alarm: .*n4", line) for line in lines)
     assert not re.search(r"event \d", " ".join(lines))

@@ -10,7 +10,7 @@ from cluster.analysis.incidents.model import Incident, IncidentStage, StageName
 from cluster.values.faults import FAULTS
 from cluster.values.members import NodeId
 from tui.status.state.node_states import NodeState
-from tui.view.format import capitalized, counted, duration, join_spaced
+from tui.view.format import capitalized, counted, duration, joined
 
 NodeStates = Mapping[NodeId, NodeState]
 NO_STATES: Final[NodeStates] = MappingProxyType({})
@@ -121,7 +121,7 @@ def headline(incident: Incident, now: int, states: NodeStates = NO_STATES) -> st
         return f"{capitalized(fault_label(incident))} between {scope} nodes: {outcome}"
     if incident.has_unknown_sides:
         return f"Network split with unknown sides: {outcome}"
-    return f"{join_spaced(incident.subjects)} {fault_label(incident)}: {outcome}"
+    return f"{joined(incident.subjects)} {fault_label(incident)}: {outcome}"
 
 
 def stage_count_text_and_verb(stage: IncidentStage) -> tuple[str, str]:
