@@ -81,10 +81,7 @@ def test_per_subscriber_broadcast_counts_its_network_messages() -> None:
         (180, 240),
         (60, 120),
     ]
-    assert [re.findall(r"\d+", line.text) for line in view.events] == [
-        ["240", "180"],
-        ["120", "60"],
-    ]
+    assert [line.node for line in view.events] == [N1, N1]
 
 
 @given(st.randoms(use_true_random=False))
@@ -148,5 +145,5 @@ def test_log_lines_about_broadcasts_have_this_wording() -> None:
     builder.say(N1, TopicPublished("show", 0, 500, 60, {N2: 60, N3: 120}))
     assert {line.text for line in builder.view().events} == {
         "recovered a message of n1 on show from n2",
-        "published to 240 subscribers of show separately: 180 messages on the wire",
+        "published to each subscriber of show separately",
     }

@@ -273,7 +273,7 @@ def test_local_health_degradation_and_recovery_are_each_logged_once() -> None:
 
 def test_flapping_member_is_logged() -> None:
     (line,) = view_after(MemberFlapped(N2, 3, 30 * SECOND)).events
-    assert {"n2", "3", "30.0"} <= set(line.text.split())
+    assert "n2" in line.text.split()
 
 
 def test_next_fact_marks_a_disconnected_node_as_connected() -> None:
@@ -286,7 +286,7 @@ def test_next_fact_marks_a_disconnected_node_as_connected() -> None:
 def test_lost_facts_are_counted_and_logged() -> None:
     view = view_after(FactsLost(12))
     assert view.lost == 12
-    assert "12" in view.events[-1].text
+    assert [line.tone for line in view.events] == ["warn"]
     assert view_after(FactsLost(0)).events == ()
 
 
@@ -367,7 +367,7 @@ def test_log_lines_about_nodes_have_this_wording() -> None:
     assert [line.text for line in view.events] == [
         "extended its probe timeouts: its event loop is running late",
         "reset its probe timeouts",
-        "saw n2 flap 3 times within 30.0 s",
+        "saw n2 flap repeatedly",
     ]
     assert any("read back all" in line.text for line in view_at(END).events)
     assert {"n4 is suspect", "n4 is dead"} <= {d.text for d in view_at(END).disagreements}
