@@ -253,8 +253,7 @@ def describe_drain_end(payload: DrainEnded, *_: object) -> Phrase:
             outcome = "is leaving" if drain.leaving else "stays without partitions"
             return Phrase(f"finished draining and {outcome}", "good")
         case "timeout":
-            remaining = counted(drain.partitions, "partition")
-            return Phrase(f"is leaving with {remaining} not transferred", "warn")
+            return Phrase("is leaving before all of its data was transferred", "warn")
         case "alone":
             return Phrase("is leaving, although no node can take over its data", "warn")
         case "undone":
@@ -340,8 +339,8 @@ def describe_lost_facts(payload: FactsLost, fact: Fact, _: ViewDraft) -> Phrase 
     if not payload.count:
         return None
     if fact.node in (LAB, OBSERVER):
-        return Phrase(f"The dashboard missed {counted(payload.count, 'fact')}", "warn")
-    return Phrase(f"reported {counted(payload.count, 'fact')} that the dashboard missed", "warn")
+        return Phrase("The dashboard missed some events", "warn")
+    return Phrase("reported events that the dashboard missed", "warn")
 
 
 def describe_unknown_event_kind(payload: KindUnknown, *_: object) -> Phrase:
@@ -374,10 +373,7 @@ def describe_topic_publish(payload: TopicPublished, *_: object) -> Phrase | None
     """
     if payload.number:
         return None
-    remote = sum(payload.direct_copies.values())
-    subscribers = counted(remote + payload.subscribers, "subscriber")
-    sent = counted(remote, "message")
-    return Phrase(f"published to {subscribers} of {payload.topic} separately: {sent} on the wire")
+    return Phrase(f"published to each subscriber of {payload.topic} separately")
 
 
 def describe_topic_delivery(payload: TopicDelivered, *_: object) -> Phrase | None:
@@ -503,8 +499,9 @@ def describe_supervisor_escalation(payload: SupervisorEscalated, *_: object) -> 
 
 
 def describe_room_counts(payload: RoomCounted, *_: object) -> Phrase:
-    text = f"{payload.room} has {payload.held} of the {payload.acknowledged} answers that it acknowledged"
-    return Phrase(text, "good" if payload.held >= payload.acknowledged else "bad")
+    if payload.held >= payload.acknowledged:
+        return Phrase(f"{payload.room} has the answers that it acknowledged", "good")
+    return Phrase(f"{payload.room} has lost answers that it acknowledged", "bad")
 
 
 def describe_observation(payload: Observation, _: Fact, before: ViewDraft) -> Phrase | None:

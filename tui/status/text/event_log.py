@@ -15,7 +15,7 @@ from cluster.values.members import MemberState, NodeId, natural_sort_key
 from cluster.values.pipelines import Way
 from cluster.values.snapshot import RingTable
 from tui.status.state.legacy_findings import fault_magnitude_by_peer
-from tui.view.format import Phrase, Tone, counted, duration, join_spaced, joined
+from tui.view.format import Phrase, Tone, duration, join_spaced, joined
 from tui.view.model import Upkeep
 from tui.view.rooms import BurstKind, RoomEventBurst, RoomsRecovery
 
@@ -180,8 +180,7 @@ def maintenance_text(summary: Upkeep) -> str:
         case "dropped":
             return f"{nodes} deleted the keys of partitions that moved".lstrip()
         case "refused":
-            writes = counted(summary.amount, "write")
-            return f"{nodes} failed to store {writes}: {summary.reason}".lstrip()
+            return f"{nodes} failed to store writes: {summary.reason}".lstrip()
 
 
 _BURST_TONES: Final[dict[BurstKind, Tone]] = {
