@@ -24,6 +24,7 @@ from tui.status.state.agreement import is_live
 from tui.status.state.hint_backlogs import pending_hints
 from tui.status.state.masters import architecture_of
 from tui.status.state.placement import members_without_partitions
+from tui.status.state.rates import qualify_total
 from tui.status.state.system import reports_metric
 from tui.view.format import (
     age,
@@ -129,9 +130,8 @@ def _hint_fields(scene: Scene, node: NodeView) -> list[LabelledValue]:
     if waiting := pending_hints(scene.view.nodes.values(), scene.now).get(node.name):
         holders = ", ".join(f"{count:,} on {name}" for name, count in waiting.by_holder.items())
         total = f"{waiting.total:,} on {join_spaced(list(waiting.by_holder), 4)}"
-        fields.append(
-            LabelledValue("hints waiting", holders if len(waiting) <= 3 else total, "warn")
-        )
+        text = qualify_total(scene.view, holders if len(waiting) <= 3 else total)
+        fields.append(LabelledValue("hints waiting", text, "warn"))
     return fields
 
 

@@ -55,6 +55,8 @@ class ColumnLayout(NamedTuple):
     """The positions between the sides of a network split."""
     nodes: PicturedNodes | None = None
     """The nodes, if they aren't the present ones."""
+    is_sample: bool = False
+    """Whether only a sample of the nodes reports."""
 
     def pictured_nodes(self, scene: Scene) -> PicturedNodes:
         return self.nodes or present_nodes(scene)
@@ -110,7 +112,9 @@ def lay_out_columns(
             x += others_pitch
     margin = int(gutter > _GUTTER_MIN + 1)
     gutter_box = Box(box.x + margin, 0, gutter - margin, 0)
-    return ColumnLayout(gutter_box, tuple(columns), tuple(walls), nodes)
+    return ColumnLayout(
+        gutter_box, tuple(columns), tuple(walls), nodes, is_sample=scene.view.sample is not None
+    )
 
 
 def _column_labels(scene: Scene, width: int) -> dict[str, str]:

@@ -174,6 +174,10 @@ def remark_label(layout: ColumnLayout, step: Step) -> Label | None:
     return None
 
 
+_SOME_NODES: Final = ("others too", "more")
+"""The texts of the remaining nodes' marks if a count would cover only the sampled nodes."""
+
+
 def _mark_labels(layout: ColumnLayout, step: Step) -> Iterator[Label]:
     """Yield each mark on its node's lifeline. The column of the remaining nodes counts its marks."""
     marked: dict[Column, list[Remark]] = {}
@@ -186,7 +190,7 @@ def _mark_labels(layout: ColumnLayout, step: Step) -> Iterator[Label]:
     for column, own in marked.items():
         texts, room = own[0].labels, rooms[column]
         if column.counts_others and len(step.marks) > 1:
-            texts = _combined_texts(own, len(column.nodes))
+            texts = _SOME_NODES if layout.is_sample else _combined_texts(own, len(column.nodes))
         limit = len(room) if column.counts_others else width
         text = first_fitting(texts, limit) or "*"  # The caption names the decision.
         yield _centred(_padded(text, limit), column.centre, room, _style_of(own[0]))
