@@ -130,6 +130,6 @@ def test_only_a_node_that_returned_as_a_new_process_has_restarted() -> None:
     document = build_incidents_document(observer.failure_history(), observer.now)
     assert [each.restarted for each in document.incidents] == [False, True, True, True]
     assert {each.fault for each in document.incidents} == {""}
-    assert "1 node failure and 3 restarts" in incidents_text(document)[0]
+    assert "1 node failure, 3 restarts" in incidents_text(document)[0]
     assert "n3 restarted" in screen_text(observer, "recovery")
     assert "n3 stopped at" in screen_text(observer, "recovery")
