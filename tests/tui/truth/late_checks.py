@@ -39,6 +39,9 @@ def incident_errors(
             all(s <= t.nodes or not s & t.nodes for s in sides) for t in observer.split_sides
         ):
             yield f"the network was never split into {split.sides}"
+    # An incident begins at the last contact, which can be a round of probes before the split.
+    round_us = len(observer.world.hosts) * observer.world.config.membership.probe_period_us
+    lead_us = max(SPLIT_MARGIN_US, round_us)
     for incident in incidents:
         name, ended = incident.subject, incident.ended or observer.now
         if not incident.is_failure_of(name) or not name or observer.had_stopped(name, ended):
@@ -46,7 +49,7 @@ def incident_errors(
         # A split that ends before the sides have declared each other dead only shows silent nodes.
         is_in_split = any(s.began <= incident.began <= (s.ended or observer.now) for s in splits)
         is_near_split = any(
-            began - SPLIT_MARGIN_US <= incident.began <= (healed or observer.now) + SPLIT_MARGIN_US
+            began - lead_us <= incident.began <= (healed or observer.now) + SPLIT_MARGIN_US
             for began, healed, _ in observer.split_sides
         )
         if is_in_split or not is_near_split:
