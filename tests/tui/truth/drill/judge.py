@@ -157,7 +157,11 @@ def is_settled(verdict: Verdict, name: NodeId) -> bool:
         return False
     storing, data = set(filter(cluster.can_store, read)), cluster.world.config.data
     if cluster.architecture == "masterless":
-        has_replicas = all(len(storing & each) >= data.read_quorum for each in holders)
+        node = cluster.world.host(name).node
+        assert node is not None
+        # No read uses the leftover copy of a former owner.
+        replicas = map(storing.intersection, holders, node.placement.ring.owners)
+        has_replicas = all(len(each) >= data.read_quorum for each in replicas)
         return has_replicas and len(storing) >= data.write_quorum
     needed = len(cluster.world.hosts) // 2 + 1 if cluster.architecture == "majority" else 1
     return any(map(cluster.leads, storing)) and len(storing) >= needed
