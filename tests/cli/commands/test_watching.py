@@ -135,4 +135,6 @@ def test_wait_returns_once_the_restarted_node_has_its_partitions_and_data(
     assert "n4" in reasons[1]
     assert [re.findall(r"n?\d+", reason) for reason in reasons[2:]] == [[first], ["7", first]]
     views = iter([replace(quiet, nodes=copying)])
-    assert waited(capsys, 1e-9)[0] == 1, "the wait times out"
+    code, _, meanwhile = waited(capsys, 1e-9)
+    assert code == 1, "the wait times out"
+    assert reasons[-1] in meanwhile

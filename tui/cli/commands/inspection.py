@@ -344,6 +344,8 @@ def _wait_until_healthy(args: argparse.Namespace) -> ExitStatus:
         wait_a_second()
     if isinstance(result, CommandError):
         raise result
+    if reason:
+        warn(f"Stopped waiting after {args.wait:g} s: {reason}")
     _print_status(args, result, now)
     for text in restart_warnings(result, now) if healthy_polls else ():
         warn(f"warning: stopping a node might not be safe. {text}")

@@ -395,6 +395,9 @@ def missing_history_lines(document: IncidentsDocument) -> list[str]:
     if document.older_failures:
         history_us = document.at - document.history_begins_at
         lines.append(older_failure_texts(document.older_failures, history_us)[0])
+    elif document.history_begins_at and not document.incidents:
+        age = duration(document.at - document.history_begins_at)
+        lines.append(f"The history began {age} ago. A node loses its history when it restarts.")
     if names := sorted_nodes({i.subject for i in document.incidents if i.might_be_split}):
         lines.append(
             f"The earlier events of {joined(names)} are missing, "
