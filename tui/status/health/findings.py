@@ -183,7 +183,7 @@ def _generic_entries(entries: Sequence[Entry]) -> list[Entry]:
 def _final_effect(
     effect: ClientEffect, state: ClusterState, entries: Sequence[Entry]
 ) -> ClientEffect:
-    """Add the outages that the sides don't show, such as full disks or an adapter's alarm."""
+    """Add the outages that the sides don't show, such as an adapter's alarm."""
     if state in ("NO DATA", "STARTING"):
         return UNKNOWN_EFFECT
     if effect.kind not in ("unknown", "unverified", "served", "can-time-out"):
@@ -197,10 +197,12 @@ def _final_effect(
 def _needs_client_effect(entries: Sequence[Entry], effect: ClientEffect) -> bool:
     """Return whether failing requests, or the effect of a cause, remain to be stated."""
     current = [entry for entry in entries if _representative(entry, entries) is entry]
-    if not current or current[0].rule.state in ("DATA LOSS", "DATA AT RISK"):
+    if not current:
         return False
+    if current[0].rule.concerns_data:
+        return True
     if current[0].rule.explains_itself:
-        return effect.fails
+        return effect.is_impaired
     return effect.fails or any(entry.rule.part == "cause" for entry in current)
 
 

@@ -84,8 +84,13 @@ class Rule(Struct, frozen=True):
     """The code of the alarm whose next step the finding repeats."""
 
     @property
+    def concerns_data(self) -> bool:
+        """Whether the finding is about lost data, which doesn't say whether requests work."""
+        return self.state in ("DATA LOSS", "DATA AT RISK")
+
+    @property
     def explains_itself(self) -> bool:
-        """Whether the finding is serious, and needs no separate statement of its cause or effect."""
+        """Whether the finding is serious, and needs no separate statement of its cause."""
         return self.state == "DATA LOSS" or (self.severity == "critical" and self.part is None)
 
     @property

@@ -207,6 +207,7 @@ RULES: Final[tuple[Rule, ...]] = (
         "members that still have data.",
         supersedes=(
             "data-lost/empty-side",
+            "client-effect",  # It assumes that the nodes form one cluster.
             "nodes-starting",
             *_DISAGREEMENT,
             *_REPLICA_COUNTS,
@@ -222,6 +223,7 @@ RULES: Final[tuple[Rule, ...]] = (
         supersedes=(
             "data-lost/new-cluster",
             "data-lost/empty-side",
+            "client-effect",  # It assumes that the nodes form one cluster.
             "nodes-starting",
             *_ABSENCE,
             *_DISAGREEMENT,

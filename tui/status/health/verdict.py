@@ -119,7 +119,8 @@ def _is_serving(report: HealthReport) -> bool:
 def _belongs_in_full_verdict(report: HealthReport, entry: Entry) -> bool:
     if entry in report.headlines or entry.rule.shown == "always":
         return True
-    if report.effect.fails and [e for e in report.entries if e.rule.part == "effect"] == [entry]:
+    needs_effect = report.effect.is_impaired or report.entries[0].rule.concerns_data
+    if needs_effect and [e for e in report.entries if e.rule.part == "effect"] == [entry]:
         return True
     if entry.rule.part == "rates" or entry.rule.shown == "after-subject":
         return False
@@ -184,7 +185,10 @@ def shortest_texts_with_cause(view: ClusterView, now: int) -> list[str]:
             return texts
     leads = [[wording] for wording in layout.wordings_with_cause(layout.report.entries[0])]
     complete = [lead + layout.reminder_of_failed_nodes(lead) for lead in leads]
-    return [min(map(_join, lines), key=text_width) for lines in (complete, leads) if lines]
+    losses = leads or [[layout.sentence(layout.report.entries[0])]]
+    with_effect = layout.with_effect_of_loss(losses)[:1] if is_inspected(view) else []
+    choices = (with_effect, complete, leads)
+    return [min(map(_join, lines), key=text_width) for lines in choices if lines]
 
 
 def _dashboard_entries(report: HealthReport, *, show_rooms: bool) -> list[Entry]:
@@ -310,6 +314,7 @@ class _Layout(NamedTuple):
         that it omits. To make room for those, details are omitted, and then the lead is shortened.
         """
         leads = self._leads(entries)
+        leads = [*filter(self._has_room_for, self.with_effect_of_loss(leads))] or leads
         alarm = leads[0][0].entry.finding
         if alarm.must_start and not alarm.clients_served:
             leads = leads[:1]  # The step that ends an outage matters more than the ending.
@@ -340,6 +345,21 @@ class _Layout(NamedTuple):
             text = shortest.text.replace(joined(names), joined(names, 1), 1)
             shortest = shortest._replace(text=text)
         return [[shortest]]
+
+    def with_effect_of_loss(self, leads: list[list[Sentence]]) -> list[list[Sentence]]:
+        """Add the effect on clients to lines that start with lost data, or return []. Only failing
+        requests displace the details of the loss.
+        """
+        effects = [entry for entry in self.report.entries if entry.rule.part == "effect"]
+        loss, *others = leads[-1]
+        if not (effects and loss.entry.rule.concerns_data) or is_said(effects[0], others):
+            return []
+        vague = self._worded(loss.entry, Wording(_SHORTEST[loss.entry.rule.state]))
+        brief = self._worded(loss.entry, Wording(short_text(loss.entry.finding)))
+        leads = [lead for lead in leads if lead[0] != vague]
+        if self.report.effect.fails:
+            leads += [[brief, *others], [vague, *others]]
+        return [[*lead, effect] for lead, effect in product(leads, self._wordings(effects[0]))]
 
     def _reminder_and_count(self, sentences: list[Sentence]) -> list[Sentence]:
         return self.reminder_of_failed_nodes(sentences) + self._count_of_omitted_alarms(sentences)

@@ -91,7 +91,11 @@ class Side(Struct, frozen=True, kw_only=True):
     without_master: tuple[NodeId, ...]
     """The nodes through which every request fails, although their side has a master."""
     is_emptied: bool
-    """Whether this side has lost its data, and behaves as a new cluster."""
+    """Whether this side has lost its data."""
+    is_new_cluster: bool = False
+    """Whether this side answers every read from disks that started empty."""
+    blocked_keys: int = 0
+    """Number of keys that the master rejects, because a corrupt record might be the latest."""
 
     @property
     def hints(self) -> int:
@@ -202,8 +206,12 @@ class Assessment(Struct, frozen=True, kw_only=True):
         """The largest number of partitions whose reads fail on one side. Reads of a partition that
         started empty succeed, although they can miss earlier writes.
         """
-        counts = (len(side.readable | self.started_empty) for side in self.sides)
-        return len(self.replicas) - min(counts, default=0)
+        total = len(self.replicas)
+        counts = (
+            total if side.is_new_cluster else len(side.readable | self.started_empty)
+            for side in self.sides
+        )
+        return total - min(counts, default=0)
 
     @property
     def below_quorum(self) -> int:
@@ -385,10 +393,12 @@ def _assess_side(
     depends_on_unread = bool(unread) and is_inspected(view) and access_without(unread)[1] != access
 
     is_emptied = all(view.nodes[name].emptied for name in nodes)
+    is_new = is_emptied and all(view.nodes[name].beliefs.keys() <= set(nodes) for name in nodes)
     if master is not None and view.nodes[master].emptied and architecture_of(view) != "primary":
-        is_emptied = True  # The master serves every read from its own disk.
+        is_emptied = is_new = True  # The master serves every read from its own disk.
         access = access._replace(readable=NO_PARTITIONS)
 
+    voting = view.nodes[master].voting if master else None
     hints = pending_hints((view.nodes[name] for name in nodes), now)
     write_quorum, _ = write_and_read_quorums(view)
     return Side(
@@ -411,6 +421,8 @@ def _assess_side(
             n for n in nodes_without_master(view, nodes, master) if n not in unread
         ),
         is_emptied=is_emptied,
+        is_new_cluster=is_new and service == "writes",
+        blocked_keys=voting.blocked_keys if voting else 0,
     )
 
 

@@ -274,3 +274,21 @@ def test_rolling_restart_of_founders_raises_no_diagnosis_and_keeps_other_nodes_r
         cluster.wait(3)
         assert not reason_to_delay_restart(*inspected(cluster, *THREE))
     replay_without_diagnosis(cluster.facts)
+
+
+def test_corrupt_records_count_as_failing_requests() -> None:
+    cluster = ThreeVoters(*THREE)
+    cluster.wait(5)
+    view, now = inspected(cluster, *THREE)
+    master = view.nodes[NodeId(*cluster.masters())]
+    master = replace(master, voting=replace(master.voting, blocked_keys=1))
+    view = replace(view, nodes={**view.nodes, master.name: master})
+    assert {node.requests for node in build_status(view, now).nodes} == {"failing"}
+    assert "client-effect/some-fail" in shown(verdict(view, now))
+
+
+def test_a_small_mtu_is_followed_by_the_effect_on_clients() -> None:
+    view, now = inspected(ThreeVoters(*THREE), *THREE)
+    node = replace(view.nodes[NodeId("n1")], **problems("mtu-too-small", "n2"))
+    view = replace(view, nodes={**view.nodes, node.name: node})
+    assert "client-effect/can-time-out" in shown(verdict(view, now))

@@ -108,3 +108,16 @@ def test_long_names_leave_room_for_the_effect_on_clients() -> None:
     scene = Scene(json.decode(renamed, type=ClusterView), cluster.now)
     banner = " ".join(" ".join(paint_screen("home", scene, 80, 24).lines()[1:3]).split())
     assert re.search("orders-fra-03 are stopped or cut off.*orders-fra-01.* fail", banner)
+
+
+@pytest.mark.wording
+def test_a_banner_about_lost_data_has_the_effect_on_clients() -> None:
+    cluster = cluster_after("split n1", "heal", architecture="failover")
+    for effect in ("can read and write", "writes fail"):
+        scene = Scene(cluster.view_from(ALL, is_dashboard=True), cluster.now)
+        banner = " ".join(" ".join(paint_screen("home", scene, 80, 24).lines()[1:4]).split())
+        assert re.search(f"DATA LOSS.*{effect}", banner), banner
+        assert effect in status_of(cluster).verdict
+        assert (cluster.probe()["n1"] == SERVED) == ("fail" not in effect)
+        cluster.do("fill", "n1")
+        cluster.settle()

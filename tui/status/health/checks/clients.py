@@ -20,7 +20,7 @@ from tui.status.health.statements import SHORT_NAMES_MAX, info_finding
 from tui.status.state.assessment import Assessment, Side
 from tui.status.state.diagnoses import ABSENT
 from tui.status.state.system import is_inspected
-from tui.view.format import joined, singular_or_plural
+from tui.view.format import counted, joined, singular_or_plural
 from tui.view.memo import IdentityCache
 
 Outcome = Literal["served", "failing", "unknown"]
@@ -114,7 +114,7 @@ def _decide_effect(assessment: Assessment) -> ClientEffect:
     writing: list[NodeId] = []
     for side in assessment.sides:
         predicted = _predict(assessment, side)
-        is_certain = not (side.is_impaired or side.depends_on_unread)
+        is_certain = not (side.is_impaired or side.depends_on_unread or side.blocked_keys)
         for name in (name for name in side.nodes if name not in unread):
             outcomes[name] = predicted
             if (
@@ -143,8 +143,10 @@ def _decide_effect(assessment: Assessment) -> ClientEffect:
 
 
 def _predict(assessment: Assessment, side: Side) -> Outcome:
-    answered = side.writable & (side.readable | assessment.started_empty)
-    if len(answered) < len(assessment.replicas):
+    answered = side.writable
+    if not side.is_new_cluster:
+        answered &= side.readable | assessment.started_empty
+    if side.blocked_keys or len(answered) < len(assessment.replicas):
         return "failing"
     if side.is_impaired or side.depends_on_unread or side.readable != answered:
         return "unknown"
@@ -203,6 +205,9 @@ def _partial_outage(
     if any(len(side.writable) < total for side in sides):
         text = "Some reads and writes fail" if unreadable else _SOME_WRITES_FAIL
         return ClientEffect("some-fail", text, shortest=_SOME_WRITES_FAIL)
+    if keys := max(side.blocked_keys for side in sides):
+        text = f"Requests for {counted(keys, 'key')} fail"
+        return ClientEffect("some-fail", text, shortest=_SOME_WRITES_FAIL)
     if not unreadable:
         return None
     if not do_writes_succeed:
@@ -217,7 +222,8 @@ def _effect_without_outage(
     assessment: Assessment, failures: MeasuredFailures | None, scope: str
 ) -> ClientEffect:
     is_impaired = any(side.is_impaired for side in assessment.sides)
-    if assessment.started_empty and not is_impaired:
+    is_new = any(side.is_new_cluster for side in assessment.sides)
+    if (assessment.started_empty or is_new) and not is_impaired:
         text = _writes_succeed_but(assessment, "reads can miss data", scope)
         return ClientEffect("reads-incomplete", text, shortest="Reads can miss data")
     # Only a workload shows that failures continue, because the nodes' counts cover a longer time.

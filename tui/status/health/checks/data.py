@@ -12,7 +12,7 @@ from cluster.values.members import NodeId
 from cluster.values.snapshot import RingTable
 from tui.status.health.checks.clients import client_effect
 from tui.status.health.statements import ACCEPT_LOSS, info_finding, sorted_nodes
-from tui.status.state.assessment import Assessment, Side
+from tui.status.state.assessment import Assessment
 from tui.status.state.client_writes import write_findings
 from tui.status.state.losses import has_forgotten, permanent_losses, write_audit_ran_before_recovery
 from tui.status.state.observed import ring_availability, ring_title
@@ -249,16 +249,8 @@ def _too_few_nodes(assessment: Assessment) -> list[Finding]:
     return [Finding("too-few-owners", impact, cause, subcode=subcode, short=effect.short)]
 
 
-def _is_new_cluster(assessment: Assessment, side: Side) -> bool:
-    """Return whether a side has lost its data and knows no other member. It answers every read."""
-    if not side.is_emptied or side.service != "writes":
-        return False
-    nodes = assessment.view.nodes
-    return all(set(nodes[name].beliefs) <= set(side.nodes) for name in side.nodes)
-
-
 def _unreadable_partitions(assessment: Assessment, ring: RingTable) -> list[Finding]:
-    if any(_is_new_cluster(assessment, side) for side in assessment.sides):
+    if any(side.is_new_cluster for side in assessment.sides):
         return []  # `check_emptied_nodes` reports that these reads miss the earlier writes.
     unreadable = assessment.unreadable - (assessment.started_empty & assessment.unreachable)
     transferring, overdue = _transferring_and_overdue_partitions(assessment)
@@ -268,9 +260,6 @@ def _unreadable_partitions(assessment: Assessment, ring: RingTable) -> list[Find
     unreadable &= lasting
     if not unreadable:
         return []
-    impact = f"{_share_of_keys(len(unreadable), ring)} cannot be read"
-    if len(unreadable) == ring.partitions:
-        impact = "No key can be read"
     if unreadable <= assessment.unreachable:
         subcode, cause = "owners-down", "no replica is available"
     elif assessment.is_split:
@@ -283,9 +272,9 @@ def _unreadable_partitions(assessment: Assessment, ring: RingTable) -> list[Find
         if awaited := [name for name in assessment.down if name in owners]:
             cause = f"their transfers wait for {joined(awaited)} to return"
     effect = client_effect(assessment)
-    impact += effect.scope
+    impact = effect.text or "Some keys have no read quorum"
     short = effect.short or impact
-    summary = ": ".join(filter(None, (effect.text or impact, cause)))
+    summary = ": ".join(filter(None, (impact, cause)))
     return [Finding("too-few-owners", impact, cause, subcode=subcode, short=short, summary=summary)]
 
 

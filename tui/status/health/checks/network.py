@@ -167,7 +167,7 @@ def _small_mtu_alarm(paths: list[_ReportedPathProblem]) -> Finding:
         "links-missing",
         "mtu-too-small",
         _affected_nodes(paths),
-        impact="Large requests and transfers stall",
+        impact="The network drops large packets",
         cause=f"TCP segments of about {size:,} bytes are lost {_describe_paths(paths, 5)}, "
         "although small packets pass",
         next_step="lower the MTU of the nodes' interfaces to that of the path, "

@@ -102,7 +102,7 @@ def check_corrupt_records(assessment: Assessment) -> Iterator[Finding]:
         voting = assessment.view.nodes[name].voting
         if voting is None or not voting.blocked_keys:
             continue
-        impact = f"Requests for {counted(voting.blocked_keys, 'key')} fail"
+        impact = f"{counted(voting.blocked_keys, 'key has', 'keys have')} corrupt records"
         yield build_alarm(
             "queries-refused",
             "corrupt-records",
@@ -110,7 +110,7 @@ def check_corrupt_records(assessment: Assessment) -> Iterator[Finding]:
             impact=impact,
             cause="too few running voters have an intact record",
             next_step=f"start or reconnect the other voters, or run {ACCEPT_LOSS}",
-            short_text=f"{impact} because of corrupt records",
+            short_text=impact,
             short_step="start all voters",
         )
 
