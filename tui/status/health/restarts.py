@@ -22,8 +22,9 @@ from tui.status.health.statements import drop_none, sorted_nodes
 from tui.status.health.table import rule_for
 from tui.status.health.verdict import verdict
 from tui.status.state.agreement import is_live, member_agreement
-from tui.status.state.assessment import assess
+from tui.status.state.assessment import Assessment, assess
 from tui.status.state.coverage import most_common_ring
+from tui.status.state.diagnoses import FAILED_DISK
 from tui.status.state.masters import architecture_of
 from tui.status.state.observed import skipped_text
 from tui.status.state.pods import reason_to_wait_for_pods, terminating_nodes
@@ -84,6 +85,7 @@ def predict_stop_impact(view: ClusterView, now: int, stopped: Collection[NodeId]
             reason = uncapitalize(alarm.impact, view.nodes)
             unknown.append(SkippedCheck("the remaining nodes", reason))
     unknown += doubtful_replicas
+    unknown += _doubts_about_successor(assess(view, now), stopped)
     effect = assessment.effect
     unserved = {name for name, outcome in effect.outcomes.items() if outcome != "served"} - stopped
     if unserved and not unknown:
@@ -91,6 +93,19 @@ def predict_stop_impact(view: ClusterView, now: int, stopped: Collection[NodeId]
     if not evidence.members:
         unknown.append(SkippedCheck("the remaining nodes", "the members are unknown"))
     return NodeStopImpact("unknown" if unknown else "safe", [], failovers, unknown)
+
+
+def _doubts_about_successor(assessment: Assessment, stopped: set[NodeId]) -> list[SkippedCheck]:
+    """Check the nodes that can replace a `failover` master. The choice ignores their disks."""
+    failed = [name for name in assessment.nodes_with(*FAILED_DISK) if name not in stopped]
+    if (
+        assessment.architecture != "failover"
+        or stopped.isdisjoint(assessment.masters)
+        or not failed
+    ):
+        return []
+    reason = f"{joined(failed)} cannot store writes, but might take over"
+    return [SkippedCheck("the next master", reason)]
 
 
 def stop_caveats(evidence: Evidence, stopped: Collection[NodeId]) -> list[Caveat]:

@@ -50,6 +50,13 @@ def test_a_node_that_stores_nothing_makes_a_stop_unsafe(fault) -> None:
     assert in_copy(partial(stop_node, cluster, "n3")) == ["n1", "n2"]
 
 
+@pytest.mark.parametrize("fault", ["hang", "fill"])
+def test_a_successor_with_a_failed_disk_makes_a_failover_unsafe(fault) -> None:
+    cluster = cluster_after(f"{fault} n2", architecture="failover")
+    assert predict_outage(cluster.view_from(ALL), cluster.now, ["n1"]).outcome != "safe"
+    assert list(stop_node(cluster, "n1")) == ["n2", "n3"]
+
+
 @pytest.mark.parametrize("is_rejected", [False, True])
 def test_a_split_seen_from_inside_says_nothing_about_the_other_side(is_rejected) -> None:
     cluster = cluster_after("split n1")
