@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import cache
 
 import pytest
 from msgspec.structs import replace
@@ -13,10 +14,12 @@ from tests.tui.screens.overview.reading_time import Reader, Showing, paragraphs,
 from tests.tui.screens.overview.simulated import InspectedCluster, SimulatedCluster
 from tui.offers.faults import SLOW_MS, node_offers, split_offers
 from tui.screens.registry import paint_screen
+from tui.status.health.cluster_state import cluster_state
 
 FRAME_US = 100 * MS
 SIZES = (80, 24), (120, 36)
 SHARE_MIN = 0.9
+BANNER_SHARE_MIN = 0.8
 SCRIPTS = {
     "kill": ("kill n4", 12, "start n4", 14),
     "kill and wait": ("kill n4", 32, "start n4", 14),
@@ -69,8 +72,18 @@ def watch(cluster: SimulatedCluster, script: Sequence[str | int]) -> dict[Place,
     return {place: reader.judged for place, reader in readers.items()}
 
 
+@cache
+def watch_demo(fault: str) -> dict[Place, list[Showing]]:
+    return watch(demo(), SCRIPTS[fault])
+
+
+@cache
+def watch_inspected(fault: str) -> dict[Place, list[Showing]]:
+    return watch(InspectedCluster(), SCRIPTS[fault])
+
+
 def assert_readable(judged: dict[Place, list[Showing]]) -> None:
-    """Check the caption and Recovery. The banner must never delay an alarm, so it is only reported."""
+    """Check the caption and Recovery. The banner's share is checked over all faults."""
     failures = {}
     for place, showings in judged.items():
         short = [each for each in showings if not each.is_readable]
@@ -94,6 +107,21 @@ def test_sentences_that_appear_together_are_read_in_turn() -> None:
     assert [each.is_readable for each in reader.judged] == [True, False]
 
 
+def test_slowed_node_is_not_reported_as_a_split() -> None:
+    cluster = demo().run(3, f"slow n4 {SLOW_MS}ms")
+    for _ in range(15):
+        cluster.advance(FRAME_US)
+        assert cluster_state(cluster.view, cluster.now) == "DEGRADED"
+
+
+@pytest.mark.wording
+@pytest.mark.parametrize(("faults", "is_brief"), [((), True), (("kill n1", 2), False)])
+def test_rebalancing_never_hides_a_failure(faults: tuple[str | int, ...], is_brief: bool) -> None:
+    cluster = demo().run(*faults, "drain n4")
+    cluster.advance(3 * FRAME_US)
+    assert ("Rebalancing." in painted_parts(cluster)["banner", SIZES[0]][0]) == is_brief
+
+
 def test_recovery_explains_a_stage_only_once_it_has_lasted() -> None:
     cluster = SimulatedCluster(profile="interactive", architecture="majority")
     cluster.run("kill n3", "kill n2", "kill n1", 2)
@@ -113,9 +141,21 @@ def test_every_caption_of_the_readme_animation_stays_long_enough() -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("fault", SCRIPTS)
 def test_sentences_of_the_demo_stay_long_enough(fault: str) -> None:
-    assert_readable(watch(demo(), SCRIPTS[fault]))
+    assert_readable(watch_demo(fault))
 
 
 @pytest.mark.slow
-def test_sentences_about_an_inspected_cluster_stay_long_enough() -> None:
-    assert_readable(watch(InspectedCluster(), SCRIPTS["kill"]))
+@pytest.mark.parametrize("fault", ["kill", "pause"])
+def test_sentences_about_an_inspected_cluster_stay_long_enough(fault: str) -> None:
+    assert_readable(watch_inspected(fault))
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(900)
+def test_sentences_of_the_banner_stay_long_enough() -> None:
+    runs = [*map(watch_demo, SCRIPTS), watch_inspected("kill")]
+    showings = [each for run in runs for size in SIZES for each in run["banner", size]]
+    short = [each for each in showings if not each.is_readable]
+    readable = len(showings) - len(short)
+    print(f"banner: {readable} of {len(showings)} sentences are readable")
+    assert readable >= BANNER_SHARE_MIN * len(showings), short
