@@ -277,7 +277,7 @@ def _print_status(args: argparse.Namespace, view: ClusterView, now: int) -> Exit
     from tui.cli.text.json_text import to_json
     from tui.cli.text.status import status_text, summary_lines
     from tui.cli.text.status_report import build_status, predict_outage
-    from tui.status.health.findings import assess_health
+    from tui.status.details.discards import discard_findings
 
     report = build_status(view, now)
     if args.without:
@@ -292,7 +292,7 @@ def _print_status(args: argparse.Namespace, view: ClusterView, now: int) -> Exit
     )
     if report.without is not None:
         return EXIT_OK if report.without.outcome == "safe" else EXIT_FAILURE
-    if args.strict and (not report.verified or assess_health(view, now).state == "DATA LOSS"):
+    if args.strict and (not report.verified or discard_findings(view, now)):
         return EXIT_FAILURE
     return EXIT_OK if report.fine else EXIT_FAILURE
 

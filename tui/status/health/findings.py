@@ -289,6 +289,9 @@ def worst_tone(tones: Iterable[Tone]) -> Tone:
 
 
 def _badge(assessment: Assessment, entries: Sequence[Entry]) -> ClusterState:
+    if entries and entries[0].is_fault and not entries[0].rule.concerns_data:
+        # Beside a present failure, the badge of an earlier loss would blame that failure.
+        entries = [entry for entry in entries if entry.rule.name != "writes-discarded/earlier"]
     states: list[ClusterState] = []
     for entry in entries:
         if entry.rule.state is not None:

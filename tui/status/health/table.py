@@ -268,17 +268,6 @@ RULES: Final[tuple[Rule, ...]] = (
         shown="always",
     ),
     Rule(
-        "writes-discarded/earlier",
-        masters.check_earlier_discards,
-        "info",
-        "A `failover` node has discarded writes to follow a master that lacked them. The nodes "
-        "report this until an operator accepts the loss.",
-        supersedes=_ROUTINE,
-        state="DATA LOSS",
-        tone="bad",
-        shown="always",
-    ),
-    Rule(
         "data-diverges/writes-missing",
         data.check_client_writes,
         "critical",
@@ -1215,6 +1204,17 @@ RULES: Final[tuple[Rule, ...]] = (
         "Some nodes have not yet learned about a membership change.",
         is_fleeting=True,
         screen="matrix",
+    ),
+    Rule(
+        "writes-discarded/earlier",
+        masters.check_earlier_discards,
+        "info",
+        "A `failover` node has discarded writes to follow a master that lacked them. The nodes "
+        "report this until an operator accepts the loss.",
+        supersedes=_ROUTINE,
+        state="DATA LOSS",
+        tone="bad",
+        shown="always",
     ),
     Rule(
         "check-skipped",

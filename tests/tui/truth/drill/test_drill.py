@@ -123,8 +123,20 @@ def test_a_banner_about_lost_data_has_the_effect_on_clients() -> None:
     for effect in ("can read and write", "writes fail"):
         scene = Scene(cluster.view_from(ALL, is_dashboard=True), cluster.now)
         banner = " ".join(" ".join(paint_screen("home", scene, 80, 24).lines()[1:4]).split())
-        assert re.search(f"DATA LOSS.*{effect}", banner), banner
+        assert re.search(f"(DATA LOSS|UNAVAILABLE).*{effect}", banner), banner
         assert effect in status_of(cluster).verdict
         assert (cluster.probe()["n1"] == SERVED) == ("fail" not in effect)
         cluster.do("fill", "n1")
         cluster.settle()
+
+
+def test_a_present_failure_precedes_an_earlier_discard() -> None:
+    cluster = cluster_after("split n1", "heal", architecture="failover")
+    cluster.simulation.run(20)
+    cluster.do("kill", "n3")
+    cluster.settle()
+    for view in (cluster.view_from(ALL), cluster.view_from(ALL, is_dashboard=True)):
+        first, second, *_ = brief_verdict(view, cluster.now, 100).spans
+        assert (first.finding.nodes, second.finding.code) == (("n3",), "client-effect")
+        assert "writes-discarded" in {each.word for each in build_status(view, cluster.now).notices}
+        assert assess_health(view, cluster.now).state == "DEGRADED"
