@@ -21,7 +21,7 @@ from msgspec import Struct
 from cluster.analysis.incidents.model import Incident
 from cluster.config import ArchitectureName
 from cluster.values.faults import FAULTS
-from cluster.values.members import NodeId, natural_sort_key
+from cluster.values.members import MemberState, NodeId, natural_sort_key
 from cluster.values.snapshot import RingTable
 from tui.status.state.agreement import MemberViews, member_agreement
 from tui.status.state.coverage import (
@@ -234,8 +234,14 @@ class Assessment(Struct, frozen=True, kw_only=True):
     @property
     def unjoined(self) -> list[NodeId]:
         """The restarted nodes that are on no side, because they still haven't found a peer."""
-        alone = (n for n in self.live_nodes if not n.beliefs and n.started_at < self.now - JOIN_US)
-        return [node.name for node in alone if self.side_of(node.name) is None]
+        names: list[NodeId] = []
+        for node in self.live_nodes:
+            if node.started_at >= self.now - JOIN_US or self.side_of(node.name):
+                continue
+            are_peers_dead = all(each.state >= MemberState.DEAD for each in node.beliefs.values())
+            if not node.beliefs or (are_peers_dead and self.write_quorum > 1):
+                names.append(node.name)
+        return names
 
     def nodes_with(self, *diagnoses: Diagnosis) -> list[NodeId]:
         return [name for name, each in self.diagnoses.items() if each in diagnoses]

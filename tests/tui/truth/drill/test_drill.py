@@ -37,7 +37,7 @@ def status_of(cluster: DrillCluster, vantage: Vantage = ALL):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", [28, 48, 42, *range(20)])
+@pytest.mark.parametrize("seed", [28, 48, 42, 7086, *range(20)])
 def test_verdicts_predictions_and_advice_are_true(seed) -> None:
     assert not Drill(seed).errors
 
