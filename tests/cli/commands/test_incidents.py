@@ -28,7 +28,7 @@ COMMAND = [sys.executable, str(Path(__file__).parents[3] / "masterless.py")]
 def test_healthy_cluster_has_no_incidents() -> None:
     report = incidents_at(QUIET)
     assert (report.open, report.incidents) == (0, [])
-    assert len(incidents_text(report)) == 1
+    assert len(incidents_text(report)) == 2, "the second line gives the age of the history"
 
 
 def test_open_incident_reports_its_stages_and_what_it_waits_for() -> None:
