@@ -15,6 +15,7 @@ from tui.status.details.key_writes import KeyWrite
 from tui.status.details.meaning import MarkKind, Meaning
 from tui.status.details.short_values import shortened
 from tui.status.state.assessment import Assessment, assess
+from tui.status.state.diagnoses import ABSENT
 from tui.status.state.node_states import NodeState, node_states, state_predicate
 from tui.view.episodes.model import OBSERVATION_US
 from tui.view.format import Tone, joined, singular_or_plural
@@ -101,6 +102,8 @@ class Moment(NamedTuple):
     def absence_of(self, nodes: Sequence[NodeId]) -> str:
         """Return a clause with the word on the nodes' cards, such as "n3 was killed"."""
         word, *others = {self.states[name].cause or self.states[name].label for name in nodes}
+        if word == "dead" and any(self.states[name].diagnosis in ABSENT for name in nodes):
+            word = "unreachable"  # The nodes might be running on the other side of a split.
         return (
             f"{names(nodes)} {state_predicate('absent' if others else word, many=len(nodes) > 1)}"
         )
