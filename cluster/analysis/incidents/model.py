@@ -204,11 +204,13 @@ class Incident(Struct, frozen=True):
     began_earlier: bool = False
     """Whether every witness has started since the failure, so that `began` is only a bound."""
     lacks_witnesses: bool = False
-    """Whether the reports of a running member were missing at the end. The counts and the duration
+    """Whether the reports of a running member were missing at any stage. The counts and the duration
     of the recovery are then lower bounds.
     """
     has_unknown_sides: bool = False
     """Whether a running member is in none of `sides`, because its reports are missing."""
+    returned_empty: bool = False
+    """Whether a masterless node returned with a new data directory."""
 
     @property
     def subjects(self) -> tuple[NodeId, ...]:

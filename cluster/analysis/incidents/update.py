@@ -20,6 +20,7 @@ from cluster.config import TimeUs
 from cluster.facts import (
     Fact,
     FactId,
+    MemberChanged,
 )
 from cluster.values.members import NOBODY, SUSPECT, MemberState, NodeId
 
@@ -179,6 +180,8 @@ class IncidentUpdate:
         """Return the updated incident, or the original object if nothing has changed."""
         stages = tuple(self.stages.values())
         old = self.incident
+        if not old.returned_empty and self._reports_new_disk():
+            old = replace(old, returned_empty=True)
         if (stages, self.ended, self.confirmed) == (old.stages, old.ended, old.confirmed):
             return old
         return replace(
@@ -188,11 +191,25 @@ class IncidentUpdate:
             false_alarm=self.false_alarm,
             confirmed=self.confirmed,
             restarted=old.restarted or self._returns_as_new_process(),
-            lacks_witnesses=bool(self.ended) and self._lacks_witnesses(),
+            lacks_witnesses=old.lacks_witnesses or self._lacks_witnesses(),
         )
 
     def _lacks_witnesses(self) -> bool:
-        return any(map(self.cluster.runs_unobserved, self.cluster.unobserved_members()))
+        unobserved = set(self.cluster.unobserved_members())
+        if not self.ended:
+            # The reports of a node that was just launched are still to come, and a failed node
+            # is no witness of its own failure.
+            unobserved.difference_update(self.cluster.nodes)
+            if not self.incident.sides:
+                unobserved.discard(self.subject)
+        return any(map(self.cluster.runs_unobserved, unobserved))
+
+    def _reports_new_disk(self) -> bool:
+        """Return whether a peer sees the subject return with a disk that is newer than its failure."""
+        old, change = self.incident, self.fact.payload
+        if not isinstance(change, MemberChanged) or not old.is_failure_of(change.claim.name):
+            return False
+        return not old.returned and 0 < old.epoch < change.claim.disk
 
     def _returns_as_new_process(self) -> bool:
         old, node = self.incident, self.cluster.node(self.subject)

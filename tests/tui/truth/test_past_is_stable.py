@@ -14,7 +14,14 @@ from cluster.values.members import MemberState
 from tests.tui.screens.overview.simulated import SimulatedCluster
 from tests.tui.truth.late_observer import LateObserver, Schedule
 from tui.api.simulation import Simulation
-from tui.cli.text.incidents import IncidentsDocument, build_incidents_document, incidents_text
+from tui.cli.text.incident_report import incident_report
+from tui.cli.text.incidents import (
+    IncidentsDocument,
+    build_incidents_document,
+    history_of_running_nodes,
+    incidents_text,
+)
+from tui.scene import Scene
 from tui.screens.registry import paint_screen
 
 SPLIT = [("split", "n1", "n2"), 5, ("heal",), 4]
@@ -82,8 +89,8 @@ def test_recovery_without_a_witness_is_a_lower_bound() -> None:
 @pytest.mark.parametrize(
     ("mark", "steps", "phrases"),
     [
-        ("lacks_witnesses", ("start n3", 3), ("took at least", "recovered at least", "  at least")),
-        ("began_earlier", ("start n3", 3), ("returned after at least", "  at least")),
+        ("lacks_witnesses", ("start n3", 3), ("took at least", "recovered at least", " ≥ ")),
+        ("began_earlier", ("start n3", 3), ("returned after at least", " ≥ ")),
         ("began_earlier", (), ("killed at least",)),
     ],
 )
@@ -116,3 +123,36 @@ def test_summary_counts_the_whole_list_and_names_the_alarm() -> None:
     assert any(re.match("Active alarm: .*n4", line) for line in lines)
     assert not re.search(r"event \d", " ".join(lines))
     assert any(stage.causes for stage in document.incidents[-1].stages)
+
+
+def reported(observer: LateObserver) -> str:
+    history = history_of_running_nodes(observer.failure_history(), observer.now)
+    return "\n".join(incident_report(history, []))
+
+
+@pytest.mark.wording
+def test_figures_are_bounds_if_a_witness_restarted_before_the_end() -> None:
+    observer = LateObserver(Schedule([("kill", "n3"), 3]))
+    for number in range(20):
+        observer.simulation.client("n1").put(f"key{number}", "value")
+    observer.play([1])
+    assert not listed(observer).incidents[0].lacks_witnesses
+    observer.play([("kill", "n4"), ("start", "n4"), 1, ("start", "n3"), 6])
+    document = listed(observer)
+    assert document.incidents[0].lacks_witnesses
+    assert "declared dead after" not in document.incidents[0].summary
+    frame = paint_screen("recovery", Scene(observer.dashboard(), observer.now), 120, 36)
+    for lines in (incidents_text(document), reported(observer).splitlines(), frame.lines()):
+        text = "\n".join(lines)
+        assert re.search(r"Hinted handoff.*≥ \d.*at least \d+ hints stored", text), text
+        assert re.search(r"Anti-entropy.*unknown", text), text
+
+
+@pytest.mark.wording
+def test_return_without_data_is_remembered_after_another_restart() -> None:
+    steps = [*restart("n3"), ("kill", "n3"), 2, ("wipe", "n3"), ("start", "n3"), 4, *restart("n3")]
+    observer = LateObserver(Schedule(steps, nodes=3))
+    incidents = listed(observer).incidents
+    assert ["without its data" in each.summary for each in incidents] == [False, True, False]
+    assert [each.returned_empty for each in incidents] == [False, True, False]
+    assert "- n3 restarted without its data" in reported(observer)

@@ -33,7 +33,13 @@ from tui.status.state.incident_accounts import account_of
 from tui.status.state.node_states import node_states
 from tui.status.state.system import engine_info, traits_of
 from tui.status.text.finding_text import uncapitalize
-from tui.status.text.incident_summary import fault_label, format_stage_item_count, headline
+from tui.status.text.incident_summary import (
+    fault_label,
+    format_stage_item_count,
+    has_partial_figures,
+    headline,
+    qualify_duration,
+)
 from tui.status.text.stage_text import stage_title
 from tui.view.format import counted, duration, joined, log_source_label, with_verb
 from tui.view.model import EventLine
@@ -119,6 +125,8 @@ def _kind_of(episode: _Episode) -> str:
     if any(each.code == "data-lost" for each in episode.impacts):
         return ""
     if any(each.fault or each.discarded or each.missing_partitions for each in episode.failures):
+        return ""
+    if any(each.returned_empty for each in episode.failures):
         return ""
     if any(each.sides for each in episode.failures):
         return "network splits"
@@ -267,7 +275,7 @@ def _failure_text(incident: Incident) -> str:
     if incident.kept_responding:
         return f"At least one peer lost its connection to {incident.subject}, which kept responding"
     if incident.restarted:
-        return f"{incident.subject} restarted"
+        return f"{incident.subject} {fault_label(incident)}"
     return f"{incident.subject} stopped responding"
 
 
@@ -285,12 +293,14 @@ def _stage_rows(history: RecordedHistory, episode: _Episode) -> Iterator[Row]:
         begun = [s for s in displayed_stages(history, incident) if s.began and not s.skipped]
         for stage in sorted(begun, key=lambda each: each.began):
             title = stage_title(stage.name, titles)
-            result = format_stage_item_count(stage) or "done"
+            is_partial = has_partial_figures(incident, stage.name)
+            result = format_stage_item_count(stage, is_partial=is_partial) or "done"
             if stage.name == "one view" and engine_info(history.view) is not None:
                 result = "the member lists agree"  # The impact shows whether data was outdated.
             if stage.open or stage.overtaken:
                 result = "running" if stage.open else "cut short"
-            yield nodes, title, *_stage_times(history, stage.began, stage.ended), result
+            start, took = _stage_times(history, stage.began, stage.ended)
+            yield nodes, title, start, qualify_duration(incident, stage.name, took), result
     for recovery in history.recoveries.values():
         later = (at for name, at in history.recoveries if name == recovery.subject)
         replaced_at = min((at for at in later if at > recovery.began), default=0)

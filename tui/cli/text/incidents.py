@@ -52,7 +52,12 @@ from tui.status.state.agreement import member_agreement
 from tui.status.state.incident_accounts import IncidentAccount, account_of
 from tui.status.state.node_states import node_states
 from tui.status.state.system import engine_info
-from tui.status.text.incident_summary import format_stage_item_count, headline
+from tui.status.text.incident_summary import (
+    format_stage_item_count,
+    has_partial_figures,
+    headline,
+    qualify_duration,
+)
 from tui.status.text.older_failures import absent_without_incident, older_failure_texts
 from tui.status.text.stage_text import DeclaredTitles, describe_stage_blocker, stage_title
 from tui.view.format import counted, duration, joined
@@ -142,6 +147,8 @@ class IncidentDocument(Struct, frozen=True):
     """This field and the next two are those of `Incident`, and say which histories are missing."""
     lacks_witnesses: bool = False
     has_unknown_sides: bool = False
+    returned_empty: bool = False
+    """Whether a masterless node returned with a new data directory."""
 
 
 class IncidentsDocument(Struct, frozen=True):
@@ -289,6 +296,7 @@ def _incident_document(account: IncidentAccount, view: ClusterView, now: int) ->
         began_earlier=incident.began_earlier,
         lacks_witnesses=incident.lacks_witnesses,
         has_unknown_sides=incident.has_unknown_sides,
+        returned_empty=incident.returned_empty,
     )
 
 
@@ -385,7 +393,7 @@ def _failure_noun(incident: IncidentDocument) -> str:
     if incident.false_alarm:
         return "false alarm"
     if incident.restarted and not incident.fault:
-        return "restart"
+        return "lost disk" if incident.returned_empty else "restart"
     return "unexplained silence" if incident.might_be_split else "node failure"
 
 
@@ -455,21 +463,23 @@ def _stage_row(
 ) -> list[str]:
     offset = _format_time_offset(incident, stage.began)
     took = duration(stage.took_us, use_minutes=False) if stage.began else ""
+    took = qualify_duration(incident, stage.name, took)
     if stage.state == "done" and stage.name in _DETECTION and _lacks_suspicion(incident):
         took = "not measured"
     title = stage_title(stage.name, titles)
-    return ["", title, offset, took, stage.witness, _stage_details(stage)]
+    return ["", title, offset, took, stage.witness, _stage_details(incident, stage)]
 
 
-def _stage_details(stage: RecoveryStageDocument) -> str:
+def _stage_details(incident: IncidentDocument, stage: RecoveryStageDocument) -> str:
     """Describe what a stage has done, or what the stage is waiting for."""
+    counts = IncidentStage(stage.name, count=stage.count, missing=stage.missing)
+    amount = format_stage_item_count(counts, is_partial=has_partial_figures(incident, stage.name))
     if stage.state in ("open", "pending"):
         waiting = f"waiting for {stage.waiting_on}" if stage.waiting_on else "waiting"
-        if amount := format_stage_item_count(IncidentStage(stage.name, count=stage.count)):
+        if amount:
             return f"{amount}, {waiting}"
         return waiting if stage.state == "open" or stage.waiting_on else ""
-    counts = IncidentStage(stage.name, count=stage.count, missing=stage.missing)
-    parts = [format_stage_item_count(counts)]
+    parts = [amount]
     if stage.state == "overtaken":
         parts.append("overtaken")
     return ", ".join(part for part in parts if part)

@@ -45,6 +45,7 @@ from tui.screens.recovery.figures import (
 from tui.screens.recovery.stage_selection import stage_click_target
 from tui.status.state.incident_accounts import IncidentAccount
 from tui.status.state.observed import stage_progress_text
+from tui.status.text.incident_summary import qualify_duration
 from tui.view.series import max_across_series
 
 AXIS_MIN: Final = 16
@@ -160,7 +161,8 @@ def paint_chart(
             is_measured = not ended_before_first_poll(scene, incident, stage)
             period = stage if is_measured else IncidentStage(stage.name)
             _paint_stage_bar(frame, scene, y, axis, period, max(1, step - 1))
-            _paint_duration(frame, scene, columns.figures_end, y, period)
+            took = qualify_duration(incident, stage.name, stage_duration(scene, period))
+            _paint_duration(frame, took, columns.figures_end, y, period)
             if columns.notes:
                 note = Box(columns.notes, y, box.right - columns.notes, 1)
                 _paint_stage_note(frame, note, *describe_stage_status(scene, incident, stage))
@@ -249,11 +251,11 @@ def _paint_stage_bar(
         frame.text(axis.x + last, y, SETS[scene.glyphs].here, role, bold=True)
 
 
-def _paint_duration(frame: Frame, scene: Scene, right: int, y: int, stage: IncidentStage) -> None:
+def _paint_duration(frame: Frame, took: str, right: int, y: int, stage: IncidentStage) -> None:
     if stage.skipped:
         frame.text_right(right, y, "–", "faint")
     elif stage.began:
-        frame.text_right(right, y, stage_duration(scene, stage), bold=stage.open)
+        frame.text_right(right, y, took, bold=stage.open)
 
 
 def _paint_stage_note(frame: Frame, box: Box, variants: Sequence[str], role: str) -> None:

@@ -15,7 +15,7 @@ from tui.status.state.incident_accounts import REPLACED, IncidentAccount
 from tui.status.state.masters import architecture_of
 from tui.status.state.rates import qualify_total
 from tui.status.state.system import engine_info, has_suspect_state
-from tui.status.text.incident_summary import stage_count_text_and_verb
+from tui.status.text.incident_summary import has_partial_figures, stage_count_text_and_verb
 from tui.status.text.stage_text import TERMS, describe_stage_blocker
 from tui.view.format import with_verb
 
@@ -77,7 +77,10 @@ def describe_stage_status(
     amount = amount and f"{amount} {verb}"
     if stage.missing:
         return [amount], "bad"
-    amount = qualify_total(scene.view, amount)
+    if amount and has_partial_figures(incident, stage.name):
+        amount = f"at least {amount}"
+    else:
+        amount = qualify_total(scene.view, amount)
     if not stage.ended:
         suspects = has_suspect_state(scene.view)
         wait = describe_stage_blocker(stage, incident, has_suspicion=suspects)

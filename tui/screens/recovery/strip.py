@@ -56,6 +56,7 @@ from tui.status.state.rates import qualify_total
 from tui.status.text.incident_summary import (
     format_stage_item_count,
     has_partial_figures,
+    qualify_duration,
     stage_count_text_and_verb,
 )
 from tui.view.text_width import center
@@ -302,8 +303,8 @@ def _progress_captions(
     amount = qualify_total(scene.view, amount)
     if stage.overtaken:
         return (f"cut short after {took}", "cut short"), "faint"
-    if stage.ended and has_partial_figures(incident, stage):
-        return (f"at least {took}", f"≥ {took}"), "muted"
+    if stage.ended and has_partial_figures(incident, stage.name):
+        return (qualify_duration(incident, stage.name, took),), "muted"
     if stage.ended:
         return (f"{took}, {amount}" if amount else took, took), "muted"
     if amount and stage.name == "hints" and len(assess(scene.view, scene.now).hints) > 1:

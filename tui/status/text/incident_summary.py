@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from types import MappingProxyType
-from typing import Final
+from typing import Final, Protocol
 
 from cluster.analysis.incidents.model import Incident, IncidentStage, StageName
 from cluster.values.faults import FAULTS
 from cluster.values.members import NodeId
+from tui.status.state.diagnoses import ABSENT
 from tui.status.state.node_states import NodeState
 from tui.view.format import capitalized, counted, duration, joined
 
@@ -108,6 +109,8 @@ def fault_label(incident: Incident) -> str:
         return fault.done if incident.sides else _LINK_FAULT_LABELS.get(incident.fault, fault.done)
     if incident.sides:
         return "split off"
+    if incident.returned_empty:
+        return "restarted without its data"
     if incident.restarted:
         return "restarted"
     return "cut off" if incident.kept_responding else "went silent"
@@ -136,9 +139,10 @@ def stage_count_text_and_verb(stage: IncidentStage) -> tuple[str, str]:
     return counted(stage.count, noun), verb
 
 
-def format_stage_item_count(stage: IncidentStage) -> str:
+def format_stage_item_count(stage: IncidentStage, *, is_partial: bool = False) -> str:
     """Describe a stage's count, such as "3 hints stored", or return an empty string if it has none."""
-    return " ".join(stage_count_text_and_verb(stage)).strip()
+    amount, verb = stage_count_text_and_verb(stage)
+    return amount and f"{_at_least(is_partial and not stage.missing)}{amount} {verb}"
 
 
 def missing_data_text(incident: Incident, *, is_total: bool = False) -> str:
@@ -166,9 +170,9 @@ def detection_time_us(incident: Incident) -> int:
 
 def time_to_declare_dead_us(incident: Incident) -> int:
     """Return the microseconds until the failed node was declared dead, or 0 if not every node
-    marked it as dead or the failure is undated. In a network split, the first declaration counts.
+    marked it as dead or a history is missing. In a network split, the first declaration counts.
     """
-    if incident.began_earlier:
+    if incident.began_earlier or incident.lacks_witnesses:
         return 0
     known = detection_time_us(incident)
     if known and incident.fault == "partition":
@@ -195,24 +199,49 @@ def recovery_duration(incident: Incident, qualifier: str = "") -> str:
     return _at_least(incident.lacks_witnesses) + f"{qualifier} {duration(recovery)}".lstrip()
 
 
-def has_partial_figures(incident: Incident, stage: IncidentStage) -> bool:
+class HistoryGaps(Protocol):
+    """The fields of an incident, or of its document, that say which histories are missing."""
+
+    @property
+    def began_earlier(self) -> bool: ...
+    @property
+    def lacks_witnesses(self) -> bool: ...
+
+
+def has_partial_figures(incident: HistoryGaps, stage: StageName) -> bool:
     """Return whether a stage's duration and count might omit the work of a missing witness."""
-    if stage.name == "hints" and incident.began_earlier:
+    if stage == "hints" and incident.began_earlier:
         return True
-    return incident.lacks_witnesses and stage.name in (*_COUNTED_NOUNS, "trees clean")
+    return incident.lacks_witnesses and stage in (*_COUNTED_NOUNS, "dead", "back", "trees clean")
+
+
+def qualify_duration(incident: HistoryGaps, stage: StageName, took: str) -> str:
+    """Mark the duration of a stage as a lower bound if a witness is missing.
+
+    Anti-entropy has no bound, because it seems to start earlier if deliveries of hints are missing.
+    """
+    if not took or not has_partial_figures(incident, stage):
+        return took
+    return "unknown" if stage == "trees clean" else f"≥ {took}"
+
+
+def _open_summary(incident: Incident, now: int, states: NodeStates) -> str:
+    if incident.sides and not incident.stage("back").began:
+        return f"unreachable for {duration(now - incident.began)}"
+    label, state = incident_state_label(incident, states), states.get(incident.subject)
+    if label == "dead" and state is not None and state.diagnosis in ABSENT:
+        return f"unreachable for {time_since_failure(incident, now)}"
+    # No stage records when such a state began.
+    if label != incident_state_label(incident) or incident.began_earlier:
+        return f"{label}, {time_since_failure(incident, now)} after the failure"
+    return f"{label} for {duration(now - _state_start_us(incident))}"
 
 
 def summary(incident: Incident, now: int, states: NodeStates = NO_STATES) -> str:
     if incident.is_network_wide:
         return _network_fault_summary(incident, now)
-    if not incident.ended and incident.sides and not incident.stage("back").began:
-        return f"unreachable for {duration(now - incident.began)}"
     if not incident.ended:
-        label = incident_state_label(incident, states)
-        # No stage records when such a state began.
-        if label != incident_state_label(incident) or incident.began_earlier:
-            return f"{label}, {time_since_failure(incident, now)} after the failure"
-        return f"{label} for {duration(now - _state_start_us(incident))}"
+        return _open_summary(incident, now, states)
     total, bound = time_since_failure(incident, incident.ended), _at_least(incident.lacks_witnesses)
     if incident.false_alarm:
         noticed = incident.stage("suspected").began
