@@ -165,7 +165,8 @@ def paint_chart(
             _paint_duration(frame, took, columns.figures_end, y, period)
             if columns.notes:
                 note = Box(columns.notes, y, box.right - columns.notes, 1)
-                _paint_stage_note(frame, note, *describe_stage_status(scene, incident, stage))
+                texts, role = describe_stage_status(scene, incident, stage)
+                _paint_stage_note(frame, note, texts if is_measured else ["not measured"], role)
         y += step
     _paint_impact_metrics(frame, scene, Box(box.x, y, box.width, len(costs)), columns, costs)
     return len(stages) - len(shown)
