@@ -180,8 +180,10 @@ async def test_a_dead_node_gets_a_next_step(architecture) -> None:
     scene = await attach_after_kill(architecture, "n4").scene()
     first, *replacement = build_status(scene.view, scene.now).advice
     assert "n4" in first
-    assert bool(replacement) == (architecture == "masterless")
-    assert "Restart n4 (10.0.0.4:7000)" in screen_text(scene, "home", 80, 24)
+    assert any("empty data directory" in step for step in replacement)
+    assert any("forget" in step for step in replacement) == (architecture == "masterless")
+    shown = "A second master" if architecture == "failover" else "network of n4 (10.0.0.4:7000)"
+    assert shown in screen_text(scene, "home", 80, 24)
 
 
 @pytest.mark.slow
