@@ -181,6 +181,8 @@ class FollowerReplica:
         """Callback that receives the number of keys that lose writes of any master in a partition.
         It returns the disk writes to store with the partition.
         """
+        self.on_committed: Callable[[tuple[DiskWrite, ...]], None] = lambda _writes: None
+        """Callback that receives the disk writes that have become durable."""
         self.is_merged_data: Callable[[], bool] = lambda: False
         """Callback that returns whether the master has merged data of another origin."""
         self.on_copied: Callable[[], None] = lambda: None
@@ -245,6 +247,8 @@ class FollowerReplica:
         number, received_seq = self._number, self._received_seq
 
         def on_stored(error: str) -> None:
+            if not error:
+                self.on_committed(writes)
             if not error and number == self._number and self._reader is None:
                 self.durable = max(self.durable, received_seq)
             elif error and number == self._number:
@@ -280,6 +284,8 @@ class FollowerReplica:
         received_seq = self._received_seq
 
         def on_stored(error: str) -> None:
+            if not error:
+                self.on_committed(writes)
             if sync_id != self._number:
                 return
             if error:

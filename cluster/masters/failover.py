@@ -77,6 +77,7 @@ class Failover(ForwardingPolicy):
         self._copy = FollowerReplica(out, members, records, report_discards=True)
         self._discarded = DiscardedKeys(records)
         self._copy.count_discarded = lambda keys: (self._discarded.increase(keys),)
+        self._copy.on_committed = self._discarded.on_committed
         self._copy.is_merged_data = lambda: self._origins.is_copying_merged_data
         self._copy.on_copied = self._origins.finish_copy
         self._merge: OriginMerge | None = None
@@ -286,11 +287,17 @@ class Failover(ForwardingPolicy):
     # --- lost data ----------------------------------------------------------------------------
 
     def discarded_writes(self) -> int:
-        return self._discarded.count
+        return min(self._discarded.count, self._discarded.committed)
 
     def accept_loss(self) -> None:
         """Stop reporting the writes that this node has discarded."""
-        self._out.persist((self._discarded.reset(),))
+        writes = (self._discarded.reset(),)
+
+        def on_stored(error: str) -> None:
+            if not error:
+                self._discarded.on_committed(writes)
+
+        self._out.persist(writes, on_stored)
 
     def damaged(self, keys: KeyPositions = NO_KEYS) -> None:
         """Copy the master's data again after disk corruption. A master can't recover its own data."""

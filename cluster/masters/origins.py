@@ -15,7 +15,7 @@ loss that this architecture demonstrates.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from typing import Final
 
 import msgspec
@@ -162,11 +162,18 @@ def _bounded(origins: set[DataOrigin]) -> Origins:
 class DiscardedKeys:
     """The number of keys whose writes a node has discarded since an operator last accepted a loss.
 
-    Only the disk has the number, so a failed commit undoes a count together with its records.
+    The number is stored on disk, so a failed commit undoes a count together with its records.
     """
 
     def __init__(self, records: Records) -> None:
         self._records = records
+        self.committed = self.count
+        """The number to report. `count` includes queued writes, which a full disk rejects."""
+
+    def on_committed(self, writes: Iterable[DiskWrite]) -> None:
+        for write in writes:
+            if isinstance(write, PutMeta) and write.name == _DISCARDED_KEY:
+                self.committed = int(write.blob or 0)
 
     @property
     def count(self) -> int:
@@ -248,6 +255,8 @@ class OriginMerge:
 
         def on_stored(error: str) -> None:
             self.has_failed = self.has_failed or bool(error)
+            if not error:
+                self._discarded.on_committed(writes)
             if is_last:
                 self._on_finished(self)
 

@@ -140,3 +140,16 @@ def test_a_present_failure_precedes_an_earlier_discard() -> None:
         assert (first.finding.nodes, second.finding.code) == (("n3",), "client-effect")
         assert "writes-discarded" in {each.word for each in build_status(view, cluster.now).notices}
         assert assess_health(view, cluster.now).state == "DEGRADED"
+
+
+def test_a_discard_that_a_full_disk_rejects_is_not_counted() -> None:
+    cluster = cluster_after("split n2", architecture="failover")
+    host = cluster.world.host("n2")
+    cluster.do("heal")
+
+    def has_counted() -> bool:
+        return host.node.policy.discarded_writes() > 0
+
+    assert cluster.world.run_until(has_counted, 5_000_000)
+    host.disk.full = True  # A count that is only queued would now be undone.
+    assert not cluster.world.run_until(lambda: not has_counted(), 1_000_000)
