@@ -3,6 +3,7 @@
 Most stages take less than a second, so the Overview combines neighbouring stages into a chapter, and
 shows each chapter until its caption can have been read. A chapter that becomes due in that time waits.
 A fault, a return and the user's own operation don't wait, and they cancel the waiting chapters.
+Only the return of a node that was merely suspected has to last for a moment.
 
 The choice depends only on the view and the time, so a replay shows the same chapters.
 """
@@ -17,6 +18,7 @@ from cluster.config import SECOND
 from tui.scene import Scene
 from tui.screens.panels.stages import recent_incident
 from tui.status.details.pictures.chapter_captions import ChapterKind, chapter_caption
+from tui.status.state.flapping import RELAPSE_US, is_flapping, is_mere_suspicion
 from tui.status.state.incident_accounts import IncidentAccount, incident_accounts
 from tui.status.state.masters import architecture_of
 from tui.status.stories.last_failure import latest_news_at
@@ -171,4 +173,15 @@ def _incident_chapters(scene: Scene, incident: IncidentAccount) -> Iterator[Chap
         yield Chapter("rebuild", rebuilt.began, rebuilt.ended, incident)
     is_denied = incident.false_alarm and incident.stage("suspected").began
     if back.began and (not is_denied or incident.stage("returned").began):
-        yield Chapter("return", back.began, incident.ended, incident)
+        shown_at = _return_shown_at(scene, incident)
+        yield Chapter("return", back.began, incident.ended, incident, shown_at)
+
+
+def _return_shown_at(scene: Scene, incident: IncidentAccount) -> int:
+    """Return the time from which a return is shown. A mere suspect might go silent again at once."""
+    back_at = incident.stage("back").began
+    if is_flapping(scene.view, incident):
+        return back_at + RELAPSE_US
+    if is_mere_suspicion(incident):
+        return min(back_at + _RESULT_US, incident.ended or back_at + _RESULT_US)
+    return back_at

@@ -17,6 +17,7 @@ from tui.status.details.advice import advice_steps
 from tui.status.details.advice_step import AdviceStep
 from tui.status.health.findings import assess_health
 from tui.status.health.verdict import FLEETING_US
+from tui.status.state.flapping import RELAPSE_US, is_flapping
 from tui.status.state.incident_accounts import IncidentAccount, unresolved_incidents
 from tui.status.state.masters import architecture_of
 
@@ -50,6 +51,9 @@ def lasting_advice(scene: Scene) -> list[AdviceStep]:
     for incident in unresolved_incidents(scene.view, scene.now):
         if not incident.stage("dead").ended and scene.now - incident.began < _LASTING_US:
             undecided.update(incident.subjects, *incident.sides)
+    if undecided and assess_health(scene.view, scene.now).state == "NETWORK SPLIT":
+        # The reason for which requests fail changes once the sides declare each other dead.
+        steps = [step for step in steps if not step.repeats_notice]
     return [step for step in steps if not _only_checks(step, undecided)]
 
 
@@ -84,8 +88,10 @@ def _lasting_work(scene: Scene) -> set[str]:
 
 def is_between_waits(scene: Scene, incident: IncidentAccount | None) -> bool:
     """Return whether an incident is passing through stages, so that any sentence would soon change."""
-    if incident is None or incident.ended or not _is_moving(scene) or has_poor_links(scene):
+    if incident is None or not _is_moving(scene) or has_poor_links(scene):
         return False
+    if incident.ended:
+        return scene.now - incident.ended < RELAPSE_US and is_flapping(scene.view, incident)
     stages = (*_running_stages(incident), incident.stage("back"))
     return any(scene.now - stage.began < _LASTING_US for stage in stages)
 

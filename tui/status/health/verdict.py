@@ -31,6 +31,7 @@ from tui.status.health.statements import (
     sorted_nodes,
 )
 from tui.status.state.assessment import assess
+from tui.status.state.flapping import is_flapping
 from tui.status.state.legacy_findings import has_legacy_format
 from tui.status.state.node_states import node_state
 from tui.status.state.system import FIRST_POLLS_US, first_poll_at, is_inspected, traits_of
@@ -148,6 +149,8 @@ def brief_verdict(
     if _is_changing(view, now):
         lasting = [entry for entry in entries if not entry.rule.is_fleeting] or entries
         is_brief_recovery = report.state == "RECOVERING" and not report.effect.is_impaired
+        if any(is_flapping(view, each) for each in assess(view, now).open_incidents):
+            is_brief_recovery, show_details = False, False
         entries = lasting[:1] if is_brief_recovery else lasting
         if report.effect.kind == "can-time-out":  # Good news is about to be outdated.
             entries[1:] = [each for each in entries[1:] if each.rule.part or each.tone != "good"]

@@ -122,6 +122,16 @@ def test_rebalancing_never_hides_a_failure(faults: tuple[str | int, ...], is_bri
     assert ("Rebalancing." in painted_parts(cluster)["banner", SIZES[0]][0]) == is_brief
 
 
+@pytest.mark.wording
+def test_flapping_node_has_one_banner_until_it_fails() -> None:
+    cluster = InspectedCluster().run(3, f"slow n4 {SLOW_MS}ms", 2)
+    for _ in range(10):
+        cluster.advance(2 * FRAME_US)
+        banner = painted_parts(cluster)["banner", SIZES[0]][0]
+        assert "n4 went silent repeatedly. Clients can read and write." in banner
+    assert "repeatedly" not in str(painted_parts(cluster.run("kill n4", 5)))
+
+
 def test_recovery_explains_a_stage_only_once_it_has_lasted() -> None:
     cluster = SimulatedCluster(profile="interactive", architecture="majority")
     cluster.run("kill n3", "kill n2", "kill n1", 2)
@@ -145,7 +155,7 @@ def test_sentences_of_the_demo_stay_long_enough(fault: str) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("fault", ["kill", "pause"])
+@pytest.mark.parametrize("fault", ["kill", "pause", "slow"])
 def test_sentences_about_an_inspected_cluster_stay_long_enough(fault: str) -> None:
     assert_readable(watch_inspected(fault))
 

@@ -20,6 +20,7 @@ from tui.status.details.caption.values import CRDT_RULE, HINTED_HANDOFF_RULE, SP
 from tui.status.details.meaning import Meaning
 from tui.status.details.pictures import join_or_drain_picture, stage_picture
 from tui.status.details.pictures.hints import follows_mergeable_value
+from tui.status.state.flapping import flapping_text, is_flapping, is_mere_suspicion
 from tui.status.state.incident_accounts import IncidentAccount
 from tui.status.state.masters import architecture_of
 from tui.view.episodes.model import EpisodeId
@@ -74,10 +75,13 @@ def _detection(view: ClusterView, incident: IncidentAccount) -> Caption:
     if incident.fault in ("partition", "isolate") and not incident.false_alarm:
         return split_caption(incident.subjects)
     first = "The network split." if incident.sides else f"{incident.subject} went silent."
+    if is_repeated := is_flapping(view, incident):
+        first = f"{flapping_text(incident)}."
+    might_relapse = is_repeated or (is_mere_suspicion(incident) and not incident.ended)
     text = caption("suspect", "warn", (first, "Unanswered pings make a node suspect, then dead."))
     if view.is_stopped:
         text = caption("probe", "bad", (first, "No node is left to probe it."))
-    elif incident.false_alarm:
+    elif incident.false_alarm and not might_relapse:
         text = caption("suspect", "good", ("That was a false alarm.", "A suspect that replies in time stays alive."))  # fmt: skip
     return text.about("unreachable", incident.subjects)
 
