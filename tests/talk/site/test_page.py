@@ -46,7 +46,7 @@ PROMISES: dict[str, dict[float, str]] = {
     "architectures": {15: "Two masters"},
     "conflicts": {23: "Value of cart.*left siblings"},
     "majority": {15: "fail through n1 and n2.* n[345] leads"},
-    "membership": {13: "n3 is dead.*own timer", 17: "n3 is back.*a message from n3 itself"},
+    "membership": {13: "n3 is dead.*own timer", 17: "n3 is back.*all 5 views agree"},
     "partitioning": {16: r"n6 joined.*[1-9] of 24 replicas"},
     "replication": {11: "hints wait for n3", 19: "hints delivered"},
     "rooms": {13: r"n3's \d rooms restarted.*took over room"},
