@@ -229,7 +229,9 @@ def leading_problem(out: Outputs) -> Contradictions:
     assert _identity(health.alarms[0]) == (worst["word"], worst["subcode"], tuple(worst["nodes"]))
     lines = {"status": verdict(out.view, out.now)}
     for tab, banner in out.banners.items():
-        line = lines[f"the banner of {tab}"] = brief_verdict(out.view, out.now, banner.room)
+        show_rooms = not tab.startswith("home") or out.view.load is None
+        line = brief_verdict(out.view, out.now, banner.room, show_rooms=show_rooms)
+        lines[f"the banner of {tab}"] = line
         if not banner.text.startswith(line.text_for_width(banner.room)):
             yield f"{tab} has a banner of its own: {banner.text}"
     # A masterless cluster's verdict gives the cause before the worst alarm, which is its effect.
