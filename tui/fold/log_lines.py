@@ -373,7 +373,7 @@ def describe_topic_publish(payload: TopicPublished, *_: object) -> Phrase | None
     """
     if payload.number:
         return None
-    return Phrase(f"published to each subscriber of {payload.topic} separately")
+    return Phrase(f"published to the subscribers of {payload.topic} one by one")
 
 
 def describe_topic_delivery(payload: TopicDelivered, *_: object) -> Phrase | None:

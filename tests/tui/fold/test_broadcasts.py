@@ -145,5 +145,5 @@ def test_log_lines_about_broadcasts_have_this_wording() -> None:
     builder.say(N1, TopicPublished("show", 0, 500, 60, {N2: 60, N3: 120}))
     assert {line.text for line in builder.view().events} == {
         "recovered a message of n1 on show from n2",
-        "published to each subscriber of show separately",
+        "published to the subscribers of show one by one",
     }
