@@ -37,7 +37,7 @@ def test_picture_of_mix_runs_the_project_and_workload_that_are_printed_above_it(
         ("write", "put greeting = hello.*2nd ack.*saved.*quorum: 2 of 3"),
         ("members", "n4 is dead.*gossip from"),
         ("slide", "HEALED.*hint B.*KEPT"),
-        ("inspect", "n4 is dead.*Messages.*hint.*SIMULATED"),
+        ("inspect", "n4 is stopped or cut off.*Messages.*hint.*SIMULATED"),
         ("start", "forward.*2nd ack.*quorum: 2 of 3.*saved"),
         ("node", r"removal from ring after 20\.0 s dead"),  # The timing of `demo`
         ("split", r"NETWORK SPLIT.*Messages.*put (\w+).*hint \1"),
