@@ -153,6 +153,8 @@ def test_counts_from_a_sample_are_lower_bounds() -> None:
         for screen in ("home", "ring", "recovery", "events"):
             for size in ((160, 50), (80, 24), (40, 30)):
                 texts += paint_screen(screen, Scene(view, view.at), *size).lines()
+        texts += paint_screen("node", Scene(view, view.at, selected="n3"), 160, 50).lines()
+    assert any(re.search(r"hints waiting +at least \d+", text) for text in texts)
     total = r"\b\d+ (hints? (stored|delivered|so far|for|in all)|nodes (marked|declared|suspect))"
     assert any(re.search(f"at least {total}", text) for text in texts)
     assert any("sampled nodes only" in text for text in texts)

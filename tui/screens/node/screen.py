@@ -148,10 +148,11 @@ def _paint_events(frame: Frame, scene: Scene, box: Box, node: NodeView) -> None:
         return
     events = scene.view.events
     shown_until = min(scene.now, events[-1].at) if events else 0
+    sampled = scene.view.sample is not None
     rows = _ROWS.get(
         events,
-        (node.name, shown_until, len(scene.view.nodes)),
-        lambda: merge_lines(node_events(scene, node.name), scene.view.nodes),
+        (node.name, shown_until, len(scene.view.nodes), sampled),
+        lambda: merge_lines(node_events(scene, node.name), scene.view.nodes, nodes_sampled=sampled),
     )
     paint_event_rows(frame, scene, inner, rows[-inner.height :])
     if not rows:
