@@ -48,6 +48,8 @@ class GuaranteeResult(Struct, frozen=True):
     figure: str
     brief: str
     """The claim and its figure in at most 34 characters."""
+    is_audit: bool = False
+    """Whether the result comes from the audit, which reads back acknowledged writes."""
 
     def symbol_and_colour(self, glyphs: Glyphs) -> StyledSpan:
         """Return the symbol and the colour role that show whether the guarantee holds."""
@@ -112,6 +114,10 @@ def _check_read_back(scene: Scene) -> GuaranteeResult | None:
     return GuaranteeResult(marks[result.state], text, result.brief, result.brief)
 
 
+def audit_result(mark: ClaimMark, figure: str, brief: str) -> GuaranteeResult:
+    return GuaranteeResult(mark, NO_WRITE_LOST, figure, brief, is_audit=True)
+
+
 def _check_durability(scene: Scene) -> GuaranteeResult | None:
     """Return the result of the last audit, which reads back a sample of the acknowledged writes."""
     load = scene.view.load
@@ -125,10 +131,8 @@ def _check_durability(scene: Scene) -> GuaranteeResult | None:
         accounts = incident_accounts(scene.view, scene.now)
         if any(each.confirmed and each.began > scene.view.audited_at for each in accounts):
             outdated = "not rechecked yet"
-            return GuaranteeResult("pending", NO_WRITE_LOST, outdated, f"lost writes: {outdated}")
-        return GuaranteeResult(
-            "yes", NO_WRITE_LOST, figure, f"0 of {load.audited:,} sampled writes lost"
-        )
+            return audit_result("pending", outdated, f"lost writes: {outdated}")
+        return audit_result("yes", figure, f"0 of {load.audited:,} sampled writes lost")
     mark: ClaimMark = "no"
     count, state = assessment.lost_writes, "lost"
     if not count:
@@ -136,7 +140,7 @@ def _check_durability(scene: Scene) -> GuaranteeResult | None:
     if not assessment.lost_writes or assessment.unreachable:
         state = "unreadable"
     brief = f"{count:,} of {load.audited:,} sampled writes {state}"
-    return GuaranteeResult(mark, NO_WRITE_LOST, f"{count:,} {state} {figure}", brief)
+    return audit_result(mark, f"{count:,} {state} {figure}", brief)
 
 
 def _check_writes_acknowledged(scene: Scene) -> GuaranteeResult | None:

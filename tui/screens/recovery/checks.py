@@ -10,8 +10,8 @@ from tui.draw.panel import Box, paint_panel
 from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.panels.claims import (
-    NO_WRITE_LOST,
     GuaranteeResult,
+    audit_result,
     check_guarantees,
 )
 from tui.screens.panels.wrapping import wrap
@@ -34,11 +34,9 @@ def displayed_checks(scene: Scene, *, failures_first: bool = False) -> list[Guar
     awaits_audit = scene.view.load is not None and not (
         assessment.has_lost_data or assessment.unreachable
     )
-    if awaits_audit and all(claim.text != NO_WRITE_LOST for claim in measured):
+    if awaits_audit and not any(claim.is_audit for claim in measured):
         figure = "not checked yet"
-        measured.insert(
-            0, GuaranteeResult("pending", NO_WRITE_LOST, figure, f"lost writes: {figure}")
-        )
+        measured.insert(0, audit_result("pending", figure, f"lost writes: {figure}"))
     return sorted(measured, key=_failures_first) if failures_first else measured
 
 
@@ -67,7 +65,7 @@ def paint_checks_panel(frame: Frame, scene: Scene, box: Box) -> None:
         figure_role = role if claim.mark in ("no", "open") else "muted"
         lines = _wrapped_brief(claim, area)
         if x + len(claim.text) + len(claim.figure) < inner.right:
-            frame.text(x, y, claim.text, bold=claim.text == NO_WRITE_LOST)
+            frame.text(x, y, claim.text, bold=claim.is_audit)
             frame.text_right(inner.right, y, claim.figure, figure_role)
         else:
             frame.write_lines(x, y, lines, figure_role)

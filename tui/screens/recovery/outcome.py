@@ -8,7 +8,7 @@ from cluster.analysis.incidents.model import IncidentStage
 from tui.draw.frame import Frame, ScreenLink, StyledSpan, StyledText, StyledVariants
 from tui.draw.panel import Box, paint_panel
 from tui.scene import Scene, format_clock
-from tui.screens.panels.claims import NO_WRITE_LOST, GuaranteeResult
+from tui.screens.panels.claims import GuaranteeResult
 from tui.screens.panels.stages import (
     current_stage_index,
     fault_label,
@@ -74,7 +74,7 @@ def audit_after(scene: Scene, incident: IncidentAccount) -> GuaranteeResult | No
     if not 0 < incident.ended <= scene.view.audited_at:
         return None
     checks = displayed_checks(scene)
-    return next((c for c in checks if c.text == NO_WRITE_LOST and c.mark != "pending"), None)
+    return next((c for c in checks if c.is_audit and c.mark != "pending"), None)
 
 
 def outcome_lines(

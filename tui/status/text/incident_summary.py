@@ -9,7 +9,6 @@ from typing import Final, Protocol
 from cluster.analysis.incidents.model import Incident, IncidentStage, StageName
 from cluster.values.faults import FAULTS
 from cluster.values.members import NodeId
-from tui.status.state.diagnoses import ABSENT
 from tui.status.state.node_states import NodeState
 from tui.view.format import capitalized, counted, duration, joined
 
@@ -229,7 +228,7 @@ def _open_summary(incident: Incident, now: int, states: NodeStates) -> str:
     if incident.sides and not incident.stage("back").began:
         return f"unreachable for {duration(now - incident.began)}"
     label, state = incident_state_label(incident, states), states.get(incident.subject)
-    if label == "dead" and state is not None and state.diagnosis in ABSENT:
+    if state is not None and state.is_unreachable and not incident.stage("back").began:
         return f"unreachable for {time_since_failure(incident, now)}"
     # No stage records when such a state began.
     if label != incident_state_label(incident) or incident.began_earlier:
