@@ -37,7 +37,9 @@ def test_every_name_in_the_manual_can_be_used_as_before(release: Path) -> None:
 def test_tables_refer_to_names_that_exist() -> None:
     targets = [f"{module}:{name}" for module, names in RENAMED.items() for name in names]
     for module in MOVED:
-        _, names = MOVED.get(module) or ("", {})
+        successor, names = MOVED.get(module) or ("", {})
+        if successor != "-":
+            targets.append(f"{successor}:")
         targets += [":".join(target) for target in names.values()]
     with_path = ("object", "property", "overload", "wrapper", "removed")
     targets += [row.argument for row in ROWS.values() if row.kind in with_path]
