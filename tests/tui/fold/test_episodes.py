@@ -41,13 +41,19 @@ def facts_of(*steps: str | int) -> list:
     return facts
 
 
+def catch_up_shows_a_value(view: ClusterView) -> bool:
+    (incident,) = view.incidents
+    steps = stage_picture(view, incident, incident.stage("returned"), "cart").steps
+    parts = [part for step in steps for part in (step, step.remark, *step.marks) if part]
+    return any(part.meaning.values for part in parts if part.meaning)
+
+
 def test_episode_is_compressed_after_its_end_and_does_not_depend_on_the_batches() -> None:
     facts = facts_of(4, "kill n3", 4, "start n3", 11)
     view = fold(ClusterView(), facts)
-    (incident,) = view.incidents
     assert not view.episodes.active
     assert len(msgspec.msgpack.encode(view.episodes)) < 4_000
-    assert stage_picture(view, incident, incident.stage("returned"), "cart").shows_key
+    assert catch_up_shows_a_value(view)
     stepwise = ClusterView()
     for start in range(0, len(facts), 7):
         stepwise = fold(stepwise, facts[start : start + 7])
@@ -60,12 +66,8 @@ def test_picture_names_the_key_only_if_the_receiver_is_seen_to_have_it() -> None
 
     facts = facts_of(4, "kill n3", 4, "start n3", 4)
     unconfirmed = [fact for fact in facts if not is_copy_of_n3(fact)]
-    shown = []
-    for each in (facts, unconfirmed):
-        view = fold(ClusterView(), each)
-        (incident,) = view.incidents
-        shown.append(stage_picture(view, incident, incident.stage("returned"), "cart").shows_key)
-    assert shown == [True, False]
+    assert catch_up_shows_a_value(fold(ClusterView(), facts))
+    assert not catch_up_shows_a_value(fold(ClusterView(), unconfirmed))
 
 
 def test_reports_beyond_the_limit_are_still_counted() -> None:
