@@ -87,7 +87,6 @@ def _converting(convert: Callable[[Any], Any]) -> Callable[[Function], Function]
     return decorate
 
 
-returning_clauses = _converting(as_clauses)
 returning_a_clause = _converting(lambda finding: as_clauses(finding) or NONE)
 returning_a_phrase = _converting(lambda finding: Clause(long_text(finding), short_text(finding)))
 """Decorator for a function whose old result had no final period."""

@@ -12,6 +12,7 @@ from cluster.analysis.masters import (
     DiscardedWrites,
     MasterHistory,
     MasterSpan,
+    clip_spans_to_interval,
     split_brain_duration_us,
 )
 from cluster.config import ArchitectureConfig
@@ -131,9 +132,4 @@ class Crowns:
         return tuple(replace(each, at=each.at - since + 1) for each in self._history.discards)
 
     def reigns(self, since: int, until: int) -> tuple[MasterSpan, ...]:
-        spans: list[MasterSpan] = []
-        for span in self._history.spans:
-            start, end = max(span.began, since), min(span.ended or until, until)
-            if end > start:
-                spans.append(replace(span, began=start - since + 1, ended=end - since + 1))
-        return tuple(sorted(spans, key=lambda span: (span.began, span.node)))
+        return clip_spans_to_interval(self._history.spans, since, until)
