@@ -40,10 +40,8 @@ VERDICT_CHARACTERS: Final = 120
 
 
 def page_diagram(scene: Scene) -> ClusterDiagram:
-    """Return the cluster picture without the progress of its messages, which the browser animates."""
-    diagram = describe_cluster(scene)
-    arrows = (arrow._replace(progress=1) for arrow in diagram.arrows)
-    return diagram._replace(arrows=tuple(arrows), client=client_box(scene))
+    """Return the cluster picture with the client's latest request."""
+    return describe_cluster(scene)._replace(client=client_box(scene))
 
 
 class PageApp(MasterlessApp):

@@ -21,8 +21,6 @@ class Arrow(NamedTuple):
     label: str
     role: str
     lost: bool = False
-    progress: float = 1.0
-    """The part of its way that the message has travelled in the replay, from 0 to 1."""
     is_cut_link: bool = False
 
 

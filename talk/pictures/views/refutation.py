@@ -23,7 +23,6 @@ class Refutation(NamedTuple):
     """A suspected node's announcement that it is alive."""
 
     node: NodeId
-    incarnation: int
     peers: tuple[NodeId, ...]
     """The nodes that suspected it."""
 

@@ -17,7 +17,6 @@ from tui.status.stories.message_wording import KnownValues
 from tui.status.stories.sequence import CLIENT, SequenceDiagram, SequenceRow, sequence_diagram_of
 from tui.status.stories.story import CausalTrace, operation_kind
 from tui.status.stories.story_playback import (
-    ROW_US,
     SavedTraces,
     count_played_rows,
     earlier_period_label,
@@ -149,20 +148,7 @@ def message_arrows(scene: Scene) -> tuple[Arrow, ...]:
         if row.shape == "request" and _is_between_two_nodes(row):
             requests.setdefault(frozenset((row.source, row.target)), row)
     latest = list(requests.values())[-ARROWS_MAX:]
-    arrows = [_arrow_for_row(row) for row in latest]
-    if arrows and latest[-1] is rows[played - 1]:
-        arrows[-1] = arrows[-1]._replace(progress=_row_progress(scene, played))
-    return tuple(arrows)
-
-
-def _row_progress(scene: Scene, row_number: int) -> float:
-    """Return the part of a row's time in the replay that has passed, from 0 to 1."""
-    is_paused = scene.simulated is not None and scene.simulated.paused
-    if not scene.motion or is_paused or scene.story_selection.pictured is not None:
-        return 1.0
-    kept = retained_traces(scene)
-    rows = max(0, scene.now - kept.playing_since) / (ROW_US * kept.speed)
-    return min(1.0, max(0.0, rows - (row_number - 1)))
+    return tuple(_arrow_for_row(row) for row in latest)
 
 
 def _is_between_two_nodes(row: SequenceRow) -> bool:

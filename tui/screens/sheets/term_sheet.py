@@ -19,17 +19,14 @@ _WIDTH_MAX: Final = 88
 _LABEL_WIDTH: Final = 15
 
 
-def paint_glossary_popup(frame: Frame, scene: Scene, word: str = "") -> None:
-    """Draw a popup that defines a word, by default `scene.term`. If the word is unknown, list the
-    known terms.
-    """
-    word = word or scene.term
+def paint_glossary_popup(frame: Frame, scene: Scene) -> None:
+    """Draw a popup that defines `scene.term`. If the word is unknown, list the known terms."""
     area = body_box(frame.width, frame.height)
     width = min(area.width, _WIDTH_MAX) - 4
-    term = look_up(word)
+    term = look_up(scene.term)
     if term is None:
         known = wrap_styled(f"Terms: {', '.join(TERM_NAMES)}.", width, "muted")
-        lines = [*wrap_styled(unknown_term_message(word), width), [], *known]
+        lines = [*wrap_styled(unknown_term_message(scene.term), width), [], *known]
     else:
         lines = _definition_lines(scene, term, width)
     if len(lines) + 2 > area.height:

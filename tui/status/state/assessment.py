@@ -77,13 +77,8 @@ class Side(Struct, frozen=True, kw_only=True):
     readable: Partitions
     """The partitions whose stored keys a client can read through this side."""
     writable: Partitions
-    storing: frozenset[NodeId]
-    """The nodes that are a place for a write, which excludes drained nodes and failed disks."""
     depends_on_unread: bool
     """Whether `readable` or `writable` holds only if an unread node has its data and a working disk."""
-    health: RingHealth
-    hints_by_target: dict[NodeId, int]
-    """The pending hints that the nodes of this side store."""
     has_fallback: bool
     """Whether a node of this side accepts writes in place of an absent owner."""
     is_impaired: bool
@@ -96,11 +91,6 @@ class Side(Struct, frozen=True, kw_only=True):
     """Whether this side answers every read from disks that started empty."""
     blocked_keys: int = 0
     """Number of keys that the master rejects, because a corrupt record might be the latest."""
-
-    @property
-    def hints(self) -> int:
-        """Number of hints for nodes that this side can't reach."""
-        return sum(count for name, count in self.hints_by_target.items() if name not in self.nodes)
 
 
 class Assessment(Struct, frozen=True, kw_only=True):
@@ -405,8 +395,6 @@ def _assess_side(
         access = access._replace(readable=NO_PARTITIONS)
 
     voting = view.nodes[master].voting if master else None
-    hints = pending_hints((view.nodes[name] for name in nodes), now)
-    write_quorum, _ = write_and_read_quorums(view)
     return Side(
         nodes=nodes,
         ring=ring,
@@ -415,10 +403,7 @@ def _assess_side(
         holders=holders,
         readable=access.readable,
         writable=access.writable,
-        storing=storing,
         depends_on_unread=depends_on_unread,
-        health=_rate_ring(ring, tuple(map(len, holders)), write_quorum, NO_PARTITIONS),
-        hints_by_target={name: each.total for name, each in hints.items()},
         has_fallback=access.has_fallback,
         is_impaired=can_requests_time_out(
             view, now, nodes=nodes, ring=ring, holders=holders, master=master

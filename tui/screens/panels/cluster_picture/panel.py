@@ -104,8 +104,7 @@ def paint_cluster_diagram(
         scene,
         summary,
         key_location,
-        # The terminal draws whole arrows, so their progress must not invalidate the cached frame.
-        arrows=tuple(arrow._replace(progress=1.0) for arrow in arrows),
+        arrows=arrows,
         label_width=_label_width(scene, box),
         badges=badges,
     )

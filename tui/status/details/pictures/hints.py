@@ -70,7 +70,7 @@ def hinted_handoff(stage: Stage) -> StagePicture:
         diagram = sequence_diagram_of(trace, stage.view, KnownValues(example.value))
         first, *rest = steps_of(trace, diagram, can_respond=True)
         steps += [first._replace(at=example.began), *rest]
-    return picture(steps, steps, _write_caption(writes), _hints_figure(stage), shows_key=True)
+    return picture(steps, steps, _write_caption(writes), _hints_figure(stage))
 
 
 def _hints_figure(stage: Stage) -> Figure:
@@ -204,7 +204,7 @@ def catch_up(stage: Stage) -> StagePicture:
     figure = partitions_figure(snapshots.get("rebuilt"), snapshots.get("returned"))
     figure = figure or _delivered_figure(stage, delivered)
     brief = [*example, *([] if key_rows else unexplained), totals[0]]
-    return picture(steps, brief, text, figure, shows_key=bool(key_rows or unexplained))
+    return picture(steps, brief, text, figure)
 
 
 def _change_made_by(

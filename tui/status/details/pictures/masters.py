@@ -151,7 +151,7 @@ def repair_by_master(stage: Stage) -> StagePicture | None:
     steps = [*stepped_down, *crowned, *copy_rows, *changes, *lost]
     brief = [*copy_rows[:1], *(lost or changes)] or steps
     text = _repair_caption(stage, discards, copies or resigned)
-    return picture(steps, brief, text, shows_key=bool(changes))
+    return picture(steps, brief, text)
 
 
 def _repair_caption(stage: Stage, discards: Sequence[Report], others: Sequence[Report]) -> Caption:

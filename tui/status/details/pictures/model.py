@@ -59,8 +59,6 @@ class StagePicture(NamedTuple):
     figure: Figure | None = None
     is_observed: bool = True
     """False if no node reported any of the stage's work."""
-    shows_key: bool = False
-    """Whether the picture shows a write or a repair of the followed key."""
     snapshot: ClusterSnapshot | None = None
     """The cards at the end of the stage. None while it runs, or if its end wasn't observed."""
 

@@ -151,7 +151,7 @@ def re_replicate(stage: Stage) -> StagePicture:
         steps.append(note(removed, *variants, role="warn", at=removals[0].at))
     rows, brief = _transfers_and_total(stage)
     text, figure = _rebuild_caption(stage, absent), _figure(stage, "rebuilt")
-    return picture(steps + rows, brief or steps, text, figure, shows_key=bool(_key_transfers(stage)))  # fmt: skip
+    return picture(steps + rows, brief or steps, text, figure)
 
 
 def _rebuild_caption(stage: Stage, absent: str) -> Caption:

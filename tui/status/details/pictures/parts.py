@@ -176,10 +176,8 @@ def picture(
     brief_steps: Sequence[Step],
     text: Caption,
     figure: Figure | None = None,
-    *,
-    shows_key: bool = False,
 ) -> StagePicture:
-    return StagePicture(tuple(steps), tuple(brief_steps), text, figure, shows_key=shows_key)
+    return StagePicture(tuple(steps), tuple(brief_steps), text, figure)
 
 
 def unobserved(kind: MarkKind, work: str) -> StagePicture:

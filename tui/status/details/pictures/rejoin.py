@@ -102,7 +102,7 @@ def anti_entropy(stage: Stage) -> StagePicture:
     result = _anti_entropy_result(stage, repaired, max(each.at for each in pairs.values()))
     text = _anti_entropy_caption(stage, repaired.count, arrivals)
     text = text.stating(repaired, *map(arrival_meaning, arrivals[-1:]))
-    return picture([*steps, *changes, result], [*changes, result], text, shows_key=bool(changes))
+    return picture([*steps, *changes, result], [*changes, result], text)
 
 
 def _comparison_row(comparison: Report, repairs: Sequence[Report]) -> Step:
