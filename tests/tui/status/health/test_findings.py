@@ -456,3 +456,13 @@ def test_wording_of_a_headline() -> None:
     assert (
         headline(Finding("no-spare", "Refused (DOWN)", subcode="s"), "5 s") == "Refused (DOWN, 5 s)"
     )
+
+
+@pytest.mark.parametrize("reporting", [(N1,), (N1, N2, N3)])
+def test_nodes_that_await_their_first_report_do_not_degrade_a_new_cluster(
+    reporting: tuple[NodeId, ...],
+) -> None:
+    view, now = SCENARIOS["joining"]()
+    for name in view.nodes:
+        view = changed(view, name, process="running", beliefs={}, connected=name in reporting)
+    assert assess_health(view, now).state == "STARTING"

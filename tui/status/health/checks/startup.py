@@ -136,7 +136,7 @@ def _join_progress(assessment: Assessment, nodes: list[NodeView]) -> Finding | N
         text = singular_or_plural(
             nodes, "1 node is up", f"{len(nodes)} nodes are up and discovering each other"
         )
-        return info_finding("nodes-starting", text, subcode="searching")
+        return info_finding("nodes-starting", text, subcode="searching", nodes=missing)
     all_joined = f"{len(nodes)} nodes have joined"
     if missing:
         short = f"{len(nodes) - len(missing)} of {all_joined}"
