@@ -33,7 +33,7 @@ from tui.view.model import ClusterView
 
 WAITING_MAX: Final = 4
 READ_ONLY_VIEW: Final = (
-    "This view is read-only. To inject faults, run demo, sim or inspect --faults."
+    "This view is read-only. Kill nodes in demo; cut links with inspect --faults."
 )
 SHOWING_PAST: Final = "Nothing was done, because the display shows the past. Press L for live."
 NO_PROCESS: Final = "The dashboard didn't start these nodes, so it can only cut links (i, :cut)."
