@@ -49,7 +49,7 @@ def check_quorum(poll: PollResult) -> Iterator[CandidateFinding]:
             note = "a member that has never started needs --initial-cluster-state existing"
             finding = replace(finding, next_step=f"{step}; {note}", first_step=step)
         if hung := poll.names_of(poll.down.intersection(poll.voters, poll.hung)):
-            note = f"if resuming doesn't help, check the log of {joined(hung)}"
+            note = f"if resuming doesn't help, check the log and peer certificate of {joined(hung)}"
             finding = replace(finding, next_step=f"{finding.next_step}; {note}", first_step=step)
         yield CandidateFinding(_with_unidentified_servers(finding, poll))
     elif not poll.leader:
