@@ -314,23 +314,22 @@ def _find_full_tenants(cluster: BrokerCluster) -> Iterator[Finding]:
         for broker in group:
             connections.update(cluster.brokers[broker].tenant_connections)
         full = sorted(tenant for tenant, count in connections.items() if count >= tenant.limit)
-        if not full:
-            continue
-        kind, name, limit = full[0]
-        more = f" and {len(full) - 1:,} more" if len(full) > 1 else ""
         listing = cluster.format_command(
             "rabbitmqctl", min(group), "list_connections vhost user peer_host"
         )
-        yield Finding(
-            "queries-refused",
-            f"RabbitMQ accepts no new clients for the {kind} `{name}`{more}",
-            f"the {kind} has reached its limit of {counted(limit, 'connection')}",
-            next_step=f"look for a client that leaks connections with {listing}; "
-            f"otherwise raise max-connections with set_{kind}_limits",
-            short_cause="the connection limit is reached",
-            short_step="close idle connections, or raise max-connections",
-            subcode="rabbitmq-tenant-limit",
-        )
+        for (kind, limit), names in group_pairs(((t.kind, t.limit), t.name) for t in full).items():
+            more = f" and {len(names) - 1:,} more" if len(names) > 1 else ""
+            leak = f"look for a client that leaks connections with {listing}; otherwise"
+            condition = leak if limit else "unless that is intended,"
+            yield Finding(
+                "queries-refused",
+                f"RabbitMQ accepts no new clients for the {kind} `{names[0]}`{more}",
+                f"the {kind} has reached its limit of {counted(limit, 'connection')}",
+                next_step=f"{condition} raise max-connections with set_{kind}_limits",
+                short_cause="the connection limit is reached",
+                short_step=f"{'close idle connections, or ' if limit else ''}raise max-connections",
+                subcode="rabbitmq-tenant-limit",
+            )
 
 
 def _find_missing_members(cluster: BrokerCluster) -> Iterator[Finding]:

@@ -18,7 +18,7 @@ from tui.engines.erlang.diagnoses import DIAGNOSES
 from tui.engines.erlang.dist.terms import Atom, Map, Pid, encode_term
 from tui.engines.erlang.health.versions import version_notices
 from tui.engines.erlang.node_details import NodeResponses
-from tui.engines.erlang.rabbitmq.state import LogPosition, ReplicaSet
+from tui.engines.erlang.rabbitmq.state import LogPosition, ReplicaSet, TenantLimit
 from tui.engines.erlang.replies import UnreachableNodes
 from tui.engines.erlang.runtime_state import DistributionSettings, GlobalLock
 from tui.status.state.requirements import replicas_in_state, unmet_requirements
@@ -75,6 +75,24 @@ async def replay_with(state, name, prefix, response):
     responses = load(state)[name]
     call = next(call for call in responses if call.startswith(prefix))
     return await replay_node(name, responses | {call: encode_term(response).hex()})
+
+
+@pytest.mark.parametrize(("limit", "expected"), [(3, [("tenant-limit",)]), (4, [])])
+async def test_tenant_limit_counts_the_connections_of_all_brokers(limit, expected):
+    connections = {TenantLimit("vhost", "shop", limit): 1}
+    answers = await replay("healthy")
+    answers = {n: with_broker(s, tenant_connections=connections) for n, s in answers.items()}
+    assert summary(answers) == expected
+
+
+@pytest.mark.wording
+async def test_blocked_user_is_not_a_leak_and_does_not_hide_a_full_vhost():
+    connections = {TenantLimit("user", "ada", 0): 0, TenantLimit("vhost", "shop", 5): 5}
+    answers = await replay("healthy")
+    answers[MQ1] = with_broker(answers[MQ1], tenant_connections=connections)
+    user, vhost = map(describe_finding, findings_for(answers))
+    assert ("`ada`" in user, "leaks" in user) == (True, False)
+    assert ("`shop`" in vhost, "leaks" in vhost) == (True, True)
 
 
 def requirements(answers):
