@@ -30,6 +30,7 @@ from tui.sources.polled import read_cluster
 from tui.status.health.findings import assess_health
 from tui.status.health.verdict import verdict
 from tui.status.state.agreement import member_agreement
+from tui.status.state.node_states import node_states
 from tui.view.model import ClusterView
 
 
@@ -204,6 +205,11 @@ def test_diagnosis(scenario: str) -> None:
     view, now, failure = result_of(scenario)[:3]
     assert failure is None
     assert (reasons(view, now), diagnoses(view)) == DIAGNOSES[scenario]
+
+
+def test_agents_of_separate_clusters_are_not_listed_as_joining() -> None:
+    view, now = result_of("separate clusters")[:2]
+    assert {state.word for state in node_states(view, now).values()} == {"alive"}
 
 
 def test_stopped_agent_is_reported_by_its_member_name() -> None:
