@@ -333,10 +333,15 @@ async def read_replica_state(http: HttpClient, address: Address, shard: Shard) -
     try:
         async with asyncio.timeout(REQUEST_TIMEOUT_S):
             probed = await with_last_change_seq(http, address, shard, replica)
+        if not probed.error:
+            return replica
     except TimeoutError:
-        detail = f"the file of {subject} is smaller than its data, and a read of it timed out"
-        raise PollError("other", detail) from None
-    return probed if probed.error else replica
+        reopened = await http.get_json(address, _shard_path(shard), FileInfo)
+        if reopened.update_seq >= info.update_seq:
+            detail = f"the file of {subject} is smaller than its data, and a read of it timed out"
+            raise PollError("other", detail) from None
+    error = f"the file of range {shard.range} seems truncated, so writes might be lost"
+    return ReplicaState(error=error, lost_seq=info.update_seq)
 
 
 async def with_last_change_seq(

@@ -65,9 +65,11 @@ class ReplicaState(NamedTuple):
     received: Mapping[str, int] = {}
     """The checkpoint for each other copy, by the UUID of that copy."""
     error: str = ""
-    """The error that the node reports for the file. If it is set, the other fields are unknown."""
+    """The error that the node reports for the file. If it is set, the fields above are unknown."""
     is_cut_off: bool = False
     """The value of `FileInfo.is_truncated`."""
+    lost_seq: int = 0
+    """The update sequence that a truncated file had before it was read."""
 
 
 class ReplicaLag(NamedTuple):
@@ -237,7 +239,7 @@ class ReplicaTracker:
         self._first_round_at = self._first_round_at or now
         for shard, owners in plan.items():
             faults = self.faults.pop(shard, None)  # Reinsertion moves the shard to the end.
-            if shard in readings:
+            if shard in readings and not _are_all_rolled_back(readings[shard], faults or {}):
                 copies = readings[shard].items()
                 faults = {node: c for node, c in copies if c.error or c.is_cut_off}
                 self._update_shard_lag(
@@ -348,6 +350,15 @@ def _has_caught_up(
         replica.received.get(uuid, 0) >= min(sequence, latest_target.sequences.get(uuid, 0))
         for uuid, sequence in initial_target.sequences.items()
         if uuid != replica.uuid
+    )
+
+
+def _are_all_rolled_back(copies: ReplicaStates, faults: ReplicaStates) -> bool:
+    """Return whether every copy still lacks the writes that it lost to a truncation. CouchDB reopens
+    such a file at an earlier commit, so only the earlier reading shows the damage.
+    """
+    return bool(copies) and all(
+        node in faults and copy.update_seq < faults[node].lost_seq for node, copy in copies.items()
     )
 
 

@@ -227,7 +227,9 @@ def _check_unwritable_shards(
         shard_map = state.maps.by_database[database]
         for name, owners in subranges_by_range(shard_map.placement).items():
             shard = Shard(database, shard_map.suffix, name)
-            if shard in faults and absent.union(faults[shard]).issuperset(owners):
+            # CouchDB reopens a truncated file, which then accepts writes.
+            failing = {node for node, copy in faults.get(shard, {}).items() if not copy.lost_seq}
+            if failing and absent.union(failing).issuperset(owners):
                 unwritable.append(shard)
             else:
                 writable_databases.add(database)
