@@ -165,7 +165,9 @@ def _incident_chapters(scene: Scene, incident: IncidentAccount) -> Iterator[Chap
         if election.began and due and not election.overtaken:
             yield Chapter("failover", due, election.ended, incident)
     is_written = scene.view.followed.written_at > incident.began
-    if hints.began and detected_at and not is_written:
+    # The demo's next write would replace the counts before they could be read.
+    expects_write = bool(scene.view.followed.writes) and not scene.followed_key
+    if hints.began and detected_at and not (is_written or expects_write):
         due = max(hints.began, incident.began + _HINTS_AFTER_US, detected_at + _RESULT_US)
         if due < (hints.ended or due + 1):
             yield Chapter("hints", due, hints.ended, incident)
