@@ -73,6 +73,8 @@ class PicturedStory(NamedTuple):
     caption: Caption | None = None
     """The caption of a chapter."""
     drawn: DrawnOperation | None = None
+    kept_nodes: tuple[NodeId, ...] = ()
+    """The nodes of an outdated request, which keep their columns until the next picture."""
 
     @property
     def nodes(self) -> list[NodeId]:
@@ -183,7 +185,9 @@ def pictured_story(scene: Scene, copies: KeyCopies) -> PicturedStory:
     if chapter is not None and not _is_replaced(scene, chapter, candidates):
         return _chapter_story(scene, chapter) or _trace_story(scene, trace, since, copies)
     if trace is None and candidates:
-        return PicturedStory(titles=("waiting for the next request", "waiting"))
+        outdated = _trace_story(scene, *candidates[0], copies)
+        titles = ("waiting for the next request", "waiting")
+        return PicturedStory(titles=titles, kept_nodes=tuple(outdated.nodes))
     return _trace_story(scene, trace, since, copies)
 
 
