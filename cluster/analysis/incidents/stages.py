@@ -549,6 +549,15 @@ def _update_convergence_stage(update: IncidentUpdate) -> None:
         update.ended = update["one view"].ended
 
 
+def _late_hints(update: IncidentUpdate) -> dict[NodeId, int]:
+    """Return each node's number of hints that the incident has counted, but the subject still lacks.
+    A write from before the return can time out and store a hint after the subject has caught up.
+    """
+    if update.incident.sides or update["rebuilt"].began or not update["hints"].began:
+        return {}
+    return update.cluster.hint_counts_by_holder(update.subject)
+
+
 def _end_convergence_or_wait(update: IncidentUpdate, since: TimeUs, *, rejoined: bool) -> None:
     cluster = update.cluster
     live = [name for name in cluster.nodes if name in cluster.live_nodes]
@@ -573,6 +582,9 @@ def _end_convergence_or_wait(update: IncidentUpdate, since: TimeUs, *, rejoined:
     elif merging := [name for name in live if cluster.node(name).is_merging]:
         waiting = f"{format_names(merging)} to copy data"
         update.set_wait_reason("one view", waiting, code="transfers", nodes=merging)
+    elif rejoined and (late := _late_hints(update)):
+        waiting = f"hints: {sum(late.values()):,} on {format_names(late)}"
+        update.set_wait_reason("one view", waiting, code="hints-delivered", nodes=late)
     elif not _agree_on_master(cluster):
         update.set_wait_reason("one view", "all nodes to follow one master", code="election")
     elif stale:
