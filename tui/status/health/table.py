@@ -583,6 +583,7 @@ RULES: Final[tuple[Rule, ...]] = (
         state="SPLIT BRAIN",
         tone="bad",
         part="effect",
+        shortest="There are several masters",
     ),
     Rule(
         "several-masters",
