@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections import Counter
 from functools import lru_cache
-from os.path import commonprefix
 from typing import Final
 
+from tui.view.format import common_prefix_length
 from tui.view.text_width import clip, text_width
 
 VALUE_CHARS_MAX: Final = 16
@@ -28,7 +28,7 @@ def _short_names(values: tuple[str, ...], width: int) -> dict[str, str]:
         alike.setdefault(_start_of(value, width), []).append(value)
     names: dict[str, str] = {}
     for start, group in alike.items():
-        shared = len(commonprefix(group))  # noqa: RUF071 (the values are texts, and not paths)
+        shared = common_prefix_length(group)
         for value in group:
             names[value] = start if len(group) == 1 else _part_from(value, shared, width)
     uses = Counter(names.values())
