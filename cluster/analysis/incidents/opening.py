@@ -193,6 +193,8 @@ def _open_suspicion_incident(
     if _is_known_to_be_removed(incidents, suspect, opinion.epoch):
         # The reporter was paused or cut off, and has only now noticed the failure.
         return incidents
+    if opinion.state is SUSPECT and _is_during_false_alarm(incidents, suspect, fact.at):
+        return incidents  # The report has arrived after the other peers reported the refutation.
     if _is_symptom_of_network(incidents, cluster, suspect, opinion):
         return incidents
     views = cluster.status_by_observer(suspect)
@@ -223,6 +225,11 @@ def _open_suspicion_incident(
         suspect, opinion.epoch, began, fault, _NEW_STAGES, began_earlier=not is_dated
     )
     return _add_incident(incidents, cluster, fact, _dated_by_witnesses(incident, cluster))
+
+
+def _is_during_false_alarm(incidents: tuple[Incident, ...], name: NodeId, at: TimeUs) -> bool:
+    false_alarms = (each for each in incidents if each.false_alarm and each.is_failure_of(name))
+    return any(each.began <= at < each.ended for each in false_alarms)
 
 
 def _is_symptom_of_network(

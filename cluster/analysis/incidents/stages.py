@@ -243,16 +243,14 @@ def _update_rejoin_stage(update: IncidentUpdate) -> None:
     and ends when every live node considers the member alive.
     """
     incident, cluster = update.incident, update.cluster
-    node = cluster.node(update.subject)
-    restarted = node.epoch > incident.epoch
     if not update["back"].began:
-        at = _member_return_time(update, restarted)
+        at = _member_return_time(update)
         if not at:
             code, text = _rejoin_wait_reason(update)
             update.set_wait_reason("back", text, code=code)
             return
         update.begin_stage("back", at, update.subject)
-    required_epoch = node.epoch if restarted else incident.epoch
+    required_epoch = max(update.latest_epoch, incident.epoch)
     views = update.views
     missing = [n for n, o in views.items() if o.state is not ALIVE or o.epoch < required_epoch]
     if not cluster.is_live(update.subject) and not _is_known_only_to_peers(update):
@@ -265,7 +263,7 @@ def _update_rejoin_stage(update: IncidentUpdate) -> None:
     elif update["back"].open and _is_detection_period_over(update):
         since, last = max(((o.since, n) for n, o in views.items()), default=(0, update.subject))
         at = max(update["back"].began, since)
-        if restarted or update["dead"].began or not update["suspected"].began:
+        if update.has_restarted or update["dead"].began or not update["suspected"].began:
             for name in ("silent", "suspected", "dead"):
                 update.end_stage(name, min(at, update["back"].began), cut_short=True)
         update.end_stage("hints", at)
@@ -297,12 +295,12 @@ def _is_detection_period_over(update: IncidentUpdate) -> bool:
     """
     return bool(
         update["suspected"].began
-        or update.cluster.node(update.subject).epoch > update.incident.epoch
+        or update.has_restarted
         or update.cluster.at >= update["back"].began + UNNOTICED_US
     )
 
 
-def _member_return_time(update: IncidentUpdate, restarted: bool) -> TimeUs:
+def _member_return_time(update: IncidentUpdate) -> TimeUs:
     """Return the time at which the failed member came back, or 0 if it is still down."""
     cluster, incident = update.cluster, update.incident
     node = cluster.node(update.subject)
@@ -324,9 +322,10 @@ def _member_return_time(update: IncidentUpdate, restarted: bool) -> TimeUs:
     if update["suspected"].began:
         alive_times += [o.since for o in alive_opinions if o.since > update["suspected"].began]
     return_times = [at for at in alive_times if at > incident.began]
-    if restarted and node.external and node.started_at < update["dead"].began:
+    has_reported_start = node.epoch > incident.epoch
+    if has_reported_start and node.external and node.started_at < update["dead"].began:
         return_times.append(update.fact.at)  # It was declared dead while it was still starting.
-    elif restarted:
+    elif has_reported_start:
         return_times.append(node.started_at)
     if node.present and node.present_since > incident.began:
         return_times.append(node.present_since)
@@ -373,15 +372,15 @@ def _try_close_as_false_alarm(update: IncidentUpdate) -> bool:
     if (
         not update["suspected"].began
         or update["dead"].began
-        or update.accusing
+        or _has_unrefuted_accusation(update)
         or not update.views
         or not node.present
         or node.fails_polls
-        or node.epoch > update.incident.epoch
+        or update.has_restarted
         or (update.incident.fault and not update["back"].began)
     ):
         unnoticed = update["back"].ended and update["suspected"].skipped
-        if unnoticed and node.epoch == update.incident.epoch:
+        if unnoticed and update.latest_epoch == update.incident.epoch:
             return _close_false_alarm(update, update["back"].ended)
         if update.false_alarm:  # A new suspicion or an exit belongs to a separate incident.
             update.finish(update.fact.at, false_alarm=True)
@@ -396,6 +395,17 @@ def _try_close_as_false_alarm(update: IncidentUpdate) -> bool:
         update.begin_stage("back", at, last)
     update.end_stage("back", at, last)
     return _close_false_alarm(update, at)
+
+
+def _has_unrefuted_accusation(update: IncidentUpdate) -> bool:
+    """Return whether a peer accuses the subject. A suspicion from before the refutation doesn't
+    count, because that peer's reports are only late.
+    """
+    refuted_at = update["suspected"].ended if update.false_alarm else 0
+    return any(
+        opinion.state is not MemberState.SUSPECT or opinion.since >= refuted_at
+        for opinion in update.accusing.values()
+    )
 
 
 def _close_false_alarm(update: IncidentUpdate, at: TimeUs) -> bool:

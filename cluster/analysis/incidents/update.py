@@ -63,6 +63,23 @@ class IncidentUpdate:
     def __getitem__(self, name: StageName) -> IncidentStage:
         return self.stages[name]
 
+    @property
+    def latest_epoch(self) -> int:
+        """The epoch of the subject's newest known process.
+
+        Peers can report a new process before its own first report arrives, and a process that has
+        exited again is known only to them. For an external system, only the node's polls count.
+        """
+        node = self.cluster.node(self.subject)
+        if node.external:
+            return node.epoch
+        return max([node.epoch, *(opinion.epoch for opinion in self.views.values())])
+
+    @property
+    def has_restarted(self) -> bool:
+        """Whether a new process has replaced the one that failed."""
+        return self.latest_epoch > self.incident.epoch
+
     def begin_stage(
         self, name: StageName, at: TimeUs, observer: NodeId, causes: tuple[FactId, ...] = ()
     ) -> None:
@@ -221,9 +238,7 @@ class IncidentUpdate:
             or not self["back"].began
         ):
             return False
-        # A process that has exited again is known only to its peers.
-        epochs = (node.epoch, *(opinion.epoch for opinion in self.views.values()))
-        return max(epochs) > old.epoch
+        return self.has_restarted
 
     def _causing_fact_ids(self, observer: NodeId) -> tuple[FactId, ...]:
         if observer != self.fact.node:

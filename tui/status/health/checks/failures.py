@@ -34,6 +34,10 @@ from tui.view.format import counted, duration
 RECOVERED_US: Final = 10_000_000
 """Microseconds for which the verdict mentions a finished incident, unless something newer happens.
 """
+LATE_GOSSIP_US: Final = 500_000
+"""Microseconds after the end of an incident in which a membership change still belongs to it. An
+incident can end before the slowest peer's report arrives.
+"""
 
 
 def check_failures(assessment: Assessment) -> list[Finding]:
@@ -100,8 +104,9 @@ def _has_just_recovered(assessment: Assessment, incident: Incident) -> bool:
         return False
     if not assessment.is_external and not assessment.is_fully_served:
         return False
+    settled_at = incident.ended + LATE_GOSSIP_US
     for node in assessment.live_nodes:
-        if node.filling or any(belief.since > incident.ended for belief in node.beliefs.values()):
+        if node.filling or any(belief.since > settled_at for belief in node.beliefs.values()):
             return False
     return True
 

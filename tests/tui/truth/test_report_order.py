@@ -1,0 +1,69 @@
+"""Each node reports over its own connection, so an outcome must not depend on which report is first."""
+
+from __future__ import annotations
+
+from functools import cache
+
+import pytest
+
+from cluster.config import MS
+from cluster.facts import Fact
+from tests.tui.screens.overview.simulated import SimulatedCluster
+from tui.fold.fold import fold
+from tui.status.health.verdict import brief_verdict
+from tui.view.model import ClusterView
+
+REPAIRS = {"kill": "start", "pause": "resume"}
+
+
+class RecordedCluster(SimulatedCluster):
+    def __init__(self, seed: int) -> None:
+        self.facts: list[Fact] = []
+        super().__init__(seed=seed, profile="interactive", partitions=8, answers_per_s=20)
+
+    def observed(self, fact: Fact) -> None:
+        self.facts.append(fact)
+
+
+@cache
+def reports_of_outage(fault: str, outage_ms: int, seed: int = 1) -> list[Fact]:
+    cluster = RecordedCluster(seed).run(f"{fault} n4")
+    cluster.advance(outage_ms * MS)
+    return cluster.run(f"{REPAIRS[fault]} n4", 5).facts
+
+
+def view_with_delay(facts: list[Fact], reporter: str, delay_ms: int) -> ClusterView:
+    def arrival(fact: Fact) -> int:
+        return fact.at + (delay_ms * MS if fact.node == reporter else 0)
+
+    return fold(ClusterView(), sorted(facts, key=arrival))
+
+
+def leading_code(view: ClusterView, now: int) -> str:
+    return brief_verdict(view, now, 110).spans[0].finding.code
+
+
+@pytest.mark.parametrize("reporter", ["n2", "n4"])
+@pytest.mark.parametrize(
+    ("outage_ms", "last_stage"), [(100, "silent"), (400, "suspected"), (1_500, "dead")]
+)
+def test_restart_is_a_recovery(outage_ms: int, last_stage: str, reporter: str) -> None:
+    facts = reports_of_outage("kill", outage_ms)
+    view = view_with_delay(facts, reporter, 150)
+    (incident,) = view.incidents
+    assert [stage.name for stage in incident.stages[:3] if stage.began][-1] == last_stage
+    assert incident.restarted
+    assert not incident.false_alarm
+    assert incident.stage("trees clean").ended
+    assert leading_code(view, facts[-1].at) == "node-recovered"
+
+
+@pytest.mark.parametrize("reporter", ["n1", "n2", "n3", "n4", "n5"])
+@pytest.mark.parametrize("outage_ms", [320, 400])
+def test_short_pause_is_one_false_alarm(outage_ms: int, reporter: str) -> None:
+    facts = reports_of_outage("pause", outage_ms)
+    view = view_with_delay(facts, reporter, 150)
+    (incident,) = view.incidents
+    assert not incident.restarted
+    assert incident.ended - incident.began >= outage_ms * MS
+    assert leading_code(view, facts[-1].at) == "false-alarm"
