@@ -86,6 +86,7 @@ def predict_stop_impact(view: ClusterView, now: int, stopped: Collection[NodeId]
             unknown.append(SkippedCheck("the remaining nodes", reason))
     unknown += doubtful_replicas
     unknown += _doubts_about_successor(assess(view, now), stopped)
+    unknown += _doubts_about_unread_nodes(assess(view, now), evidence, stopped)
     effect = assessment.effect
     unserved = {name for name, outcome in effect.outcomes.items() if outcome != "served"} - stopped
     if unserved and not unknown:
@@ -106,6 +107,19 @@ def _doubts_about_successor(assessment: Assessment, stopped: set[NodeId]) -> lis
         return []
     reason = f"{joined(failed)} cannot store writes, but might take over"
     return [SkippedCheck("the next master", reason)]
+
+
+def _doubts_about_unread_nodes(
+    assessment: Assessment, evidence: Evidence, stopped: set[NodeId]
+) -> list[SkippedCheck]:
+    """Check whether requests would depend on running nodes that sent no report. Such a node might
+    reject clients, or have a failed disk.
+    """
+    unread = [name for name in assessment.nodes_with("unread") if name not in stopped]
+    if not unread or not unmet_requirements(evidence, stopped.union(unread)):
+        return []
+    reason = f"requests would depend on {joined(unread)}, which can't be read"
+    return [SkippedCheck("the remaining nodes", reason)]
 
 
 def stop_caveats(evidence: Evidence, stopped: Collection[NodeId]) -> list[Caveat]:

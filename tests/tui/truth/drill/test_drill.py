@@ -50,6 +50,21 @@ def test_a_node_that_stores_nothing_makes_a_stop_unsafe(fault) -> None:
     assert in_copy(partial(stop_node, cluster, "n3")) == ["n1", "n2"]
 
 
+@pytest.mark.parametrize("hidden", [("n2",), ("n2", "n3")])
+def test_a_stop_that_depends_on_unread_nodes_is_not_safe(hidden) -> None:
+    cluster = cluster_after("hang n2")
+    view = cluster.view_from(Vantage("own side", frozenset(hidden), is_rejected=True))
+    assert predict_outage(view, cluster.now, ["n1"]).outcome == "unknown"
+    assert list(stop_node(cluster, "n1")) == ["n2", "n3"]
+
+
+def test_the_unread_node_itself_can_be_stopped() -> None:
+    cluster = cluster_after()
+    view = cluster.view_from(Vantage("all but one", frozenset({"n2"}), is_rejected=True))
+    assert predict_outage(view, cluster.now, ["n2"]).outcome == "safe"
+    assert not list(stop_node(cluster, "n2"))
+
+
 @pytest.mark.parametrize("fault", ["hang", "fill"])
 def test_a_successor_with_a_failed_disk_makes_a_failover_unsafe(fault) -> None:
     cluster = cluster_after(f"{fault} n2", architecture="failover")
