@@ -12,6 +12,9 @@ from pathlib import Path
 
 import pytest
 
+from cluster.lab.demo import DemoOptions
+from tui.cli.commands import plain
+
 pytestmark = [pytest.mark.real]
 
 COMMAND = [sys.executable, str(Path(__file__).parents[2] / "masterless.py")]
@@ -37,6 +40,16 @@ def test_a_plain_demo_prints_dated_lines_and_ends_with_an_audit(tmp_path: Path) 
     assert any("3 nodes serve reads and writes" in line for line in lines)
     assert "acknowledged answers that were checked are readable" in lines[-1]
     assert list(tmp_path.iterdir()) == []
+
+
+@pytest.mark.slow
+@pytest.mark.wording
+async def test_pending_events_are_printed_before_the_audit(monkeypatch) -> None:
+    monkeypatch.setattr(plain, "PERIOD_S", 3_600)  # Every event is still pending at the end.
+    lines: list[str] = []
+    assert await plain.run_text_demo(DemoOptions(nodes=3, seed=7), lines.append, 1) == 0
+    assert "n1" in {line.split()[1] for line in lines}
+    assert "  audit: " in lines[-1]
 
 
 @pytest.mark.slow

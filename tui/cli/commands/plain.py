@@ -136,6 +136,8 @@ async def run_text_demo(
                 return INTERRUPTED if stopping.interrupted else 0
             await demo.workload.pause()
             audit = await demo.check_lost_writes()
+            stopping.set()
+            await printing  # The remaining events come first, so that the result is the last line.
             print_note(f"audit: {audit}")
             return 1 if audit.unreadable_keys else 0
         finally:
