@@ -37,6 +37,14 @@ ARCHIVED_RECEIPTS_MAX: Final = 65_536
 """Default of `DataConfig.archived_receipts_max`."""
 RECEIPT_GAPS_MAX: Final = 4_096
 """Number of keys for which a replica remembers when it last missed a receipt."""
+WRITE_ARRIVALS_MAX: Final = 256
+"""Number of the latest writes whose senders a node remembers (`cluster.store.arrivals`)."""
+REPAIR_ARRIVALS_MAX: Final = 2_048
+"""Number of the latest repairs of each kind whose senders a node remembers."""
+ARRIVALS_PER_KEY_MAX: Final = 4
+"""Number of writes, and of repairs, that a node reports for one key."""
+WATCHED_KEYS_MAX: Final = 32
+"""Number of the latest inspected keys whose arrivals other keys can't evict."""
 STALL_US: Final = 50 * MS
 """Time without any input after which a node assumes that it might have been paused."""
 ELEMENT_DOTS_MAX: Final = 8

@@ -79,6 +79,7 @@ from cluster.streams.runner import Pipelines
 from cluster.streams.topics import Topics
 from cluster.values.members import ALIVE, Claim, NodeId
 from cluster.values.rooms import format_fence_error
+from cluster.values.versions import ArrivalKind, has_value
 
 _MembershipMessage = Ping | Ack | PingReq | Nack | Gossip | PushPull | Hello
 _PeerMessage = Forward | Forwarded | Fetch | FetchPage | DrainAsk | DrainAnswer
@@ -258,6 +259,8 @@ class Inbox:
             versions,
             body.hint_for,
             lambda refused: self._acknowledge_write(sender, number, refused, traced, key),
+            kind=_arrival_kind(body),
+            sender=sender,
         )
 
     def _on_replica_write_ack(self, event: PacketReceived, body: ReplicaWritten) -> None:
@@ -425,3 +428,12 @@ MESSAGE_HANDLERS: Final[Mapping[type, Callable[..., None]]] = {
     **dict.fromkeys(get_args(RoomMessage), Inbox._on_room_message),
     **dict.fromkeys(get_args(_FlowMessage), Inbox._on_pipeline_message),
 }
+
+
+def _arrival_kind(write: ReplicaWrite) -> ArrivalKind:
+    """Return the purpose of a message, which the sign of its request number identifies."""
+    if write.number > 0:
+        return "write"
+    if write.number < 0:
+        return "hint"
+    return "read repair" if has_value(write.versions) else "tombstone"

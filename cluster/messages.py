@@ -29,7 +29,7 @@ from cluster.values.pipelines import FlowEntry, FlowName
 from cluster.values.receipts import Receipts, WriteId
 from cluster.values.rooms import NO_TOKEN, BehaviourName, Durability, RoomName, Token
 from cluster.values.snapshot import OtherClusterRelation, RoomRow
-from cluster.values.versions import ClientContext, Context, Versions
+from cluster.values.versions import Arrival, ClientContext, Context, Versions
 
 # These field types are shared by many messages. A packet that exceeds their limits is malformed.
 Number = Annotated[int, Meta(ge=-(2**62), le=2**62)]
@@ -297,6 +297,12 @@ class ReadResponse(Struct, frozen=True, array_like=True, gc=False, tag=24):
     """
     hints_for: tuple[NodeId, ...] = ()
     """For a read of one node's own record, the nodes for which it stores a hint for the key."""
+
+
+class LocalReadResponse(ReadResponse, frozen=True, gc=False):
+    """The result of a client's read of one node's own record. It is never sent to a peer."""
+
+    arrivals: tuple[Arrival, ...] | None = None
 
 
 ErrorCode = Literal[

@@ -292,6 +292,7 @@ class Node:
         self._report.set_disk_error(event.reason, event)
         self._out.emit(PersistFailed(event.reason, event.disk_full, event.disk_cause))
         self.replica.retire_writer_ids()
+        self.replica.arrivals.clear()
         self._out.on_persist_failed(event.token, event.reason)
         self.trees.invalidate_all()
         self.reaper.rescan_all()

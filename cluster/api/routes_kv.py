@@ -54,6 +54,7 @@ from cluster.api.write_ids import parse_write_id
 from cluster.messages import (
     DeleteRequest,
     GetRequest,
+    LocalReadResponse,
     Precondition,
     PutRequest,
     ReadResponse,
@@ -123,7 +124,10 @@ async def read_local_replica(node: ServedNode, key: bytes, request: HttpRequest)
         raise HttpError(400, "bad number", "the 'here' parameter must be 1 or omitted")
     response = await submit_to_node(node, GetRequest(key, here=True), ReadResponse)
     name, is_owner = response.replicas[0], response.primaries > 0
-    return json_response(replica_to_json(name, is_owner, response.versions, response.hints_for))
+    held = replica_to_json(name, is_owner, response.versions, response.hints_for)
+    if isinstance(response, LocalReadResponse):
+        held = replace(held, arrivals=response.arrivals)
+    return json_response(held)
 
 
 def replica_to_json(

@@ -486,7 +486,9 @@ class AntiEntropy:
             local_versions = round_.rows.get(key)
             merged = merge(local_versions, remote_versions) if local_versions else remote_versions
             if merged != local_versions and partition not in round_.misplaced:
-                self._replica.write(partition, key, remote_versions)
+                self._replica.write(
+                    partition, key, remote_versions, kind="anti-entropy", sender=sender
+                )
                 round_.repaired += 1
             if merged != remote_versions:
                 push[key] = merged
@@ -576,7 +578,7 @@ class AntiEntropy:
             self._respond(sender, ReplicaWritten(push.number, refused))
             return
         for key, versions in push.records:
-            self._replica.write(push.partition, key, versions)
+            self._replica.write(push.partition, key, versions, kind="anti-entropy", sender=sender)
         # Disk writes complete in order, so this empty write acts as a barrier for the writes above.
         self._out.persist(
             (), lambda refusal: self._respond(sender, ReplicaWritten(push.number, refusal))

@@ -19,7 +19,14 @@ from msgspec.structs import replace
 
 from cluster.config import DataConfig, RingConfig
 from cluster.membership.membership import Membership
-from cluster.messages import GetRequest, PutRequest, ReadResponse, Refusal, UpdateRequest
+from cluster.messages import (
+    GetRequest,
+    LocalReadResponse,
+    PutRequest,
+    ReadResponse,
+    Refusal,
+    UpdateRequest,
+)
 from cluster.outbox import Outbox
 from cluster.store.conditions import CONDITION_GUARD, UNSUPPORTED, is_conditional
 from cluster.store.operations import (
@@ -84,7 +91,7 @@ class Coordinator:
         refusal = self._check_request(request)
         if isinstance(request, GetRequest):
             if refusal is None and request.here:
-                self.operations.send_response(reply_to, self._read_local(request.key))
+                self.operations.send_response(reply_to, self._read_local(reply_to, request.key))
                 return
         elif refusal is None and not (reply_to.internal or reply_to.node):
             refusal = None if room_name_from_key(request.key) is None else _RESERVED_KEY
@@ -162,14 +169,20 @@ class Coordinator:
         if not self._timer_due:
             self._schedule_timeout_check()
 
-    def _read_local(self, key: bytes) -> ReadResponse:
+    def _read_local(self, reply_to: ReplyTo, key: bytes) -> ReadResponse:
         """Return this node's own record of a key, without contacting other replicas."""
         ring = self._placement.ring
         partition = partition_of(key, ring.partitions)
         is_owner = self._out.name in ring.owners[partition]
         versions = self._replica.read(partition, key)
         hints_for = self._replica.hint_targets(partition, key)
-        return ReadResponse(versions, (self._out.name,), int(is_owner), hints_for=hints_for)
+        replicas, primaries = (self._out.name,), int(is_owner)
+        if reply_to.node:
+            return ReadResponse(versions, replicas, primaries, hints_for=hints_for)
+        arrivals = self._replica.watch_arrivals(key)
+        return LocalReadResponse(
+            versions, replicas, primaries, hints_for=hints_for, arrivals=arrivals
+        )
 
     def _check_request(self, request: DataRequest) -> Refusal | None:
         config, architecture = self._config, self._out.config.architecture.kind

@@ -321,6 +321,16 @@ class Reads:
         self._out.emit(ReadRepaired(format_key(key), tuple(stale_owners), name_to_report(key)))
         for node in stale_owners:
             if node == self._out.name:
-                self._replica.write(op.partition, key, op.versions)
+                self._repair_own_replica(op)
             else:
                 self._operations.send(op, node, ReplicaWrite(0, op.partition, key, op.versions))
+
+    def _repair_own_replica(self, op: Operation) -> None:
+        own = op.values[self._out.name]
+        senders = (
+            node
+            for node, versions in op.values.items()
+            if contains_or_supersedes(merge(own, versions), op.versions)
+        )
+        key, sender = op.request.key, next(senders, NOBODY)
+        self._replica.write(op.partition, key, op.versions, kind="own read", sender=sender)

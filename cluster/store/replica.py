@@ -14,6 +14,7 @@ from cluster.effects import DiskWrite, DropRecord, PutRecord, Records, StoredHin
 from cluster.facts import HintStored, SiblingsKept
 from cluster.messages import DeleteRequest, PutRequest, Refusal, UpdateRequest, WriteResponse
 from cluster.outbox import OnPersisted, Outbox
+from cluster.store.arrivals import ArrivalLog
 from cluster.store.hints import Hints
 from cluster.store.operations import WriteRequest
 from cluster.store.placement import Placement
@@ -45,6 +46,8 @@ from cluster.values.typed_records import (
 )
 from cluster.values.versions import (
     EMPTY,
+    Arrival,
+    ArrivalKind,
     Record,
     Versions,
     actor_id_for_write,
@@ -169,6 +172,7 @@ class Replica:
         self._hints = hints
         self._reaped_keys = reaped_keys
         self.receipts = ReceiptHistory(archive or ReceiptArchive())
+        self.arrivals = ArrivalLog()
         self._serial = 0
         self._retired_serial = 0
         """Highest retired actor serial. Retired actors create no more versions (see
@@ -183,6 +187,12 @@ class Replica:
     def hint_targets(self, partition: int, key: bytes) -> tuple[NodeId, ...]:
         """Return the nodes to which this node still has to deliver a key."""
         return self._hints.targets_for(partition, key)
+
+    def watch_arrivals(self, key: bytes) -> tuple[Arrival, ...] | None:
+        """Return how the latest versions of a key arrived, or None if a master stores the records."""
+        if self._out.config.architecture.kind in ("failover", "majority"):
+            return None
+        return self.arrivals.watch(key)
 
     def owns(self, partition: int) -> bool:
         """Return whether this node owns the partition in its current ring."""
@@ -263,6 +273,8 @@ class Replica:
                 key, before.receipts, after.receipts, self._out.now
             )
         self._store(partition, key, Record(after, actor), hint_for, on_stored)
+        stored = record.versions if record else EMPTY
+        self.arrivals.add(key, stored, after, kind="write", sender=NOBODY, at=self._out.now)
         return after
 
     def _may_have_missed_attempt(
@@ -354,9 +366,12 @@ class Replica:
         versions: Versions,
         hint_for: NodeId = NOBODY,
         on_stored: OnPersisted | None = None,
+        *,
+        kind: ArrivalKind = "write",
+        sender: NodeId = NOBODY,
     ) -> None:
         """Merge another replica's versions into the local record, and call `on_stored` when the result
-        is on disk.
+        is on disk. `kind` and `sender` describe the message that brought the versions.
 
         An empty or oversized key is ignored. An empty key would be mistaken for the start of a
         scan, which would then never advance.
@@ -367,20 +382,22 @@ class Replica:
         record = self._records.load(partition, key)
         if record is None:
             self.receipts.note_arrival(key, {}, versions, self._out.now)
-            newer_versions = self._reaped_keys.without_deleted_versions(partition, key, versions)
-            if newer_versions.siblings or not versions.siblings:
-                self._store(partition, key, Record(newer_versions), hint_for, on_stored)
-            else:
+            before, local_actor = EMPTY, ""
+            after = self._reaped_keys.without_deleted_versions(partition, key, versions)
+            if versions.siblings and not after.siblings:
                 # The write is older than a delete that was already reaped.
                 self._out.persist((), on_stored)
-            return
-        after = self.receipts.merge(key, record.versions, versions, self._out.now)
-        if after == record.versions and not hint_for and self._placement.owns(partition):
-            self._out.persist((), on_stored)
-            return
-        if len(after.siblings) > max(len(record.versions.siblings), len(versions.siblings)):
-            self._report_siblings(key, after)
-        self._store(partition, key, Record(after, record.local_actor), hint_for, on_stored)
+                return
+        else:
+            before, local_actor = record.versions, record.local_actor
+            after = self.receipts.merge(key, before, versions, self._out.now)
+            if after == before and not hint_for and self._placement.owns(partition):
+                self._out.persist((), on_stored)
+                return
+            if len(after.siblings) > max(len(before.siblings), len(versions.siblings)):
+                self._report_siblings(key, after)
+        if self._store(partition, key, Record(after, local_actor), hint_for, on_stored):
+            self.arrivals.add(key, before, after, kind=kind, sender=sender, at=self._out.now)
 
     def _report_siblings(self, key: bytes, versions: Versions) -> None:
         """Report a conflict. Concurrent versions of a typed value are none, because reads merge them."""
@@ -405,7 +422,8 @@ class Replica:
         record: Record,
         hint_for: NodeId,
         on_stored: OnPersisted | None,
-    ) -> None:
+    ) -> bool:
+        """Write a record with its hints. Return False if the node has no room for those hints."""
         writes: list[DiskWrite] = [PutRecord(partition, key, record)]
         is_traced_hint = hint_for != NOBODY and bool(self._out.causing_fact_ids)
         if not self._placement.owns(partition):
@@ -416,7 +434,7 @@ class Replica:
                 if hint is None:
                     if on_stored is not None:
                         on_stored(f"{self._out.name} has reached its limit of hints for {target}")
-                    return
+                    return False
                 writes.append(hint)
             if self._out.try_use_trace_budget() or is_traced_hint:
                 self._report_hint(targets[0], key)
@@ -427,6 +445,7 @@ class Replica:
                 if is_traced_hint:
                     self._report_hint(hint_for, key)
         self._out.persist(tuple(writes), on_stored)
+        return True
 
     def _report_hint(self, target: NodeId, key: bytes) -> None:
         depth = self._hints.count_for_target(target)

@@ -492,7 +492,7 @@ class Transfers:
         size = 0
         for key, versions in page.records:
             size += len(key) + size_of(versions)
-            self._replica.write(transfer.partition, key, versions)
+            self._replica.write(transfer.partition, key, versions, kind="transfer", sender=sender)
         self._throttle.consume_bytes(size)
         new_progress = SourceProgress(
             after=page.records[-1][0] if page.records else old_progress.after,

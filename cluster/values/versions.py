@@ -372,6 +372,28 @@ class SiblingJson(Struct, frozen=True):
     room: RoomRecordJson | None = None
 
 
+ArrivalKind = Literal[
+    "write", "hint", "transfer", "anti-entropy", "read repair", "own read", "tombstone"
+]
+"""How versions reached a node. `own read` is the read repair of the node that coordinated the read.
+`tombstone` is a missed delete that either a read repair or the removal of tombstones has sent,
+because both use the same message.
+"""
+
+
+class Arrival(Struct, frozen=True, gc=False):
+    """A message that changed a node's versions of a key."""
+
+    kind: ArrivalKind
+    sender: str
+    """Empty if the node created the version, or merged the replies of several nodes."""
+    at: int
+    """Time of the arrival in microseconds since the Unix epoch, by the receiver's clock."""
+    before: tuple[tuple[str, int], ...]
+    """The actor and the counter of each sibling before the change."""
+    after: tuple[tuple[str, int], ...]
+
+
 class ReplicaJson(Struct, frozen=True):
     """One node's replica of a key, as `GET /kv/KEY?here=1` returns it."""
 
@@ -382,3 +404,7 @@ class ReplicaJson(Struct, frozen=True):
     siblings: tuple[SiblingJson, ...]
     hints_for: tuple[str, ...] = ()
     """The nodes to which this node still has to deliver the key. Earlier releases omit it."""
+    arrivals: tuple[Arrival, ...] | None = None
+    """The latest changes that the node remembers, oldest first. None under `failover` and
+    `majority`, and from earlier releases.
+    """

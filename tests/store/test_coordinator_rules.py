@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from unittest.mock import ANY
+
 import pytest
 
 from cluster.config import MS, SECOND
@@ -12,6 +14,7 @@ from cluster.messages import (
     Forward,
     Forwarded,
     GetRequest,
+    LocalReadResponse,
     Precondition,
     PutRequest,
     ReadResponse,
@@ -83,7 +86,9 @@ def test_local_read_contacts_no_other_replica(name, primaries):
     node.store(OLD)
     node.ask(GetRequest(KEY, here=True))
     hints_for = () if primaries else (A, B, C)
-    assert node.reply() == ReadResponse(OLD, (name,), primaries, hints_for=hints_for)
+    assert node.reply() == LocalReadResponse(
+        OLD, (name,), primaries, hints_for=hints_for, arrivals=ANY
+    )
 
 
 def test_one_timer_serves_each_operation_at_its_own_deadlines():

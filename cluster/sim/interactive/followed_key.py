@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import Final
 
+from msgspec.structs import replace
+
 from cluster.api.routes_kv import replica_to_json
 from cluster.config import MS
 from cluster.demo_key.writer import (
@@ -22,7 +24,7 @@ from cluster.sim.stepping.stepper import Stepper
 from cluster.store.ring import partition_of
 from cluster.values.fault_actions import FaultAction
 from cluster.values.members import NodeId
-from cluster.values.versions import EMPTY, ReplicaJson, Versions
+from cluster.values.versions import EMPTY, Arrival, ReplicaJson, Versions
 
 OBSERVER: Final = NodeId("observer")
 """Node name on the observer's facts. The dashboard uses the same name for real nodes."""
@@ -46,6 +48,17 @@ def _read_disk(world: World, host: Host, key: bytes) -> _StoredState:
 def _to_json(name: NodeId, state: _StoredState) -> ReplicaJson:
     versions, is_owner, hints_for = state
     return replica_to_json(name, is_owner, versions, hints_for)
+
+
+def _with_durable_arrivals(held: ReplicaJson, arrivals: tuple[Arrival, ...] | None) -> ReplicaJson:
+    """Add the arrivals whose versions have reached the disk from which `held` was read."""
+    if arrivals is None:
+        return held
+
+    def is_durable(arrival: Arrival) -> bool:
+        return all(counter <= held.context.get(actor, 0) for actor, counter in arrival.after)
+
+    return replace(held, arrivals=tuple(filter(is_durable, arrivals)))
 
 
 class CopyObserver:
@@ -101,7 +114,9 @@ class CopyObserver:
         if host.node is not None:
             if state != earlier:
                 self._reported[name] = state
-                self._emit(CopyObserved(self.key, name, _to_json(name, state)))
+                arrivals = host.node.replica.watch_arrivals(self.key.encode())
+                held = _with_durable_arrivals(_to_json(name, state), arrivals)
+                self._emit(CopyObserved(self.key, name, held))
             return
         if earlier is None or earlier[0] != state[0]:
             self._emit(CopyObserved(self.key, name, _to_json(name, state)))
