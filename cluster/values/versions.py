@@ -408,3 +408,9 @@ class ReplicaJson(Struct, frozen=True):
     """The latest changes that the node remembers, oldest first. None under `failover` and
     `majority`, and from earlier releases.
     """
+
+    @property
+    def latest_arrival(self) -> Arrival | None:
+        """The message that brought the present siblings, or None if the node doesn't report it."""
+        present = tuple((each.actor, each.counter) for each in self.siblings)
+        return self.arrivals[-1] if self.arrivals and self.arrivals[-1].after == present else None

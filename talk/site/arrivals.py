@@ -16,7 +16,7 @@ from tui.draw.cluster_diagram import Arrow, ClusterDiagram
 from tui.scene import Scene
 from tui.screens.panels.cluster_picture.client import WAITING
 from tui.screens.panels.followed import highlighted_key, message_arrows, retained_traces
-from tui.status.details.key_copies import NO_COPIES, KeyCopies, NodeCopy
+from tui.status.details.key_copies import NO_COPIES, KeyCopies
 
 TRAVEL_S: Final = 1.3
 """Real time for which the earlier values stay. `page/diagram.css` moves the dots within this time."""
@@ -89,10 +89,10 @@ class ArrivalDelay:
     ) -> None:
         if receivers:
             self._deliveries = tuple(
-                arrow
-                for arrow in hint_arrows(self._shown_copies)
-                if arrow.receiver in receivers
-                and _has_delivered(copies.nodes.get(NodeId(arrow.sender)), arrow.receiver)
+                Arrow(each.sender, name, "hint", "warn")
+                for name in sorted(receivers)
+                for each in copies.nodes[name].arrivals
+                if each.kind == "hint" and each not in self._shown_copies.nodes[name].arrivals
             )
         elif diagram.client != self._shown.client or not any(
             copy.caught_up for copy in copies.nodes.values()
@@ -109,9 +109,3 @@ class ArrivalDelay:
         if client is not None and not client.is_earlier and client != self._shown.client:
             client = client._replace(result=WAITING, role="muted")
         return diagram._replace(sides=sides, client=client)
-
-
-def _has_delivered(keeper: NodeCopy | None, target: str) -> bool:
-    if keeper is None or keeper.last_known or keeper.state == "wiped":
-        return False
-    return target not in keeper.hints_for

@@ -6,12 +6,20 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
+from cluster.config import SECOND
+from cluster.runtime import clock
 from tui.dashboard.feed import FactFeed
 from tui.dashboard.selection import open_screen
 from tui.dashboard.state import DashboardState
 from tui.names import Action, ScreenName
 from tui.recording.playback import Player
-from tui.recording.stage_moments import account_at, find_account, stage_moment, walked_stages
+from tui.recording.stage_moments import (
+    account_at,
+    find_account,
+    stage_cards,
+    stage_moment,
+    walked_stages,
+)
 from tui.scene import Scene, WalkStop, can_walk
 from tui.screens.panels.stages import displayed_incident, scene_incident
 from tui.screens.recovery.stage_selection import selection_of
@@ -20,6 +28,9 @@ from tui.view.model import ClusterView
 
 NO_HISTORY: Final = "The history starts after this failure. ← and → show its stages."
 NOT_BEGUN: Final = "That stage hasn't happened."
+ENDED: Final = "The walk has ended. Press r to repeat it."
+_EXTRA_PRESS_US: Final = 2 * SECOND
+"""Time after the last stop, or after an ignored press, in which Space doesn't pause the display."""
 _STEPS: Final[dict[Action, int]] = {"freeze": 1, "right": 1, "newer": 1, "left": -1, "older": -1}
 
 
@@ -42,6 +53,7 @@ class StageWalk:
     def __init__(self, state: DashboardState, feed: FactFeed) -> None:
         self._state, self._feed = state, feed
         self._latest: _Visit | None = None
+        self._ignores_space_until = 0
 
     @property
     def _visit(self) -> _Visit | None:
@@ -75,7 +87,7 @@ class StageWalk:
     def try_handle_action(self, action: Action) -> bool:
         """Handle a shortcut that moves within the walk or ends it. Other tabs keep their keys."""
         if (visit := self._visit) is None:
-            return False
+            return self._try_ignore_extra_press(action)
         is_shown = self._state.selection.screen == "home"
         if is_shown and action in _STEPS:
             index = max(0, visit.stop.index + _STEPS[action])
@@ -83,11 +95,19 @@ class StageWalk:
                 self._show(visit.route, index)
             else:
                 self._leave(visit.route)
+                self._ignores_space_until = clock.now() + _EXTRA_PRESS_US
             return True
         is_return = action == "live" or (is_shown and action == "back")
         if is_return or action == "diagnosis":  # Advice must be about the present.
             self._leave(visit.route)
         return is_return
+
+    def _try_ignore_extra_press(self, action: Action) -> bool:
+        is_extra = action == "freeze" and clock.now() < self._ignores_space_until
+        self._ignores_space_until = clock.now() + _EXTRA_PRESS_US if is_extra else 0
+        if is_extra:
+            self._state.show_notice(ENDED)
+        return is_extra
 
     def _plan(self, scene: Scene) -> _Route | None:
         """Choose the displayed incident. Before any failure, choose the history's first incident."""
@@ -111,13 +131,15 @@ class StageWalk:
             playback.timeline, route.view, route.now, route.incident, stages[index]
         )
         playback.restore_player(Player(moment))
+        past, at = self._feed.shown_view_and_time()
         stop = WalkStop(
             stage=stages[index].name,
             index=index,
             count=len(stages),
-            incident=account_at(*self._feed.shown_view_and_time(), route.incident),
+            incident=account_at(past, at, route.incident),
             latest_incident=route.incident,
             latest_view=route.view,
+            cards=stage_cards(past, at, route.view, route.incident, stages[index]),
         )
         self._latest = _Visit(route, playback.player, stop)
         self._state.selection = open_screen(self._state.selection, "home")

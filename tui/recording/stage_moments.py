@@ -15,14 +15,14 @@ from cluster.analysis.incidents.model import IncidentStage, StageName
 from cluster.config import SECOND
 from tui.recording.playback import TimelinePosition
 from tui.recording.timeline import FactTimeline
-from tui.status.details.pictures.model import Stage
+from tui.status.details.key_copies import KeyCopies, key_copies
 from tui.status.state.incident_accounts import IncidentAccount, incident_accounts
-from tui.status.state.masters import architecture_of
 from tui.view.episodes.model import OBSERVATION_US, episode_id_of
 from tui.view.model import ClusterView
 
 _WAITS: Final = ("silent", "suspected")
-_REPAIRS: Final = ("rebuilt", "returned", "trees clean", "one view")
+_WITH_VALUES: Final = ("hints", "rebuilt", "back", "returned", "trees clean", "one view")
+"""The stages whose cards can change with a poll that follows their moment."""
 _REPORT_DELAY_US: Final = 2 * SECOND
 _RESTART_US: Final = SECOND
 """Time before the end of Hinted handoff at which the failed node is still away."""
@@ -61,17 +61,26 @@ def stage_moment(
     """Return the position that shows a stage of `view`. A running stage is shown at the time `now`."""
     at = stage.ended
     if not at or is_shown_in_progress(incident, stage.name):
-        at = _time_in_progress(timeline, incident, stage) if at else now
+        at = _time_in_progress(view, incident, stage) if at else now
         return TimelinePosition(timeline.seq_at_time(at), at)
     seq = _position_of_end(timeline, incident, stage)
     if stage.name in _WAITS or stage.overtaken:
         seq -= 1
-    elif stage.name in _REPAIRS and (episode := view.episodes.find(episode_id_of(incident))):
-        # The cards are polled, so they change later.
-        work = Stage(view, episode, incident, stage, view.followed.key, architecture_of(view))
-        at = max([at, *(each.at for each in work.arrivals)])
-        seq = max(seq, timeline.seq_at_time(at))
     return TimelinePosition(max(seq, timeline.first_drawable_seq()), at)
+
+
+def stage_cards(
+    past: ClusterView, at: int, view: ClusterView, incident: IncidentAccount, stage: IncidentStage
+) -> KeyCopies | None:
+    """Return the copies that a stop shows, or None if it shows those of the view `past`. The cards are
+    polled, so only the stage's snapshot in the later `view` has what the nodes stored at that moment.
+    """
+    episode = view.episodes.find(episode_id_of(incident))
+    if episode is None or stage.name not in _WITH_VALUES or not stage.ended:
+        return None
+    if (snapshot := episode.snapshots.get(stage.name)) is None:
+        return None
+    return key_copies(replace(past, followed=snapshot.followed), snapshot.followed.key, at)
 
 
 def is_shown_in_progress(incident: IncidentAccount, name: StageName) -> bool:
@@ -80,13 +89,16 @@ def is_shown_in_progress(incident: IncidentAccount, name: StageName) -> bool:
     return name == "hints" or (name == "suspected" and is_refuted)
 
 
-def _time_in_progress(
-    timeline: FactTimeline, incident: IncidentAccount, stage: IncidentStage
-) -> int:
-    """Return a time before the repair, but after the detection and the poll of the latest write."""
+def _time_in_progress(view: ClusterView, incident: IncidentAccount, stage: IncidentStage) -> int:
+    """Return a time after the detection and the latest hint, but before that hint is gone."""
     last = min(stage.ended, incident.stage("back").began or stage.ended) - 1
-    at = max(last - _RESTART_US, incident.stage("dead").ended or last)
-    at = max(at, timeline.view_at(at).followed.written_at + OBSERVATION_US)
+    episode = view.episodes.find(episode_id_of(incident))
+    written_at = 0
+    if episode is not None:
+        written_at = max((each.began for each in episode.writes), default=0)
+        if episode.hints and episode.hints[-1].lost_at:
+            last = min(last, episode.hints[-1].lost_at - 1)
+    at = max(last - _RESTART_US, incident.stage("dead").ended or last, written_at + OBSERVATION_US)
     return max(stage.began, min(at, last))
 
 

@@ -24,7 +24,7 @@ from tui.status.stories.story import (
 )
 from tui.status.stories.trace_index import TraceIndex
 from tui.view.episodes.model import Episode, Report, WriteExample
-from tui.view.followed_key import FollowedKey
+from tui.view.followed_key import FollowedKey, TracedWrite
 from tui.view.pack import pack_facts
 
 IndexSince = Callable[[int], TraceIndex]
@@ -77,27 +77,41 @@ def _was_answered(index: TraceIndex, ping: Fact) -> bool:
     return False
 
 
-def with_latest_write(
+def with_latest_writes(
     episode: Episode, scope: Scope, followed: FollowedKey, index_since: IndexSince, now: int
 ) -> Episode:
-    """Keep the latest write of the followed key if it left a hint, or if the network is split."""
-    if not followed.writes:
-        return episode
-    write = followed.writes[-1]
-    if write.began < scope.id.began or write.result is None or scope.is_after_return(write.began):
+    """Keep the latest write of the followed key that left a hint, or that of each side of a split."""
+    for write in followed.writes[-_WRITES_MAX:]:
+        episode = _with_write(episode, scope, followed, write, index_since, now)
+    return episode
+
+
+def _with_write(
+    episode: Episode,
+    scope: Scope,
+    followed: FollowedKey,
+    write: TracedWrite,
+    index_since: IndexSince,
+    now: int,
+) -> Episode:
+    # A write still leaves a hint until its coordinator has learned of the return.
+    if write.began < scope.id.began or write.result is None or scope.has_ended("back", write.began):
         return episode
     if not LATE_US < now - write.began - write.result.took_us <= _WRITE_US:
         return episode
-    if any(each.began == write.began and each.value for each in episode.writes):
+    if any(each.began >= write.began and each.value for each in episode.writes):
         return episode
     facts = _facts_of_write(index_since(write.began), followed.key, write.began, now)
     has_hint = any(
         isinstance(fact.payload, HintStored) and scope.concerns(fact.node, fact.payload.target)
         for fact in facts
     )
-    if not facts or not (has_hint or scope.id.kind == "split"):
+    is_on_one_side = scope.id.kind == "split" and not scope.is_after_return(write.began)
+    if not facts or not (has_hint or is_on_one_side):
         return episode
-    value = shortened(key_writes(followed)[-1].value, known_values(followed))
+    value = shortened(
+        key_writes(followed)[followed.writes.index(write)].value, known_values(followed)
+    )
     blob = pack_facts(facts, [0] * len(facts))
     example = WriteExample(followed.key, write.node, write.began, value, blob)
     others = [each for each in episode.writes if _is_other_side(scope, each, example)]

@@ -1,14 +1,13 @@
-"""Follows the repair of the followed key during an episode.
+"""Infers the repairs of the followed key on nodes that don't report them, as in earlier releases.
 
-The nodes report how many hints and partitions they moved, but not which keys. A message is therefore
-known to have carried the followed key only from the observed copies: its sender had the key, and its
-receiver has the same versions afterwards.
+Such nodes report how many hints and partitions they moved, but not which keys. A message is assumed
+to have carried the followed key if its sender had the key, and its receiver has the same versions
+afterwards. `reported_key` handles the other nodes.
 """
 
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Final
 
 from msgspec.structs import replace
 
@@ -22,11 +21,14 @@ from tui.status.details.key_copies import known_values
 from tui.status.details.key_detail import key_hash_partition_and_owners
 from tui.status.details.key_writes import unquoted_text, version_id_of
 from tui.status.details.short_values import shortened
-from tui.view.episodes.model import OBSERVATION_US, Episode, KeyArrival, KeyDelivery
+from tui.view.episodes.model import (
+    KEY_ENTRIES_MAX,
+    OBSERVATION_US,
+    Episode,
+    KeyArrival,
+    KeyDelivery,
+)
 from tui.view.followed_key import FollowedKey, ObservedCopy, includes
-
-ENTRIES_MAX: Final = 24
-"""Maximum number of deliveries, and of arrivals, in one episode. The latest ones are kept."""
 
 
 def with_transfer(
@@ -41,15 +43,19 @@ def with_transfer(
     _, partition, _ = key_hash_partition_and_owners(followed.key, ring)
     if transfer.partition != partition or not receives_partitions(scope, fact):
         return episode
+    same = followed.key, "transfer", fact.node, scope.is_after_return(fact.at)
+    if any((e.key, e.kind, e.target, e.is_after_return) == same for e in episode.deliveries):
+        return episode  # The first source has brought the value.
+    values = _values_of(source.held, known_values(followed))
     if source.changed_at > fact.at - transfer.took_us:
-        return episode  # The transfer might have read an earlier version.
+        values = ()  # The transfer might have read an earlier version.
     delivery = KeyDelivery(
         key=followed.key,
         kind="transfer",
         source=transfer.source,
         target=fact.node,
         is_after_return=scope.is_after_return(fact.at),
-        values=_values_of(source.held, known_values(followed)),
+        values=values,
         context=source.held.context,
     )
     return _with_deliveries(episode, scope, [*episode.deliveries, delivery], followed)
@@ -68,6 +74,8 @@ def with_observed_copy(
     if scope.has_moved_all_data or scope.moves_data(fact.at - OBSERVATION_US):
         deliveries = _track_hints(episode.deliveries, scope, before, observed.held)
         episode = _with_deliveries(episode, scope, deliveries, after)
+    if observed.held.latest_arrival is not None:
+        return episode
     if old is None and scope.id[:2] != ("join", observed.subject):
         return episode  # The node might have had these versions all along.
     if not _has_received_earlier_write(old, observed.held, scope.repair_began):
@@ -80,7 +88,7 @@ def with_observed_copy(
         before=_values_of(old, known),
         after=_values_of(observed.held, known),
     )
-    return replace(episode, arrivals=(*episode.arrivals, arrival)[-ENTRIES_MAX:])
+    return replace(episode, arrivals=(*episode.arrivals, arrival)[-KEY_ENTRIES_MAX:])
 
 
 def awaits_observation(episode: Episode, scope: Scope, followed: FollowedKey) -> bool:
@@ -129,8 +137,10 @@ def _with_deliveries(
 ) -> Episode:
     """Replace the deliveries, and confirm those whose target is now known to have the versions."""
     deliveries: list[KeyDelivery] = []
-    for each in new[-ENTRIES_MAX:]:
+    for each in new[-KEY_ENTRIES_MAX:]:
         target = followed.copies.get(each.target, ObservedCopy())
+        if target.held is not None and target.held.arrivals is not None:
+            continue
         has_arrived = each.key == followed.key and includes(target.history, each.context)
         is_current = each.is_sent and each.is_after_return == bool(scope.returned_at)
         deliveries.append(replace(each, is_confirmed=True) if has_arrived and is_current else each)

@@ -14,37 +14,52 @@ from cluster.analysis.incidents.log import IncidentLog
 from cluster.analysis.incidents.model import Incident
 from cluster.config import SECOND
 from cluster.facts import (
+    CopyObserved,
     DrainEnded,
     DrainProgressed,
     Fact,
+    FaultInjected,
+    HintStored,
     MemberChanged,
     TermBegan,
     TransferFinished,
     WritesDiscarded,
 )
 from cluster.values.members import MemberState, NodeId
-from tui.fold.episodes.examples import with_indirect_probes, with_latest_write
+from tui.fold.episodes.examples import with_indirect_probes, with_latest_writes
 from tui.fold.episodes.followed_key import awaits_observation, with_observed_copy, with_transfer
-from tui.fold.episodes.reports import REPORTED_KINDS, counted_hints, reports_from, with_reports
+from tui.fold.episodes.late_polls import with_inferred_copies, with_polled_copy
+from tui.fold.episodes.reported_key import (
+    reported_repairs,
+    with_repairs,
+    with_stored_hint,
+    with_wiped_disk,
+)
+from tui.fold.episodes.reports import (
+    REPORTED_KINDS,
+    counted_hints,
+    reports_from,
+    with_early_reports_moved,
+    with_reports,
+)
 from tui.fold.episodes.scope import Scope
-from tui.fold.episodes.snapshots import are_states_known, latest_writes_only, take_snapshot
+from tui.fold.episodes.snapshots import are_states_known, take_snapshot
 from tui.status.state.system import external_system_info_of
 from tui.status.stories.trace_index import TraceIndex
 from tui.view.episodes.log import EpisodeLog, pack_episode, unpack_episode
 from tui.view.episodes.model import (
     END,
-    OBSERVATION_US,
     START,
     Episode,
     EpisodeId,
     Report,
     episode_id_of,
 )
-from tui.view.followed_key import FollowedKey
+from tui.view.followed_key import FollowedKey, ObservedCopy
 from tui.view.model import ClusterView, NodeView
 from tui.view.rooms import NodeKey
 
-EPISODE_KINDS: Final = REPORTED_KINDS | {DrainProgressed}
+EPISODE_KINDS: Final = REPORTED_KINDS | {DrainProgressed, HintStored, FaultInjected}
 """The payload types that `EpisodeRecorder.add_fact` needs."""
 _LINGER_US: Final = 5 * SECOND
 """Time after its end during which an episode accepts facts, such as a slow node's discarded writes."""
@@ -53,8 +68,6 @@ _FORMATION_US: Final = 3 * SECOND
 _JOIN_QUIET_US: Final = SECOND
 """Time without a report after which a join has ended, unless its node is receiving partitions."""
 _FAILOVER: Final = ("lost master", "vote", "chosen", "term began", "follows")
-_AFTER_REPAIR: Final = ("rebuilt", "returned", "trees clean", "one view", END)
-"""The snapshots that show the result of a repair."""
 
 
 class DraftState(Protocol):
@@ -136,6 +149,10 @@ class EpisodeRecorder:
             episode = with_reports(episode, reports_from(fact, scope, node.rule.master))
             if isinstance(payload, TransferFinished):
                 episode = with_transfer(episode, scope, fact, state.followed, node.ring)
+            elif isinstance(payload, HintStored):
+                episode = _with_hint(episode, state, scope, fact)
+            elif isinstance(payload, FaultInjected) and payload.kind == "wipe":
+                episode = with_wiped_disk(episode, scope, payload.subject, fact.at)
             elif isinstance(payload, TermBegan) and "promoted" not in episode.snapshots:
                 episode = _with_snapshots(episode, state, scope, ["promoted"])
             elif isinstance(payload, WritesDiscarded) and _ran_at_end(episode, fact.node):
@@ -145,12 +162,33 @@ class EpisodeRecorder:
             self._active[scope.id] = episode
 
     def add_observed_copy(self, state: DraftState, fact: Fact, before: FollowedKey) -> None:
+        copy, followed = fact.payload, state.followed
+        assert isinstance(copy, CopyObserved)
+        if copy.held is None or copy.key != followed.key:
+            return
+        ahead_us = state.node(copy.subject).clock_ahead_us
+        repairs = list(reported_repairs(copy.held, followed, ahead_us))
+        changed_at = before.copies.get(copy.subject, ObservedCopy()).changed_at
+        for repair in repairs:
+            if repair.at > changed_at:
+                self._reactivate_incidents_at(state, repair.at)
         for episode, scope in self._scopes(state):
-            if _is_superseded(episode, state):
+            if not _is_superseded(episode, state):
+                inferred = with_observed_copy(episode, scope, fact, before, followed)
+                if inferred is not episode:
+                    episode = with_inferred_copies(inferred, followed, state.at)
+            episode = with_repairs(episode, scope, repairs)
+            self._active[scope.id] = with_polled_copy(
+                episode, scope, followed, copy.subject, ahead_us
+            )
+
+    def _reactivate_incidents_at(self, state: DraftState, at: int) -> None:
+        """Unpack the episodes during which a repair happened that a very late poll has shown."""
+        for incident in state.incident_log.incidents:
+            if not incident.began <= at <= incident.ended:
                 continue
-            observed = with_observed_copy(episode, scope, fact, before, state.followed)
-            if observed is not episode:
-                self._active[scope.id] = _with_late_observation(observed, state)
+            if (episode := self._reactivate(episode_id_of(incident))) is not None:
+                self._active[episode.id] = episode
 
     def _start_join_or_drain(self, state: DraftState, fact: Fact) -> None:
         new_id = _join_or_drain_in(state, fact)
@@ -167,7 +205,7 @@ class EpisodeRecorder:
         for episode, scope in self._scopes(state):
             if scope.incident is None:
                 episode = _with_end_of_change(episode, state, scope, now)
-            elif not episode.ended:
+            elif not episode.ended or episode.hints:
                 episode = _with_examples(episode, state, scope, now)
             if _has_lingered(episode, now) and not _awaits_poll(episode, state, scope):
                 del self._active[scope.id]
@@ -243,6 +281,8 @@ def _with_progress(
     assert incident is not None
     if episode.ended != incident.ended:
         episode = replace(episode, ended=incident.ended)
+    if before is not None and before.stage("back").began != scope.returned_at:
+        episode = with_early_reports_moved(episode, scope)
     hints = incident.stage("hints")
     has_more_hints = before is None or hints.count > before.stage("hints").count
     if hints.open and has_more_hints and not scope.returned_at:
@@ -273,37 +313,41 @@ def _with_snapshots(episode: Episode, state: DraftState, scope: Scope, names: li
     return replace(episode, snapshots=episode.snapshots | dict.fromkeys(names, snapshot))
 
 
-def _with_late_observation(episode: Episode, state: DraftState) -> Episode:
-    """Update the copies in the snapshots of the repairs that the observation shows."""
-    repaired_at = max((each.last_at for each in episode.reports_of("repaired")), default=0)
-    snapshots = dict(episode.snapshots)
-    for name in _AFTER_REPAIR:
-        old = snapshots.get(name)
-        if old is None or old.followed.key != state.followed.key or repaired_at > old.at:
-            continue
-        is_explained = any(
-            episode.explains(each) and each.is_after_return == (name != "rebuilt")
-            for each in episode.arrivals[-1:]
-        )
-        is_own = is_explained or state.at - old.at <= OBSERVATION_US
-        if is_own and state.followed.written_at <= old.at:
-            snapshots[name] = replace(old, followed=latest_writes_only(state.followed))
-    return replace(episode, snapshots=snapshots)
+def _with_hint(episode: Episode, state: DraftState, scope: Scope, fact: Fact) -> Episode:
+    """Move the snapshot of Hinted handoff to the followed key's latest hint. That hint can follow the
+    return, so the snapshot takes only the copies that no repair has changed.
+    """
+    hinted = with_stored_hint(episode, scope, fact, state.followed.key)
+    if hinted is episode:
+        return episode
+    earlier = episode.snapshots.get("hints") or episode.snapshots.get(START)
+    episode = _with_snapshots(hinted, state, scope, ["hints"])
+    if scope.returned_at and earlier is not None and "hints" in episode.snapshots:
+        snapshot = replace(episode.snapshots["hints"], followed=earlier.followed)
+        episode = replace(episode, snapshots=episode.snapshots | {"hints": snapshot})
+    for name in state.followed.copies:
+        ahead_us = state.node(name).clock_ahead_us
+        episode = with_polled_copy(episode, scope, state.followed, name, ahead_us)
+    return episode
 
 
 def _with_examples(episode: Episode, state: DraftState, scope: Scope, now: int) -> Episode:
     episode = with_indirect_probes(episode, state.trace_index, now)
-    episode = with_latest_write(episode, scope, state.followed, state.trace_index, now)
+    episode = with_latest_writes(episode, scope, state.followed, state.trace_index, now)
     if _has_newer_hint(episode, state.followed, scope):
         return _with_snapshots(episode, state, scope, ["hints"])
     return episode
 
 
 def _has_newer_hint(episode: Episode, followed: FollowedKey, scope: Scope) -> bool:
-    """Return whether the followed key has a hint, and has changed since the hints' snapshot."""
+    """Return whether the followed key has a hint, and has changed since the hints' snapshot. Only an
+    untraced write and a write without a hint need this, because `_with_hint` handles the other ones.
+    """
     old = episode.snapshots.get("hints")
     if old is None or scope.incident is None or scope.returned_at:
         return False
+    if any(each.key == followed.key for each in episode.hints):
+        return followed.written_at > old.at and scope.id.kind == "split"
     if (old.followed.copies, old.followed.writes[-1:]) == (followed.copies, followed.writes[-1:]):
         return False
     if scope.id.kind == "split":

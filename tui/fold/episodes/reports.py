@@ -27,7 +27,13 @@ from cluster.facts import (
 )
 from cluster.values.members import NOBODY, MemberState, NodeId
 from tui.fold.episodes.scope import Scope
-from tui.view.episodes.model import REPORTS_PER_KIND_MAX, Episode, Report, ReportKind
+from tui.view.episodes.model import (
+    EARLY_RETURN_US,
+    REPORTS_PER_KIND_MAX,
+    Episode,
+    Report,
+    ReportKind,
+)
 from tui.view.model import informant
 
 _MembershipPayload = ProbeMissed | MemberChanged | SuspicionRefuted | DrainEnded
@@ -66,9 +72,25 @@ def reports_from(fact: Fact, scope: Scope, followed_master: NodeId) -> list[Repo
     elif isinstance(payload, MessageReceived) and payload.sender == followed_master:
         found = [Report("copied master", fact.node, fact.at, payload.sender)]
     return [
-        replace(each, is_after_return=scope.is_after_return(fact.at), last_at=each.at)
+        replace(each, is_after_return=_is_after_return(each, scope), last_at=each.at)
         for each in found
     ]
+
+
+def _is_after_return(report: Report, scope: Scope) -> bool:
+    return scope.is_after_return(report.at + (EARLY_RETURN_US if report.kind == "alive" else 0))
+
+
+def with_early_reports_moved(episode: Episode, scope: Scope) -> Episode:
+    """Assign to the return the news of it that was reported before the return itself."""
+    early = [
+        each
+        for each in episode.reports_of("alive", after_return=False)
+        if _is_after_return(each, scope)
+    ]
+    others = tuple(each for each in episode.reports if each not in early)
+    moved = (replace(each, is_after_return=True) for each in early)
+    return with_reports(replace(episode, reports=others), moved)
 
 
 def _membership_reports(fact: Fact, payload: _MembershipPayload, scope: Scope) -> Iterator[Report]:
@@ -196,6 +218,8 @@ def _are_similar(old: Report, new: Report) -> bool:
 def _merge(old: Report, new: Report) -> Report:
     if new.kind in _ADDED_UP:
         return replace(old, count=old.count + new.count, last_at=max(old.last_at, new.at))
+    if new.kind == "alive" and not new.is_after_return and new.at - old.at > EARLY_RETURN_US:
+        return new  # The later report might be the first news of the return.
     if new.kind == "hints stored" and new.count > old.count:
         return replace(old, count=new.count, last_at=new.at)
     return old

@@ -1,6 +1,7 @@
 """Combines one example of each of a chapter's stages into the rows and the caption of one picture.
 
-Each stage has its own rows, which stay blank until it begins.
+Each stage has its own rows, which stay blank until it begins. A stop of the walk instead draws its whole
+stage, and gives the remaining rows to the earlier stages.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ from tui.scene import Scene
 from tui.screens.overview.chapters import CHAPTER_STAGES, Chapter
 from tui.screens.overview.columns import ColumnLayout
 from tui.screens.overview.step_labels import margin_width
-from tui.screens.overview.step_rows import BLANK, fitted, spread
+from tui.screens.overview.step_rows import BLANK, fitted, most_detailed, spread
 from tui.screens.panels.followed import highlighted_key
 from tui.screens.panels.stages import stage_titles
 from tui.status.details.caption.moment import Caption
@@ -47,6 +48,13 @@ _SLOTS: Final[dict[StageName, Slot]] = {
     "one view": Slot(1, 1),
 }
 """The stages that share a chapter, in the order in which they get rows and columns."""
+_WITHOUT_HINT: Final[dict[StageName, Slot]] = {
+    "trees clean": Slot(4, 4),
+    "returned": Slot(0, 3),
+    "back": Slot(0, 1),
+    "one view": Slot(0, 1),
+}
+"""The stages of a return in which no hint brings the followed key. A low panel omits most of them."""
 _WHOLE: Final = Slot(5, 12)
 """The place of a chapter's only stage."""
 _REPAIR_BY_MASTER: Final = Slot(4, 6)
@@ -76,6 +84,8 @@ class Section(NamedTuple):
     """Empty until the stage begins."""
     title: str = ""
     time: str = ""
+    details: tuple[Step, ...] = ()
+    """All steps of the stage at which a walk has stopped."""
 
 
 class ChapterStory(NamedTuple):
@@ -104,7 +114,7 @@ def chapter_story(scene: Scene, chapter: Chapter) -> ChapterStory | None:
         caption = pictures[scene.walk.stage].caption
     sections = _SECTIONS.get_for_all(
         list(pictures.values()),
-        (chapter.kind, source.began, tuple(pictures)),
+        (chapter.kind, source.began, tuple(pictures), scene.walk is not None),
         lambda: _sections(scene, source, stages, pictures),
     )
     subject = "" if source.sides else source.subject
@@ -136,17 +146,36 @@ def _sections(
     pictures: dict[StageName, StagePicture],
 ) -> tuple[Section, ...]:
     sections: list[Section] = []
+    slots = _WITHOUT_HINT if _is_repaired_without_hint(pictures) else _SLOTS
+    if "back" in pictures and (loss := pictures["back"].lost_hint) is not None:
+        time = step_time(loss, source.began, is_short=True)
+        sections.append(Section(Slot(1, 1), rank=1, steps=(loss,), title="Disk wiped", time=time))
     for stage, title in zip(stages, stage_titles(scene, stages), strict=True):
-        slot = _SLOTS.get(stage.name, _WHOLE)
+        slot = slots.get(stage.name, _WHOLE)
         if stage.name == "one view" and architecture_of(scene.view) != "masterless":
             slot = _REPAIR_BY_MASTER
-        section = Section(slot, [*_SLOTS, stage.name].index(stage.name))
-        if steps := pictures[stage.name].brief_steps if stage.name in pictures else ():
-            first = steps[0]._replace(at=steps[0].at or stage.began)
-            time = step_time(first, source.began, is_short=True)
-            section = section._replace(steps=steps, title=title, time=time)
+        section = Section(slot, [*slots, stage.name].index(stage.name))
+        picture = pictures.get(stage.name)
+        if picture is not None and picture.brief_steps:
+            if scene.walk is not None and scene.walk.stage == stage.name:
+                section = section._replace(details=picture.steps, rank=-1)
+            first = (section.details or picture.brief_steps)[0]
+            time = step_time(
+                first._replace(at=first.at or stage.began), source.began, is_short=True
+            )
+            section = section._replace(
+                steps=picture.brief_steps, title=picture.title or title, time=time
+            )
         sections.append(section)
     return tuple(sections)
+
+
+def _is_repaired_without_hint(pictures: dict[StageName, StagePicture]) -> bool:
+    def has_arrow(name: StageName) -> bool:
+        return name in pictures and any(step.links for step in pictures[name].brief_steps)
+
+    is_lost = "back" in pictures and pictures["back"].lost_hint is not None
+    return (is_lost or has_arrow("trees clean")) and not has_arrow("returned")
 
 
 def _titles(scene: Scene, chapter: Chapter, subject: str) -> tuple[str, ...]:
@@ -175,8 +204,13 @@ def step_time(step: Step, began: int, *, is_short: bool = False) -> str:
 
 def section_rows(layout: ColumnLayout, sections: Sequence[Section], rows: int) -> tuple[Step, ...]:
     """Return at most `rows` rows. The place of a stage depends only on their number."""
+    if len(sections) > 1 and any(section.details for section in sections):
+        return _walk_rows(layout, [section for section in sections if section.steps], rows)
     if len(sections) == 1:
-        drawn = list(spread(fitted(layout, sections[0].steps, rows), rows))
+        steps = sections[0].steps
+        if sections[0].details:
+            steps = most_detailed(layout, sections[0].details, steps, rows)
+        drawn = list(spread(fitted(layout, steps, rows), rows))
         top = drawn[:1].count(BLANK)
         _add_margin(layout, drawn, top, sections[0], has_gaps=bool(top))
         return tuple(drawn)
@@ -190,6 +224,26 @@ def section_rows(layout: ColumnLayout, sections: Sequence[Section], rows: int) -
     return tuple(drawn)
 
 
+def _walk_rows(layout: ColumnLayout, sections: Sequence[Section], rows: int) -> tuple[Step, ...]:
+    """Return the whole last stage, below the examples of as many earlier stages as fit."""
+    *earlier, current = sections
+    steps = most_detailed(layout, current.details, current.steps, rows)
+    parts = [(current, fitted(layout, steps, rows))]
+    free = rows - len(parts[0][1])
+    for section in reversed(earlier):
+        example = fitted(layout, section.steps, section.slot.rows_max)
+        if len(example) > free:
+            break
+        parts.insert(0, (section, example))
+        free -= len(example)
+    drawn: list[Step] = []
+    for index, (section, part) in enumerate(parts):
+        has_gap = len(parts) - index <= free
+        drawn += [BLANK, *part] if has_gap else part
+        _add_margin(layout, drawn, len(drawn) - len(part), section, has_gaps=has_gap)
+    return tuple(drawn)
+
+
 def _divide_rows(sections: Sequence[Section], rows: int) -> tuple[int, list[int]]:
     """Return the number of blank rows at the top, and the rows of each section with its gap."""
     by_rank = sorted(range(len(sections)), key=lambda index: sections[index].rank)
@@ -200,11 +254,12 @@ def _divide_rows(sections: Sequence[Section], rows: int) -> tuple[int, list[int]
         for index in by_rank:
             heights[index] += max(0, min(targets[index] - heights[index], rows - sum(heights)))
 
-    grow([1] * len(sections))
+    grow([min(1, slot.rows_min) for slot in slots])
     grow([slot.rows_min for slot in slots])
+    grow([1] * len(sections))
     top = int(rows - sum(heights) >= len(sections))
     rows -= top
-    grow([slot.rows_min + (index < last) for index, slot in enumerate(slots)])
+    grow([max(1, slot.rows_min) + (index < last) for index, slot in enumerate(slots)])
     for gap in range(1, _GAP_MAX + 1):
         grow([slot.rows_max + gap * (index < last) for index, slot in enumerate(slots)])
     return top, heights

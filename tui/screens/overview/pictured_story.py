@@ -218,7 +218,9 @@ def _walked_story(scene: Scene, stop: WalkStop) -> PicturedStory:
     """Return a chapter up to the walk's stage. A finished stage also has its late reports."""
     incident = stop.incident
     is_known = scene.view.episodes.find(episode_id_of(incident)) is not None
-    if not (is_known and is_shown_in_progress(stop.latest_incident, stop.stage)):
+    latest = stop.latest_view.episodes.find(episode_id_of(incident))
+    draws_write = stop.stage == "hints" and latest is not None and bool(latest.writes)
+    if draws_write or not (is_known and is_shown_in_progress(stop.latest_incident, stop.stage)):
         incident = stop.latest_incident
         scene = replace(scene, view=stop.latest_view, followed_key=highlighted_key(scene))
     return _chapter_story(scene, chapter_of_stage(incident, stop.stage)) or PicturedStory()

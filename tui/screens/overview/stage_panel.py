@@ -12,7 +12,7 @@ from tui.scene import Scene
 from tui.screens.overview.caption import caption_lines, paint_caption
 from tui.screens.overview.cards import card_labels, paint_cards
 from tui.screens.overview.chapter_story import offset_text, step_time
-from tui.screens.overview.columns import ColumnLayout, lay_out_columns
+from tui.screens.overview.columns import lay_out_columns
 from tui.screens.overview.columns_panel import involved_nodes, paint_walls
 from tui.screens.overview.figures import paint_changes
 from tui.screens.overview.lifelines import paint_lifelines, paint_steps
@@ -23,7 +23,7 @@ from tui.screens.overview.pictured_nodes import (
     unobserved_nodes,
 )
 from tui.screens.overview.pictured_story import PicturedStory
-from tui.screens.overview.step_rows import fitted, spread, with_own_rows
+from tui.screens.overview.step_rows import fitted, most_detailed, spread
 from tui.screens.panels.followed import followed_copies, highlighted_key
 from tui.status.details.incident_stages import incident_stages
 from tui.status.details.key_copies import NO_COPIES, KeyCopies, snapshot_copies
@@ -92,7 +92,10 @@ def paint_stage_picture(
             rows, figure = box.split_top(card_rows)[1], None
     # The cards name the columns, so the row of names stays visible only in the gutter and the lanes.
     names_y = rows.y - 1
-    steps = _rows_of(layout, picture, incident.began, rows.height)
+    steps = _with_times(
+        most_detailed(layout, picture.steps, picture.brief_steps, rows.height), incident.began
+    )
+    steps = spread(fitted(layout, steps, rows.height), rows.height)
     paint_lifelines(frame, scene, layout, box.split_top(names_y - box.y)[1], steps, names=not card_rows)  # fmt: skip
     if card_rows:
         paint_cards(frame, scene, layout, copies, box._replace(height=card_rows))
@@ -104,28 +107,6 @@ def paint_stage_picture(
         paint_changes(frame, layout, figure, box.y + card_rows)
     paint_walls(frame, scene, layout, box.y, box.height)
     paint_steps(frame, scene, layout, rows, steps, None)
-
-
-def _rows_of(
-    layout: ColumnLayout, picture: StagePicture, began: int, rows: int
-) -> tuple[Step, ...]:
-    """Return all details of a picture if they fit, and else its example."""
-    for steps in (_one_arrow_per_row(picture.steps), picture.steps):
-        drawn = with_own_rows(layout, _with_times(steps, began))
-        if len(drawn) <= rows:
-            return spread(drawn, rows)
-    return spread(fitted(layout, _with_times(picture.brief_steps, began), rows), rows)
-
-
-def _one_arrow_per_row(steps: tuple[Step, ...]) -> tuple[Step, ...]:
-    """Give each of a node's messages its own row. In one row, they can be misread as a relay."""
-    rows: list[Step] = []
-    for step in steps:
-        if len({link.source for link in step.links}) == 1 < len(step.links):
-            rows += [step._replace(links=(link,)) for link in step.links]
-        else:
-            rows.append(step)
-    return tuple(rows)
 
 
 def _with_times(steps: Sequence[Step], began: int) -> tuple[Step, ...]:

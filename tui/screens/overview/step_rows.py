@@ -40,6 +40,38 @@ def fitted(layout: ColumnLayout, steps: tuple[Step, ...], rows: int) -> tuple[St
     return most_important(condensed(layout, steps, rows), rows)
 
 
+def most_detailed(
+    layout: ColumnLayout, steps: tuple[Step, ...], brief_steps: tuple[Step, ...], rows: int
+) -> tuple[Step, ...]:
+    """Return all steps of a stage if they fit, and otherwise its example with those that fit too."""
+    for form in _shrinking_forms(steps, brief_steps):
+        if len(with_own_rows(layout, form)) <= rows:
+            return form
+    return brief_steps
+
+
+def _shrinking_forms(
+    steps: tuple[Step, ...], example: tuple[Step, ...]
+) -> Iterator[tuple[Step, ...]]:
+    yield _one_arrow_per_row(steps)
+    yield steps
+    if all(step in steps for step in example):
+        further = [step for step in steps if step not in example]
+        for count in reversed(range(len(further))):
+            yield tuple(step for step in steps if step not in further[count:])
+
+
+def _one_arrow_per_row(steps: tuple[Step, ...]) -> tuple[Step, ...]:
+    """Give each of a node's messages its own row. In one row, they can be misread as a relay."""
+    rows: list[Step] = []
+    for step in steps:
+        if len({link.source for link in step.links}) == 1 < len(step.links):
+            rows += [step._replace(links=(link,)) for link in step.links]
+        else:
+            rows.append(step)
+    return tuple(rows)
+
+
 def spread(steps: Sequence[Step], rows: int) -> tuple[Step, ...]:
     """Put blank rows above and between the steps, if there is room for them."""
     if not steps:
@@ -84,7 +116,8 @@ def with_own_rows(layout: ColumnLayout, steps: Sequence[Step]) -> tuple[Step, ..
     changes: dict[str, Remark] = {}
     for step in steps:
         change = step.remark if step.remark is not None and _is_change(step.remark) else None
-        if changes and change is None and not _carries_value(step):
+        is_repeated = change is not None and change.node in changes
+        if is_repeated or (changes and change is None and not _carries_value(step)):
             if step.marks and all(map(_is_change, step.marks)):
                 step = step._replace(marks=(*changes.values(), *step.marks))
             else:

@@ -49,7 +49,10 @@ def highlighted_key(scene: Scene) -> str:
 
 def followed_copies(scene: Scene) -> KeyCopies:
     """Return what each node stores for the highlighted key."""
-    return key_copies(scene.view, highlighted_key(scene), scene.now)
+    key, cards = highlighted_key(scene), scene.walk.cards if scene.walk is not None else None
+    if cards is not None and cards.key == key:
+        return cards
+    return key_copies(scene.view, key, scene.now)
 
 
 def playing_trace_and_rows_played(scene: Scene) -> tuple[CausalTrace | None, int]:

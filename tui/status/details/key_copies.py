@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from cluster.config import SECOND
 from cluster.values.key_names import escape_key
 from cluster.values.members import NodeId
-from cluster.values.versions import Context, ReplicaJson, join_contexts
+from cluster.values.versions import Arrival, Context, ReplicaJson, join_contexts
 from tui.status.details.key_detail import is_mergeable, key_hash_partition_and_owners
 from tui.status.details.key_writes import (
     KeyWrite,
@@ -36,12 +36,21 @@ from tui.view.memo import IdentityCache
 from tui.view.model import ClusterView
 
 CopyState = Literal[
-    "current", "outdated", "conflicting", "siblings", "missing", "wiped", "none", "unknown"
+    "current",
+    "outdated",
+    "leftover",
+    "conflicting",
+    "siblings",
+    "missing",
+    "wiped",
+    "none",
+    "unknown",
 ]
 """What one node stores.
 
 - `current`: one value, and no node has a concurrent one, or a newer one that is confirmed.
 - `outdated`: another node has everything that this node has, and a confirmed write too.
+- `leftover`: an older copy on a running node that isn't a replica and has no hint to deliver.
 - `conflicting`: another node has a concurrent value, and neither has seen the other's write.
 - `siblings`: several concurrent values, and no node has a newer one.
 - `missing`: nothing, although the node is a replica and the key has been written.
@@ -56,6 +65,7 @@ _STATE_LABELS: Final[dict[CopyState, tuple[str, Tone]]] = {
     "wiped": ("wiped", "bad"),
     "missing": ("no value", "bad"),
     "outdated": ("outdated", "bad"),
+    "leftover": ("temporary", "muted"),
 }
 
 
@@ -96,6 +106,8 @@ class NodeCopy(Struct, frozen=True):
     """The tone of `label`."""
     known_values: tuple[str, ...] = ()
     """The key's recent values, from which a shortened value must differ."""
+    arrivals: tuple[Arrival, ...] = ()
+    """The latest messages that changed the copy, as far as the node reports them."""
 
     @property
     def is_newest(self) -> bool:
@@ -232,6 +244,8 @@ def _compare_copies(followed: FollowedKey, situation: _Situation) -> KeyCopies:
         )
         if is_last_saved:
             state = "siblings" if len(held.siblings) > 1 else "current"
+        elif state == "outdated" and responds and not is_replica and not held.hints_for:
+            state = "leftover"
         node_copy = NodeCopy(
             node=name,
             state=state,
@@ -249,6 +263,7 @@ def _compare_copies(followed: FollowedKey, situation: _Situation) -> KeyCopies:
             is_last_saved=is_last_saved,
             branch=newest.index(copy.history) if state == "conflicting" else 0,
             known_values=values,
+            arrivals=held.arrivals or (),
         )
         nodes[name] = _with_label(node_copy)
     if not followed.copies:

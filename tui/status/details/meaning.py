@@ -18,6 +18,7 @@ MarkKind = Literal[
     "siblings",  # The node keeps `count` concurrent versions.
     "no quorum",  # The operation failed. A write needed `part` copies, if that is stated.
     "read repair",  # The node sent the newest version to `targets`.
+    "outdated reply",  # The node answered a read without a version that another replica returned.
     "untraced",  # `targets` confirmed the operation, but the trace lacks some of their messages.
     "unobserved",  # The nodes took part in the operation, but their reports are missing.
     # Membership.
@@ -43,6 +44,8 @@ MarkKind = Literal[
     "hints kept",  # The node held `count` hints.
     "hints delivered",  # The nodes delivered `count` hints.
     "followed hint",  # One hint. It has `values` if it carried the followed key.
+    "followed repair",  # A message of the `ArrivalKind` in `code` brought `values` to the target.
+    "hint lost",  # The node's disk was erased while it had the followed key's hint for `about`.
     "replicas",  # The ring assigns the key `code` to the nodes, and the configured quorum is `count`.
     "stores",  # The node's copy of the followed key has `values`.
     "lacks",  # The node's copy of the followed key doesn't have `values`. Without them, it has none.

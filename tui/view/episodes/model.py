@@ -8,13 +8,17 @@ from msgspec import Struct
 
 from cluster.analysis.incidents.model import Incident
 from cluster.values.members import NOBODY, MemberState, NodeId
-from cluster.values.versions import Context
+from cluster.values.versions import ArrivalKind, Context
 from tui.view.followed_key import FollowedKey
 
 REPORTS_PER_KIND_MAX: Final = 64
 """Maximum number of pairs of nodes with a report of one kind, before the return and again after it.
 Each node's further facts are added up in a report without a peer.
 """
+KEY_ENTRIES_MAX: Final = 24
+"""Maximum number of the followed key's hints, deliveries and arrivals. The latest ones are kept."""
+EARLY_RETURN_US: Final = 1_000_000
+"""Time by which a node's first messages can precede the return that an observer has recorded."""
 OBSERVATION_US: Final = 1_250_000
 """Usual limit of the delay between a change of the followed key and its observation."""
 
@@ -103,14 +107,37 @@ class KeyDelivery(Struct, frozen=True, array_like=True, gc=False):
 
 
 class KeyArrival(Struct, frozen=True, array_like=True, gc=False):
-    """A change of a node's copy of the followed key to versions from before the repair began."""
+    """A repair of a node's copy of the followed key, which the node reported or the polls showed."""
 
     key: str
     node: NodeId
     at: int
+    """The time that the node reported, or else the time of the poll."""
     is_after_return: bool
+    """Unused if the node reported the repair."""
     before: tuple[str, ...]
     after: tuple[str, ...]
+    kind: ArrivalKind | None = None
+    """None if the node didn't report the repair. The remaining fields then have their defaults."""
+    sender: NodeId = NOBODY
+    gained: tuple[str, ...] = ()
+    is_before_known: bool = True
+    """False if no poll has shown the replaced values."""
+
+    @property
+    def was_empty(self) -> bool:
+        return self.is_before_known and not self.before
+
+
+class KeyHint(Struct, frozen=True, array_like=True, gc=False):
+    """A node's latest hint of the followed key for one replica."""
+
+    key: str
+    holder: NodeId
+    target: NodeId
+    stored_at: int
+    lost_at: int = 0
+    """The time at which the holder's disk was erased before the delivery, or 0."""
 
 
 class WriteExample(Struct, frozen=True, array_like=True, gc=False):
@@ -177,6 +204,7 @@ class Episode(Struct, frozen=True, gc=False):
     writes: tuple[WriteExample, ...] = ()
     snapshots: dict[str, ClusterSnapshot] = {}
     """The snapshots by the name of their stage. `START` and `END` name two further moments."""
+    hints: tuple[KeyHint, ...] = ()
 
     def explains(self, arrival: KeyArrival) -> bool:
         """Return whether a known message caused a change, however late the change was observed."""

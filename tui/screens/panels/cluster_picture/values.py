@@ -13,6 +13,7 @@ from tui.status.state.placement import PartitionLocation
 _KINDS: Final[dict[CopyState, ValueKind]] = {
     "current": "current",
     "outdated": "outdated",
+    "leftover": "none",
     "conflicting": "current",
     "siblings": "siblings",
     "missing": "missing",
@@ -51,7 +52,7 @@ def stored_value(copy: NodeCopy) -> StoredValue:
     elif copy.is_unconfirmed:
         kind, notes = "unconfirmed", (copy.label, "unacked")
     elif kind == "outdated" and not (copy.is_replica or copy.last_known):
-        notes = ("old, temporary", copy.label)
+        notes = ("old hint", copy.label)
     elif copy.values and kind != "outdated":
         if copy.is_last_saved:
             notes += ("saved",)

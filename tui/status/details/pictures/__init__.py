@@ -1,7 +1,7 @@
 """The pictures of the recovery stages: which nodes did a stage's work, and with which messages.
 
 A picture is derived from an incident's episode (`tui.view.episodes`), and has only what the nodes
-reported. It follows one example, which is the followed key wherever the key's copies confirm that,
+reported. It follows one example, which is the followed key wherever a message carried that key,
 and it counts the rest. It has no size, so the Overview, the Recovery tab, lessons and the story list
 can all draw it.
 """
@@ -12,7 +12,7 @@ from collections.abc import Callable
 from typing import Final
 
 from cluster.analysis.incidents.model import IncidentStage, StageName
-from tui.status.details.pictures import detection, hints, masters, partitions, rejoin
+from tui.status.details.pictures import anti_entropy, detection, hints, masters, partitions, rejoin
 from tui.status.details.pictures.model import Stage, StagePicture
 from tui.status.state.incident_accounts import IncidentAccount
 from tui.status.state.masters import architecture_of
@@ -30,11 +30,19 @@ _PICTURES: Final[dict[StageName, Callable[[Stage], StagePicture]]] = {
     "rebuilt": partitions.re_replicate,
     "back": rejoin.rejoin,
     "returned": hints.catch_up,
-    "trees clean": rejoin.anti_entropy,
+    "trees clean": anti_entropy.anti_entropy,
     "one view": rejoin.converged,
 }
 _DETECTION: Final = ("silent", "suspected", "dead")
 _CACHE: Final = IdentityCache[StagePicture](32)
+
+
+def stage_of(view: ClusterView, incident: IncidentAccount, name: StageName) -> Stage:
+    """Return the input of a stage's picture for the view's followed key."""
+    episode_id = episode_id_of(incident)
+    episode = view.episodes.find(episode_id) or Episode(episode_id)
+    record = incident.stage(name)
+    return Stage(view, episode, incident, record, view.followed.key, architecture_of(view))
 
 
 def stage_picture(

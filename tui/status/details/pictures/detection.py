@@ -18,6 +18,7 @@ from tui.status.details.pictures.parts import (
     opinion_meaning,
     opinions_figure,
     picture,
+    reporters,
     unobserved,
     who,
 )
@@ -128,7 +129,7 @@ def suspect(stage: Stage) -> StagePicture:
     steps = decided + told
     brief = steps[:1]
     drawn = opinion_meaning(own or suspicions, stage.subject)
-    text = _suspicion_caption(stage, drawn).stating(drawn)
+    text = _suspicion_caption(stage, drawn, has_gossip=bool(own and told)).stating(drawn)
     incident = stage.incident
     if incident is not None and (incident.false_alarm or incident.is_network_wide):
         denials = stage.reports("refuted", across_return=True)
@@ -154,17 +155,20 @@ def alive_rows(reports: Sequence[Report]) -> list[Step]:
     return gossip_rows(reports, labels)
 
 
-def _suspicion_caption(stage: Stage, accused: Meaning) -> Caption:
-    accusers = who(accused.nodes)
+def _suspicion_caption(stage: Stage, accused: Meaning, *, has_gossip: bool) -> Caption:
+    """An episode keeps only each node's first suspicion, so a fault of the network names no nodes."""
     if stage.subject:
-        first = f"{accusers} marked {stage.subject} as suspect."
+        accusers = reporters(stage, accused.nodes)
+        first = f"{stage.subject} was marked as suspect by {accusers}."
         long = f"{stage.subject} didn't answer, so {accusers} marked it as suspect."
+        if has_gossip:
+            long = f"{long[:-1]}, and gossip spread that."
     elif stage.is_split:
-        first = f"{accusers} marked a node on the other side as suspect."
-        long = f"No ping crosses the split, so {first}"
+        first = "Nodes marked the other side as suspect."
+        long = "No ping crosses the split, so nodes marked peers beyond it as suspect."
     else:
-        first = f"{accusers} marked a running node as suspect."
-        long = f"Pings are lost or late, so {first}"
+        first = "Nodes marked a running peer as suspect."
+        long = "Pings are lost or late, so nodes marked a running peer as suspect."
     return caption(
         "suspect",
         "warn",
@@ -213,22 +217,28 @@ def _dead_labels(report: Report) -> tuple[str, ...]:
 
 
 def _verdict_caption(stage: Stage, own: Sequence[Report], told: Sequence[Report]) -> Caption:
-    deciders = who(nodes_of(own or told))
+    # An episode keeps only each node's first verdict, so a split has no count of the deciders.
+    second = "A node decides by its own timeout, or learns by gossip."
     if stage.subject:
+        deciders = reporters(stage, nodes_of(own or told))
         long = f"{stage.subject} didn't answer before the timeout, so {deciders} declared it dead."
         short = f"{stage.subject} didn't answer, so {deciders} declared it dead."
+        if stage.has_all_reports:
+            second = _how_nodes_decided(own, told)
     else:
-        dead_nodes = "the other side" if stage.is_complete else "a node beyond it"
-        long = f"No reply crossed the split, so {deciders} declared {dead_nodes} dead."
-        short = f"{deciders} declared {'the other side' if stage.is_complete else 'a peer'} dead."
-    if own and told:
-        learners = counted(len(told), "other node") if len(told) > 3 else who(nodes_of(told))
-        second = f"{learners} learned of that by gossip."
-    elif told:
-        second = "The news reached them by gossip."
-    elif len(own) > 1:
-        second = "Each node decided by itself, without any gossip."
-    else:
-        second = "It decided by itself, without any gossip."
+        dead_nodes = "the other side" if stage.is_complete else "a peer"
+        long = f"No reply crossed the split, so nodes declared {dead_nodes} dead."
+        short = f"Nodes declared {dead_nodes} dead."
     meanings = (opinion_meaning(group, stage.subject) for group in (own, told) if group)
     return caption("gossip", "bad", (long, second), (short, second)).stating(*meanings)
+
+
+def _how_nodes_decided(own: Sequence[Report], told: Sequence[Report]) -> str:
+    if own and told:
+        learners = counted(len(told), "other node") if len(told) > 3 else who(nodes_of(told))
+        return f"{learners} learned of that by gossip."
+    if told:
+        return "The news reached them by gossip."
+    if len(own) > 1:
+        return "Their own timeouts expired before that gossip arrived."
+    return "It decided by its own timeout, and not by gossip."

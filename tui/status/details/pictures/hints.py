@@ -7,14 +7,24 @@ from typing import Final
 
 from cluster.facts import HintStored
 from cluster.values.key_names import escape_key
-from cluster.values.members import NOBODY, NodeId
+from cluster.values.members import NodeId
 from tui.status.details.caption.moment import Caption, caption
 from tui.status.details.caption.values import CRDT_RULE, HINTED_HANDOFF_RULE
 from tui.status.details.key_detail import is_mergeable
 from tui.status.details.meaning import Meaning
+from tui.status.details.pictures.key_repairs import (
+    MECHANISMS,
+    KeyRepair,
+    KeyRepairs,
+    example_rows,
+    key_name,
+    key_repairs,
+    loss_meaning,
+    lost_hint,
+    repair_rows,
+)
 from tui.status.details.pictures.model import Cell, Figure, Stage, StagePicture
 from tui.status.details.pictures.partitions import (
-    key_transfer_rows,
     receiver_rows,
     replicas,
     transfer_example,
@@ -25,7 +35,6 @@ from tui.status.details.pictures.parts import (
     HINT,
     ROWS_MAX,
     arrival_meaning,
-    arrival_remark,
     arrival_rows,
     arrows,
     marks,
@@ -34,6 +43,7 @@ from tui.status.details.pictures.parts import (
     note,
     partitions_figure,
     picture,
+    reporters,
     total,
     total_meaning,
     unobserved,
@@ -49,7 +59,7 @@ from tui.status.stories.message_wording import KnownValues
 from tui.status.stories.sequence import sequence_diagram_of
 from tui.status.stories.story import LATE_US, CausalTrace, build_trace, operation_result
 from tui.status.stories.trace_index import TraceIndex
-from tui.view.episodes.model import KeyArrival, KeyDelivery, Report, WriteExample
+from tui.view.episodes.model import KeyArrival, Report, WriteExample
 from tui.view.format import counted, singular_or_plural
 from tui.view.memo import IdentityCache
 from tui.view.model import ClusterView
@@ -174,7 +184,9 @@ def _hint_counts(stage: Stage) -> StagePicture:
 
     steps = marks("hints kept", reports, labels, HINT)
     absent = stage.subject or "the other side"
-    first = f"{who(nodes_of(reports))} kept the writes that {absent} missed, as hints."
+    first = (
+        f"The writes that {absent} missed became hints on {reporters(stage, nodes_of(reports))}."
+    )
     text = caption("hint", "warn", (first, "A hint waits for its replica to return."))
     return picture(steps, steps, text.stating(Meaning("hints kept", nodes_of(reports))))
 
@@ -182,60 +194,32 @@ def _hint_counts(stage: Stage) -> StagePicture:
 def catch_up(stage: Stage) -> StagePicture:
     """Draw the delivery of the hints, and the replicas that a removed node copies back."""
     delivered = stage.reports("hints delivered", across_return=True)
-    pairs = {(each.node, each.peer): each for each in delivered if each.peer}
-    carried = [e for e in stage.deliveries if e.kind == "hint" and (e.source, e.target) in pairs]
-    arrivals = catch_up_arrivals(stage)
-    # A node can receive several hints for the key, of which a later one replaces the others.
-    carried.sort(key=lambda hint: _change_made_by(hint.target, hint.values, arrivals) is None)
-    copied = transfer_total(stage)
-    if not delivered and not copied:
-        return _nothing_delivered(stage, arrivals)
-    key_rows = [_hint_row(pairs[e.source, e.target], e.values) for e in carried[: ROWS_MAX - 1]]
-    key_rows += key_transfer_rows(stage)[: 2 - bool(delivered)]
-    key_rows, unexplained = _with_changes(key_rows, arrivals)
-    counts = [_hint_count_row(each) for each in pairs.values()] if len(pairs) <= ROWS_MAX else []
-    other_example = [_hint_row(each, ()) for each in list(pairs.values())[:1]]
-    example = key_rows[:1] or other_example or transfer_example(stage)
+    repairs, copied = key_repairs(stage), transfer_total(stage)
+    if not (delivered or copied or repairs.known):
+        return _nothing_delivered(stage, repairs.unexplained)
+    pairs = list({(each.node, each.peer): each for each in delivered if each.peer}.values())
+    counts = list(map(_hint_count_row, pairs)) if len(pairs) <= ROWS_MAX else []
+    example = example_rows(repairs)
+    if not example and not _lacked_followed_key(stage):
+        example = list(map(_other_hint_row, pairs[:1])) or transfer_example(stage)
     totals = [*_hints_total(stage, delivered), *copied]
-    details = [*key_rows, *counts] or example
-    steps = [*details, *receiver_rows(stage), *unexplained, *totals]
-    text = _catch_up_caption(stage, delivered, carried, arrivals)
+    details = [*repair_rows(repairs, ROWS_MAX - 1), *counts] or example
+    steps = [*details, *receiver_rows(stage), *totals]
+    text = _catch_up_caption(stage, delivered, repairs)
     snapshots = stage.episode.snapshots
     figure = partitions_figure(snapshots.get("rebuilt"), snapshots.get("returned"))
     figure = figure or _delivered_figure(stage, delivered)
-    brief = [*example, *([] if key_rows else unexplained), totals[0]]
-    return picture(steps, brief, text, figure)
+    return picture(steps, [*example, *totals[:1]], text, figure)
 
 
-def _change_made_by(
-    target: NodeId, values: tuple[str, ...], arrivals: Sequence[KeyArrival]
-) -> KeyArrival | None:
-    """Return the change after which a node stored one of the values that it was sent."""
-    for each in arrivals:
-        if each.node == target and not set(values).isdisjoint(each.after):
-            return each
-    return None
+def _lacked_followed_key(stage: Stage) -> bool:
+    """Return whether the key needed a repair, for which the arrow of another key could be mistaken."""
+    return any(each.key == stage.key for each in (*stage.episode.hints, *stage.episode.writes))
 
 
-def _with_changes(
-    key_rows: Sequence[Step], arrivals: Sequence[KeyArrival]
-) -> tuple[list[Step], list[Step]]:
-    """Return the arrows with the changes that they made, and a row for the remaining changes."""
-    remaining, rows = list(arrivals), list[Step]()
-    for row in key_rows:
-        assert row.meaning is not None
-        change = _change_made_by(row.links[0].target, row.meaning.values, remaining)
-        rows.append(row._replace(remark=arrival_remark(change) if change is not None else None))
-        remaining = [each for each in remaining if each is not change]
-    return rows, arrival_rows(remaining)
-
-
-def _hint_row(delivered: Report, values: tuple[str, ...]) -> Step:
-    """Return the arrow of one hint. `values` are empty unless it carried the followed key."""
-    value = " / ".join(values)
-    labels = (f"hint {value}", value, "hint") if values else ("a hint", "hint")
-    meaning = Meaning("followed hint", values=values)
-    return arrows(meaning, [(delivered.node, delivered.peer)], labels, HINT, delivered.at)
+def _other_hint_row(delivered: Report) -> Step:
+    link = delivered.node, delivered.peer
+    return arrows(Meaning("followed hint"), [link], ("a hint", "hint"), HINT, delivered.at)
 
 
 def _hint_count_row(delivered: Report) -> Step:
@@ -248,7 +232,11 @@ def _hints_total(stage: Stage, delivered: Sequence[Report]) -> list[Step]:
     if not delivered:
         return []
     meaning, at = _delivered_meaning(delivered), max(each.last_at for each in delivered)
-    count, senders = counted(meaning.count, "hint"), who(meaning.nodes)
+    is_for_others = lost_hint(stage) is not None and not key_repairs(stage).known
+    count, senders = (
+        counted(meaning.count, "other hint" if is_for_others else "hint"),
+        who(meaning.nodes),
+    )
     count = qualify_total(stage.view, count)
     if not stage.is_complete:
         return [note(meaning, f"{count} so far, from {senders}", f"{count} so far", count, at=at)]
@@ -259,15 +247,6 @@ def _hints_total(stage: Stage, delivered: Sequence[Report]) -> list[Step]:
 def _delivered_meaning(delivered: Sequence[Report]) -> Meaning:
     targets = sorted_nodes(each.peer for each in delivered if each.peer)
     return total_meaning("hints delivered", delivered)._replace(targets=targets)
-
-
-def catch_up_arrivals(stage: Stage) -> list[KeyArrival]:
-    """Return the changes of the followed key that don't belong to anti-entropy."""
-    targets = {each.target for each in stage.deliveries}
-    repairs = stage.reports("repaired")
-    repaired = {name for each in repairs for name in (each.node, each.peer)}
-    own = [each for each in stage.arrivals if stage.subject in (each.node, NOBODY)]
-    return [each for each in own if each.node in targets or each.node not in repaired]
 
 
 def _nothing_delivered(stage: Stage, arrivals: Sequence[KeyArrival]) -> StagePicture:
@@ -295,42 +274,56 @@ def follows_mergeable_value(view: ClusterView) -> bool:
     return any(copy.held is not None and is_mergeable(copy.held) for copy in copies)
 
 
-def _catch_up_caption(
-    stage: Stage,
-    delivered: Sequence[Report],
-    carried: Sequence[KeyDelivery],
-    arrivals: Sequence[KeyArrival],
-) -> Caption:
-    if siblings := [each for each in arrivals if len(each.after) > 1 and stage.is_split]:
+def _catch_up_caption(stage: Stage, delivered: Sequence[Report], repairs: KeyRepairs) -> Caption:
+    if siblings := [each for each in repairs.changes if len(each.after) > 1 and stage.is_split]:
         return _siblings_caption(stage, siblings)
-    copied = total_meaning("replicas copied", stage.reports("filled"))
-    copy_clause = f"{who(copied.nodes)} copied {replicas(copied.count)}" if copied.nodes else ""
-    if not delivered:
-        term = "rebalancing" if stage.incident and stage.incident.removed else "re-replication"
-        sentences = f"{copy_clause} from other nodes.", f"That is called {term}."
-        return caption(term, "good", sentences).stating(copied)
+    example = repairs.example
+    if example is not None and example.kind == "write":
+        first = f"A write from {example.source} brought {values_text(example.values)} to {example.target}."
+        text = caption("hint", "good", (first, "It arrived before any hint with that value."))
+        return text.stating(example.meaning)
+    if example is not None and example.kind == "hint":
+        return _followed_hint_caption(example)
+    if example is not None or not delivered:
+        return _transfer_caption(stage, example)
+    hints = _delivered_meaning(delivered)
+    count = qualify_total(stage.view, counted(hints.count, "hint"))
+    first = f"{who(hints.nodes)} delivered {count} to {stage.subject or 'the other side'}."
+    if (lost := lost_hint(stage)) is not None:
+        second = f"The hint of {key_name(stage)} was lost with the disk of {lost.holder}."
+        return caption("hint", "warn", (first, second)).stating(hints, loss_meaning(lost))
+    other = key_repairs(stage.other("trees clean")).example
+    if other is not None and not 0 < stage.record.ended < other.at:
+        second = f"{MECHANISMS[other.kind].name} brought {values_text(other.values)} before any hint did."
+        return caption("hint", "good", (first, second)).stating(hints, other.meaning)
+    return _handoff_caption(first, first).stating(hints)
+
+
+def _handoff_caption(first: str, short: str) -> Caption:
     second = "Keeping a missed write and delivering it later is called hinted handoff."
-    meanings: list[Meaning] = []
-    if copy_clause:
-        second = f"Beside that hinted handoff, {copy_clause}."
-        meanings.append(copied)
-    if carried:
-        source, target, values = carried[0].source, carried[0].target, carried[0].values
-        meanings.append(Meaning("followed hint", (source,), (target,), values=values))
-        first = short = f"{source} delivered the hint {values_text(values)} to {target}."
-        for each in arrivals:
-            if (each.node, each.after) == (target, values) and each.before:
-                first = f"{source} delivered its hint, so {target} now stores {values_text(values)} instead of {values_text(each.before)}."
-                meanings.append(arrival_meaning(each))
+    return caption(
+        "hinted handoff", "good", (first, second), (short, "That is called hinted handoff.")
+    )
+
+
+def _followed_hint_caption(hint: KeyRepair) -> Caption:
+    value, change = values_text(hint.values), hint.change
+    short = f"{hint.source} delivered the hint {value} to {hint.target}."
+    if change is None or change.after != hint.values or not change.before:
+        return _handoff_caption(short, short).stating(hint.meaning)
+    first = f"{hint.source} delivered its hint, so {hint.target} now stores {value} instead of {values_text(change.before)}."
+    return _handoff_caption(first, short).stating(hint.meaning, arrival_meaning(change))
+
+
+def _transfer_caption(stage: Stage, example: KeyRepair | None) -> Caption:
+    term = "rebalancing" if stage.incident and stage.incident.removed else "re-replication"
+    if example is None:
+        meaning = total_meaning("replicas copied", stage.reports("filled"))
+        first = f"{who(meaning.nodes)} copied {replicas(meaning.count)} from other nodes."
     else:
-        hints = _delivered_meaning(delivered)
-        meanings.append(hints)
-        count = qualify_total(stage.view, counted(hints.count, "hint"))
-        first = short = (
-            f"{who(hints.nodes)} delivered {count} to {stage.subject or 'the other side'}."
-        )
-    wordings = (first, second), (short, "That is called hinted handoff.")
-    return caption("hinted handoff", "good", *wordings).stating(*meanings)
+        meaning, value = example.meaning, values_text(example.values) or key_name(stage)
+        first = f"{example.target} copied the partition with {value} from {example.source}."
+    return caption(term, "good", (first, f"That is called {term}.")).stating(meaning)
 
 
 def _siblings_caption(stage: Stage, siblings: Sequence[KeyArrival]) -> Caption:

@@ -6,7 +6,7 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from cluster.analysis.incidents.model import IncidentStage
+from cluster.analysis.incidents.model import IncidentStage, StageName
 from cluster.config import SECOND, ArchitectureName
 from cluster.values.members import NodeId
 from tui.status.details.caption.moment import Caption
@@ -61,6 +61,10 @@ class StagePicture(NamedTuple):
     """False if no node reported any of the stage's work."""
     snapshot: ClusterSnapshot | None = None
     """The cards at the end of the stage. None while it runs, or if its end wasn't observed."""
+    title: str = ""
+    """The name of the example, if another mechanism did the stage's work for the followed key."""
+    lost_hint: Step | None = None
+    """The loss of the followed key's hint, which preceded the stage."""
 
 
 class Stage(NamedTuple):
@@ -94,6 +98,20 @@ class Stage(NamedTuple):
     def is_after_return(self) -> bool:
         return self.record.name in ("back", "returned", "trees clean", "one view")
 
+    @property
+    def has_all_reports(self) -> bool:
+        """Whether every running node was observed, so that a node without a report did nothing."""
+        if self.view.sample is not None or (self.incident and self.incident.lacks_witnesses):
+            return False
+        snapshot = self.episode.snapshots.get(self.record.name)
+        peers = (node for node in snapshot.nodes if node.name != self.subject) if snapshot else ()
+        return not any(node.word == "silent" for node in peers)
+
+    def other(self, name: StageName) -> Stage:
+        """Return another stage of the same incident."""
+        assert self.incident is not None
+        return self._replace(record=self.incident.stage(name))
+
     def reports(self, kind: ReportKind, *, across_return: bool = False) -> list[Report]:
         """Return the reports until the stage's end, oldest first. By default, they are from the same
         side of the return as the stage.
@@ -118,7 +136,7 @@ class Stage(NamedTuple):
 
     @property
     def deliveries(self) -> list[KeyDelivery]:
-        """The messages that are known to have carried the followed key."""
+        """The messages that are inferred to have carried the followed key."""
         return [
             each
             for each in self.episode.deliveries
@@ -128,14 +146,14 @@ class Stage(NamedTuple):
 
     @property
     def arrivals(self) -> list[KeyArrival]:
-        """Each node's latest change of the followed key that a repair made. Consecutive changes are
-        one, as when a node receives two siblings.
+        """Each node's latest change of the followed key that only the polls show. Consecutive changes
+        are one, as when a node receives two siblings.
         """
         latest: dict[NodeId, KeyArrival] = {}
         for each in self.episode.arrivals:
             is_own = (each.key, each.is_after_return) == (self.key, self.is_after_return)
             is_in_time = self._includes(each.node, each.at, OBSERVATION_US)
-            if is_own and (is_in_time or self.episode.explains(each)):
+            if each.kind is None and is_own and (is_in_time or self.episode.explains(each)):
                 earlier = latest.pop(each.node, None)
                 is_continued = earlier is not None and earlier.after == each.before
                 latest[each.node] = (

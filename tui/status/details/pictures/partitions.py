@@ -2,16 +2,14 @@
 
 from __future__ import annotations
 
-from cluster.values.members import NodeId
 from tui.status.details.caption.moment import Caption, caption
 from tui.status.details.meaning import Meaning
 from tui.status.details.pictures.detection import alive_rows
+from tui.status.details.pictures.key_repairs import example_rows, key_repairs, repair_rows
 from tui.status.details.pictures.masters import master_copy_rows
 from tui.status.details.pictures.model import Figure, Stage, StagePicture
 from tui.status.details.pictures.parts import (
     DATA,
-    arrival_remark,
-    arrival_rows,
     arrows,
     gossip_rows,
     marks,
@@ -19,13 +17,14 @@ from tui.status.details.pictures.parts import (
     opinion_meaning,
     partitions_figure,
     picture,
+    reporters,
     total_meaning,
     unobserved,
     values_text,
     who,
 )
-from tui.status.details.write_steps import Remark, Step
-from tui.view.episodes.model import END, START, KeyDelivery, Report
+from tui.status.details.write_steps import Step
+from tui.view.episodes.model import END, START, Report
 from tui.view.format import counted
 
 
@@ -39,10 +38,10 @@ def missing_replicas(stage: Stage) -> list[Meaning]:
 
 
 def transfer_example(stage: Stage) -> list[Step]:
-    """Return the transfer that carried the followed key, or else the first transfer."""
+    """Return the message that carried the followed key, or else the first transfer."""
     transfers = [each for each in stage.reports("transferred") if each.peer]
-    if rows := key_transfer_rows(stage):
-        return rows[:1]
+    if rows := example_rows(key_repairs(stage)):
+        return rows
     labels = "copy a replica", "copy"
     return [
         arrows(Meaning("followed copy"), [(each.peer, each.node)], labels, DATA, each.at)
@@ -60,32 +59,6 @@ def receiver_rows(stage: Stage) -> list[Step]:
         return f"copies {replicas(report.count)}", f"copies {report.count}", f"+{report.count}"
 
     return marks("replicas copied", filled, labels, DATA)
-
-
-def _key_transfers(stage: Stage) -> list[KeyDelivery]:
-    return [each for each in stage.deliveries if each.kind == "transfer"]
-
-
-def _transfer_meaning(delivery: KeyDelivery) -> Meaning:
-    return Meaning("followed copy", (delivery.source,), (delivery.target,), values=delivery.values)
-
-
-def key_transfer_rows(stage: Stage) -> list[Step]:
-    changes = {each.node: arrival_remark(each) for each in stage.arrivals}
-    began = {(each.peer, each.node): each.at for each in stage.reports("transferred")}
-    marked: set[NodeId] = set()
-    rows: list[Step] = []
-    for each in sorted(_key_transfers(stage)[:2], key=lambda e: began.get((e.source, e.target), 0)):
-        pair, values = (each.source, each.target), " / ".join(each.values)
-        labels = f"copy {values}", values, "copy"
-        row = arrows(_transfer_meaning(each), [pair], labels, DATA, began.get(pair, 0))
-        if each.target not in marked:
-            marked.add(each.target)
-            copied = Meaning("followed copy", (each.source,), (each.target,))
-            new_replica = Remark(each.target, ("new replica", "new"), "good", True, copied)
-            row = row._replace(remark=changes.get(each.target, new_replica))
-        rows.append(row)
-    return rows
 
 
 def transfer_total(stage: Stage) -> list[Step]:
@@ -117,7 +90,7 @@ def transfer_total(stage: Stage) -> list[Step]:
 def _transfers_and_total(stage: Stage) -> tuple[list[Step], list[Step]]:
     """Return all rows about the replicas that a stage moved, and their brief form."""
     example, result = transfer_example(stage), transfer_total(stage)
-    rows = key_transfer_rows(stage) or example
+    rows = repair_rows(key_repairs(stage), 2) or example
     return [*rows, *receiver_rows(stage), *result], [*example, *result]
 
 
@@ -130,9 +103,11 @@ def _copies_in_words(stage: Stage) -> tuple[str, list[Meaning]]:
     copied = total_meaning("replicas copied", stage.reports("filled"))
     nodes = who(copied.nodes) if len(copied.nodes) <= 3 else "the nodes"
     clause = f"{nodes} copied {replicas(copied.count)}"
-    if deliveries := _key_transfers(stage):
-        clause += f", and {deliveries[0].target} got {values_text(deliveries[0].values)}"
-    return clause, [copied, *map(_transfer_meaning, deliveries[:1])]
+    example = key_repairs(stage).example
+    if example is None or not example.values:
+        return clause, [copied]
+    clause += f", and {example.target} got {values_text(example.values)}"
+    return clause, [copied, example.meaning]
 
 
 def re_replicate(stage: Stage) -> StagePicture:
@@ -144,7 +119,7 @@ def re_replicate(stage: Stage) -> StagePicture:
     if removals:
         removed = opinion_meaning(removals, stage.subject)
         variants = (
-            f"{absent} is removed from the ring by {who(removed.nodes)}",
+            f"{absent} is removed from the ring by {reporters(stage, removed.nodes)}",
             f"{absent} leaves the ring",
             "the ring shrinks",
         )
@@ -180,11 +155,10 @@ def join(stage: Stage) -> StagePicture:
     announcement = alive_rows(stage.reports("alive"))
     rows, brief = _transfers_and_total(stage)
     copy = master_copy_rows([e for e in stage.reports("copied master") if e.node == stage.subject])
-    changes = [] if _key_transfers(stage) else arrival_rows(stage.arrivals)
-    steps = [*announcement, *rows, *copy, *changes]
+    steps = [*announcement, *copy, *rows]
     if not steps:
         return unobserved("news", "the new node")
-    brief = [*announcement[:1], *(brief or copy[:1])]
+    brief = [*announcement[:1], *(copy[:1] or brief)]
     text = _join_caption(stage, bool(copy)).about("running", [stage.subject])
     return picture(steps, brief, text, _figure(stage, END))
 

@@ -40,6 +40,11 @@ def who(nodes: Sequence[NodeId]) -> str:
     return names(nodes) if len(nodes) <= 3 else counted(len(nodes), "node")
 
 
+def reporters(stage: Stage, nodes: Sequence[NodeId]) -> str:
+    """Return the nodes that did some work, which further nodes might have done without a report."""
+    return who(nodes) if stage.has_all_reports else f"at least {who(nodes)}"
+
+
 def total(reports: Iterable[Report]) -> int:
     return sum(each.count for each in reports)
 
@@ -106,8 +111,8 @@ def gossip_rows(reports: Sequence[Report], labels: Labels) -> list[Step]:
         rows.append(row._replace(last_at=group[-1].at))
     if rest := [each for group in groups[len(shown) :] for each in group]:
         learned = opinion_meaning(rest, NOBODY)
-        count, at = counted(len(learned.nodes), "more node"), min(each.at for each in rest)
-        rows.append(note(learned, f"gossip reaches {count}", count, at=at))
+        at = min(each.at for each in rest)
+        rows.append(note(learned, "gossip reaches further nodes", "more gossip", at=at))
     return rows
 
 
@@ -118,7 +123,7 @@ def arrival_meaning(arrival: KeyArrival) -> Meaning:
 def arrival_remark(arrival: KeyArrival, role: str = "good") -> Remark:
     """Return "milk → tea" for a node whose copy has changed."""
     after = " / ".join(arrival.after)
-    before = " / ".join(arrival.before) or "nothing"
+    before = " / ".join(arrival.before) or ("nothing" if arrival.was_empty else "old")
     unnamed = f"{len(arrival.after)} values" if len(arrival.after) > 1 else "new"
     labels = f"{before} → {after}", f"→ {after}", "/".join(arrival.after), unnamed, "new"
     return Remark(arrival.node, labels, role, True, arrival_meaning(arrival))

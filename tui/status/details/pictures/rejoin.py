@@ -1,36 +1,24 @@
-"""The pictures of a return, apart from the hints: Rejoin, Anti-entropy and Converged."""
+"""The pictures of the first and the last stage of a return: Rejoin and Converged."""
 
 from __future__ import annotations
-
-from collections.abc import Sequence
 
 from tui.status.details.caption.moment import Caption, caption
 from tui.status.details.meaning import Meaning
 from tui.status.details.pictures.detection import alive_rows
-from tui.status.details.pictures.hints import catch_up_arrivals
+from tui.status.details.pictures.key_repairs import lost_hint_row
 from tui.status.details.pictures.masters import repair_by_master
 from tui.status.details.pictures.model import Stage, StagePicture
 from tui.status.details.pictures.partitions import missing_replicas
 from tui.status.details.pictures.parts import (
-    DATA,
-    ROWS_MAX,
-    arrival_meaning,
-    arrival_rows,
-    arrows,
     no_report,
-    note,
     opinion_meaning,
     opinions_figure,
     picture,
-    total,
+    reporters,
     unobserved,
-    values_text,
-    who,
 )
 from tui.status.details.write_steps import Remark, Step
-from tui.status.health.statements import sorted_nodes
 from tui.status.state.incident_accounts import unresolved_incidents
-from tui.view.episodes.model import KeyArrival, Report
 from tui.view.format import counted
 
 
@@ -40,7 +28,7 @@ def rejoin(stage: Stage) -> StagePicture:
     if not steps:
         return _rejoin_without_news(stage)
     learned = opinion_meaning(reports, stage.subject)
-    learners = who(learned.nodes)
+    learners = reporters(stage, learned.nodes)
     if not stage.subject:
         first = f"The network has healed, and {learners} saw the others alive again."
         short = "The nodes can reach each other again."
@@ -49,7 +37,11 @@ def rejoin(stage: Stage) -> StagePicture:
         short = f"{stage.subject} announced that it is alive."
     second = "Nodes pass such news on to each other, which is called gossip."
     text = caption("gossip", "good", (first, second), (short, "Such news spreads by gossip."))
-    if stage.subject and all(each.peer == stage.subject for each in reports):
+    if (
+        stage.subject
+        and stage.has_all_reports
+        and all(each.peer == stage.subject for each in reports)
+    ):
         first = f"{stage.subject} told {learners} that it is alive."
         text = caption("gossip", "good", (first, "No node had to pass that on by gossip."))
         learned = learned._replace(kind="news", nodes=(stage.subject,), targets=learned.nodes)
@@ -61,7 +53,9 @@ def rejoin(stage: Stage) -> StagePicture:
             "dead", "good", (first, "It was a false alarm, so no node declared it dead.")
         )
         text = text.about("denial", [stage.subject])
-    return picture(steps, steps[:1], text, opinions_figure(stage))
+    return picture(steps, steps[:1], text, opinions_figure(stage))._replace(
+        lost_hint=lost_hint_row(stage)
+    )
 
 
 def _rejoin_without_news(stage: Stage) -> StagePicture:
@@ -77,78 +71,6 @@ def _rejoin_without_news(stage: Stage) -> StagePicture:
     second = "No node had marked another node as suspect."
     text = caption("suspect", "good", (f"{returned}.", second))
     return picture(steps, steps, text.without_report("opinion"), opinions_figure(stage))
-
-
-def anti_entropy(stage: Stage) -> StagePicture:
-    """Draw the comparisons of hash trees, and the number of keys that each of them repaired."""
-    repairs = stage.reports("repaired")
-    pairs = {(each.node, each.peer): each for each in (*repairs, *stage.reports("compared"))}
-    comparisons = [each for each in pairs.values() if each.peer]
-    if not comparisons:
-        if not stage.is_running:
-            return unobserved("comparison", "a comparison")
-        steps = [no_report("comparison", "waiting for the first comparison", "waiting")]
-        first = "The replicas will now compare their data."
-        text = caption("anti-entropy", "plain", (first, "That is called anti-entropy."))
-        return picture(steps, steps, text.without_report("comparison"))
-    steps = [_comparison_row(each, repairs) for each in comparisons[:ROWS_MAX]]
-    steps.sort(key=lambda row: row.at)
-    elsewhere = catch_up_arrivals(stage)
-    partners = {name for each in repairs for name in (each.node, each.peer)}
-    arrivals = [each for each in stage.arrivals if each.node in partners and each not in elsewhere]
-    changes = arrival_rows(arrivals)
-    nodes = sorted_nodes(name for each in pairs.values() for name in (each.node, each.peer) if name)
-    repaired = Meaning("keys repaired", nodes, count=total(repairs))
-    result = _anti_entropy_result(stage, repaired, max(each.at for each in pairs.values()))
-    text = _anti_entropy_caption(stage, repaired.count, arrivals)
-    text = text.stating(repaired, *map(arrival_meaning, arrivals[-1:]))
-    return picture([*steps, *changes, result], [*changes, result], text)
-
-
-def _comparison_row(comparison: Report, repairs: Sequence[Report]) -> Step:
-    one, other = comparison.node, comparison.peer
-    labels, shared = ("compare",), 0
-    if comparison.kind == "compared":
-        shared = comparison.count
-        labels = f"compare {counted(shared, 'shared partition')}", "compare data", "compare"
-    meaning = Meaning("comparison", count=shared)
-    row = arrows(meaning, [(one, other), (other, one)], labels, DATA, comparison.at)
-    if count := total(each for each in repairs if (each.node, each.peer) == (one, other)):
-        keys, repaired = counted(count, "key"), Meaning("keys repaired", (one, other), count=count)
-        return row._replace(
-            remark=Remark(other, (f"{keys} repaired", keys), "good", False, repaired)
-        )
-    return row
-
-
-def _anti_entropy_result(stage: Stage, repaired: Meaning, latest_at: int) -> Step:
-    keys = counted(repaired.count, "key") if repaired.count else "no key"
-    # An episode keeps only some pairs of a large cluster, so their nodes can't be counted.
-    nodes = who(repaired.nodes) if len(repaired.nodes) <= 3 else "the replicas"
-    if not stage.is_complete:
-        result = f"{keys} repaired so far"
-        texts = f"{nodes} compare their data: {result}", result, f"{keys} repaired"
-        return note(repaired, *texts, at=latest_at)
-    variants = f"✓ {nodes} compared their data: {keys} needed a repair", f"✓ {keys} needed a repair"
-    return note(repaired, *variants, f"✓ {keys} repaired", role="good", at=stage.record.ended)
-
-
-def _anti_entropy_caption(stage: Stage, repaired: int, arrivals: Sequence[KeyArrival]) -> Caption:
-    first = short = "The replicas compared their data."
-    if repaired:
-        keys = counted(repaired, "key")
-        first = f"The replicas compared their data, and repaired {keys}."
-        short = f"The replicas repaired {keys}."
-    elif stage.is_running:
-        first = short = "The replicas are comparing their data."
-    elif stage.is_complete:
-        first = "The replicas compared their data, and found nothing to repair."
-    if arrivals:
-        first = (
-            f"{short[:-1]}, and {arrivals[-1].node} now stores {values_text(arrivals[-1].after)}."
-        )
-    second = "Such anti-entropy finds the writes that no hint has delivered."
-    return caption("anti-entropy", "good", (first, second), (short, "That is called anti-entropy."))
 
 
 def converged(stage: Stage) -> StagePicture:
