@@ -19,6 +19,7 @@ from cluster.sim.simulator import START
 from cluster.store.ring import Ring, partition_of
 from cluster.values.members import NodeId
 from cluster.values.versions import Versions
+from tests.tui.truth.delivery import Delivery
 from tui.fold.fold import fold
 from tui.scene import Scene
 from tui.view.model import ClusterView
@@ -75,6 +76,7 @@ class Run:
     def __init__(self, setup: Setup, episodes: tuple[TimedFault, ...] = ()) -> None:
         self.simulation = InteractiveSim(setup)
         self.world = self.simulation.world
+        self._delivery = Delivery(self.world)
         self.rng = Random(setup.seed)
         self.view = ClusterView()
         self.truths: list[Truth] = []
@@ -102,7 +104,11 @@ class Run:
         for _ in range(span_us // STEP_US):
             self.world.run(self.world.now + STEP_US)
             self.truths.append(self.truth())
-        self.view = fold(self.view, list(filter(self.is_observed, self.simulation.take_facts())))
+        self.view = fold(self.view, list(filter(self.is_observed, self.take_facts())))
+
+    def take_facts(self) -> list[Fact]:
+        """Return the facts that have reached the dashboard since the last call."""
+        return self._delivery.deliver(self.simulation.take_facts())
 
     def is_observed(self, fact: Fact) -> bool:
         # Skip the events about single messages, which are numerous and affect no checked value.

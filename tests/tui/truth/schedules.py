@@ -16,7 +16,7 @@ from cluster.config import MS, SECOND
 from cluster.sim.interactive.commands import ObserveKey
 from cluster.sim.interactive.manual_requests import ManualRequest
 from cluster.values.fault_actions import parse_fault, toggle_if_repeated
-from tests.tui.screens.overview.simulated import SimulatedCluster
+from tests.tui.truth.delivery import StreamedCluster
 from tests.tui.truth.scenarios import Scenario, Step, draw_commands, draw_scenario
 from tui.scene import Scene
 
@@ -68,7 +68,7 @@ def _draw_restarts(rng: Random) -> Scenario:
     return Scenario(steps, nodes, architecture=architecture)
 
 
-class ScheduleRun(SimulatedCluster):
+class ScheduleRun(StreamedCluster):
     """A formed cluster with the timing of the demo, in which `scenes` plays a schedule."""
 
     def __init__(self, schedule: Schedule) -> None:

@@ -106,7 +106,7 @@ def test_start_and_join_are_not_told_as_failures() -> None:
         states = set[str]()
         for _ in range(span_us // (20 * MS)):
             run.world.run(run.world.now + 20 * MS)
-            run.view = fold(run.view, run.simulation.take_facts())
+            run.view = fold(run.view, run.take_facts())
             scene = Scene(run.view, run.world.now)
             states.add(state := cluster_state(scene.view, scene.now))
             assert state != "STARTING" or summarise_cluster(scene).status_role != "bad"

@@ -88,7 +88,7 @@ def test_wiped_node_copies_only_its_partitions_that_another_node_has(replicas: i
     counts = [0]
     for _ in range(25):
         run.world.run(run.world.now + 20 * MS)
-        view = fold(view, run.simulation.take_facts())
+        view = fold(view, run.take_facts())
         for event in upcoming_events(Scene(view, run.world.now)):
             words = event.descriptions[0].split()
             if words[:2] == ["n3", "copies"]:

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from cluster.config import MS, SECOND
 from cluster.facts import Fact, FaultInjected, ProcessObserved, decode_fact
-from cluster.sim.interactive.commands import AdvanceTime, Setup, SimCommand
+from cluster.sim.interactive.commands import AdvanceTime, Setup, SimCommand, SimResponse
 from cluster.sim.interactive.session import WatchSession
 from cluster.sim.simulator import START
 from cluster.values.fault_actions import parse_fault
@@ -37,8 +37,11 @@ class SimulatedCluster:
         """Return a fact as the dashboard receives it, or None if it doesn't."""
         return fact
 
+    def respond_to(self, command: SimCommand) -> SimResponse:
+        return self.session.handle_command(command)
+
     def send(self, command: SimCommand) -> bool:
-        response = self.session.handle_command(command)
+        response = self.respond_to(command)
         assert not response.refused
         facts = list(filter(None, map(self.observed, response.facts)))
         self.view, self.now = fold(self.view, facts), response.now
