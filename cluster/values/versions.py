@@ -410,7 +410,13 @@ class ReplicaJson(Struct, frozen=True):
     """
 
     @property
+    def version_ids(self) -> tuple[tuple[str, int], ...]:
+        """The actor and the counter of each sibling."""
+        return tuple((each.actor, each.counter) for each in self.siblings)
+
+    @property
     def latest_arrival(self) -> Arrival | None:
         """The message that brought the present siblings, or None if the node doesn't report it."""
-        present = tuple((each.actor, each.counter) for each in self.siblings)
-        return self.arrivals[-1] if self.arrivals and self.arrivals[-1].after == present else None
+        if self.arrivals and self.arrivals[-1].after == self.version_ids:
+            return self.arrivals[-1]
+        return None

@@ -19,7 +19,8 @@ from tests.talk.deck.writing import fenced, read
 from tests.talk.pictures.slide_steps import SEED, body_text, steps_of
 from tests.tui.picture import assert_known_roles
 from tui.draw.frame import style_by_id
-from tui.status.details.pictures.model import Stage
+from tui.status.details.pictures import hints
+from tui.status.details.pictures.key_repairs import KeyRepairs
 
 MASTER, SPLIT, RECOVERY = "Put one node in charge", "Two masters", "A node that was down"
 QUORUM, KEPT = "Don't say", "Without a master"
@@ -101,7 +102,7 @@ def test_unobserved_delivery_is_not_replaced_by_another_hint(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     step = steps_of(RECOVERY)[4]
-    monkeypatch.setattr(Stage, "deliveries", [])
+    monkeypatch.setattr(hints, "key_repairs", lambda _stage: KeyRepairs([], []))
     scene = replace(step.scene, view=deepcopy(step.scene.view))  # Pictures are cached by identity.
     (total,) = catch_up_steps(scene)
     assert (total.links, total.meaning.kind) == ((), "hints delivered")

@@ -8,6 +8,7 @@ import pytest
 
 from cluster.config import SECOND
 from cluster.facts import Fact, FaultInjected, ProcessObserved
+from cluster.runtime import clock
 from cluster.sim.interactive.commands import SimCommand
 from tests.tui.headless import COLOUR
 from tests.tui.screens.overview.simulated import SimulatedCluster, cards
@@ -165,3 +166,11 @@ def test_recording_has_every_stage_from_any_position_and_returns_there() -> None
         origin = playback.player
         assert viewer.press("r", *["space"] * 7) == "one view"
         assert (viewer.press("space"), playback.player) == (None, origin)
+
+
+def test_space_pauses_only_some_time_after_the_last_stop(monkeypatch) -> None:
+    viewer = Viewer().run("kill n4", 1)
+    monkeypatch.setattr(clock, "now", lambda: viewer.now)
+    assert (viewer.press("r", *["space"] * 3), viewer.scene.frozen) == (None, False)
+    assert (viewer.press("space"), viewer.scene.frozen) == (None, False)
+    assert (viewer.run(3).press("space"), viewer.scene.frozen) == (None, True)

@@ -69,7 +69,7 @@ def test_node_chart_ends_with_the_second_of_its_figure() -> None:
     assert seen == {(True, True), (False, False)}
 
 
-def test_old_copy_outside_the_replicas_is_called_temporary() -> None:
-    copy = NodeCopy(N1, "outdated", ("tea",), label="outdated")
-    assert stored_value(copy).notes[0] == "old, temporary"
+def test_old_copy_with_a_hint_is_called_an_old_hint() -> None:
+    copy = NodeCopy(N1, "outdated", ("tea",), hints_for=(NodeId("n2"),), label="outdated")
+    assert stored_value(copy).notes[0] == "old hint"
     assert stored_value(replace(copy, is_replica=True)).notes == ("outdated",)

@@ -71,8 +71,8 @@ def marks_of(steps: Sequence[Step]) -> Iterator[Mark]:
 class PictureCheck:
     """Plays a schedule, and collects what is false in its pictures."""
 
-    def __init__(self, schedule: Schedule) -> None:
-        self.run = WiretappedRun(schedule)
+    def __init__(self, schedule: Schedule, run: WiretappedRun | None = None) -> None:
+        self.run = run or WiretappedRun(schedule)
         self.wiretap = self.run.wiretap
         self.judged: Counter[str] = Counter()
         """Number of comparisons of each kind of mark."""
@@ -183,7 +183,7 @@ class PictureCheck:
     def _picture_faults(
         self, picture: StagePicture, judge: Judge, subjects: Sequence[NodeId]
     ) -> Iterator[str]:
-        marks = list(marks_of(picture.steps))
+        marks = list(marks_of([*filter(None, [picture.lost_hint]), *picture.steps]))
         marks += [each for each in marks_of(picture.brief_steps) if each not in marks]
         yield from self.mark_faults(marks, judge, subjects)
         yield from _unrelated_changes(picture)

@@ -25,6 +25,8 @@ from cluster.messages import (
     Ping,
     PingReq,
     Relayed,
+    ReplicaRead,
+    ReplicaValue,
     ReplicaWrite,
     ReplicaWritten,
     TreeRoots,
@@ -89,12 +91,6 @@ class Judge:
     def every_node(self, meaning: Meaning, topic: str, holds: Callable[[Any], object]) -> bool:
         nodes = meaning.nodes
         return bool(nodes) and all(any(map(holds, self.states(name, topic))) for name in nodes)
-
-    def carries(self, meaning: Meaning, key: bytes, versions: Any) -> bool:
-        """Return whether a record is the followed key's, if the meaning names values."""
-        if not meaning.values:
-            return True
-        return key == self.wiretap.key and are_among(meaning.values, values_of(versions))
 
     # --- Operations ------------------------------------------------------------------------------
 
@@ -320,11 +316,44 @@ class Judge:
         return len(reported) * is_one_receiver <= meaning.count <= len(acks)
 
     def followed_hint(self, meaning: Meaning) -> bool:
+        if meaning.values:
+            return self.followed_repair(meaning._replace(code="hint"))
+        return self.every_pair(meaning, self._acknowledged_hints)
+
+    def followed_repair(self, meaning: Meaning) -> bool:
+        """Only the message that changed the target counts, and no redundant message after it."""
+
         def holds(source: NodeId, target: NodeId) -> bool:
-            writes = (write for _, write in self._acknowledged_hints(source, target))
-            return any(self.carries(meaning, each.key, each.versions) for each in writes)
+            return any(
+                (each.source, each.target) == (source, target)
+                and self.since <= each.at <= self.until
+                and are_among(meaning.values, each.values)
+                and any(_purpose_of(body) == meaning.code for body in each.bodies)
+                for each in self.wiretap.gains
+            )
 
         return self.every_pair(meaning, holds)
+
+    def hint_lost(self, meaning: Meaning) -> bool:
+        (holder,) = meaning.nodes
+        erased = [disk for _, disk in self.wiretap.changes(holder, "disk")[:-1]]
+        hints = (hint for disk in erased for hint in disk.hints())
+        return any((to, key) == (meaning.about, self.wiretap.key) for to, _, key, _ in hints)
+
+    def outdated_reply(self, meaning: Meaning) -> bool:
+        """The coordinator's own replica sends no reply, so a peer's reply must have changed it."""
+        (name,) = meaning.nodes
+        if meaning.targets in ((), (name,)):
+            return any(at >= self.since for at in self.wiretap.read_repairs[name])
+        (coordinator,) = meaning.targets
+        reads = {m.body.number: m.body.key for m in self.delivered(coordinator, name, ReplicaRead)}
+        repairs = [m for m in self.sent(coordinator, name, ReplicaWrite) if not m.body.number]
+        return any(
+            reads.get(reply.body.number) == repair.body.key
+            and reply.body.versions.context != repair.body.versions.context
+            and are_among(meaning.values, values_of(reply.body.versions))
+            for reply, repair in product(self.delivered(name, coordinator, ReplicaValue), repairs)
+        )
 
     def value_changed(self, meaning: Meaning) -> bool:
         def holds(states: list[tuple[str, ...]]) -> bool:
@@ -398,13 +427,11 @@ class Judge:
         return 0 < meaning.count <= len(lost)
 
     def followed_copy(self, meaning: Meaning) -> bool:
-        def holds(source: NodeId, target: NodeId) -> bool:
-            pages = [each.body for each in self.delivered(source, target, FetchPage)]
-            if not meaning.values:
-                return any(page.last for page in pages)
-            return any(self.carries(meaning, *record) for page in pages for record in page.records)
-
-        return self.every_pair(meaning, holds)
+        if meaning.values:
+            return self.followed_repair(meaning._replace(code="transfer"))
+        return self.every_pair(
+            meaning, lambda *pair: any(m.body.last for m in self.delivered(*pair, FetchPage))
+        )
 
     def partitions_owned(self, meaning: Meaning) -> bool:
         """A node that isn't running is drawn with its share of the other nodes' ring."""
@@ -497,6 +524,14 @@ class Judge:
         return meaning.code in RULES and meaning == Meaning("no report", code=meaning.code)
 
 
+def _purpose_of(body: Any) -> str:
+    if isinstance(body, ReplicaWrite):
+        return "write" if body.number > 0 else "hint" if body.number < 0 else "read repair"
+    if isinstance(body, LeafRecords | LeafPush):
+        return "anti-entropy"
+    return {FetchPage: "transfer", ReplicaValue: "own read"}.get(type(body), "")
+
+
 def _value_of(request: Any) -> str:
     return getattr(request, "value", b"").decode(errors="replace")
 
@@ -542,6 +577,9 @@ RULES: Final[dict[str, Callable[[Judge, Meaning], bool]]] = {
     "hints kept": Judge.hints_kept,
     "hints delivered": Judge.hints_delivered,
     "followed hint": Judge.followed_hint,
+    "followed repair": Judge.followed_repair,
+    "hint lost": Judge.hint_lost,
+    "outdated reply": Judge.outdated_reply,
     "value changed": Judge.value_changed,
     "stores": Judge.stores,
     "lacks": Judge.lacks,

@@ -6,6 +6,7 @@ import re
 from collections.abc import Iterator
 from typing import Final
 
+from cluster.store.ring import partition_of
 from cluster.values.members import NodeId
 from cluster.values.versions import Versions, contains_or_supersedes
 from tests.tui.truth.checks import Faults
@@ -71,6 +72,13 @@ def _has_wrong_age(
     return is_called_old != is_older
 
 
+def _is_leftover(run: ScenarioRun, name: NodeId) -> bool:
+    """Return whether a node has recently been no replica of the followed key."""
+    partition = partition_of(run.simulation.copies.key.encode(), run.world.config.ring.partitions)
+    rings = (truth.running[name].ring for truth in run.last() if name in truth.running)
+    return any(name not in ring.owners[partition] for ring in rings)
+
+
 def drawn_values(run: ScenarioRun, seen: Observation) -> Faults:
     """Check each card's value against the states that its disk has had since the last report."""
     history = [truth.followed for truth in run.last()]
@@ -82,7 +90,9 @@ def drawn_values(run: ScenarioRun, seen: Observation) -> Faults:
                 yield f"the disk of {name} has {_values(disks.get(name))}, but its card says {text!r}"
             if name not in disks or any(each != disks for each in history):
                 continue
-            is_called_old = notes[0] in ("outdated", "old", "old, temporary")
+            is_called_old = notes[0] in ("outdated", "old", "old hint")
+            if notes[0] in ("temporary", "temp.") and _is_superseded(disks[name], disks):
+                is_called_old = _is_leftover(run, name)
             if notes[0] in ("last saved", "saved", "unconfirmed", "unacked"):
                 continue  # The disks don't record what the clients were told.
             if _has_wrong_age(run, name, disks, is_called_old=is_called_old):

@@ -12,7 +12,8 @@ from functools import cached_property
 from typing import Any, NamedTuple
 
 from cluster.facts import MessageReceived, MessageSent
-from cluster.messages import Compound
+from cluster.inputs import PacketReceived
+from cluster.messages import Compound, GetRequest, ReplicaValue
 from cluster.sim.faults import TimedFault
 from cluster.sim.interactive.commands import SimCommand
 from cluster.sim.interactive.session import InteractiveSim
@@ -27,6 +28,16 @@ class Message(NamedTuple):
     at: int
     body: Any
     claims: tuple
+
+
+class Gain(NamedTuple):
+    """A packet after which its receiver had further values of the followed key."""
+
+    at: int
+    source: NodeId
+    target: NodeId
+    values: tuple[str, ...]
+    bodies: tuple
 
 
 @dataclass
@@ -45,6 +56,10 @@ def values_of(versions: Versions | None) -> tuple[str, ...]:
     return tuple(sorted(each.value.decode() for each in siblings if each.value is not None))
 
 
+def _bodies_of(packet) -> tuple:
+    return packet.body.messages if isinstance(packet.body, Compound) else (packet.body,)
+
+
 class Wiretap:
     def __init__(self, simulation: InteractiveSim) -> None:
         self._simulation = simulation
@@ -52,11 +67,15 @@ class Wiretap:
         self.sent: dict[tuple[NodeId, NodeId], list[Message]] = defaultdict(list)
         self.delivered: dict[tuple[NodeId, NodeId], list[Message]] = defaultdict(list)
         self.calls: list[Call] = []
+        self.gains: list[Gain] = []
+        self.read_repairs: dict[NodeId, list[int]] = defaultdict(list)
+        """The times at which a reply changed the coordinator's own record of a key that it read."""
         self.values: set[str] = set()
         """Every value that the followed key has had on any disk."""
         self._changes: dict[tuple[NodeId, str], list[tuple[int, Any]]] = defaultdict(list)
         self._send, self._ask = world._send, world.ask
         world._send, world.ask = self._on_send, self._on_ask
+        self._deliver_input, world._deliver_input = world._deliver_input, self._on_input
         world.packet_watchers.append(self._on_packet)
         world.watchers.append(self._on_fact)
 
@@ -87,12 +106,35 @@ class Wiretap:
         self._record(self.sent, effect.to, effect.packet)
         self._send(host, effect)
 
+    def _on_input(self, host: Host, event, *arguments, **options) -> None:
+        """Compare the receiver's records before and after a packet."""
+        if not isinstance(event, PacketReceived):
+            self._deliver_input(host, event, *arguments, **options)
+            return
+        packet, now, read_keys = event.packet, self.world.now, set[bytes]()
+        bodies = _bodies_of(packet)
+        if host.node is not None and any(isinstance(body, ReplicaValue) for body in bodies):
+            requests = (op.request for op in host.node.coordinator.operations.open.values())
+            read_keys = {each.key for each in requests if isinstance(each, GetRequest)}
+        before = {key: self._versions_on(host, key) for key in (self.key, *read_keys)}
+        self._deliver_input(host, event, *arguments, **options)
+        if any(before[key] != self._versions_on(host, key) for key in read_keys):
+            self.read_repairs[host.name].append(now)
+        had, has = values_of(before[self.key]), values_of(self._versions_on(host, self.key))
+        if gained := tuple(value for value in has if value not in had):
+            self.gains.append(Gain(now, packet.sender, host.name, gained, bodies))
+
+    def _versions_on(self, host: Host, key: bytes) -> Versions | None:
+        """Return the versions of a key, including those that await their commit."""
+        partition = partition_of(key, self.world.config.ring.partitions)
+        record = host.disk._visible.records.get(partition, {}).get(key)
+        return record.versions if record else None
+
     def _on_packet(self, host: Host, packet) -> None:
         self._record(self.delivered, host.name, packet)
 
     def _record(self, table, target: NodeId, packet) -> None:
-        bodies = packet.body.messages if isinstance(packet.body, Compound) else (packet.body,)
-        for body in bodies:
+        for body in _bodies_of(packet):
             claims = (*packet.claims, *getattr(body, "claims", ()))
             table[packet.sender, target].append(Message(self.world.now, body, claims))
 

@@ -46,6 +46,9 @@ def with_transfer(
     same = followed.key, "transfer", fact.node, scope.is_after_return(fact.at)
     if any((e.key, e.kind, e.target, e.is_after_return) == same for e in episode.deliveries):
         return episode  # The first source has brought the value.
+    target = followed.copies.get(fact.node, ObservedCopy())
+    if target.changed_at < fact.at - transfer.took_us and includes(target.history, source.history):
+        return episode  # The node already had the value, for example as a hint.
     values = _values_of(source.held, known_values(followed))
     if source.changed_at > fact.at - transfer.took_us:
         values = ()  # The transfer might have read an earlier version.

@@ -10,8 +10,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.values.members import NodeId
-from cluster.values.versions import ReplicaJson
+from cluster.values.members import NOBODY, NodeId
+from cluster.values.versions import ReplicaJson, join_contexts
 from tui.fold.episodes.scope import Scope
 from tui.fold.episodes.snapshots import latest_writes_only
 from tui.view.episodes.model import END, OBSERVATION_US, ClusterSnapshot, Episode
@@ -25,19 +25,22 @@ _AFTER_REPAIR: Final = ("rebuilt", "returned", "trees clean", "one view", END)
 def with_polled_copy(
     episode: Episode, scope: Scope, followed: FollowedKey, node: NodeId, clock_ahead_us: int
 ) -> Episode:
-    """Put a node's latest copy into each snapshot at whose time the node already had that copy."""
+    """Correct one node's copy in each snapshot for which the latest poll shows what it stored."""
     polled = followed.copies[node]
-    if polled.held is None or polled.held.arrivals is None:
+    if polled.held is None:
         return episode
     changed: dict[str, ClusterSnapshot] = {}
     for name in (*_BEFORE_REPAIR, *_AFTER_REPAIR):
         snapshot = episode.snapshots.get(name)
         if snapshot is None or snapshot.followed.key != followed.key:
             continue
-        old = copy = snapshot.followed.copies.get(node, ObservedCopy())
-        arrived_at = _arrival_time(polled.held, scope, name, clock_ahead_us)
-        if 0 < arrived_at <= snapshot.at and polled.history != old.history:
-            copy = polled
+        old = snapshot.followed.copies.get(node, ObservedCopy())
+        if name == "hints":
+            copy = polled if _has_only_hinted_write(polled.held, scope, snapshot) else None
+        else:
+            copy = _copy_at(snapshot, followed, polled, clock_ahead_us)
+        if copy is None or copy.history == old.history:
+            copy = old
         if copy.held is None or not snapshot.was_running(node):
             continue
         hints_for = _hints_at(episode, scope, name, copy.held, polled.held)
@@ -47,15 +50,40 @@ def with_polled_copy(
     return replace(episode, snapshots=episode.snapshots | changed) if changed else episode
 
 
-def _arrival_time(held: ReplicaJson, scope: Scope, snapshot_name: str, clock_ahead_us: int) -> int:
-    """Return the time since which a node has had its copy, or 0 if the node doesn't report that."""
+def _has_only_hinted_write(held: ReplicaJson, scope: Scope, snapshot: ClusterSnapshot) -> bool:
+    """Return whether a copy precedes the repair and any later write. The snapshot of Hinted handoff
+    shows one whole write, whose other messages can arrive after its hint.
+    """
+    if not held.siblings or any(each.written_at > snapshot.at for each in held.siblings):
+        return False
     if (latest := held.latest_arrival) is None:
-        return 0
-    if snapshot_name != "hints":
-        return latest.at - clock_ahead_us
-    # This snapshot shows one whole write, whose other messages can arrive after its hint.
-    is_repair = bool(latest.sender) and scope.concerns(NodeId(latest.sender), NodeId(held.node))
-    return 0 if is_repair else max((each.written_at for each in held.siblings), default=0)
+        return not scope.returned_at or scope.id.subject not in (held.node, NOBODY)
+    is_across = bool(latest.sender) and scope.concerns(NodeId(latest.sender), NodeId(held.node))
+    return latest.kind == "write" and not is_across
+
+
+def _copy_at(
+    snapshot: ClusterSnapshot, followed: FollowedKey, polled: ObservedCopy, clock_ahead_us: int
+) -> ObservedCopy | None:
+    """Return what a node stored at the time of a snapshot, or None if its arrivals don't show that."""
+    held = polled.held
+    if held is None or held.latest_arrival is None:
+        return None
+    earlier = [each for each in held.arrivals or () if each.at - clock_ahead_us <= snapshot.at]
+    if not earlier or earlier[-1] is held.latest_arrival:
+        return polled if earlier else None
+    # A newer write has overtaken the poll, so the versions must be known from other nodes.
+    ids = earlier[-1].after
+    known = {(each.actor, each.counter): each for each in followed.versions}
+    if not all(each in known for each in ids):
+        return None
+    context = dict(ids)
+    for other in snapshot.followed.copies.values():
+        if other.held is not None and set(other.held.version_ids) <= {*ids, *earlier[-1].before}:
+            context = join_contexts(context, other.history)
+    siblings = tuple(known[each] for each in ids)
+    then = replace(held, context=context, siblings=siblings, arrivals=tuple(earlier))
+    return ObservedCopy(then, changed_at=snapshot.at, history=context)
 
 
 def _hints_at(

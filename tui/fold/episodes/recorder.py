@@ -175,12 +175,13 @@ class EpisodeRecorder:
         for episode, scope in self._scopes(state):
             if not _is_superseded(episode, state):
                 inferred = with_observed_copy(episode, scope, fact, before, followed)
-                if inferred is not episode:
-                    episode = with_inferred_copies(inferred, followed, state.at)
-            episode = with_repairs(episode, scope, repairs)
-            self._active[scope.id] = with_polled_copy(
-                episode, scope, followed, copy.subject, ahead_us
-            )
+                if inferred is not episode and copy.held.latest_arrival is None:
+                    inferred = with_inferred_copies(inferred, followed, state.at)
+                episode = inferred
+            repaired = with_repairs(episode, scope, repairs)
+            # A packed episode has also missed the earlier polls of the other nodes.
+            nodes = [copy.subject] if repaired is episode else followed.copies
+            self._active[scope.id] = _with_polled_copies(repaired, state, scope, nodes)
 
     def _reactivate_incidents_at(self, state: DraftState, at: int) -> None:
         """Unpack the episodes during which a repair happened that a very late poll has shown."""
@@ -325,7 +326,13 @@ def _with_hint(episode: Episode, state: DraftState, scope: Scope, fact: Fact) ->
     if scope.returned_at and earlier is not None and "hints" in episode.snapshots:
         snapshot = replace(episode.snapshots["hints"], followed=earlier.followed)
         episode = replace(episode, snapshots=episode.snapshots | {"hints": snapshot})
-    for name in state.followed.copies:
+    return _with_polled_copies(episode, state, scope, state.followed.copies)
+
+
+def _with_polled_copies(
+    episode: Episode, state: DraftState, scope: Scope, nodes: Iterable[NodeId]
+) -> Episode:
+    for name in nodes:
         ahead_us = state.node(name).clock_ahead_us
         episode = with_polled_copy(episode, scope, state.followed, name, ahead_us)
     return episode

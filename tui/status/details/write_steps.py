@@ -268,7 +268,9 @@ def most_important(steps: tuple[Step, ...], rows: int) -> tuple[Step, ...]:
     """Return at most `rows` steps. Among equally important steps, the first ones remain."""
     if len(steps) <= rows:
         return steps
-    first_arrow = next((step for step in steps if step.links), None)
+    arrows = [step for step in steps if step.links]
+    repairs = [step for step in arrows if step.meaning and step.meaning.kind == "followed repair"]
+    main_arrow = next(iter(repairs or arrows), None)
     is_operation = has_client(steps)
 
     def importance(step: Step) -> tuple[bool, ...]:
@@ -280,7 +282,7 @@ def most_important(steps: tuple[Step, ...], rows: int) -> tuple[Step, ...]:
         is_request = is_operation and bool(step.links) and not step.is_reply
         return (
             is_result,
-            step is first_arrow or is_request,
+            step is main_arrow or is_request,
             is_decision,
             bool(step.note),
             is_hint,

@@ -37,14 +37,6 @@ _DETECTION: Final = ("silent", "suspected", "dead")
 _CACHE: Final = IdentityCache[StagePicture](32)
 
 
-def stage_of(view: ClusterView, incident: IncidentAccount, name: StageName) -> Stage:
-    """Return the input of a stage's picture for the view's followed key."""
-    episode_id = episode_id_of(incident)
-    episode = view.episodes.find(episode_id) or Episode(episode_id)
-    record = incident.stage(name)
-    return Stage(view, episode, incident, record, view.followed.key, architecture_of(view))
-
-
 def stage_picture(
     view: ClusterView, incident: IncidentAccount, record: IncidentStage, key: str
 ) -> StagePicture:

@@ -69,8 +69,10 @@ def _without_comparison(stage: Stage) -> StagePicture:
 def _followed_repair(stage: Stage, repair: KeyRepair, result: Sequence[Step]) -> StagePicture:
     """Draw how a node found the outdated copy of the followed key, and repaired it."""
     steps = [*_discovery_rows(stage, repair), repair_row(repair)]
-    drawn = picture([*steps, *result], steps, repair_caption(stage, repair))
-    return drawn._replace(title="Read repair") if repair.kind in READ_REPAIRS else drawn
+    text = repair_caption(stage, repair)
+    if repair.kind in READ_REPAIRS:
+        return picture([*steps, *result], steps, text)._replace(title="Read repair")
+    return picture([*steps, *result], [*steps, *result], text)
 
 
 def _discovery_rows(stage: Stage, repair: KeyRepair) -> list[Step]:

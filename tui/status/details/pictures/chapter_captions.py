@@ -18,10 +18,11 @@ from tui.status.details.caption.faults import (
 from tui.status.details.caption.moment import Caption, caption
 from tui.status.details.caption.values import CRDT_RULE, HINTED_HANDOFF_RULE, SPLIT_BRAIN_RULE
 from tui.status.details.meaning import Meaning
-from tui.status.details.pictures import join_or_drain_picture, stage_of, stage_picture
+from tui.status.details.pictures import join_or_drain_picture, stage_picture
 from tui.status.details.pictures.anti_entropy import repair_caption
 from tui.status.details.pictures.hints import follows_mergeable_value
 from tui.status.details.pictures.key_repairs import lost_hint, repair_after_return
+from tui.status.details.pictures.model import stage_of
 from tui.status.state.flapping import flapping_text, is_flapping, is_mere_suspicion
 from tui.status.state.incident_accounts import IncidentAccount
 from tui.status.state.masters import architecture_of

@@ -112,7 +112,8 @@ def _is_drawn_in(stage: Stage, arrival: KeyArrival) -> bool:
         return False
     if stage.subject or stage.incident.separates(arrival.sender, arrival.node):
         returned_at -= EARLY_RETURN_US
-    is_after_catch_up = 0 < stage.incident.stage("returned").ended < arrival.at
+    catch_up = stage.incident.stage("returned")
+    is_after_catch_up = catch_up.skipped or 0 < catch_up.ended < arrival.at
     name = "trees clean" if is_after_catch_up else MECHANISMS[arrival.kind].stage
     return arrival.at >= returned_at and name == stage.record.name
 

@@ -13,6 +13,7 @@ from tui.status.details.caption.moment import Caption
 from tui.status.details.meaning import Meaning
 from tui.status.details.write_steps import Step
 from tui.status.state.incident_accounts import IncidentAccount
+from tui.status.state.masters import architecture_of
 from tui.view.episodes.model import (
     OBSERVATION_US,
     ClusterSnapshot,
@@ -21,6 +22,7 @@ from tui.view.episodes.model import (
     KeyDelivery,
     Report,
     ReportKind,
+    episode_id_of,
 )
 from tui.view.model import ClusterView
 
@@ -160,3 +162,11 @@ class Stage(NamedTuple):
                     replace(each, before=earlier.before) if earlier and is_continued else each
                 )
         return list(latest.values())
+
+
+def stage_of(view: ClusterView, incident: IncidentAccount, name: StageName) -> Stage:
+    """Return the input of a stage's picture for the view's followed key."""
+    episode_id = episode_id_of(incident)
+    episode = view.episodes.find(episode_id) or Episode(episode_id)
+    record = incident.stage(name)
+    return Stage(view, episode, incident, record, view.followed.key, architecture_of(view))

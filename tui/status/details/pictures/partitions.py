@@ -23,7 +23,7 @@ from tui.status.details.pictures.parts import (
     values_text,
     who,
 )
-from tui.status.details.write_steps import Step
+from tui.status.details.write_steps import Remark, Step
 from tui.view.episodes.model import END, START, Report
 from tui.view.format import counted
 
@@ -126,7 +126,23 @@ def re_replicate(stage: Stage) -> StagePicture:
         steps.append(note(removed, *variants, role="warn", at=removals[0].at))
     rows, brief = _transfers_and_total(stage)
     text, figure = _rebuild_caption(stage, absent), _figure(stage, "rebuilt")
-    return picture(steps + rows, brief or steps, text, figure)
+    kept = _kept_hint_rows(stage)
+    return picture([*steps, *kept, *rows], brief or steps, text, figure)
+
+
+def _kept_hint_rows(stage: Stage) -> list[Step]:
+    """Mark the new replica of the followed key if it needed no transfer, because it had the hint."""
+    snapshot = stage.episode.snapshots.get("rebuilt")
+    hints = [each for each in stage.episode.hints if each.key == stage.key]
+    if snapshot is None or not hints or hints[-1].lost_at or not stage.subject:
+        return []
+    hint, repairs = hints[-1], key_repairs(stage)
+    is_replica = any(node.name == hint.holder and node.is_replica for node in snapshot.nodes)
+    if not is_replica or snapshot.followed.key != stage.key or repairs.known or repairs.unexplained:
+        return []
+    labels = "its hint becomes a replica", "hint → replica", "replica"
+    mark = Remark(hint.holder, labels, "good", True, Meaning("fallback", about=hint.target))
+    return [Step(role="good", marks=(mark,), at=stage.record.began)]
 
 
 def _rebuild_caption(stage: Stage, absent: str) -> Caption:
