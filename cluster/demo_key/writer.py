@@ -18,7 +18,7 @@ from __future__ import annotations
 
 from base64 import b64encode
 from collections.abc import Callable, Mapping, Sequence
-from typing import Final
+from typing import Final, Literal
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -56,6 +56,8 @@ INTERACTIVE_AFTER_FAILURE_US: Final = 4 * SECOND
 """The same time in the `interactive` profile, which is as long as the Overview shows a picture."""
 PAUSE_MAX_US: Final = 20 * SECOND
 """Longest time without a write, however often nodes fail and recover."""
+ORDERED_PAUSE_MAX_US: Final = 60 * SECOND
+"""Time after which an ordered pause ends, because a link or a rewind can omit the order to resume."""
 _NODE_FAULTS: Final = ("kill", "wipe", "pause", "isolate", "leave", "drain")
 
 Copies = Mapping[NodeId, ReplicaJson]
@@ -71,6 +73,12 @@ class PlannedWrite(Struct, frozen=True):
     key: str
     value: bytes
     context: Context
+
+
+class WriterOrder(Struct, frozen=True, tag="writer"):
+    """An experiment's order to the writer. After `pause`, the writer sends one write per `write`."""
+
+    verb: Literal["pause", "write", "resume"]
 
 
 class DemoKeyWriter:
@@ -93,6 +101,8 @@ class DemoKeyWriter:
         self._owners: frozenset[NodeId] = frozenset()
         self._due_at: TimeUs = 0
         self._written_at: TimeUs = 0
+        self._paused_until: TimeUs = 0
+        self._has_ordered_write = False
         self._awaits_agreement = False
         self._early_writes = 0
         """Number of sides that haven't been written since the latest failure."""
@@ -108,6 +118,16 @@ class DemoKeyWriter:
         """Never write `key` again, because the user writes it."""
         if key == self._first_key or key in self.spare_keys:
             self._user_keys.add(key)
+
+    def obey(self, order: WriterOrder, now: TimeUs) -> None:
+        """Apply an order. If the user has taken over the key, a pause switches to an unused one."""
+        self._has_ordered_write = order.verb == "write"
+        if order.verb == "resume":
+            self._paused_until = 0
+        elif order.verb == "pause":
+            self._paused_until = now + ORDERED_PAUSE_MAX_US
+            unused = (key for key in (self.key, *self.spare_keys) if key not in self._user_keys)
+            self.key = next(unused, self.key)
 
     def expect_fault(self) -> None:
         """Let the next write enter at a replica, even if the fault leaves all nodes connected."""
@@ -128,8 +148,10 @@ class DemoKeyWriter:
         if self._awaits_agreement:
             self._due_at = now + PERIOD_US
             self._awaits_agreement = not all(_replicas_agree(copies, side) for side in sides)
-        if now < min(self._due_at, self._written_at + PAUSE_MAX_US):
+        due_at = max(min(self._due_at, self._written_at + PAUSE_MAX_US), self._paused_until)
+        if now < due_at and not self._has_ordered_write:
             return None
+        self._has_ordered_write = False
         side = sides[self._next_side % len(sides)]
         self._next_side += 1
         return self._plan_write(now, copies, side)

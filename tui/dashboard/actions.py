@@ -87,6 +87,8 @@ class FaultQueue:
         self.injector: FaultInjector | None = None
         self.refusal = READ_ONLY_VIEW
         """The notice that is shown if there is no injector."""
+        self.on_user_fault: Callable[[], object] = lambda: None
+        """Called when the user or a browser viewer requests a fault."""
         self._needs_confirmation = needs_confirmation
         self._shows_past = shows_past
         self._is_forming = is_forming
@@ -199,6 +201,7 @@ class FaultQueue:
             self._start_injection(notice, action)
 
     def _start_injection(self, notice: str, action: InjectionCall) -> None:
+        self.on_user_fault()
         self._show_notice(notice)
         self._tasks.spawn(self._run_injection(notice, action))
 
@@ -244,6 +247,7 @@ class FaultQueue:
             raise LabError("Faults in an inspected cluster can be injected only from the terminal.")
         if self._viewer_faults >= WAITING_MAX:
             raise LabError(BUSY)
+        self.on_user_fault()
         self._viewer_faults += 1
         try:
             async with self._lock:

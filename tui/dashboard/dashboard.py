@@ -25,6 +25,7 @@ from tui.dashboard.feed import (
 )
 from tui.dashboard.frame_widget import FrameView
 from tui.dashboard.key_controls import KeyValueControls
+from tui.dashboard.lost_hint import LostHintExperiment
 from tui.dashboard.menu.controls import MESSAGE_GROUPS, NODE_GROUPS, ActionMenu
 from tui.dashboard.options import (
     DashboardOptions,
@@ -93,6 +94,8 @@ class Dashboard:
         self.pointer = LinkNavigator(state, feed, keys, self.compare, self.perform_action)
         self.command_line = CommandLine(state, feed, keys, faults, self)
         self.walk = StageWalk(state, feed)
+        self.lost_hint = LostHintExperiment(state, feed, keys, faults)
+        faults.on_user_fault = lambda: self.lost_hint.try_stop("you took over")
         self._first_click_target = ""
         self._done_experiments: frozenset[ExperimentName] = frozenset()
         self.action_menu = ActionMenu(self)
@@ -218,7 +221,9 @@ class Dashboard:
             draws_controls=self.draws_controls,
             offers_talk=self.options.talk_outline is not None,
             own_address=self.options.own_address(),
-            done_experiments=self._done_experiments,
+            done_experiments=self._done_experiments | self.lost_hint.tried,
+            can_lose_hint=self.lost_hint.is_available,
+            experiment_step=self.lost_hint.progress,
         )
 
     def _screenshot_without_payloads(self, title: str) -> str:
@@ -314,7 +319,9 @@ class Dashboard:
                 self.action_menu.try_handle_action(action)
         elif self._lesson_list is None or self.state.closing or action in ("quit", "suspend"):
             if self.state.closing or not (
-                self._try_walk(action) or self.steps.try_handle_action(action)
+                self._try_walk(action)
+                or self._try_stop_experiment(action)
+                or self.steps.try_handle_action(action)
             ):
                 self.shortcuts.perform(action)
         elif action in ("back", "tutorial", "talk"):
@@ -337,10 +344,15 @@ class Dashboard:
         is_for_sheet = self.has_open_sheet and action in ("back", "older", "newer")
         return not is_for_sheet and self.walk.try_handle_action(action)
 
+    def _try_stop_experiment(self, action: Action) -> bool:
+        is_escape = action == "back" and not self.has_open_sheet
+        return is_escape and self.lost_hint.try_stop("you pressed Esc")
+
     def reset_history(
         self, view: ClusterView | None = None, *, keep_marks_until: TimeUs = 0
     ) -> None:
         """Clear the timeline when the source restarts, either from the beginning or from `view`."""
+        self.lost_hint.try_stop("the simulation was rewound")
         self.keys.operations.cancel()
         self.state.selection = replace(self.state.selection, look=EMPTY_SELECTION)
         self.feed.reset(view or ClusterView(), keep_marks_until)
@@ -470,6 +482,7 @@ class Dashboard:
     async def stop_controllers(self) -> None:
         """Finish saving files, and stop every other task of the controllers."""
         await self._saver.wait_until_saved()
+        await self.lost_hint.close()
         await self.compare.stop()
         await self.steps.stop()
         await self.keys.inspector.stop()

@@ -24,7 +24,7 @@ from tui.dashboard.options import DashboardOptions
 from tui.dashboard.selection import open_screen
 from tui.dashboard.state import DashboardState
 from tui.recording.rec_format import RecordedMark
-from tui.status.stories.story_selection import update_saved_traces
+from tui.status.stories.story_selection import EMPTY_SELECTION, update_saved_traces
 from tui.status.text.quorums import quorum_error, quorum_rule
 from tui.view.followed_key import key_switch_text
 from tui.view.key_operation import KeyOperation, Quorums, describe_operation, timeline_label
@@ -78,6 +78,11 @@ class KeyValueControls:
         self.inspector.show_key(key)
         trace = replace(self._state.selection.look, story=None, step=None, only=None, picture="")
         self._state.selection = replace(self._state.selection, partition=None, look=trace)
+
+    def follow_demo_key(self) -> None:
+        """Drop the user's choice, so that the screens track the key that the source observes."""
+        self.followed_key = ""
+        self._state.selection = replace(self._state.selection, partition=None, look=EMPTY_SELECTION)
 
     def set_quorums(self, quorums: Quorums) -> None:
         """Set the quorums of the user's later reads and writes, and say what they guarantee."""

@@ -13,6 +13,7 @@ from tui.keys import KEYS, controls_simulation, footer_label, is_available, undo
 from tui.names import SCREEN_TITLES, TAB_DIGITS, Action, ScreenName, Submenu
 from tui.offers.data import data_offers, key_offers, quorum_offers
 from tui.offers.faults import cut_offers, node_offers, split_offers
+from tui.offers.lost_hint import lost_hint_offers
 from tui.offers.model import CANCEL, Offer, SelectNode
 from tui.offers.steps import step_offers
 from tui.scene import Scene
@@ -38,6 +39,7 @@ def available_offers(scene: Scene, screen: ScreenName) -> list[Offer]:
         offers += node_offers(scene)
         offers += data_offers(scene)
         offers += split_offers(scene)
+        offers += lost_hint_offers(scene)
     offers += _shortcut_offers(scene, screen, {offer.shortcut for offer in offers})
     offers += _tab_offers(screen)
     return offers

@@ -11,9 +11,10 @@ from typing import Final, NamedTuple
 
 from cluster.config import SECOND
 from cluster.values.members import NodeId
-from tui.keys import BY_ACTION, is_available, node_to_restart
+from tui.keys import BY_ACTION, PROGRAM, is_available, node_to_restart
 from tui.names import TAB_DIGITS, ScreenName
 from tui.offers.faults import split_offers
+from tui.offers.lost_hint import faulty_nodes, lost_hint_offers
 from tui.scene import ExperimentName, Scene
 from tui.status.state.incident_accounts import unresolved_incidents
 from tui.status.state.masters import architecture_of
@@ -33,6 +34,8 @@ class Experiment(NamedTuple):
     """The suggestion, with each key enclosed in `|`."""
     node: NodeId | None = None
     """The node that the experiment's shortcut acts on."""
+    is_in_menu: bool = False
+    """Whether the experiment is the offer whose ID is `name`."""
 
 
 def experiments_in(view: ClusterView) -> Iterator[ExperimentName]:
@@ -76,7 +79,7 @@ def _is_ready(scene: Scene) -> bool:
     merges = (each for each in view.incidents if each.sibling_keys or each.merged_rooms)
     if any(scene.now < each.ended + _MERGE_SHOWN_US for each in merges):
         return False
-    has_fault = any(fault.kind not in ("join", "leave") for fault in view.casebook.lives.faults)
+    has_fault = faulty_nodes(view) or scene.experiment_step
     return not (has_fault or node_to_restart(view, None) or unresolved_incidents(view, scene.now))
 
 
@@ -86,9 +89,24 @@ def _possible_experiments(scene: Scene) -> Iterator[Experiment]:
         node = scene.selected if scene.selected in running else running[0]
         yield Experiment("kill", f"Next, press |k| to kill {node}.", node)
         if any(split_offers(scene)):
-            yield Experiment("split", "Next, press |o| and |Enter| to split the network.")
+            yield Experiment(
+                "split", "Next, press |o| and |Enter| to split the network.", is_in_menu=True
+            )
+        if any(lost_hint_offers(scene)):
+            lose = "Next, press |o| and |Enter| to lose a hint"
+            yield Experiment("anti-entropy", f"{lose} and see anti-entropy.", is_in_menu=True)
+            yield Experiment("read repair", f"{lose} and see a read repair.", is_in_menu=True)
         yield Experiment("pause", f"Next, press |p| to pause {node} without killing it.", node)
     yield Experiment("add", "Next, press |a| to add a node and watch the ring change.")
     if is_available(BY_ACTION["run"], scene) and not (scene.compare.found or scene.compare.playing):
         keys = f"|{TAB_DIGITS['compare']}| and |Enter|"
         yield Experiment("compare", f"Next, press {keys} to compare designs with a master.")
+    yield Experiment("learn", _closing_suggestion(scene))
+
+
+def _closing_suggestion(scene: Scene) -> str:
+    if scene.tutorial and scene.offers_talk:
+        return "Next, press |t| for the tutorial, or |T| for the talk."
+    if scene.tutorial:
+        return "Next, press |t| for the tutorial."
+    return f"Next, run {PROGRAM} learn for the tutorial."

@@ -63,6 +63,16 @@ class ReplaceCuts(Struct, frozen=True):
     faults: tuple[FaultAction, ...]
 
 
+class LoseHint(Struct, frozen=True):
+    """Starts the experiment that loses a hint. If it `reads`, a read precedes anti-entropy."""
+
+    reads: bool
+
+    @property
+    def name(self) -> Literal["anti-entropy", "read repair"]:
+        return "read repair" if self.reads else "anti-entropy"
+
+
 class LessonCommand(Struct, frozen=True):
     """A command that the tutorial or its list of lessons performs."""
 
@@ -79,6 +89,7 @@ OfferCommand = (
     | OpenSubmenu
     | Cancel
     | ReplaceCuts
+    | LoseHint
     | LessonCommand
 )
 

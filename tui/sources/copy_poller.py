@@ -68,6 +68,10 @@ class CopyPoller:
             for name, held in self._reported.items():
                 self._emit(CopyObserved(key, name, held))  # Some values might have been withheld.
 
+    def forget_choice(self) -> None:
+        """Let the demo choose the key again."""
+        self._is_chosen = False
+
     def follow_demo_key(self, key: str, replaces: str = "") -> None:
         """Poll a key of the demo's writer, unless the user has chosen a key."""
         if not self._is_chosen:

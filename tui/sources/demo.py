@@ -16,6 +16,7 @@ from cluster.demo_key.writer import (
     Copies,
     DemoKeyWriter,
     PlannedWrite,
+    WriterOrder,
     group_by_side,
 )
 from cluster.lab.demo import AUDIT_MAX, Demo
@@ -72,8 +73,11 @@ class DemoSource:
     async def write_repeatedly(self) -> None:
         """Write the demo key on nodes that have been started, until the task is cancelled."""
         try:
-            await self._write_until_stopped()
-            await asyncio.Event().wait()  # A fault still reads the copies through the clients.
+            self._live.copies.follow_demo_key(self.writer.key)
+            await self._demo.lab.wait_until_serving()
+            while True:
+                await self._send_due_write()
+                await asyncio.sleep(TICK_US / 1e6)
         finally:
             await cancel_and_wait(*self._writes)
             await asyncio.gather(*(client.close() for client in self._clients.values()))
@@ -125,17 +129,25 @@ class DemoSource:
     async def stop(self) -> None:
         await self._demo.stop()
 
-    async def _write_until_stopped(self) -> None:
-        writer = self.writer
-        self._live.copies.follow_demo_key(writer.key)
-        await self._demo.lab.wait_until_serving()
-        while not writer.is_stopped:
-            async with self._planning:
-                copies = await self._read_copies(writer.key)
-                sides = group_by_side(tuple(copies), self._are_linked)
-                if (write := writer.next_write(clock.now(), copies, sides)) is not None:
-                    self._writes.spawn(self._send(write))
-            await asyncio.sleep(TICK_US / 1e6)
+    async def order_writer(self, order: WriterOrder) -> str:
+        """Pass an order to the writer, and return its key. A pause also follows that key again."""
+        async with self._planning:
+            self.writer.obey(order, clock.now())
+        if order.verb == "pause":
+            self._live.copies.forget_choice()
+            self._live.copies.follow_demo_key(self.writer.key)
+        elif order.verb == "write":
+            await self._send_due_write()
+        return self.writer.key
+
+    async def _send_due_write(self) -> None:
+        if self.writer.is_stopped:
+            return
+        async with self._planning:
+            copies = await self._read_copies(self.writer.key)
+            sides = group_by_side(tuple(copies), self._are_linked)
+            if (write := self.writer.next_write(clock.now(), copies, sides)) is not None:
+                self._writes.spawn(self._send(write))
 
     async def _switch_key_if_missed(self, fault: FaultAction) -> None:
         """Switch to another key if the fault would miss all replicas of the current key."""

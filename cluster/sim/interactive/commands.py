@@ -12,6 +12,7 @@ from cluster.config import (
     ProfileName,
     dashboard_partitions,
 )
+from cluster.demo_key.writer import WriterOrder
 from cluster.facts import (
     Fact,
 )
@@ -102,7 +103,7 @@ class Rewind(Struct, frozen=True, tag="rewind"):
     to: int
 
 
-UserAction = FaultRequest | ManualRequest | StepCommand
+UserAction = FaultRequest | ManualRequest | StepCommand | WriterOrder
 """A command that changes the course of a simulation, and that a replay must therefore repeat."""
 
 
@@ -139,7 +140,7 @@ class SimResponse(Struct, frozen=True):
     """Current simulated time, in microseconds."""
     facts: list[Fact] = []
     message: str = msgspec.field(name="said", default="")
-    """Status message for a manual fault that was applied."""
+    """Status message for a manual fault that was applied, or the key of a `WriterOrder`."""
     refused: str = ""
     """Error message for a manual fault or a step that was rejected."""
     restarted: bool = msgspec.field(name="again", default=False)

@@ -14,6 +14,7 @@ from cluster.demo_key.writer import (
     Copies,
     DemoKeyWriter,
     PlannedWrite,
+    WriterOrder,
     group_by_side,
 )
 from cluster.facts import CopyObserved, Fact, KeyFollowed, ProcessObserved
@@ -145,20 +146,34 @@ class BackgroundWrites:
         self.writer = DemoKeyWriter(profile=world.config.profile, rotates=rotates)
         self.is_followed = True
         """Whether the observer follows the writer's key, because the user hasn't chosen one."""
+        self._has_stopped_ticking = False
         self._requests = requests
         self._world, self._stepper, self._observer = world, stepper, observer
 
     def tick(self) -> None:
         """Send the write that is due, and schedule the next call."""
-        world = self._world
-        if self.writer.is_stopped:
-            return
-        world.after(TICK_US, self.tick)
+        self._has_stopped_ticking = self.writer.is_stopped
+        if not self._has_stopped_ticking:
+            self._world.after(TICK_US, self.tick)
+            self._send_due_write()
+
+    def obey(self, order: WriterOrder) -> None:
+        """Pass an order to the writer. A pause also makes the observer follow the writer's key."""
+        self.writer.obey(order, self._world.now)
+        if order.verb == "pause":
+            self.is_followed = True
+            self._observer.follow(self.writer.key)
+        if self._has_stopped_ticking:
+            self.tick()
+        elif order.verb == "write":
+            self._send_due_write()
+
+    def _send_due_write(self) -> None:
         if self._stepper.active:
             return
         copies = self._read_copies(self.writer.key)
         sides = group_by_side(tuple(copies), self._are_linked)
-        if (write := self.writer.next_write(world.now, copies, sides)) is not None:
+        if (write := self.writer.next_write(self._world.now, copies, sides)) is not None:
             self._send(write)
 
     def prepare_for(self, fault: FaultAction, member_count: int) -> None:

@@ -25,6 +25,7 @@ from msgspec import Struct
 from msgspec.structs import asdict, fields
 
 from cluster.config import SECOND, TimeUs
+from cluster.demo_key.writer import WriterOrder
 from cluster.sim.faults import node_names
 from cluster.sim.interactive.commands import Setup, UserAction
 from cluster.sim.interactive.manual_requests import ManualRequest
@@ -85,9 +86,14 @@ class ReplayLink(Struct, frozen=True):
 
     @property
     def followed_key(self) -> str:
-        """The key of the last read or write, or an empty string."""
-        keys = [action.key for _, action in self.actions if isinstance(action, ManualRequest)]
-        return keys[-1].decode() if keys else ""
+        """The key of the user's last read or write, unless an experiment has followed it."""
+        key, is_experiment = "", False
+        for _, action in self.actions:
+            if isinstance(action, WriterOrder):
+                key, is_experiment = "", action.verb != "resume"
+            elif isinstance(action, ManualRequest) and not is_experiment:
+                key = action.key.decode()
+        return key
 
 
 def simulator_fingerprint() -> str:
@@ -257,6 +263,8 @@ def _format_action(action: UserAction) -> str:
         return f"{fault.order} {fault.compact_arguments}".strip()
     if isinstance(action, StepCommand):
         return action.text
+    if isinstance(action, WriterOrder):
+        return f"writer {action.verb}"
     values = [action.value.decode()] if action.kind == "put" else []
     options = [
         f"{field.name}={int(value)}"
@@ -276,12 +284,14 @@ def _parse_link_fault(verb: str, arguments: str) -> FaultAction:
 
 
 def _parse_action(text: str, request_id: int) -> UserAction:
-    """Parse a fault (`kill n3`), a request (`put n1 KEY VALUE w=1`) or a step command. Raise
-    `ValueError` if it is invalid.
+    """Parse a fault (`kill n3`), a request (`put n1 KEY VALUE w=1`), a step command or an order
+    (`writer pause`). Raise `ValueError` if it is invalid.
     """
     verb, _, subject = text.partition(" ")
     if verb in STEP_SYNTAX:
         return parse_step(text)
+    if verb == "writer":
+        return msgspec.convert({"verb": subject}, WriterOrder)
     # With a node and a key, `add` is a request that increments a counter.
     if verb in FAULT_VERBS and not (verb == "add" and " " in subject.strip()):
         return toggle_if_repeated(_parse_link_fault(verb, subject))

@@ -32,6 +32,7 @@ from cluster.config import (
     ProfileName,
     RingConfig,
 )
+from cluster.demo_key.writer import WriterOrder
 from cluster.effects import Response
 from cluster.facts import (
     Fact,
@@ -242,6 +243,11 @@ class InteractiveSim:
             if self.setup.background_writes:
                 self.background.prepare_for(requested_fault(action), len(self.faults.expected))
             return self.stepper.inject_fault(lambda: self.acts.perform(action))
+        if isinstance(action, WriterOrder):
+            if not self.setup.background_writes:
+                raise FaultRefusedError("this simulation has no background writes")
+            self.background.obey(action)
+            return self.background.writer.key
         if action.kind == "put":
             self.background.writer.release(action.key.decode(errors="replace"))
         return self.stepper.start_request(
@@ -477,7 +483,7 @@ class WatchSession:
                     return self._build_response(error_text=STILL_REWINDING, code="rewinding")
                 self._replay_queue.clear()
                 self.simulation.step(command)
-            case FaultAction() | Toggle() | ManualRequest() | StepCommand():
+            case FaultAction() | Toggle() | ManualRequest() | StepCommand() | WriterOrder():
                 return self._apply_user_action(command)
             case ReplicaQuery():
                 return replace(

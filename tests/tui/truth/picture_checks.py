@@ -45,7 +45,7 @@ _DRAWN_US: Final = 30 * SECOND
 _AFTER_RETURN: Final = ("back", "returned", "trees clean", "one view")
 _LATE_KINDS: Final = ("follows", "discarded", "value changed", "master data")
 """The kinds of work that can follow their stage's end, on a node that was running at that end."""
-_OPERATION_KINDS: Final = ("replicas", "request", "response", "no quorum", "fallback", "message", "unobserved", "quorum", "sloppy quorum")  # fmt: skip
+_OPERATION_KINDS: Final = ("replicas", "request", "response", "no quorum", "fallback", "message", "unobserved", "read repair", "quorum", "sloppy quorum")  # fmt: skip
 _NODE: Final = re.compile(r"\bn\d+\b")
 _NUMBER: Final = re.compile(r"(?<![\w,])\d+(?:,\d{3})*")
 

@@ -343,9 +343,13 @@ class Judge:
     def outdated_reply(self, meaning: Meaning) -> bool:
         """The coordinator's own replica sends no reply, so a peer's reply must have changed it."""
         (name,) = meaning.nodes
-        if meaning.targets in ((), (name,)):
-            return any(at >= self.since for at in self.wiretap.read_repairs[name])
-        (coordinator,) = meaning.targets
+        if not meaning.targets and any(at >= self.since for at in self.wiretap.read_repairs[name]):
+            return True
+        return any(
+            self._was_repaired(meaning, name, each) for each in meaning.targets or self.hosts
+        )
+
+    def _was_repaired(self, meaning: Meaning, name: NodeId, coordinator: NodeId) -> bool:
         reads = {m.body.number: m.body.key for m in self.delivered(coordinator, name, ReplicaRead)}
         repairs = [m for m in self.sent(coordinator, name, ReplicaWrite) if not m.body.number]
         return any(

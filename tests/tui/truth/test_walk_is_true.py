@@ -44,7 +44,9 @@ class Run(DashboardRun):
         self.is_held = lambda _fact: False
         latest_polls = {fact.payload.subject: fact for fact in self._held if is_poll(fact)}
         self.feed.facts.extend(fact for fact in self._held if not is_poll(fact))
-        self.feed.facts.extend(replace(fact, at=self.now) for fact in latest_polls.values())
+        self.feed.facts.extend(
+            replace(f, at=self.now) for f in self._held if f in latest_polls.values()
+        )
         return self.run(3)
 
     def write(self, value: bytes) -> None:
@@ -93,7 +95,7 @@ def test_hint_that_follows_the_restart_is_the_one_that_is_delivered() -> None:
 
 
 def test_stops_draw_all_gossip_and_the_comparisons() -> None:
-    run, told = Run(seed=2), set()
+    run, told = Run(), set()
 
     def note(fact: Fact) -> None:
         change = fact.payload
@@ -101,7 +103,9 @@ def test_stops_draw_all_gossip_and_the_comparisons() -> None:
             told.add((fact.node, change.claim.state.label))
 
     run.world.watchers.append(note)
-    run.run("kill n2", 2).is_held = lambda fact: fact.node not in ("n1", "n3", "n4", "n5")
+    run.run("pause n2", 2, "kill n2", 2).is_held = lambda fact: (
+        fact.node not in ("n1", "n3", "n4", "n5")
+    )
     run.run("start n2").advance(300 * MS)
     stops = run.release().walk()
 

@@ -14,6 +14,7 @@ from msgspec.structs import replace
 from tui.dashboard.actions import FaultQueue
 from tui.dashboard.command_line import CommandLine
 from tui.dashboard.key_controls import KeyValueControls
+from tui.dashboard.lost_hint import LostHintExperiment
 from tui.dashboard.state import DashboardState
 from tui.dashboard.stepping.controls import StepModeControls
 from tui.draw.frame import ClickRegion, Frame
@@ -26,6 +27,7 @@ from tui.offers.model import (
     Cancel,
     FollowKey,
     LessonCommand,
+    LoseHint,
     Offer,
     OfferCommand,
     OfferGroup,
@@ -53,6 +55,7 @@ class MenuHost(Protocol):
     faults: FaultQueue
     steps: StepModeControls
     command_line: CommandLine
+    lost_hint: LostHintExperiment
 
     def displayed_scene(self) -> Scene: ...
     def offers(self, scene: Scene) -> list[Offer]: ...
@@ -121,6 +124,8 @@ class ActionMenu:
             host.keys.track_key(command.key)
         elif isinstance(command, ReplaceCuts):
             host.faults.replace_cuts(command.faults)
+        elif isinstance(command, LoseHint):
+            host.lost_hint.start(command)
         elif isinstance(command, LessonCommand):
             host.run_lesson_command(command)
         elif not isinstance(command, Cancel):
@@ -137,10 +142,10 @@ class ActionMenu:
         self.highlighted = next((each for each in ids if each in _DEFAULTS), ids[0])
 
     def _take_keyboard(self) -> None:
-        """Open the menu for the keyboard. While the screen suggests a split, Enter performs it."""
+        """Open the menu for the keyboard. While the screen suggests an offer, Enter performs it."""
         experiment = next_experiment(self.host.displayed_scene(), self.host.state.selection.screen)
-        if experiment is not None and experiment.name == "split" and self.submenu is None:
-            self.groups, self.highlighted = ALL_GROUPS, "split"
+        if experiment is not None and experiment.is_in_menu and self.submenu is None:
+            self.groups, self.highlighted = ALL_GROUPS, experiment.name
         else:
             self.groups = self.groups or ALL_GROUPS
             self._highlight_default()

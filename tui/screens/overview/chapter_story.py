@@ -22,7 +22,8 @@ from tui.status.details.caption.moment import Caption
 from tui.status.details.incident_stages import incident_stages
 from tui.status.details.pictures import join_or_drain_picture, stage_picture
 from tui.status.details.pictures.chapter_captions import ChapterKind, chapter_caption
-from tui.status.details.pictures.model import StagePicture
+from tui.status.details.pictures.key_repairs import lost_hint_row
+from tui.status.details.pictures.model import StagePicture, stage_of
 from tui.status.details.write_steps import Step
 from tui.status.state.incident_accounts import IncidentAccount
 from tui.status.state.masters import architecture_of
@@ -66,6 +67,7 @@ _TITLES: Final[dict[ChapterKind, tuple[str, str]]] = {
     "detection": ("how the others found out about {node}", "how the nodes found out"),
     "failover": ("the failover from {node}", "the failover"),
     "hints": ("the hints for {node}", "the hints"),
+    "loss": ("the lost hint for {node}", "the lost hint"),
     "rebuild": ("the rebuild without {node}", "the rebuild"),
     "return": ("the return of {node}", "after the heal"),
     "join": ("the join of {node}", "the join"),
@@ -105,6 +107,9 @@ def chapter_story(scene: Scene, chapter: Chapter) -> ChapterStory | None:
         picture = join_or_drain_picture(scene.view, source, highlighted_key(scene))
         section = Section(_WHOLE, steps=picture.brief_steps)
         return ChapterStory((section,), caption, _titles(scene, chapter, source.subject))
+    if chapter.kind == "loss":
+        loss = _loss_sections(lost_hint_row(stage_of(scene.view, source, "hints")), source)
+        return ChapterStory(tuple(loss), caption, _titles(scene, chapter, source.subject))
     names = CHAPTER_STAGES[chapter.kind]
     stages = [s for s in incident_stages(scene.view, scene.now, source) if s.name in names]
     pictures = _pictures_so_far(scene, chapter, source, stages)
@@ -145,11 +150,8 @@ def _sections(
     stages: list[IncidentStage],
     pictures: dict[StageName, StagePicture],
 ) -> tuple[Section, ...]:
-    sections: list[Section] = []
+    sections = _loss_sections(pictures["back"].lost_hint if "back" in pictures else None, source)
     slots = _WITHOUT_HINT if _is_repaired_without_hint(pictures) else _SLOTS
-    if "back" in pictures and (loss := pictures["back"].lost_hint) is not None:
-        time = step_time(loss, source.began, is_short=True)
-        sections.append(Section(Slot(1, 1), rank=1, steps=(loss,), title="Disk wiped", time=time))
     for stage, title in zip(stages, stage_titles(scene, stages), strict=True):
         slot = slots.get(stage.name, _WHOLE)
         if stage.name == "one view" and architecture_of(scene.view) != "masterless":
@@ -168,6 +170,13 @@ def _sections(
             )
         sections.append(section)
     return tuple(sections)
+
+
+def _loss_sections(loss: Step | None, incident: IncidentAccount) -> list[Section]:
+    if loss is None:
+        return []
+    time = step_time(loss, incident.began, is_short=True)
+    return [Section(Slot(1, 1), rank=1, steps=(loss,), title="Disk wiped", time=time)]
 
 
 def _is_repaired_without_hint(pictures: dict[StageName, StagePicture]) -> bool:

@@ -18,6 +18,8 @@ from cluster.config import SECOND
 from tui.scene import Scene
 from tui.screens.panels.stages import recent_incident
 from tui.status.details.pictures.chapter_captions import ChapterKind, chapter_caption
+from tui.status.details.pictures.key_repairs import repair_after_return
+from tui.status.details.pictures.model import stage_of
 from tui.status.state.flapping import RELAPSE_US, is_flapping, is_mere_suspicion
 from tui.status.state.incident_accounts import IncidentAccount, incident_accounts
 from tui.status.state.masters import architecture_of
@@ -57,7 +59,7 @@ class Chapter(NamedTuple):
 
     @property
     def starts_with_fault(self) -> bool:
-        return self.kind in ("detection", "join", "drain")
+        return self.kind in ("detection", "loss", "join", "drain")
 
 
 def current_chapter(scene: Scene, operation_at: int) -> Chapter | None:
@@ -111,7 +113,16 @@ def held_until(scene: Scene, chapter: Chapter) -> int:
     ended = chapter.ended or scene.now
     if chapter.kind != "hints":
         ended = min(ended, chapter.due + _RUNNING_US)
-    return max(chapter.shown_at + _hold_us(scene, chapter), ended + _RESULT_US)
+    return max(_captioned_at(scene, chapter) + _hold_us(scene, chapter), ended + _RESULT_US)
+
+
+def _captioned_at(scene: Scene, chapter: Chapter) -> int:
+    """Return the time of a chapter's whole caption. After a lost hint, that caption names the repair."""
+    if chapter.kind == "return" and isinstance(chapter.source, IncidentAccount):
+        stage = stage_of(scene.view, chapter.source, "returned")
+        if stage.lost_hint is not None and (repair := repair_after_return(stage)) is not None:
+            return max(chapter.shown_at, repair.at)
+    return chapter.shown_at
 
 
 def _hold_us(scene: Scene, chapter: Chapter) -> int:
@@ -171,6 +182,8 @@ def _incident_chapters(scene: Scene, incident: IncidentAccount) -> Iterator[Chap
         due = max(hints.began, incident.began + _HINTS_AFTER_US, detected_at + _RESULT_US)
         if due < (hints.ended or due + 1):
             yield Chapter("hints", due, hints.ended, incident)
+    if (lost := stage_of(scene.view, incident, "hints").lost_hint) is not None:
+        yield Chapter("loss", lost.lost_at, lost.lost_at, incident)
     if rebuilt.began and architecture == "masterless":
         yield Chapter("rebuild", rebuilt.began, rebuilt.ended, incident)
     is_denied = incident.false_alarm and incident.stage("suspected").began

@@ -135,7 +135,7 @@ def paint_incident_panel(
         tab=tab,
         status=status,
         status_role=role,
-        legend=() if is_quiet else legends,
+        legend=() if is_quiet or scene.experiment_step else legends,
         border="warn" if role == "warn" else "border",
     )
     if inner.width and inner.height:
@@ -177,6 +177,9 @@ def next_step_lines(scene: Scene, width: int) -> list[str]:
     """Return the next step in as few rows as possible. Only the step of a diagnosis takes
     precedence over a countdown.
     """
+    if scene.experiment_step and not scene.frozen:
+        line = scene.experiment_step
+        return [first_fitting([f"{line} Esc stops.", line], width) or fit(line, width)]
     texts = _diagnosed_step_texts(scene)
     if not texts and not _has_countdown(scene):
         texts = required_action_texts(scene.view, scene.now)

@@ -29,6 +29,7 @@ from tui.status.stories.story import CausalTrace, operation_kind, operation_resu
 
 _DECISIONS: Final[dict[str, MarkKind]] = {"good": "quorum", "warn": "sloppy quorum"}
 """The kind of a successful operation's decision, by its role."""
+_COPIES: Final[tuple[MarkKind, ...]] = ("copy", "message", "outdated reply")
 
 
 class Remark(NamedTuple):
@@ -121,7 +122,7 @@ def _arrow_step(row: SequenceRow, diagram: SequenceDiagram) -> Step:
 
 def _labels_of(row: SequenceRow) -> tuple[str, ...]:
     """Return a row's labels. Each label of a counted copy has the copy's number and a noun."""
-    if not row.copy_number:
+    if not row.copy_number or row.is_outdated:
         return row.labels
     numbered = (label for label in row.labels if label.startswith(f"{ordinal(row.copy_number)} "))
     arrival = row.fact.payload
@@ -132,6 +133,8 @@ def _labels_of(row: SequenceRow) -> tuple[str, ...]:
 
 def _meaning_of(row: SequenceRow, values: tuple[str, ...] = ()) -> Meaning | None:
     payload = row.fact.payload
+    if row.is_outdated:
+        return Meaning("outdated reply", count=row.copy_number)
     if not row.is_arrow and (row.copy_number or isinstance(payload, CopyStored)):
         return Meaning("copy", count=row.copy_number)
     match payload:
@@ -231,7 +234,7 @@ def _drop_comments(steps: tuple[Step, ...]) -> Iterator[Step]:
 
 def is_counted_copy(mark: Step | Remark | None) -> bool:
     meaning = mark.meaning if mark is not None else None
-    return meaning is not None and meaning.kind in ("copy", "message") and meaning.count > 0
+    return meaning is not None and meaning.kind in _COPIES and meaning.count > 0
 
 
 def _merge_copies(steps: tuple[Step, ...]) -> Iterator[Step]:
@@ -245,7 +248,10 @@ def _merge_copies(steps: tuple[Step, ...]) -> Iterator[Step]:
         decision = step.remark.meaning if step.remark is not None else None
         if decision is not None and decision.kind in _DECISIONS.values():
             if uncounted != rows[start:]:
-                rows[start:] = [*uncounted, _copies_row(decision.nodes, verb)]
+                rows[start:] = [
+                    *uncounted,
+                    _copies_row(decision.nodes, verb, _outdated_nodes(steps)),
+                ]
             start, uncounted = len(rows) + 1, []
         elif not is_counted_copy(step.remark):
             uncounted += [] if is_counted_copy(step) else [step]
@@ -255,12 +261,21 @@ def _merge_copies(steps: tuple[Step, ...]) -> Iterator[Step]:
     return iter(rows)
 
 
-def _copies_row(nodes: Sequence[NodeId], verb: str) -> Step:
+def _outdated_nodes(steps: Sequence[Step]) -> set[NodeId]:
+    replies = [(step.links[0].source, step.meaning) for step in steps if step.links]
+    replies += [(step.remark.node, step.remark.meaning) for step in steps if step.remark]
+    return {node for node, meaning in replies if meaning and meaning.kind == "outdated reply"}
+
+
+def _copies_row(nodes: Sequence[NodeId], verb: str, outdated: set[NodeId]) -> Step:
     """Return marks without numbers, because the order of the columns isn't that of the count."""
-    marks = (
-        Remark(node, (verb,), "good", meaning=Meaning("copy", count=n))
-        for n, node in enumerate(nodes, 1)
-    )
+    marks: list[Remark] = []
+    for number, node in enumerate(nodes, 1):
+        if node in outdated:
+            meaning = Meaning("outdated reply", count=number)
+            marks.append(Remark(node, ("outdated", "old"), "bad", meaning=meaning))
+        else:
+            marks.append(Remark(node, (verb,), "good", meaning=Meaning("copy", count=number)))
     return Step(marks=tuple(marks))
 
 

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 
 from msgspec.structs import replace
 
 from cluster.facts import Fact
+from cluster.values.members import NodeId
 from tui.status.stories.message_terms import labels_for_message_kind
 from tui.status.stories.message_wording import ordinal
 from tui.status.stories.quorum_count import QuorumCount
@@ -16,9 +17,13 @@ from tui.status.stories.sequence_row import SequenceRow, annotation_row
 class CopyRows:
     """Builds the rows of the copies that the coordinators of one operation counted."""
 
-    def __init__(self, count: QuorumCount, *, is_read: bool) -> None:
+    def __init__(
+        self, count: QuorumCount, *, is_read: bool, outdated: Collection[NodeId] = ()
+    ) -> None:
         self._count = count
         self._is_read = is_read
+        self._outdated = outdated
+        """The replicas whose replies lacked a version, according to the read's coordinator."""
 
     def own_copy(self, fact: Fact) -> SequenceRow:
         """Return the row in which a coordinator stores or reads its own copy."""
@@ -32,6 +37,20 @@ class CopyRows:
 
     def with_count(self, row: SequenceRow) -> SequenceRow:
         """Return the row of a confirmation, with its effect on the coordinator's count."""
+        return self._marked_if_outdated(self._counted(row), row.source)
+
+    def _marked_if_outdated(self, row: SequenceRow, replica: NodeId) -> SequenceRow:
+        if replica not in self._outdated:
+            return row
+        labels: tuple[str, ...] = ("outdated", "old")
+        if row.copy_number:
+            place = ordinal(row.copy_number)
+            labels = (f"{place} reply: outdated", f"{place}: outdated", f"{place}: old", "old")
+        text = f"{replica} lacks a version that another node returned, so it is outdated."
+        explanation = (row.explanation[0], text)
+        return replace(row, labels=labels, role="bad", explanation=explanation, is_outdated=True)
+
+    def _counted(self, row: SequenceRow) -> SequenceRow:
         if number := self._count.numbers.get(row.fact.id):
             return self._numbered(row, number, *self._details_of(row))
         coordinator = row.fact.node
@@ -58,7 +77,8 @@ class CopyRows:
                 text = f"{node} confirmed the operation in a message that was not traced."
                 row = annotation_row(next_fact, "note", (), "good", "Untraced messages", text)
                 details = (f": {node}, not traced", f": {node}")
-            yield replace(self._numbered(row, number, *details), is_timed=False, copy_holder=node)
+            row = self._marked_if_outdated(self._numbered(row, number, *details), node)
+            yield replace(row, is_timed=False, copy_holder=node)
 
     def _details_of(self, row: SequenceRow) -> tuple[str, ...]:
         if not self._is_read:

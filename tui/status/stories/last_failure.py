@@ -12,6 +12,7 @@ from tui.status.state.incident_accounts import (
     incident_accounts,
     unresolved_incidents,
 )
+from tui.view.episodes.model import episode_id_of
 from tui.view.model import ClusterView
 
 FAILURE_MARKS: Final = ("fault", "suspect", "dead")
@@ -45,7 +46,24 @@ def leading_incident(view: ClusterView, now: int, speed: float = 1.0) -> Inciden
         latest = max((i for i in reversed(resolved) if last_end < i.ended + result_us), key=rank)
         if not candidates or now < latest.ended + result_us:
             candidates.insert(0, latest)
-    return max(reversed(candidates), key=rank, default=None)
+    leaders = [each for each in candidates if not _has_erased_hint(view, each, candidates)]
+    return max(reversed(leaders), key=rank, default=None)
+
+
+def _has_erased_hint(
+    view: ClusterView, wipe: IncidentAccount, others: list[IncidentAccount]
+) -> bool:
+    """Return whether an incident erased the followed key's hint for a node that is still down. The
+    wipe then belongs to the story of that node.
+    """
+    for other in others if wipe.wiped else ():
+        if other.ended or other.began >= wipe.began:
+            continue
+        episode = view.episodes.find(episode_id_of(other))
+        hint = episode.lost_hint(view.followed.key) if episode is not None else None
+        if hint is not None and hint.holder == wipe.subject:
+            return True
+    return False
 
 
 def latest_news_at(incident: IncidentAccount) -> TimeUs:

@@ -142,6 +142,12 @@ def _build_diagram(
     return diagram
 
 
+def outdated_replicas(trace: CausalTrace) -> tuple[NodeId, ...]:
+    """Return the replicas that a read found to be outdated, and therefore repaired."""
+    payloads = (step.fact.payload for step in trace.steps) if operation_kind(trace) == "get" else ()
+    return next((each.replicas for each in payloads if isinstance(each, ReadRepaired)), ())
+
+
 def has_client_request(trace: CausalTrace) -> bool:
     """Return whether the trace of an operation includes the client's request. It doesn't if the
     request came through another node that did not trace it.
@@ -197,7 +203,8 @@ class _OperationRowBuilder:
         # A master reads only one copy, so there is nothing to count.
         has_quorum = architecture == "masterless" or not is_read
         self._count = count_copies(trace) if has_quorum else QuorumCount()
-        self._copies = CopyRows(self._count, is_read=is_read)
+        self._outdated = outdated_replicas(trace)
+        self._copies = CopyRows(self._count, is_read=is_read, outdated=self._outdated)
         self._responses = {
             arrow.received: arrow
             for arrow in trace.arrows
@@ -315,6 +322,8 @@ class _OperationRowBuilder:
             row = replace(row, in_flight=True)  # A truncated trace might only omit the arrival.
         if arrow.kind in (*_REPLICATION, *FORWARDS):
             row = replace(row, labels=with_value(row.labels, value))
+        if arrow.kind == "replicawrite" and arrow.to in self._outdated:
+            return replace(row, labels=("repair",), role="warn", topic="Read repair")
         if arrow.kind == "replicawrite" and self._is_fallback(arrow.to):
             absent = self.hints.get(arrow.to, "a replica")
             text = (

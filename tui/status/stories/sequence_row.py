@@ -38,6 +38,8 @@ class SequenceRow(Struct, frozen=True):
     """Whether the observer lacks the reports of the arrow's receiver."""
     copy_holder: NodeId | None = None
     """The node that has a counted copy, if only its coordinator reported that copy."""
+    is_outdated: bool = False
+    """Whether the row is a reply to a read that lacked a version."""
 
     @property
     def is_arrow(self) -> bool:

@@ -206,6 +206,11 @@ class Episode(Struct, frozen=True, gc=False):
     """The snapshots by the name of their stage. `START` and `END` name two further moments."""
     hints: tuple[KeyHint, ...] = ()
 
+    def lost_hint(self, key: str) -> KeyHint | None:
+        """Return a key's latest hint for the failed node, if the disk of its holder was erased."""
+        hints = [each for each in self.hints if each.key == key]
+        return hints[-1] if self.id.subject and hints and hints[-1].lost_at else None
+
     def explains(self, arrival: KeyArrival) -> bool:
         """Return whether a known message caused a change, however late the change was observed."""
         return any(

@@ -31,6 +31,7 @@ _RULES: Final[tuple[Callable[[Moment], Caption | None], ...]] = (
     masters.split,
     values.refused_write,
     requests.failed,
+    requests.read_repair,
     requests.hinted,
     values.waiting_write,
     values.mergeable_versions,

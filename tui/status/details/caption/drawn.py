@@ -10,6 +10,7 @@ from cluster.values.key_names import KeyName
 from cluster.values.members import NodeId
 from tui.status.details.meaning import Meaning
 from tui.status.details.write_steps import Step
+from tui.status.stories.sequence import outdated_replicas
 from tui.status.stories.story import CausalTrace, operation_kind, operation_result
 
 
@@ -30,6 +31,8 @@ class DrawnOperation(NamedTuple):
     unobserved: tuple[NodeId, ...]
     """The receivers whose reports are missing."""
     result: OperationFinished | None
+    outdated: tuple[NodeId, ...] = ()
+    """The replicas that a read has repaired."""
 
     @property
     def is_sloppy(self) -> bool:
@@ -66,4 +69,5 @@ def drawn_operation(trace: CausalTrace, steps: Sequence[Step]) -> DrawnOperation
         hints=tuple(hints),
         unobserved=tuple(dict.fromkeys(arrow.to for arrow in trace.arrows if arrow.is_unobserved)),
         result=operation_result(trace),
+        outdated=outdated_replicas(trace),
     )

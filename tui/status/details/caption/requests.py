@@ -40,6 +40,19 @@ def failed(moment: Moment) -> Caption | None:
     ).stating(response)
 
 
+def read_repair(moment: Moment) -> Caption | None:
+    drawn = moment.drawn
+    if drawn is None or not drawn.outdated:
+        return None
+    second = "Sending the newest version is a read repair."
+    return caption(
+        "read repair",
+        "warn",
+        (f"This read found {names(drawn.outdated)} outdated.", second),
+        ("This read found an outdated replica.", second),
+    ).stating(Meaning("read repair", (drawn.entry,), drawn.outdated))
+
+
 def hinted(moment: Moment) -> Caption | None:
     """Explain the drawn hint, which the polled cards show only later. During a split, the values of
     the followed key matter more.

@@ -13,7 +13,6 @@ from tui.status.details.pictures.key_repairs import (
     key_name,
     key_repairs,
     loss_meaning,
-    lost_hint,
     repair_row,
 )
 from tui.status.details.pictures.model import Stage, StagePicture
@@ -98,7 +97,7 @@ def repair_caption(stage: Stage, repair: KeyRepair | None) -> Caption:
     """Say why a node lacked the followed key's value, and which mechanism brought it. While a lost
     hint still awaits its repair, the second sentence is empty, so that the first one can stay.
     """
-    if (hint := lost_hint(stage)) is not None:
+    if (hint := stage.lost_hint) is not None:
         first = f"{hint.target} missed a write, and {hint.holder} lost that write's hint."
         meanings = [loss_meaning(hint)]
     else:

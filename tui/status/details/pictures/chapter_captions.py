@@ -21,7 +21,7 @@ from tui.status.details.meaning import Meaning
 from tui.status.details.pictures import join_or_drain_picture, stage_picture
 from tui.status.details.pictures.anti_entropy import repair_caption
 from tui.status.details.pictures.hints import follows_mergeable_value
-from tui.status.details.pictures.key_repairs import lost_hint, repair_after_return
+from tui.status.details.pictures.key_repairs import repair_after_return
 from tui.status.details.pictures.model import stage_of
 from tui.status.state.flapping import flapping_text, is_flapping, is_mere_suspicion
 from tui.status.state.incident_accounts import IncidentAccount
@@ -29,7 +29,9 @@ from tui.status.state.masters import architecture_of
 from tui.view.episodes.model import EpisodeId
 from tui.view.model import ClusterView
 
-ChapterKind = Literal["detection", "failover", "hints", "rebuild", "return", "join", "drain"]
+ChapterKind = Literal[
+    "detection", "failover", "hints", "loss", "rebuild", "return", "join", "drain"
+]
 
 
 def chapter_caption(
@@ -39,6 +41,8 @@ def chapter_caption(
         return _join_or_drain(view, source)
     if kind == "failover":
         return _brief_stage_caption(view, source, "promoted")
+    if kind == "loss":
+        return repair_caption(stage_of(view, source, "hints"), None)
     if kind == "rebuild":
         return _rebuild(view, source)
     if text := _poor_links(view, kind, source):
@@ -99,7 +103,7 @@ def _rebuild(view: ClusterView, incident: IncidentAccount) -> Caption:
 
 def _return(view: ClusterView, incident: IncidentAccount) -> Caption:
     stage = stage_of(view, incident, "returned")
-    if lost_hint(stage) is not None and not (incident.removed or incident.missing_partitions):
+    if stage.lost_hint is not None and not (incident.removed or incident.missing_partitions):
         return repair_caption(stage, repair_after_return(stage))
     term, rule = _repair_rule(view, incident)
     if incident.sides or incident.is_network_wide:

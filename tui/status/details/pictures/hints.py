@@ -20,7 +20,6 @@ from tui.status.details.pictures.key_repairs import (
     key_name,
     key_repairs,
     loss_meaning,
-    lost_hint,
     repair_rows,
 )
 from tui.status.details.pictures.model import Cell, Figure, Stage, StagePicture
@@ -232,7 +231,7 @@ def _hints_total(stage: Stage, delivered: Sequence[Report]) -> list[Step]:
     if not delivered:
         return []
     meaning, at = _delivered_meaning(delivered), max(each.last_at for each in delivered)
-    is_for_others = lost_hint(stage) is not None and not key_repairs(stage).known
+    is_for_others = stage.lost_hint is not None and not key_repairs(stage).known
     count, senders = (
         counted(meaning.count, "other hint" if is_for_others else "hint"),
         who(meaning.nodes),
@@ -289,7 +288,7 @@ def _catch_up_caption(stage: Stage, delivered: Sequence[Report], repairs: KeyRep
     hints = _delivered_meaning(delivered)
     count = qualify_total(stage.view, counted(hints.count, "hint"))
     first = f"{who(hints.nodes)} delivered {count} to {stage.subject or 'the other side'}."
-    if (lost := lost_hint(stage)) is not None:
+    if (lost := stage.lost_hint) is not None:
         second = f"The hint of {key_name(stage)} was lost with the disk of {lost.holder}."
         return caption("hint", "warn", (first, second)).stating(hints, loss_meaning(lost))
     other = key_repairs(stage.other("trees clean")).example

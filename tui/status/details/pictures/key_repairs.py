@@ -168,12 +168,6 @@ def _inferred_comparisons(stage: Stage, changes: Sequence[KeyArrival]) -> Iterat
             yield KeyRepair("anti-entropy", source, change.node, peers[source], gained, change)
 
 
-def lost_hint(stage: Stage) -> KeyHint | None:
-    """Return the followed key's latest hint for a failed node, if its holder's disk was erased."""
-    hints = [each for each in stage.episode.hints if each.key == stage.key]
-    return hints[-1] if stage.subject and hints and hints[-1].lost_at else None
-
-
 def loss_meaning(hint: KeyHint) -> Meaning:
     return Meaning("hint lost", (hint.holder,), about=hint.target)
 
@@ -183,7 +177,7 @@ def key_name(stage: Stage) -> str:
 
 
 def lost_hint_row(stage: Stage) -> Step | None:
-    if (hint := lost_hint(stage)) is None:
+    if (hint := stage.lost_hint) is None:
         return None
     labels = f"✕ loses the hint of {key_name(stage)}", "✕ loses the hint", "✕ hint"
     mark = Remark(hint.holder, labels, "bad", True, loss_meaning(hint))

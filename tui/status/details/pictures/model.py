@@ -20,6 +20,7 @@ from tui.view.episodes.model import (
     Episode,
     KeyArrival,
     KeyDelivery,
+    KeyHint,
     Report,
     ReportKind,
     episode_id_of,
@@ -108,6 +109,10 @@ class Stage(NamedTuple):
         snapshot = self.episode.snapshots.get(self.record.name)
         peers = (node for node in snapshot.nodes if node.name != self.subject) if snapshot else ()
         return not any(node.word == "silent" for node in peers)
+
+    @property
+    def lost_hint(self) -> KeyHint | None:
+        return self.episode.lost_hint(self.key)
 
     def other(self, name: StageName) -> Stage:
         """Return another stage of the same incident."""

@@ -1,0 +1,86 @@
+"""Decides when the experiments that lose a hint are safe, and which nodes they use.
+
+Both experiments kill one replica and erase the disk of one other node. Every acknowledged write is on
+at least two disks, so it survives. `tui.dashboard.lost_hint` runs the steps.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from cluster.config import INTERACTIVE, PROFILES
+from cluster.values.members import NodeId
+from tui.keys import BY_ACTION, is_available
+from tui.offers.model import LoseHint, Offer
+from tui.scene import Scene
+from tui.status.details.key_detail import key_hash_partition_and_owners
+from tui.status.health.findings import assess_health
+from tui.status.state.assessment import assess
+from tui.status.state.coverage import most_common_ring
+from tui.status.state.incident_accounts import unresolved_incidents
+from tui.view.model import ClusterView
+
+_REPLICAS_MIN: Final = 3
+"""With fewer replicas, a partition of both affected nodes would have no running replica."""
+_PATIENT_PROFILES: Final = frozenset(
+    name
+    for name, config in PROFILES.items()
+    if config.membership.evict_after_us >= INTERACTIVE.membership.evict_after_us
+)
+"""The profiles in which the killed node stays on the ring until the experiment restarts it."""
+
+
+def lost_hint_offers(scene: Scene) -> Iterator[Offer]:
+    if not scene.can_lose_hint or scene.stepping is not None or scene.frozen:
+        return
+    if is_available(BY_ACTION["add"], scene) and is_safe_to_lose_hint(scene.view, scene.now):
+        for label, reads in (("Lose a hint", False), ("Lose a hint, then read", True)):
+            command = LoseHint(reads)
+            yield Offer(command.name, label, "cluster", command)
+
+
+def is_safe_to_lose_hint(view: ClusterView, now: int) -> bool:
+    """Return whether a cluster is healthy, and has enough replicas and a node to keep a hint."""
+    assessment, ring = assess(view, now), most_common_ring(view.nodes, now)
+    if assessment.architecture != "masterless" or ring is None or view.sample is not None:
+        return False
+    if not _REPLICAS_MIN <= len(ring.owners[0]) < len(ring.members) or assessment.write_quorum < 2:
+        return False
+    if any(node.profile not in _PATIENT_PROFILES for node in view.nodes.values()):
+        return False
+    if faulty_nodes(view) or unresolved_incidents(view, now):
+        return False
+    return assess_health(view, now).state == "HEALTHY"
+
+
+def faulty_nodes(view: ClusterView) -> set[NodeId]:
+    """Return the subjects of the active faults. A fault of the whole network has an empty name."""
+    return {e.subject for e in view.casebook.lives.faults if e.kind not in ("join", "leave")}
+
+
+def replicas_of(view: ClusterView, key: str) -> tuple[NodeId, ...]:
+    _, _, owners = key_hash_partition_and_owners(key, most_common_ring(view.nodes, view.at))
+    return owners
+
+
+def choose_victim(view: ClusterView, replicas: Sequence[NodeId]) -> NodeId:
+    """Return the replica that has failed least often, so that repeats don't look like a crash loop.
+    Among equals, prefer one whose arrows from the other replicas have room for their labels.
+    """
+
+    def rank(name: NodeId) -> tuple[int, int]:
+        failures = sum(each.is_failure_of(name) for each in view.incidents)
+        nearest = min(_columns_between(view, name, other) for other in replicas if other != name)
+        return failures, -nearest
+
+    return min(replicas, key=rank)
+
+
+def choose_reader(view: ClusterView, replicas: Sequence[NodeId], victim: NodeId) -> NodeId:
+    return max(replicas, key=lambda name: _columns_between(view, name, victim))
+
+
+def _columns_between(view: ClusterView, one: NodeId, other: NodeId) -> int:
+    names = list(view.nodes)
+    return abs(names.index(one) - names.index(other))
