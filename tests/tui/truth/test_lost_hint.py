@@ -81,8 +81,8 @@ async def test_experiment_draws_its_repair_for_its_reading_time(seed, name) -> N
     assert [each.code for each in shown[-1][0].meanings] == ["", name]
     assert [each.code for each in run.walk()["trees clean"].repairs] == [name]
     run.session.simulation.players.check_for_lost_writes()
-    workload = run.run(2).feed.view.workload
-    assert (workload.audited > 0, workload.missing) == (True, 0)
+    workload = run.run(2).feed.view.load
+    assert (workload.audited > 0, workload.unreadable) == (True, 0)
     assert run.offered == EXPERIMENTS
 
 

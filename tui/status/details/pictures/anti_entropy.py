@@ -109,7 +109,7 @@ def repair_caption(stage: Stage, repair: KeyRepair | None) -> Caption:
     if repair.kind == "anti-entropy":
         term, second = "Anti-entropy", f"Anti-entropy compared the replicas, so {sent}."
     elif repair.kind in READ_REPAIRS:
-        term, second = "read repair", f"A read noticed that, so {sent}: a read repair."
+        term, second = "read repair", f"{repair.target}'s reply was old, so {sent}: a read repair."
     else:
         term = "replica"
         second = f"{MECHANISMS[repair.kind].name} from {repair.source} updated that replica first."

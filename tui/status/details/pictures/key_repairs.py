@@ -179,7 +179,8 @@ def key_name(stage: Stage) -> str:
 def lost_hint_row(stage: Stage) -> Step | None:
     if (hint := stage.lost_hint) is None:
         return None
-    labels = f"✕ loses the hint of {key_name(stage)}", "✕ loses the hint", "✕ hint"
+    key = key_name(stage).rpartition("/")[2] or key_name(stage)
+    labels = f"✕ loses {key}'s hint", "✕ loses this hint", "✕ hint"
     mark = Remark(hint.holder, labels, "bad", True, loss_meaning(hint))
     return Step(role="bad", marks=(mark,), at=hint.lost_at)
 
