@@ -34,7 +34,11 @@ from tui.screens.overview.columns import ColumnLayout, lay_out_columns
 from tui.screens.overview.columns_panel import paint_walls
 from tui.screens.panels.ring_state import ring_state
 from tui.screens.panels.wrapping import wrap
-from tui.status.details.inspected_copies import explain_version_vector, inspected_copies
+from tui.status.details.inspected_copies import (
+    explain_version_vector,
+    inspected_copies,
+    stored_contexts,
+)
 from tui.status.details.key_copies import KeyCopies
 from tui.status.details.key_detail import format_context, missing_values_reason
 from tui.status.state.coverage import most_common_ring
@@ -139,7 +143,7 @@ def _vector_lines(layout: ColumnLayout, copies: KeyCopies) -> ColumnTexts:
     for column in layout.columns:
         copy = copies.nodes.get(column.nodes[0])
         if copy is not None and not column.counts_others:
-            text = format_context(copy.context)
+            text = format_context(copy.context, stored_contexts(copies))
             lines[copy.node] = wrap(text, max(2, column.width), max_lines=_VECTOR_ROWS_MAX)
     return lines
 

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.values.versions import node_of_actor
+from cluster.values.versions import Context, node_of_actor
+from tui.status.details.counter_names import explain_further_counters
 from tui.status.details.key_copies import KeyCopies, key_copies
 from tui.status.details.key_detail import format_context
 from tui.view.followed_key import FollowedKey, ObservedCopy
@@ -43,6 +43,10 @@ def _as_observed(inspection: KeyInspection) -> FollowedKey:
     )
 
 
+def stored_contexts(copies: KeyCopies) -> list[Context]:
+    return [copy.context for copy in copies.nodes.values()]
+
+
 def explain_version_vector(copies: KeyCopies, *, counts_one_key: bool) -> str:
     """Explain the version vector of one of the newest copies. Return "" if no copy has one.
 
@@ -52,15 +56,18 @@ def explain_version_vector(copies: KeyCopies, *, counts_one_key: bool) -> str:
     if not contexts:
         return ""
     context = max(contexts, key=len)
-    writes = Counter[str]()
-    for actor, count in context.items():
-        writes[node_of_actor(actor)] += count
+    vector = format_context(context, stored_contexts(copies))
     if not counts_one_key:
-        return f"The version {format_context(context)} names the master that made this write, and the write's number."
-    if len(writes) > _EXAMPLE_NODES_MAX:
+        return (
+            f"The version {vector} names the master that made this write, and the write's number."
+        )
+    if further := explain_further_counters(stored_contexts(copies)):
+        example = next(iter(further.values()))
+        return f"A version vector counts the writes through each node. {example}"
+    if len(context) > _EXAMPLE_NODES_MAX:
         return "A version vector counts the writes that a value includes, by the node that coordinated them."
-    (first, count), *others = sorted(writes.items())
+    (first, count), *others = sorted((node_of_actor(actor), n) for actor, n in context.items())
     parts = [f"{counted(count, 'write')} coordinated by {first}"]
     parts += [f"{count:,} by {node}" for node, count in others]
     listed = f"{', '.join(parts[:-1])} and {parts[-1]}" if others else parts[0]
-    return f"The version vector {format_context(context)} means that the value includes {listed}."
+    return f"The version vector {vector} means that the value includes {listed}."

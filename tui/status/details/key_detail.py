@@ -9,6 +9,7 @@ import re
 from base64 import b64decode
 from binascii import Error as Base64Error
 from codecs import getincrementaldecoder
+from collections.abc import Iterable
 from operator import attrgetter
 from typing import Final
 
@@ -25,7 +26,8 @@ from cluster.facts import (
 from cluster.store.ring import key_hash, partition_of
 from cluster.values.members import NodeId
 from cluster.values.snapshot import RingTable
-from cluster.values.versions import Context, ReplicaJson, SiblingJson, join_contexts, node_of_actor
+from cluster.values.versions import Context, ReplicaJson, SiblingJson, join_contexts
+from tui.status.details.counter_names import counter_names
 from tui.status.stories.trace_index import TraceIndex
 from tui.view.followed_key import FollowedKey
 from tui.view.format import StatusLine, Tone, counted, join_spaced
@@ -52,16 +54,10 @@ def is_mergeable(held: ReplicaJson) -> bool:
     return len(kinds) == 1 and kinds.isdisjoint(("value", "room"))
 
 
-def format_context(context: Context) -> str:
-    """Format a causal context compactly, such as "n1:3 n7:5". Counters of one node's actors are
-    joined with "+".
-    """
-    counters: dict[str, list[int]] = {}
-    for actor, count in sorted(context.items()):
-        counters.setdefault(node_of_actor(actor), []).append(count)
-    return " ".join(
-        f"{node}:{'+'.join(map(str, counts))}" for node, counts in sorted(counters.items())
-    )
+def format_context(context: Context, among: Iterable[Context] = ()) -> str:
+    """Format a version vector, such as "n1:3 n1(2nd):1 n7:5". `among` has the vectors beside it."""
+    names = counter_names([context, *among])
+    return " ".join(f"{name}:{context[actor]}" for actor, name in names.items() if actor in context)
 
 
 def value_text(sibling: SiblingJson, quote: str = '"') -> str:
@@ -165,17 +161,21 @@ def key_history(
     lines = [_event_for_fact(fact) for fact in facts if fact.at <= now]
     by_time = attrgetter("at", "node", "dot")
     events = sorted(filter(None, lines), key=by_time)[-KEY_EVENTS_MAX:]
+    contexts = [merge_causal_contexts(copies)]
     if followed is not None and followed.key == key:
+        contexts += [copy.held.context for copy in followed.copies.values() if copy.held]
         for sibling in _siblings_by_version(copies).values():
-            events += _events_for_holders(sibling, followed)
-    return sorted([*_events_for_stored_values(copies), *events], key=attrgetter("at"))
+            events += _events_for_holders(sibling, followed, contexts)
+    return sorted([*_events_for_stored_values(copies, contexts), *events], key=attrgetter("at"))
 
 
 def _siblings_by_version(copies: tuple[KeyCopy, ...]) -> dict[tuple[str, int], SiblingJson]:
     return {(s.actor, s.counter): s for c in copies if c.held for s in c.held.siblings}
 
 
-def _events_for_stored_values(copies: tuple[KeyCopy, ...]) -> list[KeyEvent]:
+def _events_for_stored_values(
+    copies: tuple[KeyCopy, ...], contexts: list[Context]
+) -> list[KeyEvent]:
     """Return a history entry for the write of each stored value of a key. The entry also names the
     replicas on which the value has since been overwritten.
     """
@@ -186,14 +186,16 @@ def _events_for_stored_values(copies: tuple[KeyCopy, ...]) -> list[KeyEvent]:
         replaced_on = [c.node for c in copies
                 if c.held and c.node not in holders and c.held.context.get(dot[0], 0) >= dot[1]]  # fmt: skip
         newer = f", since replaced on {join_spaced(replaced_on)}" if replaced_on else ""
-        label = f"{sibling.replica}:{sibling.counter}"
+        label = format_context({sibling.actor: sibling.counter}, contexts)
         text = f"{sibling.replica} wrote {value_text(sibling)} as version {label}{newer}"
         tone = "muted" if replaced_on else "plain"
         events.append(KeyEvent(sibling.written_at, NodeId(sibling.replica), text, tone, label))
     return events
 
 
-def _events_for_holders(sibling: SiblingJson, followed: FollowedKey) -> list[KeyEvent]:
+def _events_for_holders(
+    sibling: SiblingJson, followed: FollowedKey, contexts: list[Context]
+) -> list[KeyEvent]:
     """Return the times at which the observer saw a value on each node. A line with several nodes has
     the time of the last one, so that no node is listed before it had the value.
     """
@@ -208,7 +210,7 @@ def _events_for_holders(sibling: SiblingJson, followed: FollowedKey) -> list[Key
         line = [each for each in sightings if each[0] <= sightings[0][0] + SAME_LINE_US]
         sightings = sightings[len(line) :]
         text = f"{value_text(sibling)} was seen on {join_spaced([name for _, name in line])}"
-        label = f"{sibling.replica}:{sibling.counter}"
+        label = format_context({sibling.actor: sibling.counter}, contexts)
         events.append(KeyEvent(line[-1][0], NodeId(sibling.replica), text, dot=label))
     return events
 

@@ -172,7 +172,7 @@ def test_summary_counts_replicas_siblings_and_silent_nodes() -> None:
 
 @pytest.mark.wording
 def test_vectors_and_values_are_short() -> None:
-    assert format_context({"n1.1f.1": 2, "n1.20.1": 1, "n5.1f.3": 4}) == "n1:2+1 n5:4"
+    assert format_context({"n1.1f.1": 2, "n1.20.1": 1, "n5.1f.3": 4}) == "n1:2 n1(2nd):1 n5:4"
     assert value_text(BLUE) == '"blue"'
     assert value_text(replace(BLUE, value="/wA=", size=2)) == "2 bytes"
     assert value_text(replace(BLUE, kind="deleted")) == "deleted"
