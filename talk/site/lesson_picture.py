@@ -9,6 +9,7 @@ from tui.draw.node_box import NodeBox
 from tui.scene import Scene
 from tui.screens.panels.cluster_picture.values import stored_value
 from tui.screens.panels.followed import followed_copies
+from tui.status.details.inspected_copies import stored_contexts
 from tui.status.details.key_detail import format_context
 from tui.status.state.masters import architecture_of
 
@@ -48,7 +49,7 @@ def _focus_node(node: NodeBox, scene: Scene, focus: Focus) -> NodeBox:
         return node
     notes = stored_value(focus_copy(copy, scene)).notes
     if focus.versions and copy.context:
-        notes = (format_context(copy.context),)
+        notes = (format_context(copy.context, stored_contexts(followed_copies(scene))),)
     elif copy.is_saved and _masters_disagree(scene):
         notes = ("saved",)
     return node._replace(stored=node.stored._replace(notes=notes))

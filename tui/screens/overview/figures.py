@@ -16,6 +16,7 @@ from tui.screens.overview.columns import Column, ColumnLayout
 from tui.screens.overview.pictured_nodes import present_nodes
 from tui.screens.panels.followed import followed_copies
 from tui.screens.panels.ring_state import ring_state, short_node_labels
+from tui.status.details.inspected_copies import stored_contexts
 from tui.status.details.key_detail import format_context
 from tui.status.details.pictures.model import Figure
 from tui.status.state.agreement import is_live
@@ -105,7 +106,7 @@ def _version_cell(scene: Scene, column: Column) -> StyledVariants:
     copy = followed_copies(scene).nodes.get(column.nodes[0])
     if copy is None or column.counts_others:
         return ("",), ""
-    text = format_context(copy.context)
+    text = format_context(copy.context, stored_contexts(followed_copies(scene)))
     return (text, fit(text, column.width)), "accent"
 
 

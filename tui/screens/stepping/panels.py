@@ -203,7 +203,8 @@ def paint_replicas(frame: Frame, scene: Scene, state: StepState, box: Box) -> No
         status_role="good" if newest == len(replicas) else "warn",
     )
     values = [fit(" | ".join(r.values) or "no value", area.width // 4) for r in replicas]
-    versions = [fit(format_context(r.context), area.width // 4) for r in replicas]
+    contexts = [replica.context for replica in replicas]
+    versions = [fit(format_context(each, contexts), area.width // 4) for each in contexts]
     value_x = area.x + max((len(r.node) for r in replicas), default=0) + 2
     version_x = value_x + max(map(text_width, values), default=0) + 2
     note_x = version_x + (max(map(len, versions), default=0) + 2) * (area.width >= 60)
