@@ -149,7 +149,7 @@ class KeyInspector:
 
     def _refresh_list(self) -> None:
         """List the shown key, then the busiest keys, and then the keys that the user followed before."""
-        ranking = rank_keys(self._view, self._now)
+        ranking = rank_keys(self._view, self._now, suggests=self.seen.awaits_choice)
         ranked = {row.key: row for row in ranking.keys}
         keys = dict.fromkeys((self.seen.key, self._view.followed.key, *ranked, *self._followed))
         rows = tuple(ranked.get(key) or ListedKey(key) for key in keys if key)[:OFFERED_MAX]

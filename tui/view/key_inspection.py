@@ -66,6 +66,8 @@ class KeyRanking(Struct, frozen=True):
 
     keys: tuple[ListedKey, ...]
     at: int
+    is_suggestion: bool = False
+    """Whether the keys are merely recent, because none stands out and the user has to choose one."""
 
 
 class KeyInspection(Struct, frozen=True):
@@ -84,6 +86,11 @@ class KeyInspection(Struct, frozen=True):
     """The keys that the user can choose from."""
     ranking: KeyRanking | None = None
     """The list as it was last refreshed, including the keys that the user has followed."""
+
+    @property
+    def awaits_choice(self) -> bool:
+        """Whether the user is looking for a key, or has none yet."""
+        return self.typing is not None or not self.key
 
 
 NO_INSPECTION = KeyInspection()

@@ -1,7 +1,7 @@
 """The last panel of the Keys tab: the followed key, and the keys with the most requests.
 
 ╭ Busiest keys estimated share of requests ──────────────────────────────────────╮
-│ ◆ cart                                               2%  replicas n1 n2 n4     │
+│ ◆ cart                                               4%  replicas n1 n2 n4     │
 │   stock/tea                                         37%  replicas n5 n1 n3     │
 │   session/eu-west-1/customer/0000000000… (prefix)   12%  several partitions    │
 ╰────────────────────────────────────────────────────────────────────────────────╯
@@ -41,7 +41,9 @@ def paint_key_list(
     """Paint the list at the bottom of the area, and return the rest of the area."""
     if area.height < 3:
         return area
-    ranking = inspection.ranking or rank_keys(scene.view, scene.now)
+    ranking = inspection.ranking or rank_keys(
+        scene.view, scene.now, suggests=inspection.awaits_choice
+    )
     known = {row.key for row in ranking.keys}
     others = dict.fromkeys((inspection.key, *inspection.offered))
     rows = [ListedKey(key) for key in others if key and key not in known]
@@ -49,13 +51,17 @@ def paint_key_list(
 
     is_external = engine_info(scene.view) is not None
     height = area.height
-    if inspection.key and inspection.typing is None and not is_external:
+    if not inspection.awaits_choice and not is_external:
         height = min(len(rows) + 2, max(4, area.height // 3))
     rest, box = area.split_bottom(height)
     if is_external:
         inner = paint_panel(frame, box, "Keys", subtitle="looked up")
+    elif ranking.is_suggestion:
+        inner = paint_panel(frame, box, "Recent keys", subtitle="no key stands out")
     else:
-        inner = paint_panel(frame, box, "Busiest keys", subtitle="estimated share of requests")
+        has_shares = any(row.share is not None for row in rows)
+        subtitle = "estimated share of requests" if has_shares else "no key stands out"
+        inner = paint_panel(frame, box, "Busiest keys", subtitle=subtitle)
     if rows:
         _paint_rows(frame, scene, inner, rows, inspection.typing or inspection.key)
     else:
@@ -86,7 +92,7 @@ def _paint_rows(frame: Frame, scene: Scene, box: Box, rows: list[ListedKey], sel
             frame.add_hitbox(box.x, y, end - box.x, 1, KEY_TARGET + row.key)
         if row.share is not None:
             x = box.x + key_width + _SHARE_WIDTH
-            frame.text_right(x, y, "<1%" if row.share < 0.01 else f"{row.share:.0%}")
+            frame.text_right(x, y, f"{row.share:.0%}")
             replicas = first_fitting(_describe_replicas(scene, row), box.right - x - 2)
             frame.text(x + 2, y, replicas, "muted")
 

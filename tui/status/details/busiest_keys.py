@@ -3,11 +3,15 @@
 Every node traces about the same number of operations per second, however busy it is. A sampled trace
 therefore stands for its node's requests divided by that node's traces. A trace that the client
 requested stands only for itself.
+
+One trace can stand for a tenth of all requests, so chance alone would rank some keys first. A key is
+listed only if it has several traces, and its share stays notable after allowing for the sampling error.
 """
 
 from __future__ import annotations
 
 from collections import defaultdict
+from math import sqrt
 from typing import Final
 
 from cluster.config import SECOND
@@ -25,10 +29,16 @@ PERIOD_US: Final = 10 * SECOND
 """Maximum age of the traces that are counted. The view of a busy cluster keeps fewer."""
 RANKED_MAX: Final = 30
 """Maximum number of keys in a ranking."""
+TRACES_MIN: Final = 5
+SHARE_MIN: Final = 0.03
+"""The number of traces and the share of the requests from which a key stands out."""
 
 
-def rank_keys(view: ClusterView, now: int) -> KeyRanking:
-    """Return the keys with the most requests in the last seconds, busiest first."""
+def rank_keys(view: ClusterView, now: int, *, suggests: bool = False) -> KeyRanking:
+    """Return the keys that stand out among the requests of the last seconds, busiest first.
+
+    If no key stands out and `suggests` is set, return the latest traced keys, without shares.
+    """
     index = TraceIndex(view.trace, now - PERIOD_US)
     by_node: dict[NodeId, list[OperationStarted]] = defaultdict(list)
     by_key: dict[KeyName, list[OperationStarted]] = defaultdict(list)
@@ -43,18 +53,29 @@ def rank_keys(view: ClusterView, now: int) -> KeyRanking:
             by_key[reported_name(started)].append(started)
             since = min(since, fact.at)
 
-    requests = dict.fromkeys(by_key, 0.0)
+    weights: dict[KeyName, list[float]] = defaultdict(list)
     for name, traces in by_node.items():
         weight = _requests_per_sampled_trace(view.nodes.get(name), traces, since)
         for started in traces:
-            requests[reported_name(started)] += weight if started.is_sampled else 1
+            weights[reported_name(started)].append(weight if started.is_sampled else 1)
     ring = most_common_ring(view.nodes, now)
-    total = sum(requests.values())
-    busiest = sorted(requests, key=lambda key: (-requests[key], key.text))[:RANKED_MAX]
+    total = sum(map(sum, weights.values()))
+    shares = {key: sum(each) / total for key, each in weights.items() if _stands_out(each, total)}
+    is_suggestion = suggests and not shares
+    listed = sorted(shares, key=lambda key: (-shares[key], key.text))
+    if is_suggestion:
+        listed = list(by_key)
     return KeyRanking(
-        keys=tuple(_listed_key(by_key[key], requests[key] / total, ring) for key in busiest),
+        keys=tuple(_listed_key(by_key[key], shares.get(key), ring) for key in listed[:RANKED_MAX]),
         at=now,
+        is_suggestion=is_suggestion,
     )
+
+
+def _stands_out(weights: list[float], total: float) -> bool:
+    """Return whether a key is busy. `weights` has the requests that each of its traces stands for."""
+    standard_error = sqrt(sum(weight * (weight - 1) for weight in weights))
+    return len(weights) >= TRACES_MIN and sum(weights) - 2 * standard_error >= SHARE_MIN * total
 
 
 def _requests_per_sampled_trace(
@@ -70,7 +91,9 @@ def _requests_per_sampled_trace(
     return max(1, (served - requested) / sampled)
 
 
-def _listed_key(traces: list[OperationStarted], share: float, ring: RingTable | None) -> ListedKey:
+def _listed_key(
+    traces: list[OperationStarted], share: float | None, ring: RingTable | None
+) -> ListedKey:
     """Describe the traces of one label, which are ordered newest first.
 
     The partition is the one that the node reported, because a shortened key has another hash.

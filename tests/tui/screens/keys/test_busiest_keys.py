@@ -65,6 +65,35 @@ def test_shares_match_the_requests_that_the_clients_sent():
     assert shares == pytest.approx(expected, abs=0.02)
 
 
+@pytest.mark.parametrize("architecture", ["masterless", "single"])
+@pytest.mark.parametrize(("cold_keys", "hot_share"), [(2_000, 0), (60, 0), (60, 0.3)])
+def test_only_keys_that_the_clients_favour_are_listed(architecture, cold_keys, hot_share):
+    cluster = SimulatedCluster(3, background_writes=False, architecture=architecture)
+    random, sent = Random(1), Counter()
+
+    def make_request():
+        is_hot = random.random() < hot_share
+        return GetRequest(b"hot" if is_hot else b"cold%d" % random.randrange(cold_keys))
+
+    for node, period_ms in zip(cluster.view.nodes, (11, 47, 53), strict=False):
+        send_requests(cluster, node, period_ms, make_request, sent)
+    cluster.run(5)
+    shares = {row.key: row.share for row in rank_keys(cluster.view, cluster.now).keys}
+    busy = {key: count / sent.total() for key, count in sent.items() if count > sent.total() / 20}
+    assert shares == pytest.approx(busy, abs=0.1)
+
+
+@pytest.mark.wording
+def test_rare_keys_appear_only_as_suggestions_without_a_share():
+    scene = SimulatedCluster(3, answers_per_s=10).run(2).scene
+    assert "answer" not in "".join(paint(scene, 80, 24).lines())
+    searching = replace(scene, inspection=replace(scene.inspection, typing=""))
+    text = "".join(paint(searching, 80, 24).lines())
+    assert "answer" in text
+    assert "Busiest" not in text
+    assert "%" not in text
+
+
 def test_forwarded_write_is_counted_once():
     cluster, sent = SimulatedCluster(background_writes=False, architecture="failover"), Counter()
     # With equal periods, the master would always sample the same client.
@@ -103,7 +132,7 @@ def test_replicas_are_those_of_the_present_ring():
     cluster.session.simulation.world.ask("n1", PutRequest(b"k", b"v", trace=True), lambda _: None)
     leaver = min(nodes_that_store(cluster.run(1), "k"))
     cluster.run(f"leave {leaver}", 4)
-    (row,) = rank_keys(cluster.view, cluster.now).keys
+    (row,) = rank_keys(cluster.view, cluster.now, suggests=True).keys
     assert set(row.replicas) == cluster.view.nodes.keys() - {leaver}
 
 
