@@ -84,7 +84,6 @@ class KeyInspector:
         self._task: asyncio.Task[None] | None = None
         self._view = ClusterView()
         self._now = 0
-        self._chosen_at = 0
         self._quorum_reads = False
         self._tab_open = False
         self._followed: list[str] = []
@@ -121,7 +120,7 @@ class KeyInspector:
             self.seen = KeyInspection(
                 key, why_not=self.seen.why_not, offered=offered, ranking=self.seen.ranking
             )
-            self._chosen_at = self._now
+        self.seen = replace(self.seen, chosen_at=self._now)
         self._changed()
 
     def adjacent_key(self, step: int) -> str:
@@ -158,7 +157,7 @@ class KeyInspector:
 
     def _is_list_due(self) -> bool:
         """Return whether to refresh the list. Its rows don't move while the user is choosing a key."""
-        if self.is_prompt_open or 0 <= self._now - self._chosen_at < CHOOSING_US:
+        if self.is_prompt_open or 0 <= self._now - self.seen.chosen_at < CHOOSING_US:
             return False
         ranking = self.seen.ranking
         return ranking is None or not 0 <= self._now - ranking.at < LIST_PERIOD_US

@@ -11,6 +11,7 @@ from cluster.facts import CopyObserved, Fact, KeyFollowed, OperationFinished, Op
 from cluster.values.key_names import is_about_key
 from cluster.values.members import NodeId
 from cluster.values.versions import Context, ReplicaJson, join_contexts
+from tui.fold.forks import track_fork
 from tui.view.followed_key import FollowedKey, ObservedCopy, TracedWrite, includes, key_switch_text
 from tui.view.format import Phrase
 
@@ -81,7 +82,12 @@ def apply_copy(
         versions += tuple(sibling for sibling in held.siblings if sibling not in versions)
         # The nodes remove a tombstone after a while, which is not a loss.
         was_stored = any(sibling.kind != "deleted" for sibling in held.siblings)
-    return replace(followed, copies=copies, was_stored=was_stored, versions=versions[-WRITES_MAX:])
+    followed = replace(
+        followed, copies=copies, was_stored=was_stored, versions=versions[-WRITES_MAX:]
+    )
+    if held is None or architecture != "masterless":
+        return followed
+    return track_fork(followed, at, held)
 
 
 def _remember_earlier_writes(
@@ -111,7 +117,8 @@ def apply_wipe(followed: FollowedKey, at: int, name: NodeId) -> FollowedKey:
         return followed
     empty = ReplicaJson(name, owner=False, context={}, siblings=())
     wiped = ObservedCopy(empty, changed_at=at, responds=False, wiped=True)
-    return replace(followed, copies={**followed.copies, name: wiped})
+    followed = replace(followed, copies={**followed.copies, name: wiped})
+    return followed if followed.fork is None else track_fork(followed, at, empty)
 
 
 def _was_missed(

@@ -5,6 +5,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from msgspec import Struct
 
 from cluster.facts import OperationFinished
@@ -44,6 +46,32 @@ class TracedWrite(Struct, frozen=True, gc=False):
     """The response to the client, or None if there has been none."""
 
 
+class SeenRecord(Struct, frozen=True, gc=False):
+    """A state of the followed key that some node was seen to store."""
+
+    at: int
+    """The time at which the state was first seen."""
+    context: Context
+    siblings: tuple[SiblingJson, ...]
+
+
+class Fork(Struct, frozen=True, gc=False):
+    """Concurrent versions of the followed key. A record that wasn't observed is None."""
+
+    branches: tuple[SeenRecord, ...]
+    """For each concurrent version, a record that has only that version."""
+    ancestor: SeenRecord | None = None
+    """The record that has exactly the writes that all branches share."""
+    merged: SeenRecord | None = None
+    """The record that has all branches as siblings."""
+    successor: SeenRecord | None = None
+    """The first record in which one later version has replaced all branches."""
+
+    @property
+    def records(self) -> tuple[SeenRecord, ...]:
+        return tuple(filter(None, (self.ancestor, *self.branches, self.merged, self.successor)))
+
+
 class FollowedKey(Struct, frozen=True, gc=False):
     """The one key whose stored values are observed. `FollowedKey()` means that there is none."""
 
@@ -61,11 +89,21 @@ class FollowedKey(Struct, frozen=True, gc=False):
     """The latest traced writes, oldest first."""
     versions: tuple[SiblingJson, ...] = ()
     """The latest versions that any node was seen to store, in the order of their appearance."""
+    records: tuple[SeenRecord, ...] = ()
+    """The latest distinct records of a masterless cluster, oldest first."""
+    fork: Fork | None = None
+    """The latest conflict, if each of its versions was observed with its own vector."""
 
 
 def includes(history: Context, other: Context) -> bool:
     """Return whether one version vector contains every write of another."""
     return all(history.get(actor, 0) >= count for actor, count in other.items())
+
+
+def shared_writes(contexts: Sequence[Context]) -> Context:
+    """Return the largest version vector that each of the given vectors contains."""
+    lowest = {actor: min(each.get(actor, 0) for each in contexts) for actor in contexts[0]}
+    return {actor: count for actor, count in lowest.items() if count}
 
 
 def key_switch_text(key: str, replaces: str) -> str:

@@ -86,6 +86,8 @@ class KeyInspection(Struct, frozen=True):
     """The keys that the user can choose from."""
     ranking: KeyRanking | None = None
     """The list as it was last refreshed, including the keys that the user has followed."""
+    chosen_at: int = 0
+    """The time at which the user last chose, read or wrote the key, or 0 for the demo's key."""
 
     @property
     def awaits_choice(self) -> bool:

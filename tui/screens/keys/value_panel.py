@@ -12,7 +12,7 @@ If no values are available, the cards show only where the key belongs, and the c
 
 from __future__ import annotations
 
-from typing import Final
+from typing import Final, NamedTuple
 
 from cluster.values.key_names import escape_key
 from cluster.values.members import NodeId
@@ -20,12 +20,10 @@ from cluster.values.rooms import room_name_from_key
 from tui.draw.frame import Frame, StyledSpan
 from tui.draw.panel import (
     Box,
-    RemainingBox,
     TextVariants,
     first_fitting,
     fit,
     paint_panel,
-    paste_with_click_targets,
 )
 from tui.glyphs import SETS
 from tui.scene import Scene
@@ -61,10 +59,17 @@ ColumnTexts = dict[NodeId, list[str]]
 """The lines below each node's card."""
 
 
-def paint_value_panel(
-    frame: Frame, scene: Scene, area: Box, inspection: KeyInspection
-) -> RemainingBox:
-    """Paint the panel at the top of the area, and return the rest of the area."""
+class _Vectors(NamedTuple):
+    are_shown: bool
+    comparison: str
+
+
+def render_value_panel(
+    scene: Scene, area: Box, inspection: KeyInspection, *, has_vectors: bool, comparison: str = ""
+) -> Frame:
+    """Return the panel for the top of the area. A `comparison` of concurrent versions precedes the
+    sentence that explains one vector.
+    """
     view, key, state = scene.view, inspection.key, ring_state(scene)
     ring = most_common_ring(view.nodes, scene.now)
     location = locate_key(view, ring, key) if ring is not None and key else None
@@ -74,13 +79,14 @@ def paint_value_panel(
     nodes = tuple(state.states.items()), tuple(map(tuple, state.sides)), masters
     appearance = area, scene.selected, scene.filter, scene.glyphs, scene.colour
     query = key, inspection.why_not, bool(inspection.copies)
-    panel = _PANELS.get(
+    vectors = _Vectors(has_vectors, comparison)
+    return _PANELS.get(
         copies,
-        (location, nodes, appearance, query),
-        lambda: _render_panel(scene, area._replace(x=0, y=0), inspection, copies, location),
+        (location, nodes, appearance, query, vectors),
+        lambda: _render_panel(
+            scene, area._replace(x=0, y=0), inspection, copies, location, vectors
+        ),
     )
-    paste_with_click_targets(frame, panel, area.x, area.y)
-    return area.split_top(panel.height)[1]
 
 
 def _render_panel(
@@ -89,6 +95,7 @@ def _render_panel(
     inspection: KeyInspection,
     copies: KeyCopies,
     location: PartitionLocation | None,
+    vectors: _Vectors,
 ) -> Frame:
     key, ring = inspection.key, ring_state(scene).table
     owners = location.replicas if location is not None else ()
@@ -100,7 +107,8 @@ def _render_panel(
     card_rows, labels, below = 0, (), {}
     if layout is not None:
         card_rows = len(card_labels(scene, copies, layout.gutter.width)) + 2 * gap
-        labels, below = ("version vector", "version"), _vector_lines(layout, copies)
+        if vectors.are_shown:
+            labels, below = ("version vector", "version"), _vector_lines(layout, copies)
         if not copies.caption.text:
             labels, below = (
                 ("stored on", "stores"),
@@ -108,7 +116,7 @@ def _render_panel(
             )
     column_rows = card_rows + max(map(len, below.values()), default=0)
     free_rows = inner.height - (column_rows + gap if column_rows <= inner.height else 0)
-    notes = _caption_lines(scene, inspection, copies, max(10, inner.width - 2), free_rows)
+    notes = _caption_lines(scene, inspection, copies, vectors, max(10, inner.width - 2), free_rows)
     box, _ = area.split_top(column_rows + gap + len(notes) + 2)
     frame = Frame(box.width, box.height)
     name = truncate_label(escape_key(key), max(8, area.width - 40))
@@ -166,7 +174,12 @@ def _paint_below_cards(
 
 
 def _caption_lines(
-    scene: Scene, inspection: KeyInspection, copies: KeyCopies, width: int, rows: int
+    scene: Scene,
+    inspection: KeyInspection,
+    copies: KeyCopies,
+    vectors: _Vectors,
+    width: int,
+    rows: int,
 ) -> list[StyledSpan]:
     """Return the caption in at most `rows` rows, and each explanation that fits whole below it."""
     caption = copies.caption if copies.caption.text else missing_values_reason(inspection)
@@ -174,7 +187,9 @@ def _caption_lines(
     if unreported := unavailable_reason(scene.view, "copies"):
         sentences = [(unreported, "muted")]
     counts_one_key = architecture_of(scene.view) not in ("failover", "majority")
-    sentences.append((explain_version_vector(copies, counts_one_key=counts_one_key), "muted"))
+    if vectors.are_shown:
+        sentences.append((vectors.comparison, "muted"))
+        sentences.append((explain_version_vector(copies, counts_one_key=counts_one_key), "muted"))
     if (room := room_name_from_key(inspection.key.encode())) is not None:
         sentences.append((f"This key is the record of room {room}.", "muted"))
     (first, tone), *explanations = sentences

@@ -1,0 +1,221 @@
+"""The picture that explains why the followed key has siblings, without a size.
+
+`fork_picture` alone decides whether there is such a picture. The Keys tab draws it, and the Overview
+points to it. Every value and vector in it was observed on some node.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import reduce
+from itertools import combinations
+from typing import Final, NamedTuple
+
+from cluster.config import SECOND
+from cluster.values.members import NodeId
+from cluster.values.versions import Context, join_contexts
+from tui.status.details.counter_names import counter_names, explain_further_counters
+from tui.status.details.key_writes import unquoted_text
+from tui.status.details.short_values import shortened
+from tui.status.state.masters import architecture_of
+from tui.view.followed_key import Fork, SeenRecord, shared_writes
+from tui.view.key_inspection import KeyInspection
+from tui.view.model import ClusterView
+
+_POINTER_US: Final = 15 * SECOND
+"""Time after the end of a conflict for which the Overview still points to its picture."""
+_NAME_WIDTH: Final = 14
+
+
+class VersionCard(NamedTuple):
+    title: str
+    values: tuple[str, ...] = ()
+    context: Context | None = None
+    ahead: frozenset[str] = frozenset()
+    """The counters in which this version is ahead of the concurrent or the replaced ones."""
+    placeholder: str = ""
+    """The text of a card that stands for no observed version."""
+
+
+class ForkPicture(NamedTuple):
+    ancestor: VersionCard
+    branches: tuple[VersionCard, ...]
+    later: tuple[VersionCard, ...]
+    """The cards after the branches have met."""
+    counters: dict[str, str]
+    """The name of each actor on any card."""
+    writers: frozenset[str]
+    """The actors that wrote the branches and their successor."""
+    counter_notes: dict[str, str]
+    is_split: bool
+    """Whether each branch was written on its own side of a network split."""
+    comparison: tuple[str, ...]
+    """The sentence that names the counter in which each branch is ahead, longest wording first."""
+    cause: str
+    resolution: str
+    resolved_at: int | None
+
+    @property
+    def cards(self) -> tuple[VersionCard, ...]:
+        return (self.ancestor, *self.branches, *self.later)
+
+
+def fork_picture(view: ClusterView, inspection: KeyInspection, now: int) -> ForkPicture | None:
+    """Return the picture of the inspected key's latest conflict, if there is one to show."""
+    fork = _shown_fork(view, inspection, now)
+    if (
+        fork is None
+        or inspection.typing is not None
+        or inspection.key not in ("", view.followed.key)
+    ):
+        return None
+    contexts = [record.context for record in fork.records]
+    counters = counter_names(contexts)
+    written = filter(None, (*fork.branches, fork.successor))
+    is_split = _is_caused_by_split(view, fork)
+    return ForkPicture(
+        ancestor=_ancestor_card(fork),
+        branches=tuple(_written_card(each, _rivals_of(each, fork)) for each in fork.branches),
+        later=_later_cards(fork),
+        counters=counters,
+        writers=frozenset(record.siblings[0].actor for record in written),
+        counter_notes=explain_further_counters(contexts),
+        is_split=is_split,
+        comparison=_comparison(fork, counters),
+        cause=_cause(fork, is_split=is_split),
+        resolution=_resolution(fork),
+        resolved_at=fork.successor.at if fork.successor is not None else None,
+    )
+
+
+def has_recent_merge(view: ClusterView, inspection: KeyInspection, now: int) -> bool:
+    """Return whether the picture explains siblings that the nodes store, or have just replaced."""
+    fork = _shown_fork(view, inspection, now)
+    if fork is None or fork.merged is None:
+        return False
+    return fork.successor is None or now < fork.successor.at + _POINTER_US
+
+
+def _shown_fork(view: ClusterView, inspection: KeyInspection, now: int) -> Fork | None:
+    fork = view.followed.fork
+    if fork is None or architecture_of(view) != "masterless" or not _has_distinct_values(fork):
+        return None
+    if fork.successor is None:
+        return fork
+    endings = [mark.at for mark in view.marks if mark.kind == "fault"]
+    endings += [incident.began for incident in view.incidents if incident.confirmed]
+    endings.append(inspection.chosen_at)
+    return None if any(fork.successor.at < at <= now for at in endings) else fork
+
+
+def _has_distinct_values(fork: Fork) -> bool:
+    """Return whether a read returns every branch. It omits tombstones and duplicates, and merges CRDTs."""
+    versions = [branch.siblings[0] for branch in fork.branches]
+    return len({unquoted_text(each) for each in versions if each.kind == "value"}) == len(versions)
+
+
+def _is_caused_by_split(view: ClusterView, fork: Fork) -> bool:
+    versions = [branch.siblings[0] for branch in fork.branches]
+    writers = [NodeId(each.replica) for each in versions]
+    times = [each.written_at for each in versions]
+    heals = [mark.at for mark in view.marks if mark.kind == "heal"]
+    for incident in view.incidents:
+        # The nodes notice a heal only after a moment, so its mark precedes the incident's stages.
+        ends = (*heals, incident.stage("back").began, incident.ended)
+        if min(times) < incident.began or any(incident.began < at <= max(times) for at in ends):
+            continue
+        has_sides = all(any(name in side for side in incident.sides) for name in writers)
+        if has_sides and all(incident.separates(*pair) for pair in combinations(writers, 2)):
+            return True
+    return False
+
+
+def _joined(records: Sequence[SeenRecord]) -> Context:
+    return reduce(join_contexts, (record.context for record in records))
+
+
+def _rivals_of(branch: SeenRecord, fork: Fork) -> Context:
+    return _joined([each for each in fork.branches if each is not branch])
+
+
+def _is_next_write(record: SeenRecord, fork: Fork) -> bool:
+    """Return whether no other write came between the branches and this record."""
+    joined, actor = _joined(fork.branches), record.siblings[0].actor
+    return record.context == joined | {actor: joined.get(actor, 0) + 1}
+
+
+# --- The cards -------------------------------------------------------------------------------------
+
+
+def _card(title: str, record: SeenRecord) -> VersionCard:
+    return VersionCard(title, tuple(map(unquoted_text, record.siblings)), record.context)
+
+
+def _written_card(record: SeenRecord, others: Context) -> VersionCard:
+    ahead = frozenset(actor for actor, n in record.context.items() if n > others.get(actor, 0))
+    return _card(f"{record.siblings[0].replica} wrote", record)._replace(ahead=ahead)
+
+
+def _ancestor_card(fork: Fork) -> VersionCard:
+    if fork.ancestor is not None:
+        return _card("before", fork.ancestor)
+    has_ancestor = bool(shared_writes([branch.context for branch in fork.branches]))
+    return VersionCard("before", placeholder="not observed" if has_ancestor else "nothing shared")
+
+
+def _later_cards(fork: Fork) -> tuple[VersionCard, ...]:
+    cards: list[VersionCard] = []
+    if fork.merged is not None:
+        cards.append(_card(f"kept {_both(fork)}", fork.merged))
+    if fork.successor is not None:
+        cards.append(_written_card(fork.successor, _joined(fork.branches)))
+    elif fork.merged is not None:
+        cards.append(VersionCard("", placeholder="not replaced"))
+    else:
+        cards.append(VersionCard("", placeholder="not merged yet"))
+    return tuple(cards)
+
+
+# --- The sentences ---------------------------------------------------------------------------------
+
+
+def _both(fork: Fork) -> str:
+    return "both" if len(fork.branches) == 2 else "all"
+
+
+def _name_of(record: SeenRecord, fork: Fork) -> str:
+    if record.siblings[0].kind == "deleted":
+        return "The deletion"
+    values = tuple(unquoted_text(each) for seen in fork.records for each in seen.siblings)
+    return shortened(unquoted_text(record.siblings[0]), values, _NAME_WIDTH)
+
+
+def _comparison(fork: Fork, counters: dict[str, str]) -> tuple[str, ...]:
+    brief: list[str] = []
+    full: list[str] = []
+    for branch in fork.branches:
+        actor = branch.siblings[0].actor
+        verb = "" if brief else " is ahead"
+        clause = f"{_name_of(branch, fork)}{verb} in counter {counters[actor]}"
+        rival = _rivals_of(branch, fork).get(actor, 0)
+        brief.append(clause)
+        full.append(f"{clause} ({branch.context[actor]} > {rival})")
+    wordings = [f"{', '.join(clauses[:-1])}, and {clauses[-1]}." for clauses in (full, brief)]
+    return (*wordings, "Each value is ahead in a different counter.")
+
+
+def _cause(fork: Fork, *, is_split: bool) -> str:
+    if is_split:
+        return "The split hid the writes from each other, which made them siblings."
+    if len(fork.branches) == 2:
+        return "Neither write saw the other, which made them siblings."
+    return "No write saw the others, which made them siblings."
+
+
+def _resolution(fork: Fork) -> str:
+    rule = f"Only a write that has seen {_both(fork)} values replaces them."
+    if fork.successor is None:
+        return rule
+    if _is_next_write(fork.successor, fork):
+        return f"{rule} {_name_of(fork.successor, fork)} did so."
+    return f"{rule} Later writes did so."
