@@ -20,6 +20,7 @@ from tui.names import Action, ScreenName
 from tui.offers.available import available_offers
 from tui.offers.model import Offer
 from tui.scene import Scene, WalkStop, has_stage_pictures
+from tui.status.details.fork_picture import fork_picture
 from tui.status.state.system import engine_info, reports_metric
 
 
@@ -138,6 +139,8 @@ def _arrow_key_actions(scene: Scene, screen: ScreenName) -> list[FooterAction]:
     arrows = [FooterAction("↑↓", (label,), ("previous_node", "next_node"), rank)]
     if screen == "key" and engine_info(scene.view) is not None:
         return arrows * (len(scene.inspection.offered) > 1)
+    if screen == "key" and fork_picture(scene.view, scene.inspection, scene.now) is not None:
+        arrows = []  # The picture takes the place of the list of keys.
     follow = FooterAction("←→", ("follow a name", "follow"), ("left", "right"), 1)
     if screen == "flow" and scene.view.application.has_traffic:
         traffic = arrows[0]._replace(labels=("traffic",))

@@ -26,8 +26,8 @@ from tui.status.stories.story_selection import displayed_trace
 TIME: Final = r"([\d.]+ m?s)\b"
 _NAMES: Final = r"\bn\d+|room-\d+|answer\d+|\d\d:\d\d:\d\d[.\d]*|\bp(?:50|99)\b|^\d "
 """Digits that are no figures: names, clock times, and the key of a panel's tab."""
-_PANELS_JUDGED_ELSEWHERE: Final = ("4 Messages", "5 Recovery", "6 Events")
-"""`test_pictures_are_true.py` and `test_times_are_true.py` judge these."""
+_PANELS_JUDGED_ELSEWHERE: Final = ("4 Messages", "5 Recovery", "6 Events", "Why siblings?")
+"""`test_pictures_are_true.py`, `test_times_are_true.py` and `test_forks_are_true.py` judge these."""
 _JUDGED_ELSEWHERE: Final = (
     r"(?m)^ *(?:ops/s|hints) .*",  # test_figures_are_true.py
     r"\d+ hints? for",  # test_figures_are_true.py
@@ -179,7 +179,7 @@ class NumberJudge:
             r"─ (\d+) replicas": lambda n: n == total,
             r"(?:× |has |^ +)(\d) (?:replicas|marks)": lambda n: n == replicas,
             r"(?<!=\s)(\d+) partitions(?!/)": lambda n: n == len(owners),
-            r"(n\d):(\d+)": self._is_stored_counter,
+            r"(n\d)(?:\(\w+\))?:(\d+)": self._is_stored_counter,
             r"(\d+) (?:writes?\s+coordinated\s+)?by (n\d)": lambda n, name: self._is_stored_counter(
                 name, n
             ),
