@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from functools import cache
 
 import pytest
@@ -12,6 +12,7 @@ from cluster.config import MS, SECOND
 from tests.tui.export.readme_animation import readme_frames
 from tests.tui.screens.overview.reading_time import Reader, Showing, paragraphs, parts_of
 from tests.tui.screens.overview.simulated import InspectedCluster, SimulatedCluster
+from tests.tui.truth.fork_checks import fork_text
 from tui.offers.faults import SLOW_MS, node_offers, split_offers
 from tui.screens.registry import paint_screen
 from tui.status.health.cluster_state import cluster_state
@@ -54,8 +55,24 @@ def painted_parts(cluster: SimulatedCluster) -> dict[Place, list[str]]:
     return parts
 
 
-def watch(cluster: SimulatedCluster, script: Sequence[str | int]) -> dict[Place, list[Showing]]:
-    readers = {place: Reader(rows) for place, rows in painted_parts(cluster.run(3)).items()}
+def fork_parts(cluster: SimulatedCluster) -> dict[Place, list[str]]:
+    """Return the fork on the Keys tab, and the Overview's pointer to it."""
+    parts = {}
+    for size in SIZES:
+        parts["fork", size] = fork_text(paint_screen("key", cluster.scene, *size)).splitlines()[1:]
+        overview = paint_screen("home", cluster.scene, *size).lines()
+        parts["pointer", size] = [
+            line[line.index("Press 9") :] for line in overview if "Press 9" in line
+        ]
+    return parts
+
+
+def watch(
+    cluster: SimulatedCluster,
+    script: Sequence[str | int],
+    paint: Callable[[SimulatedCluster], dict[Place, list[str]]] = painted_parts,
+) -> dict[Place, list[Showing]]:
+    readers = {place: Reader(rows) for place, rows in paint(cluster.run(3)).items()}
     began, action_s, now_s = cluster.now, 0.0, 0.0
     for step in script:
         if isinstance(step, str):
@@ -65,7 +82,7 @@ def watch(cluster: SimulatedCluster, script: Sequence[str | int]) -> dict[Place,
         for _ in range(step * SECOND // FRAME_US):
             cluster.advance(FRAME_US)
             now_s = (cluster.now - began) / SECOND
-            for place, rows in painted_parts(cluster).items():
+            for place, rows in paint(cluster).items():
                 readers[place].read(rows, now_s, action_s)
     for reader in readers.values():
         reader.read([], now_s, action_s=now_s)
@@ -158,6 +175,17 @@ def test_sentences_of_the_demo_stay_long_enough(fault: str) -> None:
 @pytest.mark.parametrize("fault", ["kill", "pause", "slow"])
 def test_sentences_about_an_inspected_cluster_stay_long_enough(fault: str) -> None:
     assert_readable(watch_inspected(fault))
+
+
+@pytest.mark.slow
+@pytest.mark.wording
+@pytest.mark.parametrize("split_s", [9, 22])
+def test_sentences_of_the_fork_stay_long_enough(split_s: int) -> None:
+    cluster = demo().run(8, "kill n4", 6, "start n4", 6)
+    for place, showings in watch(cluster, ("split n1,n2", split_s, "heal", 16), fork_parts).items():
+        print(f"{place}: {len(showings)} sentences")
+        assert showings, place
+        assert [each for each in showings if not each.is_readable] == []
 
 
 @pytest.mark.slow
