@@ -267,7 +267,8 @@ def test_an_owner_that_is_dead_is_shown_dead() -> None:
 def test_cards_show_the_values_and_versions_on_the_disks(size: tuple[int, int]) -> None:
     cluster = SimulatedCluster().run(6, "split n4,n5", 8)
     key, world = cluster.view.followed.key.encode(), cluster.session.simulation.world
-    shown = cards(paint(cluster.scene, *size))
+    without_fork = replace(cluster.scene, inspection=KeyInspection(typing=""))
+    shown = cards(paint(without_fork, *size))
     values = set()
     for name, host in world.hosts.items():
         if record := host.disk.record(partition_of(key, world.config.ring.partitions), key):
