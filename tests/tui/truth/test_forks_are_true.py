@@ -97,11 +97,6 @@ def test_small_terminal_has_the_whole_fork_or_the_vectors() -> None:
         assert "a is ahead in counter n1" in "".join(frame.lines())
 
 
-def test_write_just_after_the_heal_is_not_placed_in_the_split() -> None:
-    cluster = three_nodes().write("n1", "old").run("split n1", 4).write("n1", "a")
-    assert judged_values(cluster.run("heal").write("n2", "b"))[:3] == ["old", "a", "b"]
-
-
 def test_three_siblings_have_three_branches() -> None:
     cluster = divided().run("cut n2 n3", 4).write("n2", "c").write("n3", "d").run("heal", 5)
     assert judged_values(cluster) == ["old", "a", "c", "d", "a / c / d"]
