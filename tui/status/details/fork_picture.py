@@ -17,6 +17,7 @@ from cluster.values.versions import Context, join_contexts
 from tui.status.details.counter_names import counter_names, explain_further_counters
 from tui.status.details.key_writes import unquoted_text
 from tui.status.details.short_values import shortened
+from tui.status.state.incident_accounts import incident_accounts
 from tui.status.state.masters import architecture_of
 from tui.view.followed_key import Fork, SeenRecord, shared_writes
 from tui.view.key_inspection import KeyInspection
@@ -72,7 +73,7 @@ def fork_picture(view: ClusterView, inspection: KeyInspection, now: int) -> Fork
     contexts = [record.context for record in fork.records]
     counters = counter_names(contexts)
     written = filter(None, (*fork.branches, fork.successor))
-    is_split = _is_caused_by_split(view, fork)
+    is_split = _is_caused_by_split(view, fork, now)
     return ForkPicture(
         ancestor=_ancestor_card(fork),
         branches=tuple(_written_card(each, _rivals_of(each, fork)) for each in fork.branches),
@@ -103,7 +104,7 @@ def _shown_fork(view: ClusterView, inspection: KeyInspection, now: int) -> Fork 
     if fork.successor is None:
         return fork
     endings = [mark.at for mark in view.marks if mark.kind == "fault"]
-    endings += [incident.began for incident in view.incidents if incident.confirmed]
+    endings += [incident.began for incident in incident_accounts(view, now) if incident.confirmed]
     endings.append(inspection.chosen_at)
     return None if any(fork.successor.at < at <= now for at in endings) else fork
 
@@ -114,12 +115,12 @@ def _has_distinct_values(fork: Fork) -> bool:
     return len({unquoted_text(each) for each in versions if each.kind == "value"}) == len(versions)
 
 
-def _is_caused_by_split(view: ClusterView, fork: Fork) -> bool:
+def _is_caused_by_split(view: ClusterView, fork: Fork, now: int) -> bool:
     versions = [branch.siblings[0] for branch in fork.branches]
     writers = [NodeId(each.replica) for each in versions]
     times = [each.written_at for each in versions]
     heals = [mark.at for mark in view.marks if mark.kind == "heal"]
-    for incident in view.incidents:
+    for incident in incident_accounts(view, now):
         # The nodes notice a heal only after a moment, so its mark precedes the incident's stages.
         ends = (*heals, incident.stage("back").began, incident.ended)
         if min(times) < incident.began or any(incident.began < at <= max(times) for at in ends):
