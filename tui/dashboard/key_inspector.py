@@ -84,7 +84,6 @@ class KeyInspector:
         self._task: asyncio.Task[None] | None = None
         self._view = ClusterView()
         self._now = 0
-        self._chosen_at = 0
         self._quorum_reads = False
         self._tab_open = False
         self._followed: list[str] = []
@@ -121,7 +120,7 @@ class KeyInspector:
             self.seen = KeyInspection(
                 key, why_not=self.seen.why_not, offered=offered, ranking=self.seen.ranking
             )
-            self._chosen_at = self._now
+        self.seen = replace(self.seen, chosen_at=self._now)
         self._changed()
 
     def adjacent_key(self, step: int) -> str:
@@ -149,7 +148,7 @@ class KeyInspector:
 
     def _refresh_list(self) -> None:
         """List the shown key, then the busiest keys, and then the keys that the user followed before."""
-        ranking = rank_keys(self._view, self._now)
+        ranking = rank_keys(self._view, self._now, suggests=self.seen.awaits_choice)
         ranked = {row.key: row for row in ranking.keys}
         keys = dict.fromkeys((self.seen.key, self._view.followed.key, *ranked, *self._followed))
         rows = tuple(ranked.get(key) or ListedKey(key) for key in keys if key)[:OFFERED_MAX]
@@ -158,7 +157,7 @@ class KeyInspector:
 
     def _is_list_due(self) -> bool:
         """Return whether to refresh the list. Its rows don't move while the user is choosing a key."""
-        if self.is_prompt_open or 0 <= self._now - self._chosen_at < CHOOSING_US:
+        if self.is_prompt_open or 0 <= self._now - self.seen.chosen_at < CHOOSING_US:
             return False
         ranking = self.seen.ranking
         return ranking is None or not 0 <= self._now - ranking.at < LIST_PERIOD_US

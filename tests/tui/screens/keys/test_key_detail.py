@@ -172,7 +172,7 @@ def test_summary_counts_replicas_siblings_and_silent_nodes() -> None:
 
 @pytest.mark.wording
 def test_vectors_and_values_are_short() -> None:
-    assert format_context({"n1.1f.1": 2, "n1.20.1": 1, "n5.1f.3": 4}) == "n1:2+1 n5:4"
+    assert format_context({"n1.1f.1": 2, "n1.20.1": 1, "n5.1f.3": 4}) == "n1:2 n1(2nd):1 n5:4"
     assert value_text(BLUE) == '"blue"'
     assert value_text(replace(BLUE, value="/wA=", size=2)) == "2 bytes"
     assert value_text(replace(BLUE, kind="deleted")) == "deleted"
@@ -267,7 +267,8 @@ def test_an_owner_that_is_dead_is_shown_dead() -> None:
 def test_cards_show_the_values_and_versions_on_the_disks(size: tuple[int, int]) -> None:
     cluster = SimulatedCluster().run(6, "split n4,n5", 8)
     key, world = cluster.view.followed.key.encode(), cluster.session.simulation.world
-    shown = cards(paint(cluster.scene, *size))
+    without_fork = replace(cluster.scene, inspection=KeyInspection(typing=""))
+    shown = cards(paint(without_fork, *size))
     values = set()
     for name, host in world.hosts.items():
         if record := host.disk.record(partition_of(key, world.config.ring.partitions), key):
