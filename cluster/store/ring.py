@@ -15,7 +15,7 @@ with a master, and `plan_ring_change` previews the effect of joins and drains.
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from functools import lru_cache
 from heapq import merge
@@ -53,8 +53,7 @@ class Ring:
         ranked = self._rankings.get(partition)
         if ranked is None:
             owners = self.owners[partition]
-            fallbacks = [m for m in self.members if m not in owners]
-            fallbacks.sort(key=lambda m: (-_rendezvous_score(partition, m), m))
+            fallbacks = members_by_score(partition, [m for m in self.members if m not in owners])
             ranked = self._rankings[partition] = (*owners, *fallbacks)
         return ranked
 
@@ -99,6 +98,24 @@ def rendezvous_score_percent(partition: int, member: NodeId) -> int:
     return _rendezvous_score(partition, member) * 100 >> 64
 
 
+def members_by_score(partition: int, members: Iterable[NodeId]) -> list[NodeId]:
+    """Return the members in the order of their scores for a partition, highest first."""
+    return sorted(members, key=lambda m: (-_rendezvous_score(partition, m), m))
+
+
+def count_better_partitions(member: NodeId, partition: int, owned: Iterable[int]) -> int:
+    """Count the partitions in `owned` for which a member scores higher than for `partition`. The
+    ring assigns those first, so they decide whether the member has reached its load limit.
+    """
+    score = _rendezvous_score(partition, member)
+    return sum(_rendezvous_score(other, member) > score for other in owned)
+
+
+def load_limit(total_replicas: int, member_count: int, max_load_ratio: float) -> int:
+    """Return the number of partition replicas at which the ring skips a member."""
+    return ceil(total_replicas / max(1, member_count) * max_load_ratio)
+
+
 @lru_cache(maxsize=4_096)
 def _partitions_by_score(member: NodeId, partitions: int) -> tuple[tuple[int, int, NodeId], ...]:
     """Return a member's hash score for every partition, best score first.
@@ -114,7 +131,7 @@ def _compute_ring(
     members: tuple[NodeId, ...], partitions: int, replicas: int, max_load_ratio: float
 ) -> Ring:
     replica_count = min(replicas, len(members))
-    cap = ceil(partitions * replica_count / max(1, len(members)) * max_load_ratio)
+    cap = load_limit(partitions * replica_count, len(members), max_load_ratio)
     load = dict.fromkeys(members, 0)
     owners: list[list[NodeId]] = [[] for _ in range(partitions)]
     missing = partitions * replica_count

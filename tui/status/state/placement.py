@@ -131,11 +131,19 @@ _MOVES: Final = IdentityCache[RingDiff | None](8)
 
 def recent_ring_change(view: ClusterView, ring: RingTable, now: int) -> RingDiff | None:
     """Return how `ring` differs from its predecessor, if the nodes switched to it in the last
-    `MOVE_SHOWN_US`. A node that has just joined has another predecessor, so the commonest is used.
+    `MOVE_SHOWN_US`.
+    """
+    return ring_change_since(view, ring, since=now - MOVE_SHOWN_US, now=now)
+
+
+def ring_change_since(view: ClusterView, ring: RingTable, since: int, now: int) -> RingDiff | None:
+    """Return how `ring` differs from its predecessor, if the nodes switched to it after `since`.
+
+    A node that has just joined has another predecessor, so the commonest is used.
     Nothing has moved if a restarted or lagging node only adopts the ring that most nodes had.
     """
     users = [n for n in view.nodes.values() if n.ring is not None and n.ring.digest == ring.digest]
-    switched = [node for node in users if 0 <= now - node.ring_changed_at < MOVE_SHOWN_US]
+    switched = [node for node in users if since < node.ring_changed_at <= now]
     earlier = [node.previous_ring for node in switched if node.previous_ring is not None]
     if len(earlier) <= len(users) - len(switched) or ring.led:
         return None
