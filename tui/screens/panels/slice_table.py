@@ -1,7 +1,7 @@
 """The Ownership table of a ring of slices: one row per node, and one wide column per partition.
 
       #0    #1    #2
-n1   ▇▇▇▇    ·   - old  4 replicas (-1)        For a few seconds after a change of the ring,
+n1   ▇▇▇▇    ·   - old  4 replicas (-1)        After a change of the ring,
 n6     ·   ▇▇▇▇  + new  3 replicas (+3)        the table shows where each replica has moved.
 """
 
@@ -18,7 +18,6 @@ from tui.scene import Scene
 from tui.screens.panels.parts import paint_wall_row
 from tui.screens.panels.ring_state import (
     choose_rows_by_side,
-    displayed_move,
     ring_state,
     short_node_labels,
 )
@@ -42,7 +41,7 @@ _PITCH_MAX: Final = 16
 _NOTE_ROWS: Final = 4
 """Rows that must remain below the table before its rows get gaps."""
 _WORDS: Final[dict[ReplicaState, str]] = {"down": "down", "new": "new"}
-_BARS: Final = {"braille": "▇", "block": "█", "ascii": "#"}
+BARS: Final = {"braille": "▇", "block": "█", "ascii": "#"}
 
 
 class _Table(NamedTuple):
@@ -57,11 +56,15 @@ class _Table(NamedTuple):
 
 
 def paint_slice_table(
-    frame: Frame, scene: Scene, box: Box, ring: RingTable, highlighted: PartitionLocation | None
+    frame: Frame,
+    scene: Scene,
+    box: Box,
+    ring: RingTable,
+    highlighted: PartitionLocation | None,
+    move: RingDiff | None,
 ) -> RemainingBox:
     """Draw the Ownership panel, and return the rows that the table leaves free."""
-    state, move = ring_state(scene), displayed_move(scene)
-    inner = _paint_border(frame, scene, box, ring, move)
+    state, inner = ring_state(scene), box.inset(2, 1)
     members = [name for name in state.states if name in state.owned]
     if move is not None:  # A removed node keeps its row while its replicas move.
         members = sorted({*members, *move.left}.intersection(state.states), key=natural_sort_key)
@@ -72,6 +75,7 @@ def paint_slice_table(
     if pitch < _WORDY_PITCH:
         pitch = min(_WORDY_PITCH, (room - _SHORT_COUNT_WIDTH) // ring.partitions)
     pitch = max(_PITCH_MIN, pitch)
+    _paint_border(frame, scene, box, ring, move, explains_marks=pitch < _WORDY_PITCH)
     if inner.height < 2 or room < pitch * ring.partitions:
         return inner._replace(height=0)
 
@@ -116,21 +120,28 @@ def _has_moved_replica(move: RingDiff | None, name: NodeId) -> bool:
 
 
 def _paint_border(
-    frame: Frame, scene: Scene, box: Box, ring: RingTable, move: RingDiff | None
-) -> RemainingBox:
+    frame: Frame,
+    scene: Scene,
+    box: Box,
+    ring: RingTable,
+    move: RingDiff | None,
+    *,
+    explains_marks: bool,
+) -> None:
     total = sum(map(len, ring.owners))
     status, role = [counted(total, "replica")], "muted"
     legend: list[StyledText] = []
     if ring_state(scene).owned != partitions_by_node(ring):
         status = ["each side has its own ring", "one ring per side"]
     if assess(scene.view, scene.now).divided:
-        legend.append([(_BARS[scene.glyphs], "warn"), (" stored on several sides", "muted")])
+        legend.append([(BARS[scene.glyphs], "warn"), (" stored on several sides", "muted")])
     if move is not None and move.replicas:
         moved = f"{move.replicas} of {total}"
         status, role = [f"{moved} replicas moved", f"{moved} moved"], "accent"
-        legend.append([("+", REPLICA_ROLES["new"]), (" moved here", "muted")])
-        legend.append([("-", "title"), (" moved away", "muted")])
-    return paint_panel(
+        if explains_marks:
+            legend.append([("+", REPLICA_ROLES["new"]), (" moved here", "muted")])
+            legend.append([("-", "title"), (" moved away", "muted")])
+    paint_panel(
         frame,
         box,
         "Ownership",
@@ -183,5 +194,5 @@ def _cell(scene: Scene, table: _Table, name: NodeId, partition: int) -> tuple[st
     if partition == table.highlighted:
         return KEY_MARK, INVERTED
     role = "warn" if partition in assess(scene.view, scene.now).divided else "band"
-    bar = _BARS[scene.glyphs] * (table.pitch - 1)
+    bar = BARS[scene.glyphs] * (table.pitch - 1)
     return bar, CellStyle("selection" if name == scene.selected else role)

@@ -9,10 +9,12 @@ from tui.draw.panel import Box, first_fitting
 from tui.scene import Scene
 from tui.screens.panels.ring_state import ring_state
 from tui.screens.panels.wrapping import wrap
+from tui.screens.ring.join_panel import paint_join_result
 from tui.status.details.detail_labels import display_label
 from tui.status.state.hint_backlogs import pending_hints
 from tui.status.state.rates import qualify_total
 from tui.status.state.system import nodes_not_replicating
+from tui.status.stories.last_join import JoinResult
 from tui.status.text.finding_text import as_listed, headline
 from tui.view.format import capitalized, counted, format_partitions, joined
 from tui.view.model import NodeView
@@ -25,6 +27,13 @@ def paint_ring_notes(frame: Frame, scene: Scene, box: Box) -> None:
         return
     notes = _replication_activity_notes(scene) or _idle_ring_notes(state.table)
     _paint_notes(frame, scene, box, notes)
+
+
+def paint_join_result_and_notes(frame: Frame, scene: Scene, box: Box, result: JoinResult) -> None:
+    """Draw the result of a join in place of the general remark, above any other notes."""
+    notes = _replication_activity_notes(scene)
+    rest = paint_join_result(frame, scene, box, result, has_gap=not notes)
+    _paint_notes(frame, scene, rest, notes)
 
 
 def _paint_notes(frame: Frame, scene: Scene, box: Box, notes: list[StyledSpan]) -> None:
