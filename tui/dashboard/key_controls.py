@@ -24,6 +24,9 @@ from tui.dashboard.options import DashboardOptions
 from tui.dashboard.selection import open_screen
 from tui.dashboard.state import DashboardState
 from tui.recording.rec_format import RecordedMark
+from tui.status.state.coverage import most_common_ring
+from tui.status.state.placement import locate_key
+from tui.status.state.placement_rule import uses_rendezvous_hashing
 from tui.status.stories.story_selection import update_saved_traces
 from tui.status.text.quorums import quorum_error, quorum_rule
 from tui.view.followed_key import key_switch_text
@@ -77,7 +80,19 @@ class KeyValueControls:
         self.recent_keys = tuple(dict.fromkeys((key, *self.recent_keys)))[:RECENT_KEYS_MAX]
         self.inspector.show_key(key)
         trace = replace(self._state.selection.look, story=None, step=None, only=None, picture="")
-        self._state.selection = replace(self._state.selection, partition=None, look=trace)
+        partition = self._partition_to_explain(key)
+        self._state.selection = replace(self._state.selection, partition=partition, look=trace)
+
+    def _partition_to_explain(self, key: str) -> int | None:
+        """Return the partition of a key that is chosen on the Ring tab, which then shows its scores."""
+        if self._state.selection.screen != "ring":
+            return None
+        view, now = self._feed.shown_view_and_time()
+        ring = most_common_ring(view.nodes, now)
+        if ring is None or not ring.owners or not uses_rendezvous_hashing(view):
+            return None
+        location = locate_key(view, ring, key)
+        return None if location is None else location.partition
 
     def set_quorums(self, quorums: Quorums) -> None:
         """Set the quorums of the user's later reads and writes, and say what they guarantee."""

@@ -147,8 +147,14 @@ class Shortcuts:
             return
         if screen == "ring" and action in ("left", "right") and not self.feed.view.observed.rings:
             from tui.screens.panels.ring_state import highlighted_partition
+            from tui.screens.ring.rule_panel import marked_ranking
 
-            partition = highlighted_partition(self.host.displayed_scene())
+            scene = self.host.displayed_scene()
+            if scene.partition is None and (ranking := marked_ranking(scene)):
+                # The first press explains the marked partition, instead of leaving it.
+                self.state.selection = replace(self.state.selection, partition=ranking.partition)
+                return
+            partition = highlighted_partition(scene)
             self.state.selection = replace(self.state.selection, partition=partition)
         view, now = self.feed.shown_view_and_time()
         self.state.selection = apply_shortcut(self.state.selection, action, view, now)

@@ -11,6 +11,7 @@ import pytest
 from msgspec.structs import replace
 from textual.events import Paste
 
+from cluster.store.ring import partition_of
 from cluster.values.members import NodeId
 from cluster.values.versions import ReplicaJson
 from tests.tui.headless import FakeHands, dashboard, letters, see, see_cluster, see_notice
@@ -165,6 +166,20 @@ async def test_keys_tab_leaves_the_shortcuts_alone_and_slash_finds_a_key() -> No
         assert app.state.selection.partition == (partition - 1) % 64
         await pilot.press("escape")
         assert app.state.selection.partition is None
+
+
+@pytest.mark.slow
+async def test_lookup_and_first_arrow_select_the_partition_of_the_key() -> None:
+    app = writable(None)
+    async with app.run_test(size=(80, 24)) as pilot:
+        await see_cluster(pilot)
+        app.keys.track_key("dog")
+        await pilot.press("2")
+        assert app.state.selection.partition is None
+        await pilot.press("slash", *letters("cat"), "enter")
+        assert app.state.selection.partition == partition_of(b"cat", 64)
+        await pilot.press("escape", "right")
+        assert app.state.selection.partition == partition_of(b"cat", 64)
 
 
 def test_request_avoids_a_selected_node_that_is_down() -> None:
