@@ -44,6 +44,7 @@ from tui.screens.recovery.outcome import audit_after
 from tui.screens.recovery.sides import netsplit_summary_line
 from tui.screens.recovery.strip import paint_strip
 from tui.screens.recovery.walk_panel import paint_walk_panel, walk_offer
+from tui.screens.ring.explanations import join_result_offer
 from tui.status.details.incident_stages import incident_stages
 from tui.status.details.next_steps import diagnosed_step_texts, outlook_text, required_action_texts
 from tui.status.health.findings import assess_health
@@ -128,6 +129,7 @@ def paint_incident_panel(
             status, role = ["the data is unverified", "unverified"], "muted"
     is_quiet = bool(tab) and not step and is_between_waits(scene, incident)
     legends = [*walk_offer(scene, incident if tab else None), *dim_legend_entries(legend)]
+    legends += join_result_offer(scene, frame.width, frame.height) if tab else []
     inner = paint_panel(
         frame,
         box,
