@@ -15,12 +15,15 @@ from cluster.store.ring import build_ring, key_hash, partition_of, rendezvous_sc
 from cluster.values.members import NodeId
 from cluster.values.snapshot import RingTable
 from tui.draw.frame import Frame
-from tui.draw.panel import Box, first_fitting, fit, paint_panel
+from tui.draw.panel import Box, dim_legend_entries, first_fitting, fit, paint_panel
 from tui.scene import Scene, node_colour_index
+from tui.screens.panels.score_bars import paint_score_bars
 from tui.status.state.coverage import most_common_ring
+from tui.status.state.placement_rule import Ranking, partition_ranking
 
 WIDE_PANELS: Final = ("modulo", "scores", "ranking", "moves")
 """The panels that replace the cluster picture. `ranking` is `scores` with the winners marked."""
+_FORMULA: Final = "score = hash(partition, node)"
 _LABEL_WIDTH: Final = 11
 _BAND_ROWS: Final = 3
 _SCORE_WIDTH: Final = 6
@@ -53,8 +56,8 @@ def hashing_panel_size(
         return 0, 0
     if panel_name in ("scores", "ranking"):
         width = _LABEL_WIDTH + _SCORE_WIDTH * len(ring.members) + _MOVE_WIDTH
-        is_about_one_key = "key" in options and not {"before", "without"} & options.keys()
-        return width + 4, (1 if is_about_one_key else ring.partitions) + 3
+        has_bars = _ranking_of_one_key(scene, ring, options) is not None
+        return width + 4, (len(ring.members) + 2 if has_bars else ring.partitions + 3)
     width = min(width_max - 4, _LABEL_WIDTH + _COLUMN_MAX * max(16, ring.partitions))
     rows = 1 + _BAND_ROWS * len(_partition_ranges_per_row(ring.partitions, width))
     return width + 4, 2 * rows + (4 if panel_name == "moves" else 1)
@@ -76,7 +79,11 @@ def paint_hashing_panel(
     sheet = Frame(box.width, box.height)
     if panel_name in ("scores", "ranking"):
         key = options.get("key", "")
-        _paint_hash_scores(sheet, ring, key, before, after if panel_name == "ranking" else ())
+        reveals_outcome = panel_name == "ranking"
+        if ranking := _ranking_of_one_key(scene, ring, options):
+            _paint_scores_of_key(sheet, scene, key, ranking, reveals_outcome=reveals_outcome)
+        else:
+            _paint_hash_scores(sheet, ring, key, before, after if reveals_outcome else ())
     else:
         title = "Which node has each partition?"
         inner = paint_panel(sheet, Box(0, 0, *box[2:]), title, status=("one column = 1 partition",))
@@ -94,6 +101,31 @@ def paint_hashing_panel(
                 sheet, scene, lower.split_top(rows)[0], "highest score", sizes, before, after
             )
     frame.paste(sheet, box.x, box.y)
+
+
+def _ranking_of_one_key(
+    scene: Scene, ring: RingTable, options: Mapping[str, str]
+) -> Ranking | None:
+    """Return the scores for the key's partition, unless the panel compares whole rings."""
+    if "key" not in options or {"before", "without"} & options.keys():
+        return None
+    partition = partition_of(options["key"].encode(), ring.partitions)
+    return partition_ranking(scene.view, ring, partition)
+
+
+def _paint_scores_of_key(
+    frame: Frame, scene: Scene, key: str, ranking: Ranking, *, reveals_outcome: bool
+) -> None:
+    partition = f"partition {ranking.partition}"
+    inner = paint_panel(
+        frame,
+        Box(0, 0, frame.width, frame.height),
+        "Scores",
+        status=[f"{key} is in {partition}", partition],
+        status_role="accent",
+        legend=dim_legend_entries(_FORMULA),
+    )
+    paint_score_bars(frame, scene, inner, ranking, reveals_outcome=reveals_outcome)
 
 
 def _partition_ranges_per_row(partition_count: int, width: int) -> list[slice]:
@@ -166,8 +198,7 @@ def _paint_hash_scores(
     if after and any(_skips_a_node(ring, partition, after[partition]) for partition in shown):
         marks += [("( )", "warn"), (" node is full", "muted")]
     box = Box(0, 0, frame.width, frame.height)
-    subtitle = "score = hash(partition, node)"
-    inner = paint_panel(frame, box, "Scores", subtitle=subtitle, legend=[marks] if after else ())
+    inner = paint_panel(frame, box, "Scores", subtitle=_FORMULA, legend=[marks] if after else ())
     left = inner.x + _LABEL_WIDTH
     frame.text(inner.x, inner.y, "partition", "muted")
     header = "".join(f" {name:<5}" for name in ring.members)

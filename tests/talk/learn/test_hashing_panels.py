@@ -7,6 +7,7 @@ import re
 import pytest
 
 from talk.learn.hashing_panels import paint_hashing_panel
+from tests.tui.screens.overview.simulated import SimulatedCluster
 from tests.tui.story import QUIET, view_at
 from tui.draw.frame import Frame
 from tui.draw.panel import Box
@@ -24,6 +25,19 @@ def test_marks_add_up_to_the_summaries(size: tuple[int, int]) -> None:
 
 def test_tall_score_table_lists_each_partition_once() -> None:
     frame, view = Frame(80, 100), view_at(QUIET)
-    paint_hashing_panel(frame, Scene(view, view.at), Box(0, 0, 80, 100), "scores", {"key": "bird"})
+    options = {"key": "bird", "before": "5"}
+    paint_hashing_panel(frame, Scene(view, view.at), Box(0, 0, 80, 100), "scores", options)
     partitions = re.findall(r"^│ +(\d+) ", "\n".join(frame.lines()), re.MULTILINE)
     assert sorted(map(int, partitions)) == list(range(64))
+
+
+@pytest.mark.wording
+@pytest.mark.parametrize(("panel", "winners"), [("scores", []), ("ranking", ["n2", "n3", "n5"])])
+def test_bars_of_one_key_mark_the_winners_only_in_the_answer(
+    panel: str, winners: list[str]
+) -> None:
+    frame, scene = Frame(60, 7), SimulatedCluster(partitions=16).scene
+    paint_hashing_panel(frame, scene, Box(0, 0, 60, 7), panel, {"key": "bird"})
+    text = "\n".join(frame.lines())
+    assert len(re.findall(r"n\d score +\d+ ─*[●○]", text)) == 5
+    assert re.findall(r"(n\d) .*(?:●|replica)", text) == winners
