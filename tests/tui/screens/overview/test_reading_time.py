@@ -10,7 +10,13 @@ from msgspec.structs import replace
 
 from cluster.config import MS, SECOND
 from tests.tui.export.readme_animation import readme_frames
-from tests.tui.screens.overview.reading_time import Reader, Showing, paragraphs, parts_of
+from tests.tui.screens.overview.reading_time import (
+    CHARACTERS_PER_SECOND,
+    Reader,
+    Showing,
+    paragraphs,
+    parts_of,
+)
 from tests.tui.screens.overview.simulated import InspectedCluster, SimulatedCluster
 from tui.offers.faults import SLOW_MS, node_offers, split_offers
 from tui.screens.registry import paint_screen
@@ -137,6 +143,32 @@ def test_recovery_explains_a_stage_only_once_it_has_lasted() -> None:
     cluster.run("kill n3", "kill n2", "kill n1", 2)
     assert not any(paragraphs(painted_parts(cluster)["Recovery", SIZES[0]]))
     assert any(paragraphs(painted_parts(cluster.run(5))["Recovery", SIZES[0]]))
+
+
+@pytest.mark.slow
+@pytest.mark.wording
+@pytest.mark.parametrize(("partition", "subject"), [(None, "Hash modulo"), (6, "with room")])
+def test_explanations_of_the_ring_stay_long_enough(partition: int | None, subject: str) -> None:
+    cluster = demo().run(3)
+
+    def panel_rows(size: tuple[int, int]) -> list[str]:
+        return paint_screen("ring", replace(cluster.scene, partition=partition), *size).lines()[2:]
+
+    readers = {size: Reader(panel_rows(size)) for size in SIZES}
+    began = cluster.run("add").now
+    while cluster.now < began + 25 * SECOND:
+        cluster.advance(FRAME_US)
+        for size, reader in readers.items():
+            reader.read(panel_rows(size), (cluster.now - began) / SECOND, action_s=0)
+    for reader in readers.values():
+        reader.read([], now_s=25, action_s=0)
+        # The note about a transfer is live progress, which ends with the transfer.
+        sentences = [each for each in reader.judged if "is receiving" not in each.text]
+        assert [each for each in sentences if not each.is_readable] == []
+        # The paragraphs appear together, so each must outlast the reading of all of them.
+        needed_s = sum(len(each.text) for each in sentences) / CHARACTERS_PER_SECOND
+        explanation = next(each for each in sentences if subject in each.text)
+        assert explanation.stayed_s >= needed_s
 
 
 @pytest.mark.slow
