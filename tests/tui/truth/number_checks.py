@@ -18,6 +18,7 @@ from cluster.config import MS, SECOND
 from cluster.facts import Fact
 from cluster.sim.interactive.commands import SimCommand
 from tests.tui.screens.overview.simulated import SimulatedCluster
+from tests.tui.truth.placement_checks import placement_rules
 from tests.tui.truth.wiretap import Wiretap
 from tui.draw.frame import Frame
 from tui.scene import Scene
@@ -143,6 +144,8 @@ class NumberJudge:
         owners, total, config = self.owners, self.owned.total(), self.world.config
         digest = blake2b(self.tap.key, digest_size=4).hexdigest()
         partition = int(digest, 16) * len(owners) // 2**32
+        if self.scene.partition is not None:
+            partition = self.scene.partition
         replicas = len(owners[0])
         up = Counter(len(self.running.keys() & each) for each in owners)
         divided = sum(len({self._side(name) for name in each}) > 1 for each in owners)
@@ -152,6 +155,7 @@ class NumberJudge:
         sizes = {"N": replicas, "W": config.data.write_quorum, "R": config.data.read_quorum}
         count = r"\b(\d+) (?:partitions? )?"
         return {
+            **placement_rules(self.rings, partition),
             r"\b([0-9a-f]{8} )": lambda text: text.strip() == digest,
             r"([NWR]) = (\d)  [A-Z][a-z\s]+(\d)": lambda name, n, m: n == m == sizes[name],
             r"([NWR]) = (\d)": lambda name, n: n == sizes[name],

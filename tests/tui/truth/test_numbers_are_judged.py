@@ -64,6 +64,12 @@ def faults_on(cluster: WatchedCluster, scene: Scene, tab: str) -> set[str]:
     }
 
 
+def test_the_numbers_of_each_selected_partition_are_true() -> None:
+    cluster = WatchedCluster(5, **DEMO).run("add", 3)
+    for partition in range(8):
+        assert not faults_on(cluster, replace(cluster.scene, partition=partition), "ring")
+
+
 @pytest.mark.parametrize("true_scale", [False, True])
 def test_the_numbers_of_each_step_are_true(true_scale: bool) -> None:
     cluster = WatchedCluster(5, rooms=6, answers_per_s=4, **DEMO).run("kill n4", 3)
