@@ -316,7 +316,13 @@ def _join_or_drain_in(state: DraftState, fact: Fact) -> EpisodeId | None:
     """Return the ID of the join or the drain that a fact announces, or None."""
     payload = fact.payload
     if isinstance(payload, DrainProgressed):
-        return None if payload.row.done else EpisodeId("drain", fact.node, fact.at)
+        # A drained node reports progress again after each later change of the ring.
+        node = state.node(fact.node)
+        rings = node.previous_ring, node.ring
+        was_drained = all(ring is not None and node.name not in ring.members for ring in rings)
+        if payload.row.done or (was_drained and not payload.row.leaving):
+            return None
+        return EpisodeId("drain", fact.node, fact.at)
     assert isinstance(payload, MemberChanged)
     name, observer = payload.claim.name, state.node(fact.node)
     if name == fact.node or payload.via == "boot" or state.incident_log.open_for(name):

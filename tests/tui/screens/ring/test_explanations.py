@@ -105,6 +105,10 @@ def test_join_after_a_recovery_has_a_result() -> None:
     assert POINTER in shown(scene, SIZES[0], "home")
 
 
+def test_join_beside_a_drained_node_has_a_result() -> None:
+    assert RESULT in shown(scene_after("drain n4", 4, "add", 3))
+
+
 def test_inspected_cluster_shows_the_result_until_a_node_fails() -> None:
     cluster = InspectedCluster().run("add", 2)
     assert RESULT in shown(cluster.scene)
