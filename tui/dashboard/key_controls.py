@@ -97,6 +97,7 @@ class KeyValueControls:
     def follow_demo_key(self) -> None:
         """Drop the user's choice, so that the screens track the key that the source observes."""
         self.followed_key = ""
+        self.inspector.forget_choices()
         self._state.selection = replace(self._state.selection, partition=None, look=EMPTY_SELECTION)
 
     def set_quorums(self, quorums: Quorums) -> None:

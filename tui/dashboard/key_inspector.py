@@ -123,6 +123,11 @@ class KeyInspector:
         self.seen = replace(self.seen, chosen_at=self._now)
         self._changed()
 
+    def forget_choices(self) -> None:
+        """Show the key that the source observes again."""
+        self._cancel_polling()
+        self._followed, self.seen = [], KeyInspection()
+
     def adjacent_key(self, step: int) -> str:
         """Return the key after or before the shown key in the list, or "" if the list is empty."""
         return adjacent_item(self.seen.offered, self.seen.key, step) or ""

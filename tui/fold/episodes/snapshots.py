@@ -63,7 +63,7 @@ def take_snapshot(view: ClusterView, scope: Scope) -> ClusterSnapshot:
 
 def latest_writes_only(followed: FollowedKey) -> FollowedKey:
     writes, versions = followed.writes[-_WRITES_MAX:], followed.versions[-_WRITES_MAX:]
-    return replace(followed, writes=writes, versions=versions)
+    return replace(followed, writes=writes, versions=versions, records=(), fork=None)
 
 
 def _count_opinions(node: NodeView, scope: Scope) -> tuple[int, ...]:

@@ -24,7 +24,7 @@ _WORDY_WIDTH: Final = 56
 _LABEL_WIDTH: Final = len("hash modulo ")
 _BAR_ROWS: Final = 2
 _BAR_MAX: Final = 40
-_MODULO: Final = "Hash modulo deals keys out like cards, and redeals after a join."
+_MODULO: Final = "Hash modulo picks nodes by the remainder of hash / node count."
 
 
 class _Lines(NamedTuple):
