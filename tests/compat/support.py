@@ -79,9 +79,8 @@ def _environment(extra: dict[str, str] | None = None) -> dict[str, str]:
     return inherited | {"PYTHONPATH": str(ROOT), "PYTHONDONTWRITEBYTECODE": "1"} | (extra or {})
 
 
-def run_python(*args: object, env: dict[str, str] | None = None, status: int = 0) -> str:
-    """Run Python, check its exit status, and return its standard output."""
-    result = subprocess.run(
+def _run(*args: object, env: dict[str, str] | None = None) -> subprocess.CompletedProcess[str]:
+    return subprocess.run(
         [sys.executable, *map(str, args)],
         env=_environment(env),
         stdin=subprocess.DEVNULL,
@@ -90,12 +89,21 @@ def run_python(*args: object, env: dict[str, str] | None = None, status: int = 0
         timeout=300,
         check=False,
     )
+
+
+def run_python(*args: object, env: dict[str, str] | None = None, status: int = 0) -> str:
+    """Run Python, check its exit status, and return its standard output."""
+    result = _run(*args, env=env)
     assert result.returncode == status, result.stdout + result.stderr
     return result.stdout
 
 
 def masterless(*args: object, env: dict[str, str] | None = None, status: int = 0) -> str:
     return run_python(ROOT / "masterless.py", *args, env=env, status=status)
+
+
+def masterless_succeeds(*args: object) -> bool:
+    return _run(ROOT / "masterless.py", *args).returncode == 0
 
 
 def extract_all(files: tarfile.TarFile, directory: Path) -> None:

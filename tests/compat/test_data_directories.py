@@ -24,6 +24,7 @@ from tests.compat.support import (
     each_release_with,
     json_keys,
     masterless,
+    masterless_succeeds,
     missing_keys,
     run_python,
     started,
@@ -219,6 +220,24 @@ def test_wiped_master_merges_the_saved_data_with_its_own(release: Path, tmp_path
         masterless("status", wiped.http, "--wait", 60)
         check_values(wiped, 40)
         assert wiped.get("/kv/new") == (200, b"new")
+
+
+@each_release_with("disks-forgotten.tar.gz")
+def test_forgotten_failover_node_stays_forgotten(release: Path, tmp_path: Path) -> None:
+    """In the saved data, n4 and n5 are not founders. Both were killed, and n4 was forgotten."""
+    data = unpack(release / "disks-forgotten.tar.gz", tmp_path)
+    with ExitStack() as stack:
+        first = start_failover_node(stack, data, "n1")
+        for name in ("n2", "n3"):
+            start_failover_node(stack, data, name, first.gossip)
+        # The command is rejected until the node knows the versions of its peers.
+        wait_until(lambda: masterless_succeeds("forget", "n5", "--yes", "--at", first.http), 60)
+        masterless("status", first.http, "--wait", 60)
+        check_values(first, 40)
+        assert first.json("/snapshot")["payload"]["founders"] == ["n1", "n2", "n3"]
+
+        command = ("node", "--name", "n4", "--data", data / "n4", "--join", first.gossip)
+        masterless(*command, "--architecture", "failover", "--founders", "n1,n2,n3", status=1)
 
 
 @each_release_with("disks-merge.tar.gz")

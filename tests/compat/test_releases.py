@@ -23,6 +23,7 @@ from tests.compat.support import (
     masterless,
     missing_keys,
     run_python,
+    started,
     with_settings,
 )
 
@@ -116,6 +117,33 @@ def test_program_reads_a_recording_of_an_election(release: Path) -> None:
 @each_release_with("program_requests.py")
 def test_program_reads_a_recording_of_failed_requests(release: Path) -> None:
     run_python(release / "program_requests.py", release / "requests.rec", release / "election.rec")
+
+
+@each_release_with("program_diagnoses.py")
+def test_program_reads_the_diagnoses_of_a_recording(release: Path) -> None:
+    run_python(release / "program_diagnoses.py", release / "diagnoses.rec")
+
+
+@each_release_with("scripts.json")
+def test_scripted_demos_keep_their_exit_statuses(release: Path, tmp_path: Path) -> None:
+    env = {"HOME": str(tmp_path), "XDG_STATE_HOME": str(tmp_path / ".local/state")}
+    command = ("demo", "--plain", "--nodes", 3, "--seed", 1)
+    for script in json.loads((release / "scripts.json").read_text("utf-8")):
+        masterless(*command, *script["words"], env=env, status=script["status"])
+
+
+@each_release_with("alerts.yml")
+def test_series_of_the_alert_rules_are_exported(release: Path, tmp_path: Path) -> None:
+    rules = (release / "alerts.yml").read_text("utf-8")
+    selectors = re.findall(r'(masterless_\w+)(?:\{(?!job)(\w+)=~?"(.*?)")?', rules)
+    assert selectors
+    with started(2, "up", 2, "--json", "--data", tmp_path / "data") as (node, _):
+        masterless("status", node.http, "--wait", 60)
+        exported = node.get("/metrics")[1].decode()
+    for name, label, values in selectors:
+        for value in values.split("|"):
+            series = rf'^{name}\{{.*{label}="{value}"' if label else rf"^{name}\b"
+            assert re.search(series, exported, re.MULTILINE), series
 
 
 @each_release_with("program_partitions.py")

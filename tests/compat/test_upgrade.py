@@ -23,7 +23,7 @@ from tests.real.hosts import STARTED_WITHIN_S, Clients, until_whole
 
 ROOT = Path(__file__).parents[2]
 RELEASES = sorted(path.parent.name for path in Path(__file__).parent.glob("*/disks.tar.gz"))
-LATEST_RELEASE = "3531f545"
+LATEST_RELEASE = "982cd0bb"
 OLDER_RELEASES = [release for release in RELEASES if release != LATEST_RELEASE]
 NAMES = ("n1", "n2", "n3")
 WRITES_MIN = 100
@@ -145,6 +145,8 @@ async def incidents_of(name: str, address: str) -> list[dict[str, Any]]:
         pytest.param("7aca0034", FAILOVER, marks=pytest.mark.sweep),
         pytest.param("b78dddbf", MAJORITY, marks=pytest.mark.sweep),
         pytest.param("b78dddbf", FAILOVER, marks=pytest.mark.sweep),
+        pytest.param("3531f545", MAJORITY, marks=pytest.mark.sweep),
+        pytest.param("3531f545", FAILOVER, marks=pytest.mark.sweep),
     ],
 )
 async def test_rolling_upgrade_and_partial_rollback_lose_no_writes(
