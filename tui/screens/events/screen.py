@@ -135,6 +135,14 @@ def _single_reports(scene: Scene, known: list[EventLine]) -> list[_Line]:
     ]
 
 
+def _with_whole_headings(window: list[_Line]) -> list[_Line]:
+    """Give the first visible rows their heading, and omit each heading that has no visible row."""
+    if len(window) > 2 and window[0].group.stage:
+        window = [window[0]._replace(row=None), *window[1:]]
+    with_rows = {id(line.group) for line in window if line.row}
+    return [line for line in window if id(line.group) in with_rows]
+
+
 def _paint_log(frame: Frame, scene: Scene, box: Box) -> None:
     """Draw the lines of the log, scrolled back by `scene.scroll`."""
     is_unmerged = bool(scene.filter) or (scene.line is not None and scene.line.fact is not None)
@@ -148,9 +156,7 @@ def _paint_log(frame: Frame, scene: Scene, box: Box) -> None:
     count = max(0, box.height - 2)
     frame.scroll_max = max(0, len(lines) - count)
     later = min(scene.scroll, frame.scroll_max)
-    shown = lines[max(0, len(lines) - later - count) : len(lines) - later]
-    if len(shown) > 1 and shown[0].group.stage:  # The first rows keep their heading.
-        shown[0] = shown[0]._replace(row=None)
+    shown = _with_whole_headings(lines[max(0, len(lines) - later - count) : len(lines) - later])
     has_rooms = any(line.row and line.row.kind.startswith("room") for line in shown)
     notes = [
         (note, "notice" if scene.filter else "muted"),
@@ -180,7 +186,7 @@ def _paint_log(frame: Frame, scene: Scene, box: Box) -> None:
     appearance = inner, later, scene.selected, scene.glyphs, scene.zone_us
     picture = _PICTURES.get(lines, appearance, paint_picture)
     paste_with_click_targets(frame, picture, max(0, inner.x - 1), inner.y)
-    if not shown:
+    if not lines:
         _paint_empty_message(frame, scene, inner)
 
 
@@ -226,7 +232,7 @@ def _paint_heading(
     """Draw a rule that starts with a stage's chip."""
     frame.text(box.x, box.y, SETS[scene.glyphs].line * box.width, "rule")
     if incident is None or name is None:
-        return frame.text(box.x, box.y, fit("Outside an incident ", box.width), "faint")
+        return frame.text(box.x, box.y, fit("Other events ", box.width), "faint")
     stage = incident.stage(name)
     role, fill = _CHIP_COLOURS.get(stage_state(stage), ("title", "done.bg"))
     chip = fit(f" {stage_symbol(scene, stage)} {stage_titles(scene, [stage])[0]} ", box.width)

@@ -50,7 +50,6 @@ class StageGroup(NamedTuple):
     """The index in `ClusterView.incidents`, or None for rows outside every incident."""
     stage: StageName | None
     rows: list[EventRow]
-    """Empty for Converged, which no node reports."""
 
 
 def group_by_stage(scene: Scene, rows: Sequence[EventRow]) -> list[StageGroup]:
@@ -123,13 +122,22 @@ def _groups_of_incident(scene: Scene, index: int, rows: Sequence[EventRow]) -> l
     if _has_unreliable_links(incident):
         rows = merge_repeated_suspicions(rows)
     for row in rows:
-        by_stage[_stage_of(row, incident, stages)].append(row)
+        if not _is_outdated_suspicion(row, incident):
+            by_stage[_stage_of(row, incident, stages)].append(row)
     groups: list[StageGroup] = []
     for stage in stages:
         collapsed = collapse_similar_rows(by_stage[stage.name], incident.sides)
-        if collapsed or (stage is stages[-1] and stage.ended):
+        if collapsed:
             groups.append(StageGroup(index, stage.name, sorted(collapsed, key=attrgetter("at"))))
     return groups
+
+
+def _is_outdated_suspicion(row: EventRow, incident: IncidentAccount) -> bool:
+    """Return whether a suspicion follows the heal of a split. Gossip then carries each side's old
+    verdicts to the other side, whose nodes refute them at once.
+    """
+    healed_at = incident.stage("back").began
+    return row.kind == "suspect" and bool(incident.sides) and 0 < healed_at <= row.at
 
 
 def _has_unreliable_links(incident: IncidentAccount) -> bool:
@@ -189,7 +197,8 @@ def _stage_of(
         name = "silent"  # A further fault belongs to the stage that it interrupts.
     returned_at = incident.stage("back").began
     is_electing = any(s.name == name == "promoted" and not 0 < s.ended < returned_at for s in begun)
-    if 0 < returned_at <= row.at and not is_electing:
+    recurs = kind == "suspect" and _has_unreliable_links(incident)
+    if 0 < returned_at <= row.at and not (is_electing or recurs):
         name = _STAGE_AFTER_RETURN.get(kind, "back")
     for stage in begun:
         if stage.name == name:

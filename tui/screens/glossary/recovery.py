@@ -111,7 +111,7 @@ ENTRIES: Final = (
     E(("served", "requests fail now", "outage"),
       "The share of operations that succeeded, and the longest time in which clients waited and none was served.",
       screens=_RECOVERY),
-    E(("Events", "since the", "Single reports", "events of each node", "newest last", "order of the recovery stages", "Outside an incident"),
+    E(("Events", "since the", "Single reports", "events of each node", "newest last", "order of the recovery stages", "Other events"),
       "The event log. A merged row shows the time of its first report. During an incident, times are offsets from its start.",
       screens=_LOGS),
     E(("in progress", "cut short"), "A stage is cut short if a later one makes it unnecessary.",

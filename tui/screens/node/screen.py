@@ -30,7 +30,7 @@ from tui.screens.observed.ranges import paint_node_rings_panel
 from tui.screens.panels.event_list import paint_event_rows
 from tui.status.details.node_detail import summarize_node
 from tui.status.state.system import engine_info
-from tui.status.text.event_rows import EventRow, merge_lines
+from tui.status.text.event_rows import EventRow, merge_lines_of
 from tui.view.memo import IdentityCache
 from tui.view.model import EventLine, NodeView
 
@@ -152,7 +152,7 @@ def _paint_events(frame: Frame, scene: Scene, box: Box, node: NodeView) -> None:
     rows = _ROWS.get(
         events,
         (node.name, shown_until, len(scene.view.nodes), sampled),
-        lambda: merge_lines(node_events(scene, node.name), scene.view.nodes, nodes_sampled=sampled),
+        lambda: merge_lines_of(scene.view, node_events(scene, node.name)),
     )
     paint_event_rows(frame, scene, inner, rows[-inner.height :])
     if not rows:

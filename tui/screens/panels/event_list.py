@@ -12,7 +12,7 @@ from tui.glyphs import SETS, Glyphs
 from tui.scene import Scene, format_clock
 from tui.screens.panels.parts import filtered_lines, link_for_event_line
 from tui.screens.panels.wrapping import fit_sentence
-from tui.status.text.event_rows import EventRow, merge_lines
+from tui.status.text.event_rows import EventRow, merge_lines_of
 from tui.status.text.event_wordings import brief_texts
 from tui.view.memo import IdentityCache
 from tui.view.model import EventLine
@@ -33,8 +33,8 @@ def can_user_inject_faults(scene: Scene) -> bool:
 
 
 def merged_event_rows(scene: Scene) -> list[EventRow]:
-    """Return the rows of the cluster-wide event log, up to the time being displayed. Routine
-    maintenance events are included only if a filter is active, or if they repair a failure.
+    """Return the rows of the cluster-wide event log, up to the time being displayed. Only a filter
+    shows the fencing of rooms, and the routine maintenance that repairs no failure.
     """
     events = scene.view.events
     end = len(events)
@@ -45,12 +45,14 @@ def merged_event_rows(scene: Scene) -> list[EventRow]:
 
     def merge() -> list[EventRow]:
         lines = filtered_lines(scene, (e for e in events[:end] if scene.filter or _is_notable(e)))
-        return merge_lines(lines, scene.view.nodes, nodes_sampled=sampled)
+        return merge_lines_of(scene.view, lines)
 
     return _ROWS.get(events, (end, scene.filter, len(scene.view.nodes), sampled), merge)
 
 
 def _is_notable(line: EventLine) -> bool:
+    if line.kind == "rooms.fenced":  # The row about merged rooms has the outcome.
+        return False
     return not line.upkeep or line.kind in _REPAIRS
 
 
@@ -128,5 +130,7 @@ def _shortened_text(scene: Scene, row: EventRow, width: int) -> str:
     clauses = fit_sentence(row.texts[-1], width)
     if not clauses.endswith("…"):
         return clauses
-    texts = brief_texts(row.lines, nodes_sampled=scene.view.sample is not None)
+    texts = brief_texts(
+        row.lines, nodes_sampled=scene.view.sample is not None, is_partial=row.is_partial
+    )
     return next((text for text in texts if text_width(text) <= width), clauses)

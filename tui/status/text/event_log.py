@@ -170,10 +170,19 @@ def _replica_pairs(table: RingTable) -> set[ReplicaPair]:
 # --- summaries of many facts -----------------------------------------------------------------------
 
 
+_NAMES_MAX: Final = 5
+
+
+def _names_without_count(names: Sequence[NodeId], many: str) -> str:
+    """Name a few nodes, or return `many`. A summary keeps too few names to count a large cluster."""
+    return joined(names, _NAMES_MAX) if len(names) <= _NAMES_MAX else many
+
+
 def maintenance_text(summary: Upkeep) -> str:
     """Summarize the maintenance work or the disk errors of one or more nodes."""
     alone = len(summary.nodes) == 1
-    nodes = "" if alone else joined(sorted(summary.nodes, key=natural_sort_key))
+    names = sorted(summary.nodes, key=natural_sort_key)
+    nodes = "" if alone else _names_without_count(names, "Many nodes")
     match summary.kind:
         case "equal":
             return f"{nodes} ran anti-entropy, and found no difference".lstrip()
@@ -201,7 +210,7 @@ _BURST_TONES: Final[dict[BurstKind, Tone]] = {
 
 def describe_room_burst(burst: RoomEventBurst) -> Phrase:
     """Return one log line that summarizes a series of similar room events on one node."""
-    others = joined(burst.others)
+    others = _names_without_count(burst.others, "many nodes")
     holds = "holds" if len(burst.others) == 1 else "hold"
     rooms = burst.rooms[0] if len(burst.rooms) == 1 else "rooms"
     texts: dict[BurstKind, str] = {

@@ -3,11 +3,14 @@
 After a kill, every node reports a missed probe, a suspicion and a death. One row for each report would push
 the kill itself off the screen. Merging reads only the structured fields of a line. Lines stored in recordings of
 earlier releases don't have those fields, so each of them stays a row of its own.
+
+A row is partial if the log can lack some of its lines, either because nodes report only the traced
+requests, or because the log was full. A partial row neither lists nor counts its nodes.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from functools import partial
 from typing import Final, NamedTuple
 
@@ -17,9 +20,9 @@ from cluster.analysis.incidents.model import SplitSides
 from cluster.config import TimeUs
 from cluster.values.members import NodeId, natural_sort_key
 from tui.status.text.event_wordings import WORDINGS
-from tui.view.format import Tone, joined, singular_or_plural
+from tui.view.format import Tone, capitalized, joined, singular_or_plural
 from tui.view.memo import IdentityCache
-from tui.view.model import LAB, OBSERVER, EventLine
+from tui.view.model import LAB, OBSERVER, ClusterView, EventLine
 
 MERGE_US: Final = 2_000_000
 """Maximum time in microseconds between the first and the last line of a merged row."""
@@ -37,6 +40,8 @@ class EventRow(NamedTuple):
     lines: tuple[EventLine, ...]
     texts: tuple[str, ...]
     """Variants of the sentence, longest first."""
+    is_partial: bool = False
+    """Whether `lines` might omit some of the nodes that took part."""
 
     @property
     def at(self) -> TimeUs:
@@ -70,6 +75,8 @@ _UNDONE_KINDS: Final[dict[str, tuple[str, ...]]] = {
     **dict.fromkeys(("dead", "removed"), ("alive", "rejoined")),
 }
 """The kinds of row that a line ends, so that the last row about a node shows its latest state."""
+_SEVERAL: Final = "several nodes"
+_AT_LEAST_ONE: Final = "at least one node"
 _NUMBER_WORDS: Final = {3: "three", 4: "four", 5: "five", 6: "six", 7: "seven", 8: "eight"}
 _IMPORTANT: Final = frozenset(
     {
@@ -92,21 +99,57 @@ def merge_lines(
     nodes: Collection[NodeId],
     *,
     nodes_sampled: bool = False,
+    dropped_until: Mapping[str, TimeUs] | None = None,
 ) -> list[EventRow]:
     """Merge chronologically ordered log lines into rows. Each row takes the position of its first
     line. The confirmations of a suspicion get no row, because the suspicion's row names its nodes.
 
     Set `nodes_sampled` if only a sample of the nodes reports events, so that counts of reporting nodes
-    are labelled accordingly.
+    are labelled accordingly. `dropped_until` has the time of the latest dropped line of each kind.
     """
     groups = _merge_groups_across_nodes(_group_same_event_lines(_with_causes_first(lines)))
-    options = frozenset(nodes), nodes_sampled
-    return [_ROWS.get_for_all(each, options, partial(_row_of, each, *options)) for each in groups]
+    members = frozenset(nodes)
+    rows: list[EventRow] = []
+    for group in groups:
+        options = members, nodes_sampled, _can_lack_lines(group[0], dropped_until or {})
+        rows.append(_ROWS.get_for_all(group, options, partial(_row_of, group, *options)))
+    return rows
 
 
-def _row_of(lines: list[EventLine], nodes: Collection[NodeId], nodes_sampled: bool) -> EventRow:
-    texts = _merged_text_variants(lines, nodes, nodes_sampled)
-    return EventRow(tuple(lines), texts)
+def merge_lines_of(view: ClusterView, lines: Iterable[EventLine]) -> list[EventRow]:
+    """Merge some of a view's log lines, allowing for the lines that the view lacks."""
+    return merge_lines(
+        lines,
+        view.nodes,
+        nodes_sampled=view.sample is not None,
+        dropped_until=view.events_dropped_until,
+    )
+
+
+def _can_lack_lines(first: EventLine, dropped_until: Mapping[str, TimeUs]) -> bool:
+    """Return whether the row that starts with a line is partial."""
+    summary = _SUMMARIES.get(first.kind)
+    if summary is None:
+        return False
+    dropped_at = dropped_until.get(first.kind)
+    return summary.traced_only or (dropped_at is not None and first.at - dropped_at <= MERGE_US)
+
+
+def _row_of(
+    lines: list[EventLine], nodes: Collection[NodeId], nodes_sampled: bool, is_partial: bool
+) -> EventRow:
+    texts = _merged_text_variants(lines, nodes, nodes_sampled, is_partial)
+    return EventRow(tuple(lines), texts, is_partial)
+
+
+def _names(nodes: Sequence[NodeId], max_names: int, is_partial: bool) -> str:
+    return _SEVERAL if is_partial and len(nodes) > 1 else joined(nodes, max_names)
+
+
+def _fill(template: str, **fields: object) -> str:
+    """Fill a template. A node's name keeps its case at the start of the sentence."""
+    text = template.format(**fields)
+    return capitalized(text) if text.startswith((_SEVERAL, _AT_LEAST_ONE)) else text
 
 
 def _with_causes_first(lines: Iterable[EventLine]) -> list[EventLine]:
@@ -203,13 +246,15 @@ def _merge_groups_across_nodes(groups: list[list[EventLine]]) -> list[list[Event
 
 
 def _merged_text_variants(
-    lines: Sequence[EventLine], nodes: Collection[NodeId], nodes_sampled: bool
+    lines: Sequence[EventLine], nodes: Collection[NodeId], nodes_sampled: bool, is_partial: bool
 ) -> tuple[str, ...]:
     first = lines[0]
     alone = (format_log_line(first),) if len(lines) == 1 else ()
     summary = _SUMMARIES.get(first.kind)
     if summary is None or (first.kind == "follows" and not first.subject):
         return alone
+    if is_partial and not summary.traced_only:  # A traced line is about one request.
+        alone = ()
     reporters = sorted({line.node for line in lines}, key=natural_sort_key)
     subjects = sorted({line.subject for line in lines if line.subject}, key=natural_sort_key)
     template = summary.singular if len(reporters) == 1 and summary.singular else summary.text
@@ -227,7 +272,9 @@ def _merged_text_variants(
     def reporter_names(limit: int) -> str:
         if everyone:
             return f"All {count}"
-        if nodes_sampled and len(reporters) > limit:
+        if is_partial:
+            return _SEVERAL if len(reporters) > 1 else _AT_LEAST_ONE
+        if nodes_sampled and len(reporters) > 1:
             return f"{len(reporters):,} sampled nodes"
         return joined(reporters, limit)
 
@@ -237,10 +284,11 @@ def _merged_text_variants(
         template = summary.overlapping
     involved = sorted({*reporters, *subjects}, key=natural_sort_key)
     texts = (
-        template.format(
+        _fill(
+            template,
             nodes=reporter_names(most_reporters),
-            subjects="each other" if mutual else joined(subjects, most_subjects),
-            involved=joined(involved, most_subjects),
+            subjects="each other" if mutual else _names(subjects, most_subjects, is_partial),
+            involved=_names(involved, most_subjects, is_partial or nodes_sampled),
             amount=first.amount,
             often=" repeatedly" if len(lines) > 1 else "",
         )
@@ -259,12 +307,13 @@ def collapse_similar_rows(rows: Sequence[EventRow], sides: SplitSides = ()) -> l
         if len(similar) < _COLLAPSED_FROM:
             continue
         lines = sorted((line for row in similar for line in row.lines), key=lambda line: line.at)
-        texts = _collapsed_texts(kind, lines, sides)
+        is_partial = any(row.is_partial for row in similar)
+        texts = _collapsed_texts(kind, lines, sides, is_partial)
         kept = similar[0]
         if kind == "alive":  # The row must follow every suspicion that it ends.
             kept, lines = similar[-1], lines[::-1]
         collapsed = [row for row in collapsed if row is kept or row.kind != kind]
-        collapsed[collapsed.index(kept)] = EventRow(tuple(lines), texts)
+        collapsed[collapsed.index(kept)] = EventRow(tuple(lines), texts, is_partial)
     return collapsed
 
 
@@ -276,21 +325,25 @@ def merge_repeated_suspicions(rows: Sequence[EventRow]) -> list[EventRow]:
     lines = tuple(line for row in suspicions for line in row.lines)
     subjects = sorted({line.subject for line in lines}, key=natural_sort_key)
     cause = "Lost or late packets caused repeated suspicions of"
-    texts = *(f"{cause} {joined(subjects, most)}" for most in (5, 1)), "Suspicions recurred"
+    is_partial = any(row.is_partial for row in suspicions)
+    names = (_names(subjects, most, is_partial) for most in (5, 1))
+    texts = *(f"{cause} {each}" for each in names), "Suspicions recurred"
     others = [row for row in rows if row.kind not in SUSPICION_KINDS]
-    return sorted([*others, EventRow(lines, texts)], key=lambda row: row.at)
+    return sorted([*others, EventRow(lines, texts, is_partial)], key=lambda row: row.at)
 
 
-def _collapsed_texts(kind: str, lines: Sequence[EventLine], sides: SplitSides) -> tuple[str, ...]:
+def _collapsed_texts(
+    kind: str, lines: Sequence[EventLine], sides: SplitSides, is_partial: bool
+) -> tuple[str, ...]:
     subjects = sorted({line.subject for line in lines}, key=natural_sort_key)
     if sum(_reports_on_another_side(side, lines) for side in sides) > 1:
         names = "The sides of the split", "The sides"
         return tuple(WORDINGS[kind].mutual.format(nodes=each) for each in names)
+    variants = [_names(subjects, most, is_partial) for most in (5, 1)]
     if {line.node for line in lines} == {*subjects}:
-        template = WORDINGS[kind].mutual
-        return tuple(template.format(nodes=joined(subjects, most)) for most in (5, 1))
-    template, was = WORDINGS[kind].collapsed, singular_or_plural(subjects, "was", "were")
-    return tuple(template.format(subjects=joined(subjects, most), was=was) for most in (5, 1))
+        return tuple(_fill(WORDINGS[kind].mutual, nodes=each) for each in variants)
+    was = singular_or_plural(subjects, "was", "were")
+    return tuple(_fill(WORDINGS[kind].collapsed, subjects=each, was=was) for each in variants)
 
 
 def _reports_on_another_side(side: Collection[NodeId], lines: Sequence[EventLine]) -> bool:

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
-from cluster.values.members import natural_sort_key
+from cluster.values.members import NodeId, natural_sort_key
 from tui.view.format import counted, join_spaced, singular_or_plural
 from tui.view.model import EventLine
 
@@ -42,6 +42,8 @@ class EventWording(NamedTuple):
     """The sentence that replaces many rows, and names only their subjects."""
     mutual: str = ""
     """The same for nodes or sides that report on each other, so that none of them has failed."""
+    traced_only: bool = False
+    """Whether nodes report the event only for traced requests, so that any node can be missing."""
 
 
 WORDINGS: Final[dict[str, EventWording]] = {
@@ -124,10 +126,11 @@ WORDINGS: Final[dict[str, EventWording]] = {
         briefs=("{nodes} stopped draining",), good_news=("{nodes} finished draining",)
     ),
     "hints.stored": EventWording(
-        "{nodes} kept the writes for {subjects} as hints",
+        "Writes for {subjects} were kept as hints",
         repeats=True,
+        traced_only=True,
         briefs=("Hints wait for {subjects}", "Hints were stored"),
-        collapsed="The writes for {subjects} were kept as hints",
+        collapsed="Writes for {subjects} were kept as hints",
         mutual="{nodes} kept each other's writes as hints",
     ),
     "hints.delivered": EventWording(
@@ -145,12 +148,13 @@ WORDINGS: Final[dict[str, EventWording]] = {
         "{nodes} performed read repair{often}", repeats=True, briefs=("Read repair ran",)
     ),
     "read.failed": EventWording(
-        "Read attempts on {nodes} failed{often}", repeats=True, briefs=("Reads failed on {nodes}",)
+        "Read attempts failed{often}", repeats=True, traced_only=True, briefs=("Some reads failed",)
     ),
     "write.failed": EventWording(
-        "Write attempts on {nodes} failed{often}",
+        "Write attempts failed{often}",
         repeats=True,
-        briefs=("Writes failed on {nodes}",),
+        traced_only=True,
+        briefs=("Some writes failed",),
     ),
     "follows": EventWording(
         "{nodes} now follow {subjects}",
@@ -182,8 +186,12 @@ WORDINGS: Final[dict[str, EventWording]] = {
 }
 
 
-def brief_texts(lines: Sequence[EventLine], *, nodes_sampled: bool = False) -> Iterator[str]:
-    """Yield short sentences for the merged lines of one row, the most informative first."""
+def brief_texts(
+    lines: Sequence[EventLine], *, nodes_sampled: bool = False, is_partial: bool = False
+) -> Iterator[str]:
+    """Yield short sentences for the merged lines of one row, the most informative first. The counts
+    of a partial row are lower bounds.
+    """
     first = lines[0]
     nodes = sorted({line.node for line in lines}, key=natural_sort_key)
     subjects = sorted({line.subject for line in lines if line.subject}, key=natural_sort_key)
@@ -195,17 +203,23 @@ def brief_texts(lines: Sequence[EventLine], *, nodes_sampled: bool = False) -> I
         templates = wording.good_news or templates
     if first.kind == "follows" and subjects:
         templates = templates[:1]
+    peers = "peers" if is_partial else counted(len(subjects), "peer")
+    omits_nodes = is_partial or (nodes_sampled and len(nodes) > 1)
+    omits_subjects = is_partial and len(subjects) > 1
     for template in templates:
         if "{subject}" in template and len(subjects) != 1:
             continue
         for most_nodes, most_subjects in ((5, 5), (1, 5), (1, 1)):
-            is_count = nodes_sampled and len(nodes) > most_nodes
             yield template.format(
-                nodes=f"{len(nodes):,}+ nodes" if is_count else join_spaced(nodes, most_nodes),
-                subjects=join_spaced(subjects, most_subjects),
+                nodes=_brief_names(nodes, most_nodes, is_partial=omits_nodes),
+                subjects=_brief_names(subjects, most_subjects, is_partial=omits_subjects),
                 subject=first.subject,
-                peers="each other" if nodes == subjects else counted(len(subjects), "peer"),
+                peers="each other" if nodes == subjects else peers,
                 was=singular_or_plural(subjects, "was", "were"),
                 is_=singular_or_plural(subjects, "is", "are"),
                 amount=first.amount,
             )
+
+
+def _brief_names(names: Sequence[NodeId], max_names: int, *, is_partial: bool) -> str:
+    return f"{len(names):,}+ nodes" if is_partial else join_spaced(names, max_names)

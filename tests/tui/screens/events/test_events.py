@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from itertools import groupby
+from itertools import groupby, pairwise
 
 import pytest
 from msgspec.structs import replace
@@ -58,7 +58,7 @@ def test_failures_that_recur_during_a_fault_share_one_row() -> None:
         for age in (9, 6, 3)
     )
     scene = replace(scene_at(QUIET), view=replace(scene_at(QUIET).view, events=lines))
-    assert "Read attempts on n1 failed repeatedly" in text(scene, 120)
+    assert "Read attempts failed repeatedly" in text(scene, 120)
 
 
 def panel(scene: Scene, rows: int) -> list[str]:
@@ -230,3 +230,30 @@ def test_the_sides_of_a_split_suspect_each_other() -> None:
     text = "\n".join(paint(scene, 120, 50).lines())
     assert "The sides of the split suspected each other" in text
     assert "were suspected" not in text
+
+
+@pytest.mark.parametrize("height", [12, 50])
+def test_every_heading_has_a_row_at_every_scroll_position(height: int) -> None:
+    scene = SimulatedCluster(partitions=8).run("kill n4", 2, "start n4", 3).scene
+    assert scene.view.incidents[0].ended
+    for scroll in range(paint(scene, 120, height).scroll_max + 1):
+        for line, below in pairwise(paint(replace(scene, scroll=scroll), 120, height).lines()):
+            if line.startswith("│") and "───" in line:
+                assert re.search(r"\d\d:\d\d", below), (scroll, line)
+
+
+def test_only_the_search_lists_fencing_tokens() -> None:
+    fenced = EventLine(QUIET, NodeId("n1"), "has an old token", "warn", kind="rooms.fenced")
+    scene = replace(scene_at(QUIET), view=replace(scene_at(QUIET).view, events=(fenced,)))
+    assert fenced.text not in text(scene, 120)
+    assert fenced.text in text(replace(scene, filter="token"), 120)
+
+
+def test_a_healed_split_lists_no_further_suspicion() -> None:
+    cluster = SimulatedCluster(partitions=8).run("split n1,n2", 5)
+    healed_at = cluster.now
+    scene = cluster.run("heal", 3).scene
+    rows = merged_event_rows(scene)
+    listed = [row for group in group_by_stage(scene, rows) for row in group.rows]
+    assert "suspect" in {row.kind for row in rows if row.at > healed_at}
+    assert "suspect" not in {row.kind for row in listed if row.at > healed_at}

@@ -15,9 +15,10 @@ from tui.status.text.event_rows import (
     MERGE_US,
     collapse_similar_rows,
     merge_lines,
+    merge_repeated_suspicions,
     most_informative_rows,
 )
-from tui.status.text.event_wordings import brief_texts
+from tui.status.text.event_wordings import WORDINGS, brief_texts
 from tui.view.model import LAB, EventLine
 
 NODES = [NodeId(f"n{number}") for number in range(1, 6)]
@@ -179,3 +180,14 @@ def test_nodes_that_suspect_each_other_are_not_listed_as_failed(pairs, sides, te
     split = tuple(tuple(NodeId(f"n{digit}") for digit in side) for side in sides.split())
     (row,) = collapse_similar_rows(merge_lines(lines, NODES), split)
     assert row.texts[0] == text
+
+
+@pytest.mark.wording
+@pytest.mark.parametrize("kind", [kind for kind, each in WORDINGS.items() if each.text])
+def test_no_wording_of_a_partial_row_lists_or_counts_its_nodes(kind: str) -> None:
+    pairs = [(node, subject) for subject in NODES[2:] for node in NODES[:2]]
+    lines = [line(at, node, kind, subject) for at, (node, subject) in enumerate(pairs)]
+    rows = merge_lines(lines, NODES, dropped_until={kind: 0})
+    for row in (*rows, *collapse_similar_rows(rows * 3), *merge_repeated_suspicions(rows * 2)):
+        for text in (*row.texts, *brief_texts(row.lines, is_partial=row.is_partial)):
+            assert not re.search(r"n1|n3,? n4|[235] (nodes|peers)", text)
