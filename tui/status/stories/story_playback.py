@@ -206,11 +206,15 @@ def is_suspicion_refuted(trace: CausalTrace, view: ClusterView, now: int) -> boo
 
 
 def is_caused_by_netsplit(trace: CausalTrace, view: ClusterView, now: int) -> bool:
-    """Return whether a trace shows a failure detection during the incident of a network split."""
-    splits = (each for each in incident_accounts(view, now) if each.sides)
-    return trace.subject == "accusation" and any(
-        each.began <= trace.began <= (each.ended or trace.began) for each in splits
-    )
+    """Return whether a trace shows one side of a network split detecting a node of another side."""
+    if trace.subject != "accusation":
+        return False
+    detector = trace.steps[0].fact.node
+    for incident in incident_accounts(view, now):
+        sides = [side for side in incident.sides if detector in side or trace.about in side]
+        if len(sides) > 1 and incident.began <= trace.began <= (incident.ended or trace.began):
+            return True
+    return False
 
 
 def _find_traces_to_save(saved: SavedTraces, view: ClusterView, now: int, key: str) -> SavedTraces:
