@@ -145,7 +145,10 @@ def test_results_are_true(schedule, architecture, monkeypatch: pytest.MonkeyPatc
     # A client skips its write while another client writes the same hot key, hence the tolerance.
     share = pytest.approx(witness.served_share(*comparison.hurt_us), abs=0.02)
     assert comparison.rows[0].during.success_rate == share
-    for percent in re.findall(r"(\d+)%", row["conclusion"]):
-        assert int(percent) / 100 == share
+    *_, narrow_results = panels(paint_screen("compare", scene, 80, 24))
+    for text in (row["conclusion"], narrow_results):
+        percents = re.findall(r"([\d.]+)%", text)
+        assert percents or not int(row["lost"])
+        assert all(float(percent) / 100 == share for percent in percents)
     whole_run = pytest.approx(witness.served_share(0, DURATION_US), abs=0.02)
     assert comparison.rows[0].measures.total.success_rate == whole_run

@@ -33,11 +33,9 @@ def outage_text(result: ArchitectureResult) -> str:
 def conclusion_of(result: ArchitectureResult, schedule: ScheduleName) -> StyledVariants:
     """Return wordings of the conclusion, longest first, and the colour role of its severity."""
     measures = result.measures
+    event = _EVENTS.get(schedule, "fault")
     if measures.lost_count:
-        lost = f"Lost {counted(measures.lost_count, 'saved write')}"
-        if measures.dual_master_us < HANDOVER_OVERLAP_US:
-            return (f"{lost}.",), "bad"
-        return (f"{lost} after two nodes acted as master at once.", f"{lost}."), "bad"
+        return _loss_texts(result, event), "bad"
     if measures.unread:
         return (f"Could not read back {counted(measures.unread, 'saved write')}.",), "bad"
     if measures.unexplained_count:
@@ -52,12 +50,21 @@ def conclusion_of(result: ArchitectureResult, schedule: ScheduleName) -> StyledV
             f" and lost no saved write, but {stale} returned old data.",
             f"; no write lost, but {counted(measures.stale_count, 'stale read')}.",
         )
-    texts = [
-        start + ending
-        for start in _availability_texts(result, _EVENTS.get(schedule, "fault"))
-        for ending in endings
-    ]
+    texts = [start + ending for start in _availability_texts(result, event) for ending in endings]
     return texts, "good" if is_available and not measures.stale_count else "warn"
+
+
+def _loss_texts(result: ArchitectureResult, event: str) -> list[str]:
+    """Describe the lost writes beside the availability, because a design can trade one for the other."""
+    writes = counted(result.measures.lost_count, "saved write")
+    causes = [""]
+    if result.measures.dual_master_us >= HANDOVER_OVERLAP_US:
+        causes = [" after two nodes acted as master at once", " with two masters", ""]
+    starts = ["Lost"]
+    if (share := result.during.success_rate) is not None:
+        scopes = f" of the requests during the {event}", f" in the {event}", ""
+        starts = [f"Served {format_percent(share, 0)}{scope}, but lost" for scope in scopes]
+    return [f"{start} {writes}{cause}." for cause in causes for start in starts]
 
 
 def _availability_texts(result: ArchitectureResult, event: str) -> tuple[str, ...]:
