@@ -11,7 +11,12 @@ from tui.screens.panels.ring_state import master_role_name
 from tui.screens.panels.stages import suggest_remedy
 from tui.status.state.agreement import DEAD, REMOVED, member_agreement
 from tui.status.state.assessment import assess
-from tui.status.state.incident_accounts import REPLACED, IncidentAccount
+from tui.status.state.incident_accounts import (
+    REPLACED,
+    IncidentAccount,
+    incident_accounts,
+    unresolved_incidents,
+)
 from tui.status.state.masters import architecture_of
 from tui.status.state.rates import qualify_total
 from tui.status.state.system import engine_info, has_suspect_state
@@ -140,6 +145,36 @@ def _achievement_texts(
         return [amount]
     if stage.name == "one view" and architecture_of(scene.view) != "masterless":
         return ["all agree on members and master", "all nodes agree"]
-    if stage.name == "suspected" and (incident.false_alarm or incident.is_network_wide):
-        return ["running nodes were suspected" if incident.is_network_wide else "refuted in time"]
-    return [TERMS[stage.name].result]
+    template = _result_template(incident, stage)
+    peers = "every peer" if _involves_every_peer(scene, incident, stage) else "peers"
+    names = (incident.subject, "it") if incident.subject else ("the rest",)
+    return [template.format(node=name, peers=each) for name in names for each in (peers, "peers")]
+
+
+def _result_template(incident: IncidentAccount, stage: IncidentStage) -> str:
+    texts = TERMS[stage.name]
+    if stage.name == "suspected" and incident.is_network_wide:
+        return "running nodes were suspected"
+    if stage.name == "suspected" and not incident.stage("dead").began:
+        is_refuted = incident.false_alarm and not incident.sides
+        return "{node} responded in time" if is_refuted else "no node was declared dead"
+    if incident.sides:
+        return texts.split_result or texts.result
+    if stage.name == "silent" and not 0 < incident.milestone("missed probe").at <= stage.ended:
+        return "until a peer suspected {node}"
+    if stage.name == "returned" and incident.removed:
+        return "{node} has its partitions again"
+    return texts.result
+
+
+def _involves_every_peer(scene: Scene, incident: IncidentAccount, stage: IncidentStage) -> bool:
+    """Return whether all peers were read, and none of them was down or cut off during a stage."""
+    if scene.view.sample is not None or has_partial_figures(incident, stage.name):
+        return False
+    unresolved = unresolved_incidents(scene.view, scene.now)
+    return not any(
+        other.subjects != incident.subjects
+        and other.began <= stage.ended
+        and (other.ended >= stage.began or other in unresolved)
+        for other in incident_accounts(scene.view, scene.now)
+    )

@@ -70,8 +70,8 @@ class ImpactMetric(NamedTuple):
 def impact_metrics(
     scene: Scene, axis: TimeAxis, incident: IncidentAccount | None = None
 ) -> list[ImpactMetric]:
-    """Return the metrics that show an incident's impact: degraded partitions and the write rate.
-    The chart draws them below the recovery stages.
+    """Return the metrics that show an incident's impact: degraded partitions, hints and the write
+    rate. The chart draws them below the recovery stages.
     """
     end = min(axis.began + axis.span_us, scene.now)
     samples = [s for s in scene.view.history if axis.began - MOMENT_US <= s.at <= end and s.served]
@@ -97,11 +97,32 @@ def impact_metrics(
             label = f"{up} of {replicas} replicas"
             meaning = f"{noun} with {counted(up, 'replica')}"
             rows.append(ImpactMetric(label, series, f"max {count}", role, meaning))
+    if incident is not None and architecture == "masterless" and engine_info(scene.view) is None:
+        rows.append(_hints_metric(axis, samples, incident))
     rows += _writes_metrics(scene, axis)
     interval_us = POLLED_GAP_US if engine_info(scene.view) else 2 * MOMENT_US
     if samples[0].at - axis.began > interval_us:  # The history lacks the incident's beginning.
         return [row._replace(figure="") for row in rows]
     return rows
+
+
+def _hints_metric(
+    axis: TimeAxis, samples: list[ClusterSample], incident: IncidentAccount
+) -> ImpactMetric:
+    """Return the graph of the hints that wait for the failed node, or for any node in a split.
+
+    The graph has no figure, because the samples can miss the peak that its stage has counted.
+    """
+    # Recordings of earlier releases have only the total.
+    lacks_targets = any(sample.hints and not sample.hints_by_target for sample in samples)
+    is_total = bool(incident.sides) or incident.is_network_wide or lacks_targets
+
+    def count_hints(sample: ClusterSample) -> float:
+        return float(sample.hints if is_total else sample.hints_by_target.get(incident.subject, 0))
+
+    series = _worst_value_series(axis, samples, count_hints)
+    target = "any node" if is_total else incident.subject
+    return ImpactMetric("hints", series, "", "", f"writes kept for {target}")
 
 
 def _writes_metrics(scene: Scene, axis: TimeAxis) -> list[ImpactMetric]:

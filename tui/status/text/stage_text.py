@@ -22,7 +22,11 @@ class StageTexts(NamedTuple):
     explanation: str
     """An explanation of the stage, as a format string with the placeholder `node`."""
     result: str = ""
-    """What the finished stage has achieved, if it has nothing to count."""
+    """What the finished stage has achieved, if it has nothing to count. It can have the
+    placeholders `node` and `peers`.
+    """
+    split_result: str = ""
+    """The result for a split, if it differs."""
     in_split: str = ""
     on_every_link: str = ""
     """The explanations for a split and for a fault of every link, if they differ."""
@@ -36,7 +40,8 @@ TERMS: Final[dict[StageName, StageTexts]] = {
         "Silent", ("a probe gets no ack", "no ack"),
         "{node} has stopped responding, but no node suspects it yet. A node is suspected only "
         "after a probe or heartbeat has timed out.",
-        result="a peer raised a suspicion",
+        result="{node} missed a probe",
+        split_result="the split blocked a probe",
         in_split="No packet passes between the sides, but no probe has timed out yet.",
         without_suspicion=StageTexts(
             "Silent", ("no peer has noticed", "unnoticed"),
@@ -46,7 +51,8 @@ TERMS: Final[dict[StageName, StageTexts]] = {
         "Suspect", ("other nodes probe it", "others try", "timeout"),
         "{node} is suspected of having failed. It might only be slow, so it has until a timeout "
         "to respond before it is declared dead.",
-        result="no response came in time",
+        result="{node} didn't respond in time",
+        split_result="the split blocked responses",
         in_split="Each side suspects the other. A node can't distinguish a split from a failure.",
         on_every_link="Lost or late probes make nodes suspect running peers at random. No node has failed "
             "because of that, and each one refutes the suspicion when it hears of it."),
@@ -54,7 +60,8 @@ TERMS: Final[dict[StageName, StageTexts]] = {
         "Dead", ("gossip spreads it", "gossip"),
         "One node has declared {node} dead. The stage ends when the news has reached every live "
         "node that it can reach.",
-        result="every peer has the news",
+        result="{peers} marked {node} as dead",
+        split_result="sides marked each other dead",
         in_split="Each side declares the other dead. The stage ends when every node has done so.",
         without_suspicion=StageTexts(
             "Dead", ("peers detect the failure", "peers detect it", "detected"),
@@ -94,7 +101,8 @@ TERMS: Final[dict[StageName, StageTexts]] = {
         "Rejoin", ("the node returns", "it returns", "returns"),
         "{node} rejoins when it runs and is reachable again. The stage ends when every live node "
         "has marked it as alive.",
-        result="every peer saw the return",
+        result="{peers} marked {node} as alive",
+        split_result="sides see each other alive",
         in_split="The sides rejoin when the network is healed and every node has marked the others as "
             "alive.",
         on_every_link="The stage ends when the network is healed and every node has marked the others as "
@@ -103,14 +111,16 @@ TERMS: Final[dict[StageName, StageTexts]] = {
         "Catch up", ("it receives its hints", "gets hints", "hints"),
         "{node} receives the hints that other nodes stored for it, and copies the partitions that "
         "it lacks.",
-        result="nothing is left to deliver",
+        result="no hints remain for {node}",
+        split_result="the sides use one ring again",
         in_split="The sides exchange their hints and return to one ring. Concurrent writes become "
             "siblings, and duplicate rooms are merged."),
     "trees clean": StageTexts(
         "Anti-entropy", ("replicas are compared", "compare data"),
         "{node} compares Merkle trees with the other replicas of its partitions, and repairs the "
         "keys that differ.",
-        result="the replicas match",
+        result="{node} matches other replicas",
+        split_result="the sides' replicas match",
         in_split="The replicas on both sides compare their Merkle trees, and repair the keys that "
             "differ."),
     "one view": StageTexts(

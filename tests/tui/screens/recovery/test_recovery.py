@@ -98,7 +98,7 @@ def test_extreme_sizes_do_not_raise(size: tuple[int, int]) -> None:
 @pytest.mark.wording
 def test_a_stage_has_its_time_and_its_result() -> None:
     shown = paint(scene_at(DEAD), 120, 36)
-    assert "0.12 s  every peer has the news" in row(shown, 3)
+    assert "0.12 s  every peer marked n4 as dead" in row(shown, 3)
 
 
 def test_an_instant_stage_has_a_tick_instead_of_a_bar() -> None:
