@@ -34,6 +34,12 @@ UNUSED: Final = re.compile(
     |cluster/(__main__|encryption|experiments/compare/real))\.py
     | (cluster/sim/(trial|clients/repeats)|talk/learn/(live|recorder)|tui/sources/demo
     |tui/recording/(reader|repair|scan))\.py
+    | (tui/sources/(copy_poller|demo_script|followed_demo|history|live|pod_evidence|polled|routed)
+    |tui/engines/(addresses|base|certificates|checks|http|poller|replication)
+    |talk/stage/(dashboard|number_input|reload))\.py
+    | (textual/(_binary_encode|_doc|_markup_playground|_text_area_theme|_win_sleep)
+    |markdown_it/cli/parse|platformdirs/ios|ctypes/(wintypes|macholib/\w+)|pty)\.py
+    | rich/_unicode_data/unicode([4-9]|1[0-6])-[\d-]+\.py  # Rich loads only the newest table.
     | (rich/(__main__|_inspect|_spinners|live|live_render|spinner|status)|pygments/sphinxext
     |getopt|graphlib|py_compile)\.py
     | (rich/(_win32_console|layout|logging|markdown|progress|prompt)|pygments/(cmdline|unistring)
