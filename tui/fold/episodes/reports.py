@@ -78,7 +78,9 @@ def reports_from(fact: Fact, scope: Scope, followed_master: NodeId) -> list[Repo
 
 
 def _is_after_return(report: Report, scope: Scope) -> bool:
-    return scope.is_after_return(report.at + (EARLY_RETURN_US if report.kind == "alive" else 0))
+    # Under packet loss, nodes refute suspicions all the time, so such news doesn't show the heal.
+    shows_return = report.kind == "alive" and scope.id.kind != "network"
+    return scope.is_after_return(report.at + (EARLY_RETURN_US if shows_return else 0))
 
 
 def with_early_reports_moved(episode: Episode, scope: Scope) -> Episode:
