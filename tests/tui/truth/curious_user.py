@@ -6,12 +6,14 @@ from collections.abc import AsyncIterator
 from random import Random
 from typing import Final
 
+from msgspec.structs import replace
 from textual.pilot import Pilot
 
 from cluster.config import MS, SECOND
 from cluster.sim.interactive.commands import AdvanceTime, ObserveKey, Setup, SimCommand, SimResponse
 from cluster.sim.interactive.session import WatchSession
 from tests.tui.headless import COLOUR, letters, see
+from tests.tui.truth.delivery import Delivery
 from tui.app import DEFAULT_APPEARANCE, attach_simulation, sim_dashboard_options
 from tui.dashboard.app import MasterlessApp
 from tui.dashboard.feed import RecordedFacts
@@ -32,10 +34,13 @@ class SteppedSource(SimSource):
         self._worker = self
 
     async def request_async(self, command: SimCommand) -> SimResponse:
+        return self.respond_to(command)
+
+    def respond_to(self, command: SimCommand) -> SimResponse:
         return self.session.handle_command(command)
 
     def observe_key(self, key: str) -> None:
-        for fact in self.session.handle_command(ObserveKey(key)).facts:
+        for fact in self.respond_to(ObserveKey(key)).facts:
             self._on_fact(fact)
 
     async def begin(self, sink) -> tuple[RecordedFacts, SimSource]:
@@ -51,6 +56,18 @@ class SteppedSource(SimSource):
         pass
 
 
+class StreamedSource(SteppedSource):
+    """A stepped simulation whose facts arrive as from real nodes. It can't be rewound."""
+
+    def __init__(self, setup: Setup) -> None:
+        super().__init__(setup)
+        self._delivery = Delivery(self.session.simulation.world)
+
+    def respond_to(self, command: SimCommand) -> SimResponse:
+        response = super().respond_to(command)
+        return replace(response, facts=self._delivery.deliver(response.facts))
+
+
 class CuriousUser:
     def __init__(self, seed: int) -> None:
         setup = Setup(
@@ -58,7 +75,7 @@ class CuriousUser:
             background_writes=True, rotate_writes=True,
         )  # fmt: skip
         self._rng = Random(seed)
-        self._source = source = SteppedSource(setup)
+        self._source = source = StreamedSource(setup)
         self.world = source.session.simulation.world
         options = sim_dashboard_options(source, DEFAULT_APPEARANCE, None)
         self.app = MasterlessApp(

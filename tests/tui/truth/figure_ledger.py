@@ -15,7 +15,7 @@ from cluster.config import SECOND
 from cluster.facts import Fact, NodeStarted, PulseReported, WorkloadCounted
 from cluster.messages import KINDS, Compound, GetRequest, Refusal
 from cluster.sim.interactive.commands import SimCommand
-from tests.tui.screens.overview.simulated import SimulatedCluster
+from tests.tui.truth.delivery import StreamedCluster
 from tui.fold.fold import fold
 from tui.view.message_rates import message_family_of
 
@@ -124,7 +124,7 @@ Channel = Callable[[Sequence[Fact], int], Sequence[Fact]]
 """Takes the new facts and the time, and returns the facts that reach the dashboard."""
 
 
-class CountedCluster(SimulatedCluster):
+class CountedCluster(StreamedCluster):
     def __init__(self, channel: Channel, nodes: int, **options: Any) -> None:
         self.ledger, self._channel, self._is_tapped = Ledger(), channel, False
         self.hints: dict[str, list[tuple[int, Counter[str]]]] = defaultdict(list)
@@ -136,7 +136,7 @@ class CountedCluster(SimulatedCluster):
             self.world, self._is_tapped = self.session.simulation.world, True
             tap_simulation(self.session.simulation, self.ledger)
             self.world.watchers.append(self._count_hints)
-        response = self.session.handle_command(command)
+        response = self.respond_to(command)
         facts = self._channel(response.facts, response.now)
         self.ledger.note_reports(facts)
         self.view, self.now = fold(self.view, facts), response.now

@@ -16,6 +16,7 @@ from cluster.facts import Fact, MessageReceived, MessageSent, SnapshotTaken, Win
 from cluster.inputs import SnapshotQuery
 from cluster.runtime.feeds import IncidentFacts
 from cluster.values.members import MemberState, NodeId
+from tests.tui.truth.delivery import CONNECT_US, LATE_MAX_US, Delivery
 from tui.api.simulation import Simulation
 from tui.cli.cluster_queries import FailureHistory
 from tui.fold.fold import fold
@@ -121,12 +122,13 @@ class LateObserver:
 
     def dashboard(self, watched_s: float = 0) -> ClusterView:
         """Open `inspect`, and return its view after it has watched for some seconds."""
-        snapshots = self._snapshots()
-        view = asyncio.run(first_view(self._history(snapshots), snapshots))
+        delivery, known = Delivery(self.world), len(self._facts)
+        self.simulation.run((max(CONNECT_US) + LATE_MAX_US) / SECOND)
+        streamed, known = delivery.deliver(self._facts[known:]), len(self._facts)
+        snapshots = [each for each in streamed if isinstance(each.payload, SnapshotTaken)]
+        view = asyncio.run(first_view(self._history(snapshots), streamed))
         self.simulation.run(watched_s)
-        starts = {(each.node, each.epoch): each.seq for each in snapshots}
-        later = [f for f in self._facts if f.seq > starts.get((f.node, f.epoch), f.seq)]
-        return fold(view, [*later, *self._probes()])
+        return fold(view, [*delivery.deliver(self._facts[known:]), *self._probes()])
 
     def status(self) -> ClusterView:
         return fold(ClusterView(), [*self._snapshots(), *self._probes()])

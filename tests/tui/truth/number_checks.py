@@ -17,7 +17,7 @@ from typing import Any, Final
 from cluster.config import MS, SECOND
 from cluster.facts import Fact
 from cluster.sim.interactive.commands import SimCommand
-from tests.tui.screens.overview.simulated import SimulatedCluster
+from tests.tui.truth.delivery import StreamedCluster
 from tests.tui.truth.wiretap import Wiretap
 from tui.draw.frame import Frame
 from tui.scene import Scene
@@ -62,7 +62,7 @@ def is_rounded(text: str, true_us: float) -> bool:
     return abs(float(number) - true_us / unit_us) <= error
 
 
-class WatchedCluster(SimulatedCluster):
+class WatchedCluster(StreamedCluster):
     """A cluster with a record of what its nodes really did."""
 
     def __init__(self, nodes: int, **options: Any) -> None:

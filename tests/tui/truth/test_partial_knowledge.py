@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from cluster.config import MS, PROFILES, SECOND
 from cluster.facts import Fact, RingChanged, WorkloadCounted
 from cluster.values.members import NodeId
-from tests.tui.screens.overview.simulated import SimulatedCluster
+from tests.tui.truth.delivery import StreamedCluster
 from tests.tui.truth.late_observer import LateObserver, Schedule, Step
 from tui.api.simulation import Simulation
 from tui.cli.text.incidents import build_incidents_document, incidents_text
@@ -64,7 +64,7 @@ def test_split_that_only_one_side_remembers_is_not_called_a_failure() -> None:
 
 
 def test_request_from_before_the_last_stream_opened_is_no_example() -> None:
-    cluster = SimulatedCluster(3, background_writes=False, answers_per_s=12)
+    cluster = StreamedCluster(3, background_writes=False, answers_per_s=12)
     late = replace(cluster.view.nodes[NodeId("n3")], told_from=cluster.now)
     view = replace(cluster.view, nodes=cluster.view.nodes | {late.name: late}, history_begins_at=1)
     assert refresh_saved_traces(NO_STORIES, view, cluster.now, "").playing.subject != "operation"

@@ -11,7 +11,7 @@ from cluster.analysis.incidents.member_views import affected_member
 from cluster.config import PROFILES, SECOND
 from cluster.facts import Fact, MemberChanged, SnapshotTaken
 from cluster.values.members import MemberState
-from tests.tui.screens.overview.simulated import SimulatedCluster
+from tests.tui.truth.delivery import StreamedCluster
 from tests.tui.truth.late_observer import LateObserver, Schedule
 from tui.api.simulation import Simulation
 from tui.cli.text.incident_report import incident_report
@@ -95,7 +95,7 @@ def test_recovery_without_a_witness_is_a_lower_bound() -> None:
     ],
 )
 def test_overview_gives_the_same_bounds(mark: str, steps: tuple, phrases: tuple) -> None:
-    scene = SimulatedCluster(4, partitions=8, answers_per_s=10).run("kill n3", 3, *steps).scene
+    scene = StreamedCluster(4, partitions=8, answers_per_s=10).run("kill n3", 3, *steps).scene
     (whole,) = scene.view.incidents
     marked = replace(whole, **{mark: True})
     for each in (whole, marked):

@@ -18,7 +18,7 @@ from cluster.store.merkle import MerkleTrees
 from cluster.store.ring import partition_of
 from cluster.values.fault_actions import parse_fault
 from cluster.values.versions import merkle_leaf_index, scan_position
-from tests.tui.screens.overview.simulated import SimulatedCluster
+from tests.tui.truth.delivery import Delivery, StreamedCluster
 
 WRITE_INTERVAL_US = 50 * MS
 FAULTS = {
@@ -36,6 +36,7 @@ class AuditedRecovery:
         self._interval_us = interval_us
         self._session = WatchSession(Setup(seed, 5, rooms=0, answers_per_s=0, partitions=8))
         self._world = self._session.simulation.world
+        self._delivery = Delivery(self._world)
         self._world.watchers.append(self._on_fact)
         self._log = IncidentLog()
         self.acknowledged: dict[bytes, int] = {}
@@ -70,7 +71,8 @@ class AuditedRecovery:
         world.after(self._interval_us, self._write)
 
     def _on_fact(self, fact: Fact) -> None:
-        self._log = update_incident_log(self._log, fact)
+        for arrived in self._delivery.deliver([fact]):
+            self._log = update_incident_log(self._log, arrived)
         if self.missing is None and self._log.incidents:
             stage = self._log.incidents[0].stage("trees clean")
             if stage.ended:
@@ -114,7 +116,7 @@ def test_stage_ends_although_a_leaf_is_never_quiet(monkeypatch) -> None:
 
 @pytest.mark.parametrize("writes", [1, 2])
 def test_only_the_latest_write_explains_a_difference(writes: int) -> None:
-    cluster = SimulatedCluster(3, partitions=1, answers_per_s=0, background_writes=False)
+    cluster = StreamedCluster(3, partitions=1, answers_per_s=0, background_writes=False)
     world = cluster.session.simulation.world
     trees = world.hosts["n1"].node.trees
     for _ in range(writes):
@@ -125,6 +127,6 @@ def test_only_the_latest_write_explains_a_difference(writes: int) -> None:
 
 
 def test_comparison_counts_for_both_of_its_nodes() -> None:
-    cluster = SimulatedCluster(6, 37043, profile="interactive", partitions=8, answers_per_s=20)
+    cluster = StreamedCluster(6, 37043, profile="interactive", partitions=8, answers_per_s=20)
     (incident,) = cluster.run(3, "kill n3", 13, "start n3", 2).view.incidents
     assert 0 < incident.ended - incident.stage("back").began < 1_500 * MS

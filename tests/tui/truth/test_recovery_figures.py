@@ -17,7 +17,7 @@ from msgspec.structs import replace
 from cluster.config import SECOND
 from cluster.messages import TreeLeaves, TreeRoots
 from cluster.sim.interactive.commands import SimCommand
-from tests.tui.screens.overview.simulated import SimulatedCluster
+from tests.tui.truth.delivery import StreamedCluster
 from tests.tui.truth.figure_ledger import CLIENTS, CountedCluster
 from tests.tui.truth.number_checks import WatchedCluster
 from tests.tui.truth.wiretap import Wiretap
@@ -141,7 +141,7 @@ class Failure(CountedCluster):
         yield rf"from the ring after {TIME}", period(self.began, removed)
 
 
-def painted_rows(cluster: SimulatedCluster) -> list[str]:
+def painted_rows(cluster: StreamedCluster) -> list[str]:
     """Return the rows of the panels Checks, Stages, Next and Events."""
     rows, is_judged = [], False
     for tab in ("recovery", "events"):
@@ -260,7 +260,7 @@ def test_stall_is_as_long_as_the_pause() -> None:
 
 @pytest.mark.parametrize("fault", [("slow n2 500ms", "slow n2 nothing"), ("split n1,n2", "heal")])
 def test_catch_up_has_one_total(fault: tuple[str, str]) -> None:
-    cluster = SimulatedCluster(4, 29717, profile="interactive", partitions=8, answers_per_s=20)
+    cluster = StreamedCluster(4, 29717, profile="interactive", partitions=8, answers_per_s=20)
     view = cluster.run(fault[0], 6, fault[1], 4).view
     accounts = [each for each in incident_accounts(view, view.at) if each.stage("returned").count]
     assert accounts
@@ -270,7 +270,7 @@ def test_catch_up_has_one_total(fault: tuple[str, str]) -> None:
 
 
 def test_incident_of_a_replaced_node_is_resolved_when_the_node_has_departed() -> None:
-    view = SimulatedCluster(4, partitions=8, background_writes=False).run("kill n3", 12).view
+    view = StreamedCluster(4, partitions=8, background_writes=False).run("kill n3", 12).view
     assert view.incidents[0].ended
     assert unresolved_incidents(view, view.at)
     departed = replace(view, nodes=view.nodes | {"n3": replace(view.nodes["n3"], departed=True)})

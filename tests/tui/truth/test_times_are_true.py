@@ -10,7 +10,7 @@ from cluster.config import MS
 from cluster.facts import Fact, HintsDelivered
 from cluster.sim.interactive.manual_requests import ManualRequest
 from cluster.values.members import MemberState, NodeId
-from tests.tui.screens.overview.simulated import SimulatedCluster
+from tests.tui.truth.delivery import StreamedCluster
 from tests.tui.truth.figure_ledger import CountedCluster
 from tui.screens.overview.pictured_story import pictured_story
 from tui.screens.overview.screen import paint
@@ -23,11 +23,11 @@ from tui.status.details.pictures.model import StagePicture
 from tui.status.stories.story import operation_result
 
 
-def cluster_of(nodes: int, **options: object) -> SimulatedCluster:
-    return SimulatedCluster(nodes, profile="interactive", partitions=8, **options)
+def cluster_of(nodes: int, **options: object) -> StreamedCluster:
+    return StreamedCluster(nodes, profile="interactive", partitions=8, **options)
 
 
-def latest_picture(cluster: SimulatedCluster, stage: str) -> StagePicture:
+def latest_picture(cluster: StreamedCluster, stage: str) -> StagePicture:
     incident = cluster.view.incidents[-1]
     return stage_picture(cluster.view, incident, incident.stage(stage), "cart")
 
