@@ -13,6 +13,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from cluster.analysis.incidents.log import log_before_history
 from cluster.analysis.masters import MasterSpan
 from cluster.facts import Fact, FactsLost, MasterChosen, WritesDiscarded
 from cluster.values.members import NodeId
@@ -45,7 +46,8 @@ class SourceWithHistory:
 
 async def first_view(history: Sequence[Fact], streamed: Sequence[Fact]) -> ClusterView:
     """Fold the nodes' history and the start of their streams, without blocking the event loop."""
-    facts, view = prepend_history(history, streamed), ClusterView()
+    facts = prepend_history(history, streamed)
+    view = ClusterView(casebook=log_before_history(streamed))
     for start in range(0, len(facts), _FACTS_PER_BATCH):
         view = fold(view, facts[start : start + _FACTS_PER_BATCH])
         await asyncio.sleep(0)

@@ -19,6 +19,7 @@ To use a new kind of fact in incidents:
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Final, cast, get_args
 
 from msgspec import Struct
@@ -53,6 +54,7 @@ from cluster.facts import (
     PulseReported,
     RingChanged,
     SiblingsKept,
+    SnapshotTaken,
     WritesDiscarded,
 )
 from cluster.values.members import NodeId
@@ -96,6 +98,16 @@ class IncidentLog(Struct, frozen=True):
         """Return the latest open incident in which a node failed or was cut off."""
         latest_first = reversed(self.incidents)
         return next((i for i in latest_first if not i.ended and subject in i.subjects), None)
+
+
+def log_before_history(facts: Iterable[Fact]) -> IncidentLog:
+    """Return the empty log to which the nodes' retained facts are applied. Their stages depend on
+    the architecture, which only the snapshots at the end of a history report.
+    """
+    for fact in facts:
+        if isinstance(fact.payload, SnapshotTaken):
+            return IncidentLog(lives=ObservedCluster(architecture=fact.payload.architecture))
+    return IncidentLog()
 
 
 def update_incident_log(log: IncidentLog, fact: Fact) -> IncidentLog:

@@ -16,6 +16,7 @@ from typing import Final, NamedTuple, get_args
 from msgspec import Struct, field
 from msgspec.structs import replace
 
+from cluster.analysis.incidents.progress import Progress, ProgressSteps, missed_reports, with_step
 from cluster.analysis.incidents.unreliable_links import LinkEvidence
 from cluster.config import ArchitectureName, TimeUs
 from cluster.facts import (
@@ -48,9 +49,14 @@ from cluster.values.snapshot import FollowedMaster, LostPartitions, RingTable, T
 
 RECENT_US: Final = 3_000_000
 """Microseconds without a fact from a node, after which the node's opinions are ignored."""
+AFTERMATH_US: Final = 1_000_000
+"""Microseconds after a member's return in which an earlier probe can still raise a suspicion. The
+end of such a suspicion is not another return.
+"""
 FAULTS_MAX: Final = 512
 CUTTING: Final[tuple[FaultKind, ...]] = ("partition", "isolate", "cut")
 """Kinds of injected fault that drop all packets of a link."""
+_ELECTING: Final[tuple[ArchitectureName, ...]] = ("failover", "majority")
 MISSES_MAX: Final = 4
 """Maximum number of missed probes that are stored per observer and target. This is slightly more
 than the number of probes that lead to one suspicion.
@@ -99,6 +105,12 @@ class PeerStatus(NamedTuple):
     """Node that first made the accusation, if this node learned of it through gossip."""
     suspected_at: int = 0
     """Time at which a dead member was first suspected, or 0 if it was never suspected."""
+    returned_at: int = 0
+    """Time at which an accused member became alive again, or 0 if it never did."""
+
+    def rejoined_at(self, failed_at: TimeUs) -> TimeUs:
+        """Return the time at which a live member was first seen again after a failure."""
+        return self.returned_at if self.returned_at > failed_at else self.since
 
     @property
     def reports_failure(self) -> bool:
@@ -167,6 +179,27 @@ class ObservedNode(Struct, frozen=True):
     """The missed probes that no injected fault explains."""
     accused: frozenset[NodeId] | None = None
     """The result of `accused_members`, which each frame needs. Earlier releases didn't record it."""
+    steps: ProgressSteps = ()
+    """The node's recent progress, oldest first. Empty for an external system."""
+    report_period_us: int = 0
+    """The shortest interval of a status report so far, or 0 before the first report."""
+    silence: tuple[TimeUs, TimeUs] = (0, 0)
+    """The start and the end of the latest period in which the process skipped a status report."""
+    healed_at: TimeUs = 0
+    """Time at which the node last reported the end of an injected fault of its links."""
+
+    def progress(self) -> Progress:
+        return Progress(
+            at=self.at,
+            reported_at=self.reported_at,
+            hints=self.hints,
+            pending_partitions=self.pending_partitions,
+            view=self.view,
+            ring=self.ring,
+            trees=self.trees,
+            elected=self.elected,
+            is_merging=self.is_merging,
+        )
 
     @property
     def fails_polls(self) -> bool:
@@ -179,11 +212,6 @@ class ObservedNode(Struct, frozen=True):
         if self.copies_master:
             return True
         return any(lost.state == "returning" for lost in self.lost_partitions or ())
-
-    @property
-    def is_receiving(self) -> bool:
-        """Whether the node is still receiving partitions. False for an external system."""
-        return not self.external and self.pending_partitions > 0
 
     def suspects(self, name: NodeId) -> bool:
         """Return whether this node considers a member suspect, dead or removed."""
@@ -252,6 +280,8 @@ class ObservedCluster(Struct, frozen=True, dict=True):
     """
     healed_at: int = 0
     """Time at which an injected cut last ended, in microseconds."""
+    architecture: ArchitectureName = "masterless"
+    """The architecture of a node that hasn't sent a snapshot yet."""
 
     def node(self, name: NodeId) -> ObservedNode:
         """Return the state of the named node, or a default state if the node is unknown."""
@@ -414,7 +444,13 @@ class ObservedCluster(Struct, frozen=True, dict=True):
         if is_live != (name in living):
             living = living | {name} if is_live else living - {name}
         after = ObservedCluster(
-            self.at, {**self.nodes, name: node}, self.faults, living, oldest, self.healed_at
+            self.at,
+            {**self.nodes, name: node},
+            self.faults,
+            living,
+            oldest,
+            self.healed_at,
+            self.architecture,
         )
         if "by_subject" in vars(self._move_status_index_to(after)):
             old = self.nodes.get(name) if name in self.live_nodes else None
@@ -432,7 +468,9 @@ class ObservedCluster(Struct, frozen=True, dict=True):
             silent = {name for name, since in last_fact_at.items() if since < recent}
             living = living - silent if silent else living
         after = self._move_status_index_to(
-            ObservedCluster(at, self.nodes, self.faults, living, oldest, self.healed_at)
+            ObservedCluster(
+                at, self.nodes, self.faults, living, oldest, self.healed_at, self.architecture
+            )
         )
         if "by_subject" in vars(after) and living is not self.live_nodes:
             for name in self.live_nodes - living:
@@ -470,6 +508,9 @@ def apply_fact_to_cluster(
             )
             return cluster.with_faults((*cluster.faults, fault)[-FAULTS_MAX:])
         case FaultHealed():
+            if fact.node == payload.subject and fact.node in cluster.nodes:
+                node = replace(cluster.node(fact.node), healed_at=fact.at)
+                cluster = cluster.with_node(fact.node, node)
             return cluster.after_heal(payload, fact.at)
         case SnapshotTaken(link_faults=link_faults) if link_faults:
             cluster = _with_earlier_faults(cluster, fact, link_faults)
@@ -502,7 +543,24 @@ def apply_election_fact(
         elected = replace(node.elected, master=payload.master)
     else:
         elected = replace(node.elected, leads=isinstance(payload, TermBegan))
-    return cluster.with_node(fact.node, replace(node, elected=elected))
+    node = replace(node, at=max(node.at, fact.at), elected=elected)
+    return cluster.with_node(fact.node, _with_progress_step(node))
+
+
+def _with_progress_step(node: ObservedNode) -> ObservedNode:
+    return node if node.external else replace(node, steps=with_step(node.steps, node.progress()))
+
+
+def _with_reporting_gaps(node: ObservedNode, fact: Fact) -> ObservedNode:
+    """Record the status reports that the node skipped before a fact, or that the observer missed."""
+    if node.external:
+        return node
+    if isinstance(fact.payload, PulseReported) and not node.reported_at:
+        missed = missed_reports(node.started_at, fact.at, fact.payload.interval_us)
+        return replace(node, steps=missed or node.steps)
+    if 0 < 2 * node.report_period_us < fact.at - node.at:
+        return replace(node, silence=(node.at, fact.at))
+    return node
 
 
 def _faults_after(faults: tuple[ActiveFault, ...], heal: FaultHealed) -> tuple[ActiveFault, ...]:
@@ -603,11 +661,13 @@ def _apply_node_fact(
             epoch=fact.epoch,
             started_at=fact.at,
             present_since=node.present_since,
+            architecture=cluster.architecture,
         )
-    node = replace(node, at=max(node.at, fact.at), reachable=True)
+    node = replace(_with_reporting_gaps(node, fact), at=max(node.at, fact.at), reachable=True)
     match payload:
         case NodeStarted():
-            node = replace(node, started_at=fact.at)
+            elected = FollowedMaster() if node.architecture in _ELECTING else None
+            node = replace(node, started_at=fact.at, elected=elected)
         case NodeStopped():
             node = replace(node, departed=True)
         case PulseReported():
@@ -619,6 +679,9 @@ def _apply_node_fact(
                 view=payload.view,
                 ring=payload.ring,
                 reported_at=fact.at,
+                report_period_us=min(
+                    payload.interval_us, node.report_period_us or payload.interval_us
+                ),
                 trees=payload.trees,
                 copies_master=node.architecture == "failover" and "survey" in payload.sent,
                 lost_partitions=payload.lost_partitions,
@@ -637,8 +700,8 @@ def _apply_node_fact(
         case ProbeMissed():
             node = _apply_missed_probe(node, fact, payload.target, cluster.faults)
         case MemberChanged() | SuspicionRaised() | SuspicionConfirmed():
-            node = _apply_member_update(node, fact, payload)
-    return cluster.with_node(fact.node, node, about)
+            return cluster.with_node(fact.node, _apply_member_update(node, fact, payload), about)
+    return cluster.with_node(fact.node, _with_progress_step(node))
 
 
 def _without_cuts_of_earlier_process(cluster: ObservedCluster, fact: Fact) -> ObservedCluster:
@@ -677,7 +740,7 @@ def _apply_snapshot(node: ObservedNode, fact: Fact, payload: SnapshotTaken) -> O
         new = PeerStatus(_member_state(claim), claim.epoch, peer.since or fact.at, 0, claim.accuser)
         opinions[claim.name] = old if old is not None and old[:2] == new[:2] else new
     is_fixed = payload.architecture in ("single", "primary")
-    elects = payload.architecture in ("failover", "majority") and payload.engine_info is None
+    elects = payload.architecture in _ELECTING and payload.engine_info is None
     return replace(
         node,
         elected=payload.followed_master if elects else None,
@@ -767,6 +830,10 @@ def _apply_member_update(
         new = new._replace(since=old.since, due=new.due or old.due, suspected_at=old.suspected_at)
     elif old is not None and old.reports_failure and new.reports_failure and old.epoch == new.epoch:
         new = new._replace(suspected_at=old.suspected_at or old.since)
+    if old is not None and new.state <= _SUSPECT and not node.external:
+        is_aftermath = old.state is _SUSPECT and old.since < old.returned_at + AFTERMATH_US
+        has_returned = old.reports_failure and not new.reports_failure and not is_aftermath
+        new = new._replace(returned_at=fact.at if has_returned else old.returned_at)
     accused = node.accused_members()
     if new.reports_failure != (name in accused):
         accused ^= {name}

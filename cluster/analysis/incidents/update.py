@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
-from typing import Final
+from collections.abc import Collection, Iterable, Mapping
+from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
@@ -30,6 +30,21 @@ UNNOTICED_US: Final = 1_000_000
 """Microseconds after the end of an undetected fault at which its incident is closed as a false
 alarm.
 """
+
+
+class Wait(NamedTuple):
+    """What a stage is waiting for."""
+
+    text: str
+    code: WaitCode
+    nodes: Collection[NodeId] = ()
+
+
+def wait_for_transfers(pending: Mapping[NodeId, int]) -> Wait:
+    """Describe the wait for the given number of partitions on each node."""
+    subject = format_names_with_verb(list(pending), "is", "are")
+    amount = format_transfer_count(sum(pending.values()), len(pending))
+    return Wait(f"{subject} still receiving {amount}", "transfers", pending)
 
 
 def clear_wait_reason(stage: IncidentStage) -> IncidentStage:
@@ -111,6 +126,10 @@ class IncidentUpdate:
         """Reset a stage to its initial state, discarding its progress."""
         self.stages[name] = IncidentStage(name)
 
+    def reopen_stage(self, name: StageName) -> None:
+        """Take back the end of a stage, or the decision to skip it."""
+        self.stages[name] = replace(self.stages[name], ended=0, skipped=False)
+
     def backdate_stage_start(
         self, previous_stage: StageName, name: StageName, at: TimeUs, observer: NodeId
     ) -> None:
@@ -155,6 +174,9 @@ class IncidentUpdate:
         if waiting != stage:
             self.stages[name] = waiting
 
+    def wait_for(self, name: StageName, wait: Wait) -> None:
+        self.set_wait_reason(name, wait.text, code=wait.code, nodes=wait.nodes)
+
     def set_stage_count(self, name: StageName, item_count: int) -> None:
         if self.stages[name].count != item_count:
             self.stages[name] = replace(self.stages[name], count=item_count)
@@ -173,10 +195,8 @@ class IncidentUpdate:
             self.set_stage_count("rebuilt", self.stages["rebuilt"].count + 1)
 
     def mark_awaiting_transfers(self, name: StageName, receivers: Collection[NodeId]) -> None:
-        count = sum(self.cluster.node(node).pending_partitions for node in receivers)
-        subject = format_names_with_verb(list(receivers), "is", "are")
-        waiting = f"{subject} still receiving {format_transfer_count(count, len(receivers))}"
-        self.set_wait_reason(name, waiting, code="transfers", nodes=receivers)
+        pending = {node: self.cluster.node(node).pending_partitions for node in receivers}
+        self.wait_for(name, wait_for_transfers(pending))
 
     def end_rebuild(self, side: Collection[NodeId]) -> None:
         """End the "rebuilt" stage. Its witness stays on the side that has rebuilt the replicas."""

@@ -112,8 +112,9 @@ class _Stream:
 class Delivery:
     """The path from a simulation to its dashboard. Create it before the simulation runs."""
 
-    def __init__(self, world: World) -> None:
+    def __init__(self, world: World, connect_us: tuple[int, int] = CONNECT_US) -> None:
         self._world = world
+        self._connect_us = connect_us
         self._awaited: set[tuple[NodeId, int]] = set()
         """Each node and boot number to which a connection has been planned."""
         self._streams: dict[tuple[NodeId, int], _Stream] = {}
@@ -146,7 +147,7 @@ class Delivery:
         boot = host.boots
         self._awaited.add((host.name, boot))
         rng = Random(f"{self._world.seed}/connect/{host.name}/{boot}")
-        self._world.after(rng.randint(*CONNECT_US), lambda: self._connect(host, boot))
+        self._world.after(rng.randint(*self._connect_us), lambda: self._connect(host, boot))
 
     def _connect(self, host: Host, boot: int) -> None:
         world = self._world

@@ -18,7 +18,7 @@ from typing import Literal
 from msgspec import Struct
 from msgspec.structs import replace
 
-from cluster.analysis.incidents.log import INCIDENTS_MAX, IncidentLog, update_incident_log
+from cluster.analysis.incidents.log import INCIDENTS_MAX, log_before_history, update_incident_log
 from cluster.analysis.incidents.model import (
     Incident,
     IncidentStage,
@@ -183,7 +183,7 @@ class IncidentsDocument(Struct, frozen=True):
 
 def _incidents_of(history: FailureHistory) -> list[Incident]:
     """Return all incidents of a history, including those for which a log has no room."""
-    log, oldest = IncidentLog(), list[Incident]()
+    log, oldest = log_before_history(history.facts), list[Incident]()
     for fact in history.facts:
         updated = update_incident_log(log, fact)
         if len(updated.incidents) == INCIDENTS_MAX and updated.incidents is not log.incidents:
@@ -194,7 +194,8 @@ def _incidents_of(history: FailureHistory) -> list[Incident]:
 
 def history_of_running_nodes(history: FailureHistory, now: int) -> RecordedHistory:
     """Convert the nodes' event history, which contains no alarms."""
-    view = with_former_masters(fold(ClusterView(), history.facts), history.facts)
+    empty = ClusterView(casebook=log_before_history(history.facts))
+    view = with_former_masters(fold(empty, history.facts), history.facts)
     return RecordedHistory(
         view, now, _incidents_of(history), events=timeline_events(view), has_alarms=False
     )
