@@ -186,6 +186,8 @@ class SnapshotTaken(Struct, frozen=True, array_like=True, tag="snapshot"):
     """Whether this process started without the data directory that its peers remember."""
     founders: tuple[str, ...] = ()
     """The node's `--founders`. Empty for earlier releases, which forget no member under a master."""
+    restored_keys: int | None = None
+    """Number of keys that the process found on its disk at its start. None for earlier releases."""
 
 
 class PulseReported(Struct, frozen=True, array_like=True, gc=False, tag="pulse"):

@@ -350,6 +350,7 @@ class Node:
             self.hints.load()
             self.reaped_keys.load()
             keys = sum(self._records.keys(p) for p in range(self.config.ring.partitions))
+        self._report.restored_keys = keys
         out.emit(NodeStarted(self.config.profile, event.pid, keys))
         self._start_background_repair()
         state = self._load_state()

@@ -82,6 +82,7 @@ class NodeStatusReporter(Struct):
     disk_cause: str = ""
     """The short cause of `disk_error`, without advice."""
     link_faults: dict[FaultKind, int] = field(default_factory=dict[FaultKind, int])
+    restored_keys: int = 0
 
     def __post_init__(self) -> None:
         self.operations = RecentIntervals(self.config.observe.pulse_period_us)
@@ -199,6 +200,7 @@ class NodeStatusReporter(Struct):
             discarded_writes=sources.coordinator.policy.discarded_writes(),
             repeated_restarts=sources.members.restarts.status_rows(self.out.now),
             is_joining=sources.members.is_joining,
+            restored_keys=self.restored_keys,
             founders=self.config.architecture.founders,
             returned_empty=sources.members.returned_empty,
         )

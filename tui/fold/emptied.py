@@ -23,7 +23,7 @@ def with_reported_disk(
     disk = _own_disk(snapshot)
     if disk == node.disk:
         return node
-    if disk < node.disk or any(snapshot.keys_by_partition):
+    if disk < node.disk or _started_with_keys(snapshot):
         emptied = False  # The original directory or a backup was restored.
     elif node.disk:
         emptied = any(peer.had_keys or peer.keys for peer in nodes.values())
@@ -31,6 +31,13 @@ def with_reported_disk(
         # A new member knows no more than the nodes that it joins.
         emptied = disk == node.epoch and any(peer.emptied for peer in nodes.values())
     return replace(node, disk=disk, emptied=emptied)
+
+
+def _started_with_keys(snapshot: SnapshotTaken) -> bool:
+    """Return whether a process found data. Clients can write new keys before the observer connects."""
+    if snapshot.restored_keys is None:
+        return any(snapshot.keys_by_partition)
+    return snapshot.restored_keys > 0
 
 
 def _own_disk(snapshot: SnapshotTaken) -> int:
