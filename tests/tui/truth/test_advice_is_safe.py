@@ -8,6 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.client.errors import RequestError
+from cluster.config import SECOND
 from tests.tui.truth.late_observer import LateObserver, Schedule
 from tui.cli.text.incident_report import incident_report
 from tui.cli.text.incidents import (
@@ -98,15 +99,18 @@ def test_only_the_advice_for_a_demo_mentions_its_keys() -> None:
 
 def test_a_crash_loop_is_a_notice_beside_a_healthy_verdict() -> None:
     observer = LateObserver(Schedule([], nodes=3))
+    starts: list[int] = []
     for restarts in range(1, 5):
-        observer.play([("kill", "n3"), 1, ("start", "n3"), 4])
+        observer.play([("kill", "n3"), 1, ("start", "n3")])
+        starts.append(observer.now)
+        observer.play([4])
         for view in (observer.status(), observer.dashboard()):
             report = build_status(view, observer.now)
             notices = [each for each in report.notices if each.subcode == "restarts"]
             assert report.fine
             assert [each.nodes for each in notices] == ([["n3"]] if restarts >= 3 else [])
     (notice,) = notices
-    assert re.findall(r"\b\d+", notice.text)[:2] == ["4", "15"]
+    assert re.findall(r"\b\d+", notice.text)[:2] == ["4", str((starts[-1] - starts[0]) // SECOND)]
     assert notice.text in report.verdict
     assert notice.text in screen_text(observer, "home")
 

@@ -108,7 +108,9 @@ def test_start_and_join_are_not_told_as_failures() -> None:
             run.world.run(run.world.now + 20 * MS)
             run.view = fold(run.view, run.take_facts())
             scene = Scene(run.view, run.world.now)
-            states.add(state := cluster_state(scene.view, scene.now))
+            state = cluster_state(scene.view, scene.now)
+            if state != "UNVERIFIED" or all(node.epoch for node in run.view.nodes.values()):
+                states.add(state)  # A new node is unverified until its first report arrives.
             assert state != "STARTING" or summarise_cluster(scene).status_role != "bad"
             assert "replicas-reduced" not in {
                 f.code for f in health_findings(scene.view, scene.now)
