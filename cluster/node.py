@@ -22,7 +22,6 @@ from cluster.effects import DropAll, Effect, PutMeta, Records
 from cluster.facts import (
     FaultHealed,
     FaultInjected,
-    NodeStarted,
     PersistFailed,
     RecordCorrupted,
     StallNoticed,
@@ -350,8 +349,7 @@ class Node:
             self.hints.load()
             self.reaped_keys.load()
             keys = sum(self._records.keys(p) for p in range(self.config.ring.partitions))
-        self._report.restored_keys = keys
-        out.emit(NodeStarted(self.config.profile, event.pid, keys))
+        self._report.emit_start(keys)
         self._start_background_repair()
         state = self._load_state()
         # An empty disk counts as new, even if an earlier boot used it briefly. A restored disk also

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from cluster.config import SECOND, Config
 from cluster.effects import Records
-from cluster.facts import MessageDropped, PulseReported, SnapshotTaken
+from cluster.facts import MessageDropped, NodeStarted, PulseReported, SnapshotTaken
 from cluster.inputs import (
     PacketRejected,
     Persisted,
@@ -99,6 +99,10 @@ class NodeStatusReporter(Struct):
     def record_start(self, pid: int) -> None:
         self.pid = pid
         self.started_at = self.pulsed_at = self.out.now
+
+    def emit_start(self, restored_keys: int) -> None:
+        self.restored_keys = restored_keys
+        self.out.emit(NodeStarted(self.config.profile, self.pid, restored_keys))
 
     def count_refused_request(self, event: RequestRefused) -> None:
         self.out.count_error(event.service, event.code, event.key)
