@@ -52,6 +52,8 @@ from tui.view.model import LAB, OBSERVER
 
 MS: Final = 1_000
 SECOND: Final = 1_000_000
+BOOT_US = 110 * MS
+"""Time from the launch of a process until its node starts."""
 START: Final = 1_767_269_640_000_000
 """The start time of every scenario, 2026-01-01 12:14:00 UTC. It is divisible by every reporting
 interval.
@@ -166,7 +168,7 @@ class Teller:
         pid = self.pid[name] = 4100 + int(name[1:]) + (at - START) // SECOND
         self.say(LAB, at, ProcessObserved(name, "starting", pid, Address("")))
         self.say(LAB, at + 120 * MS, ProcessObserved(name, "running", pid, window))
-        self.say(name, at + 110 * MS, NodeStarted("demo", pid, 0 if at < QUIET else 1_508))
+        self.say(name, at + BOOT_US, NodeStarted("demo", pid, 0 if at < QUIET else 1_508))
         self.snapshot(name, at + 130 * MS)
 
     def snapshot(self, name: NodeId, at: int) -> None:
@@ -179,7 +181,7 @@ class Teller:
         quorum = 3 if self.architecture == "majority" else 2
         payload = SnapshotTaken(
             name, self.incarnation[name], "demo", self.pid[name], own.gossip, own.http_address,
-            self.epoch[name], quorum, quorum, tuple(fates), self.ring(name), self.keys(name, at),
+            self.epoch[name] + BOOT_US, quorum, quorum, tuple(fates), self.ring(name), self.keys(name, at),
             tuple(range(self.filling[name])), self.depths(name), (), True,
             architecture=self.architecture, followed_master=self.rules.get(name, NO_MASTER),
         )  # fmt: skip
