@@ -84,6 +84,7 @@ ENTRIES: Final = (
     E(("Still degraded",), "The ring has replaced a node, but the node is still a member. Restart the node, or remove it for good with the forget command."),
     E(("too few nodes",), "Every remaining node already has a replica of each partition, so none can be rebuilt.",
       screens=_RECOVERY),
+    E(("postponed",), "The other replicas are down. Anti-entropy compares them when their nodes return.", screens=_RECOVERY),
     E(("interrupted",), "A further failure ended the incident before this stage. The incident of that failure does the remaining work.", screens=_RECOVERY),
     E(("all at once", "at once"), "The nodes declared the node dead at the same moment, so the news didn't have to spread."),
     E(("not needed", "skipped"), "The incident ended without this stage. A failed node either returns, or the ring replaces it.", screens=_RECOVERY),

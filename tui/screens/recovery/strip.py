@@ -50,7 +50,7 @@ from tui.screens.recovery.stage_selection import stage_click_target
 from tui.status.details.incident_stages import is_end_time_unknown
 from tui.status.state.assessment import assess
 from tui.status.state.client_writes import ReadBack, read_back_result
-from tui.status.state.incident_accounts import IncidentAccount
+from tui.status.state.incident_accounts import IncidentAccount, incident_accounts
 from tui.status.state.observed import stage_progress_text
 from tui.status.state.rates import qualify_total
 from tui.status.text.incident_summary import (
@@ -265,14 +265,23 @@ def _mark_and_captions(
             return marks.get(entry.state, ""), ((stage.figure,), role)
 
 
+def _might_others_need_stages(scene: Scene, incident: IncidentAccount) -> bool:
+    """Return whether one node's failure overlaps another incident, which has stages of its own."""
+    if len(incident.subjects) != 1:
+        return False
+    accounts = incident_accounts(scene.view, scene.now)
+    others = (each for each in accounts if each.subject != incident.subject)
+    has_open = any(each.confirmed and not each.ended for each in others)
+    return has_open or bool(concurrent_failures(scene, incident))
+
+
 def _stage_captions(
     scene: Scene, incident: IncidentAccount | None, stage: IncidentStage
 ) -> StyledVariants:
     """Return the caption that appears under a stage, in several lengths, and its colour role."""
     if incident is None:
         return stage_texts(scene, stage.name).captions, "faint"
-    if stage.skipped and not stage.waiting_on and concurrent_failures(scene, incident):
-        # The panel's title names several nodes, and another one might have needed the stage.
+    if stage.skipped and not stage.waiting_on and _might_others_need_stages(scene, incident):
         return (f"not needed for {incident.subject}", f"not for {incident.subject}"), "faint"
     if stage.skipped:
         return (stage.waiting_on or "not needed", "skipped"), "faint"

@@ -34,6 +34,7 @@ def leading_incident(view: ClusterView, now: int, speed: float = 1.0) -> Inciden
 
     The unresolved incident with the latest fault or return leads, but a mere suspicion displaces no
     failure. A resolved incident competes for another `RESULT_US`, so that its result can be read.
+    An incident that needed no hints displaces none whose hints still wait.
     `speed` is the number of cluster seconds per real second.
     """
     result_us = int(RESULT_US * max(1.0, speed))
@@ -45,6 +46,8 @@ def leading_incident(view: ClusterView, now: int, speed: float = 1.0) -> Inciden
         latest = max((i for i in reversed(resolved) if last_end < i.ended + result_us), key=rank)
         if not candidates or now < latest.ended + result_us:
             candidates.insert(0, latest)
+    if any(each.stage("hints").open for each in candidates):
+        candidates = [each for each in candidates if not each.stage("hints").skipped]
     return max(reversed(candidates), key=rank, default=None)
 
 
