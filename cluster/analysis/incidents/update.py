@@ -148,11 +148,25 @@ class IncidentUpdate:
                 stage, began=at, witness=observer, causes=causes or stage.causes
             )
 
-    def skip_stages(self, *names: StageName) -> None:
-        """Mark the named stages as skipped, except those that have already begun."""
+    def record_late_hints(self) -> None:
+        """Add the "hints" stage if the first hint is reported only after the return."""
+        back = self.stages["back"]
+        if self.stages["hints"].began or not back.began:
+            return
+        first = self.incident.milestone("fallback write")
+        self.reopen_stage("hints")
+        self.begin_stage("hints", min(first.at or back.began, back.began), self.fact.node)
+        if ended := (back.began if self.incident.sides else back.ended):
+            self.end_stage("hints", ended)
+
+    def skip_stages(self, *names: StageName, reason: str = "") -> None:
+        """Mark the named stages as skipped, except those that have already begun. Without a
+        `reason`, they are shown as not needed.
+        """
         for name in names:
-            if not self.stages[name].began:
-                self.stages[name] = replace(clear_wait_reason(self.stages[name]), skipped=True)
+            if not self.stages[name].began and not self.stages[name].skipped:
+                stage = clear_wait_reason(self.stages[name])
+                self.stages[name] = replace(stage, skipped=True, waiting_on=reason)
 
     def set_wait_reason(
         self,

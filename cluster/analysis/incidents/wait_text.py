@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
+
 from cluster.values.members import NodeId
 
 
-def format_names(nodes: list[NodeId] | set[NodeId] | dict[NodeId, int]) -> str:
+def format_names(nodes: Collection[NodeId]) -> str:
     """Format node names as "n1 n2 n5", or as a count such as "8 nodes" if there are more than five."""
     if len(nodes) > 5:
         return f"{len(nodes)} nodes"

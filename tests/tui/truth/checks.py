@@ -16,6 +16,7 @@ from cluster.values.faults import ORDERS
 from cluster.values.members import NodeId
 from tests.tui.truth.run import Run
 from tests.tui.truth.sides_checks import sides_match_links
+from tests.tui.truth.skip_checks import unneeded_stages
 from tui.footer import footer_actions
 from tui.keys import BY_ACTION, node_to_restart, undo_fault_command
 from tui.names import ScreenName
@@ -316,7 +317,7 @@ def press(run: Run, scene: Scene, action: str, label: str) -> Faults:
 CHECKS: Final[tuple[Callable[[Run, Scene], Faults], ...]] = (
     node_states, ring_health, replica_counts, hint_counts, stages, one_incident_per_split,
     stranded_data, sides_of_a_split, finished_incident, headline, no_write_lost, painted_figures, footer_keys,
-    sides_match_links,
+    sides_match_links, unneeded_stages,
 )  # fmt: skip
 
 

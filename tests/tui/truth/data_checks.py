@@ -14,6 +14,7 @@ from cluster.values.members import NodeId
 from tests.tui.truth.checks import Faults, hint_counts, node_states, replica_counts
 from tests.tui.truth.scenario_run import Observation, ScenarioRun
 from tests.tui.truth.scenarios import Scenario
+from tests.tui.truth.skip_checks import unneeded_stages
 from tests.tui.truth.value_checks import drawn_values
 from tests.tui.truth.verdict_checks import (
     can_time_out,
@@ -242,7 +243,7 @@ REQUEST_CHECKS: Final = (reads, green_ring, sides, effect, rejecting_sides)
 
 def _check_frame(run: ScenarioRun) -> Faults:
     before, seen = run.observations[-2:]
-    for check in (node_states, replica_counts, hint_counts):
+    for check in (node_states, replica_counts, hint_counts, unneeded_stages):
         yield from check(run, seen.scene)
     for check in FRAME_CHECKS:
         yield from check(run, seen)

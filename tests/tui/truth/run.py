@@ -41,6 +41,7 @@ class NodeTruth(NamedTuple):
     ring: Ring
     hints: int
     receiving: int
+    hint_targets: frozenset[NodeId]
 
 
 class Truth(NamedTuple):
@@ -120,6 +121,7 @@ class Run:
                 node.placement.ring,
                 sum(hints.count for hints in node.hints.counts_by_target()),
                 len(node.transfers.receiving),
+                frozenset(hints.target for hints in node.hints.counts_by_target()),
             )
             for name, host in self.world.hosts.items()
             if (node := host.node) is not None and not host.paused
