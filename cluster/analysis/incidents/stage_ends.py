@@ -57,7 +57,7 @@ def end_stage_or_wait(update: IncidentUpdate, name: StageName, find_wait: WaitFi
 def reopen_catch_up_if_premature(update: IncidentUpdate, find_wait: WaitFinder) -> None:
     """Reopen the "returned" stage if a late report shows that work was left at its end."""
     stage, fact = update["returned"], update.fact
-    if fact.at >= stage.ended or not update.cluster.node(fact.node).steps:
+    if fact.at > stage.ended or not update.cluster.node(fact.node).steps:
         return
     if find_wait(current_progress(update.cluster)) is not None:
         update.reopen_stage("returned")
@@ -79,11 +79,14 @@ def _first_step_without_wait(
     stopped = (node for name, node in cluster.nodes.items() if not cluster.is_live(name))
     earliest = max([began, *(node.at + RECENT_US for node in stopped)])
     nodes = {name: Progress() for name in cluster.nodes if cluster.is_live(name)}
-    steps = [(name, step) for name in nodes for step in cluster.node(name).steps]
-    for name, step in sorted(steps, key=lambda each: (each[1].at, each[0])):
-        nodes[name] = step
-        if step.at >= earliest and find_wait(nodes) is None:
-            return _End(step.at, name)
+    changes: dict[TimeUs, dict[NodeId, Progress]] = {}
+    for name in nodes:
+        for step in cluster.node(name).steps:
+            changes.setdefault(step.at, {})[name] = step
+    for at in sorted(changes):
+        nodes.update(changes[at])
+        if at >= earliest and find_wait(nodes) is None:
+            return _End(at, max(changes[at]))
     return None
 
 
