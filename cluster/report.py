@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from cluster.config import SECOND, Config
 from cluster.effects import Records
-from cluster.facts import MessageDropped, PulseReported, SnapshotTaken
+from cluster.facts import MessageDropped, NodeStarted, PulseReported, SnapshotTaken
 from cluster.inputs import (
     PacketRejected,
     Persisted,
@@ -82,6 +82,7 @@ class NodeStatusReporter(Struct):
     disk_cause: str = ""
     """The short cause of `disk_error`, without advice."""
     link_faults: dict[FaultKind, int] = field(default_factory=dict[FaultKind, int])
+    restored_keys: int = 0
 
     def __post_init__(self) -> None:
         self.operations = RecentIntervals(self.config.observe.pulse_period_us)
@@ -98,6 +99,10 @@ class NodeStatusReporter(Struct):
     def record_start(self, pid: int) -> None:
         self.pid = pid
         self.started_at = self.pulsed_at = self.out.now
+
+    def emit_start(self, restored_keys: int) -> None:
+        self.restored_keys = restored_keys
+        self.out.emit(NodeStarted(self.config.profile, self.pid, restored_keys))
 
     def count_refused_request(self, event: RequestRefused) -> None:
         self.out.count_error(event.service, event.code, event.key)
@@ -199,6 +204,7 @@ class NodeStatusReporter(Struct):
             discarded_writes=sources.coordinator.policy.discarded_writes(),
             repeated_restarts=sources.members.restarts.status_rows(self.out.now),
             is_joining=sources.members.is_joining,
+            restored_keys=self.restored_keys,
             founders=self.config.architecture.founders,
             returned_empty=sources.members.returned_empty,
         )
