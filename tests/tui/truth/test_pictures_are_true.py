@@ -13,7 +13,7 @@ from cluster.sim.interactive.commands import ObserveKey
 from cluster.sim.interactive.manual_requests import ManualRequest
 from cluster.sim.simulator import START
 from cluster.values.members import NodeId
-from tests.tui.screens.overview.simulated import SimulatedCluster
+from tests.tui.truth.delivery import StreamedCluster
 from tests.tui.truth.picture_checks import PictureCheck
 from tests.tui.truth.picture_judge import RULES, Judge
 from tests.tui.truth.scenarios import Scenario
@@ -125,7 +125,7 @@ def test_mark_of_a_kind_without_a_rule_is_a_fault(monkeypatch) -> None:
 
 @pytest.mark.slow
 def test_sees_cell_names_the_dead_peers_and_not_one_that_has_left() -> None:
-    cluster = SimulatedCluster(profile="interactive").run("leave n5", 4, "split n1,n2", 5)
+    cluster = StreamedCluster(profile="interactive").run("leave n5", 4, "split n1,n2", 5)
     incident = cluster.view.incidents[-1]
     figure = stage_picture(cluster.view, incident, incident.stage("dead"), "").figure
     assert figure.cells["n1"].texts[0] == "n3,n4 dead"
@@ -133,7 +133,7 @@ def test_sees_cell_names_the_dead_peers_and_not_one_that_has_left() -> None:
 
 @pytest.mark.slow
 def test_caption_names_the_drawn_key_when_the_cards_follow_another_one() -> None:
-    cluster = SimulatedCluster(profile="interactive", answers_per_s=20)
+    cluster = StreamedCluster(profile="interactive", answers_per_s=20)
     cluster.send(ObserveKey("hello"))
     cluster.send(ManualRequest(1, "put", NodeId("n1"), b"hello", b"world"))
     cluster.run(1, "kill n4", 3, "start n4", 10)
