@@ -11,9 +11,9 @@ from cluster.messages import (
     DeleteRequest,
     DrainAsk,
     GetRequest,
+    LocalReadResponse,
     Packet,
     PutRequest,
-    ReadResponse,
     Relay,
     ReplicaRead,
     ReplicaValue,
@@ -176,7 +176,7 @@ def test_each_client_request_has_its_own_connection(nodes):
         nodes.gate.send_request("n1", GetRequest(b"cat", here=True), responses.append)
     nodes.wait(100 * MS)
     nodes.apply("drop client n1 request")
-    assert responses == [ReadResponse(EMPTY, ("n1",), 1), None]
+    assert responses == [LocalReadResponse(EMPTY, ("n1",), 1, arrivals=()), None]
 
 
 def test_client_of_an_exited_node_gets_no_reply(nodes):

@@ -26,7 +26,7 @@ from cluster.values.versions import (
     merge,
     node_of_actor,
 )
-from tests.tui.screens.overview.simulated import SimulatedCluster
+from tests.tui.truth.delivery import StreamedCluster
 from tests.tui.truth.number_checks import panels
 from tui.draw.frame import Frame, style_by_id
 from tui.fold.fold import fold
@@ -35,7 +35,7 @@ TITLE: Final = "Why siblings?"
 _COUNTER: Final = r"n\d(?:\(\w+\))?"
 
 
-class ForkCluster(SimulatedCluster):
+class ForkCluster(StreamedCluster):
     """A cluster that remembers each state of the followed key on any disk.
 
     With a `poll_us`, the dashboard gets only each node's latest copy, at that interval.

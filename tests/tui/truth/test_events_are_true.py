@@ -6,7 +6,7 @@ import re
 
 import pytest
 
-from tests.tui.screens.overview.simulated import SimulatedCluster
+from tests.tui.truth.delivery import StreamedCluster
 from tests.tui.truth.number_checks import WatchedCluster
 from tui.screens.panels.event_list import merged_event_rows
 from tui.screens.registry import paint_screen
@@ -16,7 +16,7 @@ pytestmark = pytest.mark.wording
 DEMO = {"partitions": 8, "profile": "interactive"}
 
 
-def events_tab(cluster: SimulatedCluster) -> str:
+def events_tab(cluster: StreamedCluster) -> str:
     return "\n".join(paint_screen("events", cluster.scene, 120, 36).lines())
 
 

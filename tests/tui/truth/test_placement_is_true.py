@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from cluster.config import MS, RingConfig
 from cluster.store.ring import Ring, build_ring
 from cluster.values.snapshot import RingTable
-from tests.tui.screens.overview.simulated import SimulatedCluster
+from tests.tui.truth.delivery import StreamedCluster
 from tests.tui.truth.number_checks import panels
 from tests.tui.truth.placement_checks import BAR, false_statements, modulo_percent, outcomes
 from tui.scene import Scene
@@ -23,7 +23,7 @@ from tui.view.model import ClusterView
 SIZES = (80, 24), (120, 36), (200, 55)
 
 
-def ring_of(cluster: SimulatedCluster) -> Ring:
+def ring_of(cluster: StreamedCluster) -> Ring:
     return cluster.session.simulation.world.hosts["n1"].node.placement.ring
 
 
@@ -32,7 +32,7 @@ def ring_tab(scene: Scene, size: tuple[int, int]) -> str:
 
 
 def assert_join_and_scores_are_true(nodes: int, partitions: int, replicas: int) -> None:
-    cluster = SimulatedCluster(
+    cluster = StreamedCluster(
         nodes, profile="interactive", partitions=partitions, replicas=replicas
     )
     rings = [ring_of(cluster), ring_of(cluster.run("add", 4))]
@@ -96,7 +96,7 @@ def test_share_of_hash_modulo_equals_a_count_over_all_hashes() -> None:
 
 
 def test_join_has_no_result_while_a_transfer_runs() -> None:
-    cluster = SimulatedCluster(4, profile="interactive", partitions=8)
+    cluster = StreamedCluster(4, profile="interactive", partitions=8)
     cluster.run("slow n1 100ms", "slow n2 100ms", "add")
     hosts, seen = cluster.session.simulation.world.hosts, set()
     for _ in range(60):
