@@ -18,6 +18,7 @@ from tests.tui.truth.fork_checks import (
     fork_text,
     staleness_faults,
 )
+from tests.tui.truth.polled_copies import INTERVAL_US, REPLICATION_US
 from tui.dashboard.key_inspector import KeyInspector
 from tui.fold.forks import RECORDS_MAX
 from tui.scene import Scene
@@ -172,6 +173,7 @@ def test_forks_are_true_under_random_writes_and_faults(seed: int, poll_us: int) 
         for phase, steps in enumerate([(f"split {a},{b}",), further, ("heal",)]):
             cluster.run(*steps, random.choice([0, 4, 4]))
             for number in range(4):
+                cluster.advance(INTERVAL_US + REPLICATION_US)
                 drawn += bool(judged_values(cluster, is_current=not poll_us))
                 value = None if random.random() < 0.05 else f"v{turn}{phase}{number}"
                 holders = [name for name in names if cluster.on_disk(name).siblings]
