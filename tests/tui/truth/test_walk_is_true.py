@@ -10,6 +10,7 @@ from cluster.facts import CopyObserved, Fact, MemberChanged
 from cluster.sim.interactive.manual_requests import ManualRequest
 from cluster.store.arrivals import ArrivalLog
 from cluster.store.replica import Replica
+from cluster.store.ring import partition_of
 from tests.tui.truth.scenarios import Scenario
 from tests.tui.truth.schedules import Schedule
 from tests.tui.truth.walk_checks import DashboardRun
@@ -67,6 +68,8 @@ def test_each_repair_has_its_arrow_however_late_the_polls_are(seed, kind, poll_d
     run.is_held = is_poll
     stops = run.run(repair, poll_delay_s).release().run(3).walk()
     assert all(stops[name].repairs for name in stages)
+    rejoined = stops["back"].cards
+    assert not (rejoined["n2"].caught_up and "n2" in rejoined["n4"].hints_for)
     assert {card.state for card in stops["one view"].cards.values()}.isdisjoint({"outdated"})
 
 
@@ -143,3 +146,13 @@ def test_arrow_of_a_redundant_transfer_is_a_fault(monkeypatch) -> None:
     monkeypatch.setattr(ArrivalLog, "add", add_with_other_sender)
     with pytest.raises(AssertionError, match="false mark"):
         Run().run("wipe n2", 2, "start n2", 4).walk()
+
+
+@pytest.mark.slow
+def test_cards_have_the_replicas_of_their_stage_although_the_poll_is_late() -> None:
+    run = Run().run("kill n2", 20)
+    run.is_held = is_poll
+    cards = run.run(2).release().walk()["rebuilt"].cards
+    ring = run.world.host("n1").node.placement.ring
+    owners = ring.owners[partition_of(b"cart", ring.partitions)]
+    assert {name for name, card in cards.items() if card.is_replica} == set(owners)

@@ -35,7 +35,7 @@ def with_polled_copy(
         if snapshot is None or snapshot.followed.key != followed.key:
             continue
         old = snapshot.followed.copies.get(node, ObservedCopy())
-        if name == "hints":
+        if name in _BEFORE_REPAIR:
             copy = polled if _has_only_hinted_write(polled.held, scope, snapshot) else None
         else:
             copy = _copy_at(snapshot, followed, polled, clock_ahead_us)
@@ -44,7 +44,10 @@ def with_polled_copy(
         if copy.held is None or not snapshot.was_running(node):
             continue
         hints_for = _hints_at(episode, scope, name, copy.held, polled.held)
-        copy = replace(copy, held=replace(copy.held, hints_for=hints_for))
+        held = replace(copy.held, hints_for=hints_for)
+        if name in _AFTER_REPAIR and polled.held.owner == snapshot.was_replica(node):
+            held = replace(held, owner=polled.held.owner)
+        copy = replace(copy, held=held)
         if copy != old:
             changed[name] = _with_copy(snapshot, followed, node, copy)
     return replace(episode, snapshots=episode.snapshots | changed) if changed else episode

@@ -191,6 +191,9 @@ class ClusterSnapshot(Struct, frozen=True, array_like=True, gc=False):
     sides: tuple[tuple[NodeId, ...], ...]
     followed: FollowedKey
 
+    def was_replica(self, name: NodeId) -> bool:
+        return any(node.name == name and node.is_replica for node in self.nodes)
+
     def was_running(self, name: NodeId) -> bool:
         return any(node.name == name and node.sees for node in self.nodes)
 

@@ -162,7 +162,7 @@ def _suspicion_caption(stage: Stage, accused: Meaning, *, has_gossip: bool) -> C
         first = f"{stage.subject} was marked as suspect by {accusers}."
         long = f"{stage.subject} didn't answer, so {accusers} marked it as suspect."
         if has_gossip:
-            long = f"{long[:-1]}, and gossip spread that."
+            long = f"{first[:-1]}, and gossip spread that."
     elif stage.is_split:
         first = "Nodes marked the other side as suspect."
         long = "No ping crosses the split, so nodes marked peers beyond it as suspect."

@@ -137,7 +137,7 @@ def _kept_hint_rows(stage: Stage) -> list[Step]:
     if snapshot is None or not hints or hints[-1].lost_at or not stage.subject:
         return []
     hint, repairs = hints[-1], key_repairs(stage)
-    is_replica = any(node.name == hint.holder and node.is_replica for node in snapshot.nodes)
+    is_replica = snapshot.was_replica(hint.holder)
     if not is_replica or snapshot.followed.key != stage.key or repairs.known or repairs.unexplained:
         return []
     labels = "its hint becomes a replica", "hint → replica", "replica"
