@@ -5,10 +5,17 @@ from __future__ import annotations
 import msgspec
 
 from cluster.effects import Response
-from cluster.messages import DeleteRequest, GetRequest, PutRequest, ReadResponse, Refusal
+from cluster.messages import (
+    DeleteRequest,
+    GetRequest,
+    LocalReadResponse,
+    PutRequest,
+    ReadResponse,
+    Refusal,
+)
 from cluster.values.members import NodeId
 from cluster.values.rooms import CONTENT_TYPE, Checkpoint, Token, encode_checkpoint
-from cluster.values.versions import ReplicaJson, Sibling, Versions
+from cluster.values.versions import Arrival, ReplicaJson, Sibling, Versions
 from tests.api.fake_node import FakeNode, http
 from tests.api.test_kv import ask
 from tests.world import World
@@ -25,6 +32,13 @@ async def shown(*siblings: Sibling) -> ReplicaJson:
     assert status == 200
     assert node.asked == [GetRequest(b"k", here=True)]
     return _copy.decode(body)
+
+
+async def test_local_replica_reports_its_arrivals() -> None:
+    arrivals = (Arrival("hint", "n2", 5, before=(), after=(("n3.1f.1", 1),)),)
+    held = LocalReadResponse(Versions({}, ()), (N1,), 1, arrivals=arrivals)
+    _, _, body = await ask(FakeNode(), held, http("GET", "/kv/k?here=1"))
+    assert _copy.decode(body).arrivals == arrivals
 
 
 async def test_local_replica_includes_dots_and_context() -> None:

@@ -140,7 +140,7 @@ class LostHintExperiment:
         if not (holders := self._holders(victim)):
             raise _StoppedError("the hint is gone")
         holder = holders[0]
-        self._begin_step(f"Step 3 of 4: wipe and restart {holder}, which has that hint.")
+        self._begin_step(f"Step 3 of 4: wipe {holder}, which has that hint.")
         await self._inject(FaultAction("wipe", (holder,)))
         await self._inject(FaultAction("start", (holder,)))
         await self._finish_step(_WIPE_US)

@@ -49,6 +49,9 @@ def is_safe_to_lose_hint(view: ClusterView, now: int) -> bool:
         return False
     if any(node.profile not in _PATIENT_PROFILES for node in view.nodes.values()):
         return False
+    wiped = {name for node in view.nodes.values() for name in node.new_disks}
+    if any(node.unproven and node.name in wiped for node in view.nodes.values()):
+        return False  # An earlier wipe might have left a write on only one disk.
     if faulty_nodes(view) or unresolved_incidents(view, now):
         return False
     return assess_health(view, now).state == "HEALTHY"

@@ -18,6 +18,7 @@ from tui.recording.timeline import FactTimeline
 from tui.status.details.key_copies import KeyCopies, key_copies
 from tui.status.state.incident_accounts import IncidentAccount, incident_accounts
 from tui.view.episodes.model import OBSERVATION_US, episode_id_of
+from tui.view.followed_key import includes
 from tui.view.model import ClusterView
 
 _WAITS: Final = ("silent", "suspected")
@@ -29,7 +30,13 @@ _RESTART_US: Final = SECOND
 
 
 def walked_stages(incident: IncidentAccount) -> list[IncidentStage]:
-    return [stage for stage in incident.stages if stage.began and not stage.skipped]
+    """Return the stages in the order of their moments. A split stores hints even after a rebuild."""
+    stages = [stage for stage in incident.stages if stage.began and not stage.skipped]
+    hints, rebuilt = incident.stage("hints"), incident.stage("rebuilt")
+    if incident.sides and hints in stages and rebuilt in stages and rebuilt.ended != hints.ended:
+        stages.remove(hints)
+        stages.insert(stages.index(rebuilt) + 1, hints)
+    return stages
 
 
 def find_account(view: ClusterView, now: int, incident: IncidentAccount) -> IncidentAccount | None:
@@ -80,7 +87,15 @@ def stage_cards(
         return None
     if (snapshot := episode.snapshots.get(stage.name)) is None:
         return None
-    return key_copies(replace(past, followed=snapshot.followed), snapshot.followed.key, at)
+    if snapshot.followed.key != past.followed.key:
+        return None
+    # The snapshot of Hinted handoff can precede its stop, and another repair can come in between.
+    copies = dict(past.followed.copies)
+    for name, copy in snapshot.followed.copies.items():
+        if name not in copies or includes(copy.history, copies[name].history):
+            copies[name] = copy
+    later = past.followed if past.followed.written_at > snapshot.at else snapshot.followed
+    return key_copies(replace(past, followed=replace(later, copies=copies)), later.key, at)
 
 
 def is_shown_in_progress(incident: IncidentAccount, name: StageName) -> bool:
@@ -99,6 +114,8 @@ def _time_in_progress(view: ClusterView, incident: IncidentAccount, stage: Incid
         if episode.hints and episode.hints[-1].lost_at:
             last = min(last, episode.hints[-1].lost_at - 1)
     at = max(last - _RESTART_US, incident.stage("dead").ended or last, written_at + OBSERVATION_US)
+    if incident.sides:
+        at = max(at, incident.stage("rebuilt").ended)
     return max(stage.began, min(at, last))
 
 

@@ -14,6 +14,7 @@ from cluster.config import TimeUs
 from cluster.facts import (
     Fact,
     FactId,
+    FaultInjected,
     HintStored,
     ProbeMissed,
     PulseReported,
@@ -36,6 +37,11 @@ def with_updated_milestones(incident: Incident, cluster: ObservedCluster, fact: 
             return _record_first_hint_time(incident, fact, payload)
         case HintStored() if payload.target == incident.subject:
             return _record_milestone(incident, "fallback write", fact.at, fact.id, fact.causes)
+        case FaultInjected(kind="wipe", subject=name) if cluster.node(name).hints.get(
+            incident.subject
+        ):
+            erased = name, cluster.node(name).epoch, cluster.node(name).hints[incident.subject]
+            return replace(incident, erased_hints=(*incident.erased_hints, erased))
         case SuspicionConfirmed() if payload.subject == incident.subject:
             incident = _record_milestone(incident, "confirmed", fact.at, fact.id, fact.causes)
             return _increase_milestone_count_to(incident, "confirmed", payload.confirmations)

@@ -211,6 +211,8 @@ class Incident(Struct, frozen=True):
     """Whether a running member is in none of `sides`, because its reports are missing."""
     returned_empty: bool = False
     """Whether a masterless node returned with a new data directory."""
+    erased_hints: tuple[tuple[NodeId, int, int], ...] = ()
+    """The name, the epoch and the last reported number of hints of each holder that was wiped."""
 
     @property
     def subjects(self) -> tuple[NodeId, ...]:

@@ -20,6 +20,7 @@ from tests.tui.truth.scenarios import Scenario
 from tests.tui.truth.schedules import Schedule
 from tests.tui.truth.walk_checks import DashboardRun, Stop, drawn_stop
 from tui.offers.experiments import next_experiment
+from tui.screens.registry import paint_screen
 from tui.sources.simulated_keys import to_request
 
 STEP_US = 100 * MS
@@ -102,6 +103,7 @@ async def test_link_replays_the_experiment() -> None:
     ]
     assert arrivals[0] == arrivals[1]
     assert (arrivals[0][0].kind, link.followed_key) == ("read repair", "")
+    assert not replace(link, actions=link.actions[:-1]).followed_key
     with pytest.raises(ReplayLinkError):
         parse_link("#do=5+writer+sleep")
 
@@ -185,3 +187,26 @@ def test_any_read_marks_the_reply_of_an_outdated_replica(coordinator) -> None:
         (mark,) = [each for each in marks_of(stop.rows) if each.meaning.kind == "outdated reply"]
         assert (mark.node or mark.links[0].source) == "n2"
         assert not list(run.mark_faults(stop))
+
+
+@pytest.mark.slow
+def test_experiments_are_not_offered_while_a_refilled_disk_might_be_incomplete() -> None:
+    run = Run(operations_per_s=12).run("kill n3", 3, "wipe n2", "start n2", 27, "start n3", 6)
+    assert run.world.host("n2").node.transfers.unproven
+    assert not run.offered
+
+
+def test_count_of_stored_hints_includes_those_that_a_wipe_erased() -> None:
+    run = Run(operations_per_s=20).run("kill n2", 4)
+    erased = run.world.host("n4").node.hints.count_for_target("n2")
+    incident = run.run("wipe n4", "start n4", 4, "start n2", 2).feed.view.incidents[0]
+    undelivered = incident.stage("hints").count - incident.stage("returned").count
+    assert 0.8 * erased <= undelivered <= erased  # The last hints were never reported.
+
+
+@pytest.mark.parametrize(
+    ("screen", "size"), [("home", (60, 14)), ("home", (40, 13)), ("ring", (80, 24))]
+)
+def test_running_step_is_on_the_screen_once(screen, size) -> None:
+    scene = replace(Run().scene, experiment_step="Step 1 of 4: kill n5.")
+    assert "".join(paint_screen(screen, scene, *size).lines()).count("Step 1") == 1

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from itertools import pairwise
+
 import pytest
 from msgspec.structs import replace
 
@@ -14,6 +16,7 @@ from cluster.store.ring import partition_of
 from tests.tui.truth.scenarios import Scenario
 from tests.tui.truth.schedules import Schedule
 from tests.tui.truth.walk_checks import DashboardRun
+from tui.view.followed_key import includes
 
 # The replicas of the demo's key are n1, n2 and n5, and n4 keeps its hints.
 LOST_HINT = "kill n2", 5, "wipe n4", 1, "start n4", 2, "start n2"
@@ -156,3 +159,23 @@ def test_cards_have_the_replicas_of_their_stage_although_the_poll_is_late() -> N
     ring = run.world.host("n1").node.placement.ring
     owners = ring.owners[partition_of(b"cart", ring.partitions)]
     assert {name for name, card in cards.items() if card.is_replica} == set(owners)
+
+
+def test_write_whose_result_is_reported_last_is_drawn_as_saved() -> None:
+    run = Run().run("kill n2", 1)
+    run.is_held = lambda fact: fact.node == "n1"
+    run.write(b"red")
+    run.advance(600 * MS)
+    assert run.release().run("start n2", 3).walk()["hints"].cards["n4"].is_saved
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "steps",
+    [("split n1,n2", 33, "heal"), ("kill n5", 5, "pause n4", 1, "start n5", 4, "resume n4")],
+)
+def test_no_replica_has_an_older_value_at_a_later_stop(steps) -> None:
+    stops = Run(load=12).run(*steps, 4).walk()
+    for earlier, later in pairwise(stops.values()):
+        for name in ("n1", "n2", "n5"):
+            assert includes(later.cards[name].context, earlier.cards[name].context), name

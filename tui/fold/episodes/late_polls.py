@@ -49,7 +49,7 @@ def with_polled_copy(
             held = replace(held, owner=polled.held.owner)
         copy = replace(copy, held=held)
         if copy != old:
-            changed[name] = _with_copy(snapshot, followed, node, copy)
+            changed[name] = _updated(snapshot, followed, {node: copy})
     return replace(episode, snapshots=episode.snapshots | changed) if changed else episode
 
 
@@ -107,13 +107,26 @@ def _hints_at(
     )
 
 
-def _with_copy(
-    snapshot: ClusterSnapshot, followed: FollowedKey, node: NodeId, copy: ObservedCopy
+def with_write_result(episode: Episode, followed: FollowedKey) -> Episode:
+    """Add the result of the write that the snapshot of Hinted handoff shows, once it is reported."""
+    snapshot = episode.snapshots.get("hints")
+    if snapshot is None or snapshot.followed.key != followed.key:
+        return episode
+    known = [each for each in followed.writes if each.began <= snapshot.at]
+    if not known or known[-1] in snapshot.followed.writes:
+        return episode
+    return replace(
+        episode, snapshots=episode.snapshots | {"hints": _updated(snapshot, followed, {})}
+    )
+
+
+def _updated(
+    snapshot: ClusterSnapshot, followed: FollowedKey, copies: dict[NodeId, ObservedCopy]
 ) -> ClusterSnapshot:
-    """Replace one copy. The result of its write can also have been reported after the snapshot."""
+    """Replace some copies. The results of their writes can also have been reported after the snapshot."""
     then = replace(
         snapshot.followed,
-        copies={**snapshot.followed.copies, node: copy},
+        copies=snapshot.followed.copies | copies,
         writes=tuple(each for each in followed.writes if each.began <= snapshot.at),
         versions=tuple(each for each in followed.versions if each.written_at <= snapshot.at),
     )

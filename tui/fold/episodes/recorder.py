@@ -28,7 +28,7 @@ from cluster.facts import (
 from cluster.values.members import MemberState, NodeId
 from tui.fold.episodes.examples import with_indirect_probes, with_latest_writes
 from tui.fold.episodes.followed_key import awaits_observation, with_observed_copy, with_transfer
-from tui.fold.episodes.late_polls import with_inferred_copies, with_polled_copy
+from tui.fold.episodes.late_polls import with_inferred_copies, with_polled_copy, with_write_result
 from tui.fold.episodes.reported_key import (
     reported_repairs,
     with_repairs,
@@ -343,7 +343,7 @@ def _with_examples(episode: Episode, state: DraftState, scope: Scope, now: int) 
     episode = with_latest_writes(episode, scope, state.followed, state.trace_index, now)
     if _has_newer_hint(episode, state.followed, scope):
         return _with_snapshots(episode, state, scope, ["hints"])
-    return episode
+    return with_write_result(episode, state.followed)
 
 
 def _has_newer_hint(episode: Episode, followed: FollowedKey, scope: Scope) -> bool:

@@ -5,10 +5,12 @@ from __future__ import annotations
 from tui.draw.frame import Frame, StyledText
 from tui.draw.panel import Box, first_fitting, paint_panel
 from tui.scene import Scene, WalkStop, can_walk
+from tui.screens.panels.followed import highlighted_key
 from tui.screens.panels.forecast import upcoming_events
 from tui.screens.panels.stages import fault_label, stage_titles
 from tui.screens.recovery.lasting import has_poor_links
 from tui.screens.recovery.strip import paint_strip
+from tui.status.details.pictures import stage_picture
 from tui.status.state.incident_accounts import IncidentAccount
 from tui.status.text.incident_summary import time_since_failure
 
@@ -49,4 +51,10 @@ def paint_walk_panel(frame: Frame, scene: Scene, box: Box, stop: WalkStop) -> No
 
 def stop_title(scene: Scene, stop: WalkStop) -> str:
     (title,) = stage_titles(scene, [stop.incident.stage(stop.stage)])
+    incident = stop.latest_incident
+    drawn = stage_picture(
+        stop.latest_view, incident, incident.stage(stop.stage), highlighted_key(scene)
+    )
+    if drawn.title:
+        title = f"{drawn.title} before {title.lower()}"
     return f"{stop.index + 1} of {stop.count}: {title}"

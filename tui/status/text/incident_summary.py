@@ -78,7 +78,9 @@ def hint_outcome_texts(incidents: Sequence[Incident], scope: str = "") -> list[s
     stored = sum(i.stage("hints").count for i in incidents if not i.removed and not i.sides)
     delivered = sum(i.stage("returned").count for i in incidents)
     outcomes = [f"{hints(moved)} sent to new replicas"] if moved else []
-    if not moved and 0 < delivered < stored:  # The remaining hints are on a node that is down.
+    if (
+        not moved and 0 < delivered < stored
+    ):  # The remaining hints are on a node that is down or was wiped.
         return [f"{delivered:,} of {hints(stored)} delivered"]
     return [*outcomes, f"{hints(delivered)} delivered"] if delivered else outcomes
 

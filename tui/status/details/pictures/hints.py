@@ -288,13 +288,18 @@ def _catch_up_caption(stage: Stage, delivered: Sequence[Report], repairs: KeyRep
     hints = _delivered_meaning(delivered)
     count = qualify_total(stage.view, counted(hints.count, "hint"))
     first = f"{who(hints.nodes)} delivered {count} to {stage.subject or 'the other side'}."
+    other, cards = (
+        key_repairs(stage.other("trees clean")).example,
+        stage.episode.snapshots.get("returned"),
+    )
+    if other is not None and (cards is None or other.at <= cards.at):
+        second = (
+            f"{MECHANISMS[other.kind].name} brought {values_text(other.values)}, and no hint did."
+        )
+        return caption("hint", "good", (first, second)).stating(hints, other.meaning)
     if (lost := stage.lost_hint) is not None:
         second = f"The hint of {key_name(stage)} was lost with the disk of {lost.holder}."
         return caption("hint", "warn", (first, second)).stating(hints, loss_meaning(lost))
-    other = key_repairs(stage.other("trees clean")).example
-    if other is not None and not 0 < stage.record.ended < other.at:
-        second = f"{MECHANISMS[other.kind].name} brought {values_text(other.values)} before any hint did."
-        return caption("hint", "good", (first, second)).stating(hints, other.meaning)
     return _handoff_caption(first, first).stating(hints)
 
 
