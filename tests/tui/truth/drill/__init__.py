@@ -2,4 +2,5 @@
 
 `cluster` injects the faults and opens the observers. `judge` compares the fields of each verdict with
 the simulator, and `operator` follows the advice. `run` plays one seed.
+`watch` keeps a dashboard open during a lasting fault, and `steadiness` measures its verdicts.
 """
