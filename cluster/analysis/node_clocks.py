@@ -128,6 +128,7 @@ def _shift_times(payload: Payload, ahead_us: int) -> Payload:
                 trees=tuple(replace(t, at=to_local_us(t.at)) for t in payload.trees),
                 rooms=tuple(replace(r, since=to_local_us(r.since)) for r in payload.rooms),
                 other_secrets={peer: to_local_us(at) for peer, at in payload.other_secrets.items()},
+                links=payload.links and payload.links.earlier_by(ahead_us),
                 link_faults={kind: to_local_us(at) for kind, at in payload.link_faults.items()},
             )
         case PulseReported():

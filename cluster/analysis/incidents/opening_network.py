@@ -26,7 +26,7 @@ from cluster.analysis.incidents.model import (
     unhealed_split_incident,
 )
 from cluster.analysis.incidents.sides import Split, find_split, with_unobserved_members
-from cluster.analysis.incidents.unreliable_links import CONTACT_US, count_culprits
+from cluster.analysis.incidents.unreliable_links import count_culprits
 from cluster.analysis.incidents.update import (
     UNNOTICED_US,
     close_previous_incident,
@@ -41,6 +41,7 @@ from cluster.facts import (
     PulseReported,
     SnapshotTaken,
 )
+from cluster.values.link_evidence import CONTACT_US
 from cluster.values.members import NOBODY, MemberState
 
 # --- a fault of every link -----------------------------------------------------------------------

@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from cluster.analysis.incidents.unreliable_links import CONTACT_US, LinkEvidence
 from cluster.config import SECOND
 from cluster.facts import PulseReported
+from cluster.values.link_evidence import CONTACT_US, LinkEvidence
 from tests.tui.rooms_story import settled
 from tests.tui.story import N4, START
 
@@ -26,4 +26,6 @@ def test_probe_counts_as_lost_only_if_its_target_is_heard_from_soon_afterwards(
     evidence = evidence.after_report(
         replace(report, last_contact={N4: heard_at}), heard_at + SECOND
     )
-    assert [probe.target for probe in evidence.lost] == ([N4] if is_lost else [])
+    assert [probe.target for probe in evidence.lost if probe.pings_left] == (
+        [N4] if is_lost else []
+    )

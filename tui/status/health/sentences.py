@@ -17,8 +17,8 @@ class Sentence(NamedTuple):
     """The nodes whose state the sentence explains, by their names or by their number."""
     step: str = ""
     """The form of the finding's next step that the sentence has, or an empty string."""
-    locates_effect: bool = False
-    """Whether the sentence names or counts `ClientEffect.nodes`."""
+    quotes_effect: bool = False
+    """Whether the sentence states the `ClientEffect`, with its nodes if it has any."""
 
 
 def sentence_of(entry: Entry, wording: Wording) -> Sentence:
@@ -42,7 +42,14 @@ def is_said(entry: Entry, sentences: Iterable[Sentence]) -> bool:
         earlier = sentence.entry.finding
         if earlier == finding:
             return True
+        if finding.code == "client-effect" and sentence.quotes_effect:
+            return True
         is_remedy = entry.rule.repeats_step_of == earlier.code and earlier.nodes == finding.nodes
         if is_remedy and sentence.step == complete_step(earlier):
             return True
     return False
+
+
+def repeats(sentence: Sentence, earlier: Iterable[Sentence]) -> bool:
+    """Return whether a line has this sentence already. Several findings shorten to their effect."""
+    return any(each.text.endswith(sentence.text) for each in earlier)

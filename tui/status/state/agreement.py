@@ -32,7 +32,7 @@ from cluster.analysis.incidents.sides import (
     find_split,
     groups_after_cuts,
 )
-from cluster.config import TimeUs
+from cluster.config import DEMO, TimeUs
 from cluster.values.faults import FAULTS
 from cluster.values.members import MemberState, NodeId
 from tui.view.memo import IdentityCache
@@ -308,7 +308,21 @@ def _split_of(
         slowed = {fault.subject for fault in cluster.faults if fault.kind == "delay"}
         if all(map(slowed.issuperset, sorted(split.sides, key=len)[:-1])):
             return NO_SPLIT
+        if all(_hears_other_sides(cluster, side) for side in split.sides):
+            return NO_SPLIT
     return split
+
+
+def _hears_other_sides(cluster: ObservedCluster, side: Sequence[NodeId]) -> bool:
+    """Return whether a packet has reached a side so recently that no split since then could have
+    caused a suspicion.
+    """
+    for node in map(cluster.node, side):
+        period_us = max(DEMO.membership.probe_period_us, node.report_period_us)
+        contacts = (at for peer, at in node.last_heard.items() if peer not in side)
+        if max(contacts, default=0) > cluster.at - period_us:
+            return True
+    return False
 
 
 def cluster_of_member_lists(
