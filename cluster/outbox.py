@@ -287,11 +287,19 @@ class Outbox:
         self.effects.append(Reply(request, response))
 
     def count_error(
-        self, service: RequestService, code: str, key: bytes, *, is_new_room: bool = False
+        self,
+        service: RequestService,
+        code: str,
+        key: bytes,
+        *,
+        is_new_room: bool = False,
+        is_write: bool = False,
     ) -> None:
         """Count an error response to a client of this node."""
         label = name_of_key(key).label
-        self.requests.count_error(service, code, label, self.now, is_new_room=is_new_room)
+        self.requests.count_error(
+            service, code, label, self.now, is_new_room=is_new_room, is_write=is_write
+        )
 
     def deliver_to_listeners(self, item: BroadcastItem, listener_number: int = 0) -> None:
         """Deliver a message to one local listener, or to all listeners of its topic if `listener_number`

@@ -173,6 +173,8 @@ class Host:
         self.open_requests: set[RequestId] = set()
         self.lag_us = 0
         """Maximum timer delay since the last pulse."""
+        self.latest_commit_us = 0
+        """Duration of the latest finished commit. As in `CommitTimer`, it counts while the next one runs."""
         self.commit_us = 0
         """Duration of the latest disk commit that ended since the last pulse."""
         self.commit_began_at = 0
@@ -324,6 +326,7 @@ class World:
         host.held.clear()
         host.unsent.clear()
         host.held_datagrams = host.lag_us = host.bytes_out = host.commit_began_at = 0
+        host.latest_commit_us = 0
         host.paused, host.clogged, host.silent, host.halted = False, False, False, None
         disk = host.disk
         last_epoch = disk.epoch
@@ -556,7 +559,7 @@ class World:
         if timer == PULSE:
             disk_error = NO_SPACE if host.disk.full else ""
             if host.commit_began_at:
-                host.commit_us = max(host.commit_us, self.now - host.commit_began_at)
+                host.commit_us = max(host.latest_commit_us, self.now - host.commit_began_at)
             measurement = ProcessMeasured(
                 host.lag_us,
                 0,
@@ -669,6 +672,7 @@ class World:
     def _finish_disk_commit(self, host: Host) -> None:
         token, refused = host.disk.finish_commit()
         host.commit_us, host.commit_began_at = self.now - host.commit_began_at, 0
+        host.latest_commit_us = host.commit_us
         if host.disk.has_queued_writes:
             self._begin_disk_commit(host, host.boots)
         if refused:

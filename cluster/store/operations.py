@@ -352,7 +352,12 @@ class OpenOperations:
                 self._out.requests.served["keys"] += 1
             else:
                 code = response.error if isinstance(response, Refusal) else ""
-                self._out.count_error("keys", operation_error(outcome, code), op.request.key)
+                self._out.count_error(
+                    "keys",
+                    operation_error(outcome, code),
+                    op.request.key,
+                    is_write=op.kind != "get",
+                )
         if op.traced:
             live_siblings = sum(1 for s in op.versions.siblings if s.value is not None)
             self._out.emit(

@@ -38,15 +38,25 @@ class RequestCounter:
         self.served: dict[RequestService, int] = {"keys": 0, "rooms": 0, "topics": 0}
         """Number of normal responses."""
         self.errors: dict[_Reason, ErrorCount] = {}
+        self.write_failed_at = 0
 
     def count_error(
-        self, service: RequestService, code: str, key: str, now: int, *, is_new_room: bool = False
+        self,
+        service: RequestService,
+        code: str,
+        key: str,
+        now: int,
+        *,
+        is_new_room: bool = False,
+        is_write: bool = False,
     ) -> None:
         """Count a response that has an error code. The code can come from any release of a peer."""
         kind = error_class(code, is_new_room=is_new_room)
         if kind == "normal":
             self.served[service] += 1
             return
+        if is_write and kind == "failure":
+            self.write_failed_at = now
         if code not in RULES_BY_CODE:
             code = code[:CODE_CHARACTERS_MAX] if len(self.errors) < CODES_MAX else "other"
         _add_count(self.errors, ErrorCount(service, code, kind == "invalid", 1, now, key))
@@ -123,6 +133,7 @@ class RecentIntervals:
         self._commits_us: deque[int] = deque(maxlen=count)
         self._round_trips_us: deque[int] = deque(maxlen=count)
         self._latest_commit_us = 0
+        self._write_failed_at = 0
 
     def add_requests(self, now: int, rates: OperationRates, counter: RequestCounter) -> None:
         keys, rooms = rates.key_requests, counter.valid_requests("rooms")
@@ -130,6 +141,7 @@ class RecentIntervals:
         self._keys.add(now, keys.tried, keys.failed)
         self._rooms.add(now, rooms.tried, rooms.failed)
         self._errors.extend((now, error) for error in counter.errors.values())
+        self._write_failed_at = counter.write_failed_at or self._write_failed_at
 
     def add_delays(self, lag_us: int, commit_us: int, round_trips_us: Iterable[int]) -> None:
         """Record the delays of an interval. `commit_us` is 0 if the disk was idle."""
@@ -154,6 +166,7 @@ class RecentIntervals:
             median_commit_us=_median(filter(None, self._commits_us)),
             latest_commit_us=self._latest_commit_us,
             shortest_round_trip_us=min(self._round_trips_us) if has_round_trips else None,
+            write_failed_at=self._write_failed_at,
         )
 
     def _leading_errors(self, now: int) -> tuple[ErrorCount, ...]:

@@ -248,6 +248,8 @@ class RecentOperations(Struct, frozen=True, array_like=True, gc=False):
     """
     shortest_round_trip_us: int | None = None
     """Duration of the fastest recent ping to any peer, or None if too few were measured."""
+    write_failed_at: int = 0
+    """Time at which a valid write last failed, on the node's clock. 0 for earlier releases."""
 
     @property
     def key_requests(self) -> ValidRequests:

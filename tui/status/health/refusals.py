@@ -17,6 +17,7 @@ from cluster.values.snapshot import RECENT_US
 from tui.status.state.agreement import member_agreement
 from tui.status.state.coverage import MIN_SUCCESS_RATE, nodes_failing_operations
 from tui.status.state.incident_accounts import incident_accounts
+from tui.view.format import joined
 from tui.view.model import ClusterView, NodeView
 
 SPAN_US: Final = 2_000_000
@@ -46,10 +47,13 @@ class MeasuredFailures(NamedTuple):
     """Whether more requests failed than a healthy cluster may lose."""
     nodes: tuple[NodeId, ...]
     """The nodes that report failures, which can be none."""
+    paused: tuple[NodeId, ...] = ()
+    """The paused nodes, if no running node has failed a request."""
 
     def __str__(self) -> str:
         share, span_s = format_percent(self.share), self.span_us // SECOND
-        return f"{share} of requests failed in the last {span_s} s"
+        place = f" at {joined(self.paused)}" if self.paused else ""
+        return f"{share} of requests failed{place} in the last {span_s} s"
 
 
 def measured_failures(view: ClusterView, now: int) -> MeasuredFailures | None:
@@ -68,12 +72,39 @@ def measured_failures(view: ClusterView, now: int) -> MeasuredFailures | None:
         if rate.answered == rate.tried or is_leftover:
             return None
         is_frequent = success_rate_if_low(view, now) is not None
-        return MeasuredFailures(1 - rate.answered / rate.tried, SPAN_US, is_frequent, names)
+        share = 1 - rate.answered / rate.tried
+        return MeasuredFailures(share, SPAN_US, is_frequent, names, _paused_culprits(view, now))
     if not nodes:
         return None
     counts = [node.recent.key_requests for node in nodes]
     share = sum(each.failed for each in counts) / sum(each.tried for each in counts)
     return MeasuredFailures(share, RECENT_US, is_frequent=True, nodes=names)
+
+
+def _paused_culprits(view: ClusterView, now: int) -> tuple[NodeId, ...]:
+    """Return the paused nodes if the workload's requests can have failed nowhere else."""
+    reporting = member_agreement(view, now).observers
+    if any(view.nodes[name].recent.key_requests.failed_lately for name in reporting):
+        return ()
+    absent = [
+        node for node in view.nodes.values() if node.name not in reporting and not node.departed
+    ]
+    if any(node.process != "paused" for node in absent):
+        return ()
+    return tuple(node.name for node in absent)
+
+
+def has_failing_writes(view: ClusterView, now: int, name: NodeId) -> bool:
+    """Return whether a write has just failed through a node. A write that began before the node had
+    detected an absent peer says nothing about the next one.
+    """
+    node = view.nodes[name]
+    failed_at = node.recent.write_failed_at - node.clock_ahead_us
+    if not node.recent.write_failed_at or failed_at < now - RECENT_US // 2:
+        return False
+    opinions = view.casebook.lives.node(name).opinions.values()
+    detections = (each.suspected_at or each.since for each in opinions if each.reports_failure)
+    return failed_at > max(detections, default=0) + DEMO.data.operation_timeout_us
 
 
 def currently_failing_nodes(view: ClusterView, now: int, service: RequestService) -> list[NodeView]:

@@ -10,7 +10,7 @@ from statistics import median
 from typing import Final, Literal
 
 from cluster.api.http_client import HANGS, REFUSES
-from cluster.config import DEMO, MS
+from cluster.config import DEMO, MS, SECOND
 from cluster.values.members import MemberState, NodeId
 from tui.status.state.agreement import MemberViews, member_agreement
 from tui.status.state.coverage import has_left, refuses_writes
@@ -45,6 +45,8 @@ comparison keeps a busy machine, which delays all nodes alike, from making every
 """
 RETURNED_EMPTY_US: Final = 3_600_000_000
 """Microseconds after its start for which a node counts as having returned without its data."""
+REPROBE_US: Final = 6 * SECOND
+"""Microseconds after a node's return within which a dashboard probes its HTTP API again."""
 _DIAGNOSES: Final = IdentityCache[dict[NodeId, Diagnosis]](8)
 
 
@@ -130,3 +132,15 @@ def _delay_us(node: NodeView, kind: Diagnosis) -> int | None:
     if kind == "slow-disk":
         return node.recent.median_commit_us
     return node.recent.shortest_round_trip_us
+
+
+def has_failing_api(view: ClusterView, name: NodeId) -> bool:
+    """Return whether the latest probe of a node's HTTP API failed. A probe from before the node's
+    return doesn't count until the observer has had time to repeat it.
+    """
+    node = view.nodes[name]
+    if not node.window_fails or not node.api_probed_at:
+        return bool(node.window_fails)
+    returns = (each.stage("back").began for each in view.incidents if name in each.subjects)
+    returned_at = min((at for at in returns if at > node.api_probed_at - SECOND), default=0)
+    return returned_at < view.at - REPROBE_US

@@ -15,10 +15,15 @@ from cluster.config import SECOND
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from tui.status.health.checks.network import nodes_without_tcp_quorum
-from tui.status.health.refusals import SPAN_US, MeasuredFailures, measured_failures
+from tui.status.health.refusals import (
+    SPAN_US,
+    MeasuredFailures,
+    has_failing_writes,
+    measured_failures,
+)
 from tui.status.health.statements import SHORT_NAMES_MAX, info_finding
 from tui.status.state.assessment import Assessment, Side
-from tui.status.state.diagnoses import ABSENT
+from tui.status.state.diagnoses import ABSENT, has_failing_api
 from tui.status.state.system import is_inspected
 from tui.view.format import counted, joined, singular_or_plural
 from tui.view.memo import IdentityCache
@@ -91,6 +96,8 @@ def check_client_effect(assessment: Assessment) -> Iterator[Finding]:
     is_overall = failures is not None and failures.span_us == SPAN_US
     if failures and failures.is_frequent and is_overall and effect.kind in _RATE_CODES:
         short = f"{format_percent(failures.share)} of recent requests failed"
+        if failures.paused:
+            short += f" at {joined(failures.paused, SHORT_NAMES_MAX)}"
         yield info_finding(_RATE_CODES[effect.kind], str(failures), short)
 
 
@@ -104,7 +111,7 @@ def client_effect(assessment: Assessment) -> ClientEffect:
 def _decide_effect(assessment: Assessment) -> ClientEffect:
     view, total = assessment.view, len(assessment.replicas)
     unread = set(assessment.nodes_with("unread", *ABSENT) if is_inspected(view) else ())
-    unread.update(name for name, node in view.nodes.items() if node.window_fails)
+    unread.update(name for name in view.nodes if has_failing_api(view, name))
     unread.difference_update(assessment.nodes_with("stopped"))
     failures = _current_failures(assessment)
     # A node that has found no peer serves requests only if it has made itself master.
@@ -128,6 +135,7 @@ def _decide_effect(assessment: Assessment) -> ClientEffect:
                 outcomes[name] = "failing"
             elif is_certain and len(side.writable) == total:
                 writing.append(name)
+    writing = [name for name in writing if not has_failing_writes(view, assessment.now, name)]
     if unread and not outcomes:
         return UNKNOWN_EFFECT
     scope = f" through {joined(list(outcomes), SHORT_NAMES_MAX)}" if unread else ""
@@ -223,9 +231,14 @@ def _effect_without_outage(
 ) -> ClientEffect:
     is_impaired = any(side.is_impaired for side in assessment.sides)
     is_new = any(side.is_new_cluster for side in assessment.sides)
-    if (assessment.started_empty or is_new) and not is_impaired:
+    if (assessment.started_empty or is_new) and not is_impaired and not failures:
         text = _writes_succeed_but(assessment, "reads can miss data", scope)
         return ClientEffect("reads-incomplete", text, shortest="Reads can miss data")
+    if failures and failures.paused and not is_impaired:
+        names = joined(failures.paused, SHORT_NAMES_MAX)
+        return ClientEffect(
+            "some-fail", f"Requests that are sent to {names} fail", f"Requests to {names} fail"
+        )
     # Only a workload shows that failures continue, because the nodes' counts cover a longer time.
     if failures and (is_impaired or failures.span_us == SPAN_US):
         return ClientEffect("some-fail", "Some reads or writes fail", shortest=_WRITES_CAN_FAIL)

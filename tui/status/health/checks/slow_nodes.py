@@ -5,13 +5,16 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from cluster.config import DEMO, PROFILES
+from cluster.config import DEMO, MS, PROFILES
 from cluster.values.findings import Finding
+from cluster.values.members import NodeId
 from tui.status.state.assessment import Assessment
 from tui.status.state.diagnoses import SLOW, compare_delay
-from tui.view.format import duration
+from tui.view.format import duration, joined
 from tui.view.model import NodeView
 
+SLOW_COMMIT_US: Final = 250 * MS
+"""Median duration from which commits are slow even if those of the peers are no faster."""
 STALL_CAUSES: Final = "CPU load, a CPU limit or swapping"
 _SYMPTOMS_AND_STEPS: Final = {
     "process": ("its timers are late by", f"check the host of {{}} for {STALL_CAUSES}"),
@@ -44,6 +47,33 @@ def check_slow_nodes(assessment: Assessment) -> Iterator[Finding]:
             subcode=part,
             summary=f"{impact}: {cause}",
         )
+
+
+def check_slow_commits(assessment: Assessment) -> Iterator[Finding]:
+    """Report the slow disks that are too many to stand out from their peers."""
+    commits_us: dict[NodeId, int] = {}
+    for node in assessment.live_nodes:
+        # A busy process is late to notice the end of a commit.
+        took_us = (node.recent.median_commit_us or 0) - (node.recent.median_lag_us or 0)
+        if took_us >= SLOW_COMMIT_US and not assessment.diagnoses[node.name]:
+            commits_us[node.name] = took_us
+    if not commits_us:
+        return
+    names = joined(list(commits_us))
+    if len(commits_us) == len(assessment.view.nodes) > 1:
+        names = "every node"
+    impact = f"Commits are slow on {names}"
+    cause = f"a commit takes {duration(min(commits_us.values()))} or longer"
+    yield Finding(
+        "node-slow",
+        impact,
+        cause,
+        tuple(commits_us),
+        alarm=False,
+        next_step=f"check the storage of {names} for other load and for an I/O limit (`iostat -x`)",
+        subcode="commits",
+        summary=f"{impact}: {cause}",
+    )
 
 
 def reports_stalls(node: NodeView) -> bool:

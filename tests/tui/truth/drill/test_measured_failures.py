@@ -1,0 +1,81 @@
+"""Tests that the verdict follows what the nodes and the observer have measured."""
+
+from __future__ import annotations
+
+import pytest
+
+from cluster.api.http_client import HANGS
+from cluster.config import MS, SECOND
+from cluster.facts import Fact, WindowTried
+from tests.tui.screens.overview.simulated import SimulatedCluster
+from tests.tui.truth.drill.watch import Scenario, WatchedCluster
+from tui.fold.fold import fold
+from tui.status.health.findings import assess_health
+from tui.status.health.verdict import brief_verdict, verdict
+from tui.view.model import OBSERVER
+
+
+def test_failed_writes_overrule_a_side_that_should_accept_them() -> None:
+    cluster = WatchedCluster(Scenario("split")).run_fault(30)
+    assert len(cluster.samples[-1].report.effect.writing) == 5
+    # Each commit is within a request's timeout, but a write also waits for the previous commit.
+    cluster.world.host("n5").disk.sync_us = (1_800 * MS, 1_900 * MS)
+    cluster.watch(5)
+    assert cluster.probe()["n4"].writes == 0
+    cluster.watch(1.4)
+    report = cluster.samples[-1].report
+    assert not report.find_alarm("disk-hung")
+    assert {"n1", "n4"}.intersection(report.effect.writing) == {"n1"}
+
+
+def test_a_stalling_disk_stays_hung_between_its_commits() -> None:
+    cluster = WatchedCluster(Scenario("none", nodes=3))
+    cluster.world.host("n2").disk.sync_us = (4 * SECOND, 5 * SECOND)
+    cluster.watch(14)
+    assert all(each.report.find_alarm("disk-hung") for each in cluster.samples[20:])
+
+
+@pytest.mark.parametrize(("commit_ms", "expected"), [(80, []), (700, [("n1", "n2", "n3")])])
+def test_slow_commits_on_every_node_are_a_notice(commit_ms, expected) -> None:
+    cluster = WatchedCluster(Scenario("none", nodes=3))
+    for host in cluster.world.hosts.values():
+        host.disk.sync_us = (commit_ms * MS, commit_ms * MS)
+    cluster.watch(12)
+    report = cluster.samples[-1].report
+    assert [each.nodes for each in report.findings if each.code == "node-slow"] == expected
+    assert not report.alarms
+    assert (report.state == "HEALTHY") == (not expected)
+
+
+def test_a_probe_from_before_a_resume_counts_only_if_no_later_probe_succeeds() -> None:
+    cluster = WatchedCluster(Scenario("none", nodes=3))
+    cluster.do("pause", "n3")
+    cluster.watch(5)
+    probe = Fact(OBSERVER, 1, 1, cluster.now, cluster.now, WindowTried("n3", HANGS), (), "inferred")
+    cluster.view = fold(cluster.view, [probe])
+    cluster.do("resume", "n3")
+    cluster.watch(4)
+    assert not any(each.report.find_alarm("http-fails") for each in cluster.samples)
+    assert not cluster.samples[-1].report.alarms
+    cluster.watch(4)
+    assert cluster.samples[-1].report.find_alarm("http-fails")
+
+
+@pytest.mark.slow
+def test_failures_at_a_paused_node_name_it() -> None:
+    cluster = SimulatedCluster(profile="interactive", answers_per_s=20, rooms=4).run("pause n4", 8)
+    scenes = [cluster.run(1).scene for _ in range(10)]
+    effects = [assess_health(each.view, each.now).effect for each in scenes]
+    failing = [each for each in effects if each.fails]
+    assert failing
+    assert all("n4" in each.text and "n4" in each.short for each in failing)
+
+
+def test_no_verdict_repeats_a_sentence() -> None:
+    scenario = Scenario("cut", node="n5", architecture="failover", profile="interactive", seed=25)
+    cluster = WatchedCluster(scenario).run_fault(7)
+    assert cluster.samples[-1].report.effect.fails
+    texts = [brief_verdict(cluster.view, cluster.now, width).text for width in (62, 100, 200)]
+    for text in (*texts, verdict(cluster.view, cluster.now).full_text):
+        sentences = f"{text} ".split(". ")
+        assert len(sentences) == len(set(sentences)), text
