@@ -32,8 +32,15 @@ from cluster.values.faults import (
 )
 from cluster.values.members import NodeId
 
-FAULT_VERBS: Final[dict[str, FaultCommand]] = {**ORDERS, "split": "partition"}
+FAULT_VERBS: Final[dict[str, FaultCommand]] = {
+    **ORDERS,
+    "restart": "start",
+    "split": "partition",
+    "netsplit": "partition",
+}
 """The command for each word that can start a fault."""
+MASTER: Final = "master"
+"""Placeholder for the node that is the master when a slide or `--inject` first refers to it."""
 _TOGGLED: Final[dict[FaultCommand, FaultCommand]] = {"pause": "resume", "isolate": "heal"}
 _REPAIRS: Final = ("start", "resume", "heal", "reconnect", "undo")
 _NUMBER: Final = re.compile(r"[0-9]{1,9}")
@@ -45,6 +52,10 @@ _ONE_SIDED: Final = "a split needs nodes on both sides, as in `split n1,n2`"
 
 class InvalidFaultError(ValueError):
     """A fault command is invalid. The message says how to correct it."""
+
+
+class InvalidLinkError(InvalidFaultError):
+    """The arguments of a `cut` are not two different nodes."""
 
 
 class FaultAction(Struct, frozen=True, tag="fault"):
@@ -73,6 +84,11 @@ class FaultAction(Struct, frozen=True, tag="fault"):
     def is_repair(self) -> bool:
         """Whether the action brings back a node or a link."""
         return self.order in _REPAIRS
+
+    @property
+    def names_master(self) -> bool:
+        """Whether one of the nodes is the word `MASTER`."""
+        return MASTER in (*self.nodes, *self.other_side)
 
     @property
     def text(self) -> str:
@@ -176,7 +192,7 @@ def _parse_pair(fault: FaultAction, text: str) -> FaultAction:
     pair = _parse_names(f"{sender} {receiver}")
     has_misplaced_arrow = ONE_WAY in receiver or (arrow and _parse_names(sender) != pair[:1])
     if len(pair) != 2 or has_misplaced_arrow:
-        raise InvalidFaultError(_NOT_A_LINK)
+        raise InvalidLinkError(_NOT_A_LINK)
     return replace(fault, nodes=pair, one_way=bool(arrow))
 
 
@@ -243,7 +259,7 @@ def resolve_nodes(fault: FaultAction, known: Collection[str]) -> FaultAction:
     """
     fault = fault.with_node_names(lambda name: find_node(name, known))
     if fault.takes == "pair" and len(set(fault.nodes)) < 2:
-        raise InvalidFaultError(_NOT_A_LINK)
+        raise InvalidLinkError(_NOT_A_LINK)
     if fault.takes != "side":
         return fault
     if set(fault.nodes) & set(fault.other_side):

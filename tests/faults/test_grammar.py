@@ -34,13 +34,14 @@ NODE_VERBS = ("kill", "start", "pause", "resume", "isolate", "wipe", "drain", "u
 SPELLINGS = {
     **{FaultAction(verb): [verb] for verb in ("heal", "reconnect", "add", "undo")},
     **{FaultAction(verb, ("n3",)): [f"{verb} n3", f"{verb}  n3 "] for verb in NODE_VERBS},
+    FaultAction("start", ("n4",)): ["restart n4"],
     FaultAction("cut", ("n1", "n2")): ["cut n1 n2", "cut n1,n2", "cut n1, n2"],
     FaultAction("cut", ("n2", "n1"), one_way=True): [
         "cut n2 > n1", "cut n2>n1", "cut n2 -> n1", "cut n2,>,n1",
     ],
     FaultAction("partition", ("n1", "n2")): [
         "partition n1,n2", "split n1,n2", "split n1 n2", "split n1,n2,n1", "split n1,n2 | n3,n4,n5",
-        "partition n1 n2|n5 n4 n3",
+        "partition n1 n2|n5 n4 n3", "netsplit n1,n2",
     ],
     FaultAction("lose", amount=20): ["lose 20%", "lose 20"],
     FaultAction("lose"): ["lose nothing", "lose 0"],

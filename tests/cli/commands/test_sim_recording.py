@@ -42,7 +42,7 @@ def test_faults_occur_on_schedule_and_recordings_are_reproducible(
 INVALID_ARGUMENTS = [
     (["--do", "kill", "n3"], "must be a time in seconds"),
     (["--do", "5", "kill", "n4"], "Unknown node 'n4'. The nodes are: n1, n2, n3"),
-    (["--do", "5", "ring"], "does not inject a fault"),
+    (["--do", "5", "ring"], "Unknown fault 'ring'"),
     (["--do", "5", "partition", "n1,n2,n3"], "nodes on both sides"),
     (["--do", "9", "heal"], "the run ends after 9 s"),
     (["--check"], "cannot be used with --record"),

@@ -30,6 +30,7 @@ BATCH_TIMEOUT_US: Final = 3_600_000_000
 """Wall-clock limit for simulating one batch, in microseconds. The limit is very high, because a
 batch that ended early on a busy machine would make the recording non-deterministic.
 """
+_ZERO: Final = re.compile(r"(0+\.?0*|\.0+)s?")
 
 
 class PlannedFault(NamedTuple):
@@ -53,7 +54,7 @@ def parse_fault_plan(
     for arguments in fault_arguments or []:
         time_text, _, text = " ".join(arguments).strip().partition(" ")
         try:
-            at_us = 0 if re.fullmatch(r"0+s?", time_text) else round(parse_seconds(time_text) * 1e6)
+            at_us = 0 if _ZERO.fullmatch(time_text) else round(parse_seconds(time_text) * 1e6)
         except argparse.ArgumentTypeError:
             message = f"--inject {time_text} {text}".rstrip()
             raise OptionError(
@@ -79,7 +80,8 @@ def record_simulation(
     from tui.cli.commands.record import file_creation_error, file_write_error, format_progress
     from tui.recording.writer import Recorder as Writing
 
-    faults = parse_fault_requests(planned, setup.nodes)
+    has_master = setup.architecture != "masterless"
+    faults = parse_fault_requests(planned, setup.nodes, has_master=has_master)
     if path.exists():
         raise CommandError(f"{path} already exists. Choose another file name.", EXIT_USAGE)
     session = Session(setup)
@@ -114,44 +116,35 @@ def record_simulation(
     return EXIT_OK
 
 
-def parse_fault_requests(planned: list[PlannedFault], node_count: int) -> list[FaultRequest]:
+def parse_fault_requests(
+    planned: list[PlannedFault], node_count: int, *, has_master: bool = False
+) -> list[FaultRequest]:
     """Parse the faults of a cluster that starts with `node_count` nodes. Raises `CommandError`."""
     from cluster.sim.faults import node_names
     from cluster.values.fault_actions import toggle_if_repeated
 
     requests: list[FaultRequest] = []
     for requested in planned:
-        fault = parse_planned_fault(requested, node_names(node_count))
+        fault = parse_planned_fault(requested, node_names(node_count), has_master=has_master)
         if fault.order == "add":
             node_count += 1
         requests.append(toggle_if_repeated(fault))
     return requests
 
 
-def parse_planned_fault(requested: PlannedFault, known_nodes: Iterable[str]) -> FaultAction:
-    """Parse a fault as the dashboard's prompt does, given the names of the nodes. Raises
-    `CommandError` if the command is not a valid fault.
-    """
-    from cluster.values.fault_actions import FaultAction
-    from cluster.values.faults import ORDERS
-    from cluster.values.members import NodeId
-    from tui.commands import InvalidCommandError, PressKey, UnknownCommandError, parse_command
-    from tui.view.model import ClusterView, NodeView
+def parse_planned_fault(
+    requested: PlannedFault, known_nodes: Iterable[str], *, has_master: bool = False
+) -> FaultAction:
+    """Parse a fault, given the names of the nodes. Raises `CommandError` if it is invalid."""
+    from cluster.values.fault_actions import InvalidFaultError
+    from tui.cli.commands.injected_faults import parse_injected_fault
+    from tui.view.format import capitalized
 
-    view = ClusterView(nodes={name: NodeView(name) for name in map(NodeId, known_nodes)})
     try:
-        match parse_command(requested.text, view):
-            case FaultAction() as fault:
-                return fault
-            case PressKey(action) if action in ORDERS:
-                return FaultAction(ORDERS[action])
-            case _:
-                reason = "this command does not inject a fault"
-    except UnknownCommandError:
-        reason = "unknown fault. Examples are kill, start, pause, resume, leave, split and heal."
-    except InvalidCommandError as error:
-        reason = str(error)
-    raise OptionError(f"--inject {requested.at_us / 1e6:g} {requested.text}: {reason}")
+        return parse_injected_fault(requested.text, list(known_nodes), has_master=has_master)
+    except InvalidFaultError as error:
+        option = f"--inject {requested.at_us / 1e6:g} {requested.text}".rstrip()
+        raise OptionError(f"{option}: {capitalized(str(error))}") from None
 
 
 class _RecordedSimulation:
@@ -159,6 +152,7 @@ class _RecordedSimulation:
         self, session: WatchSession, recorder: Recorder, start_us: int, end_us: int
     ) -> None:
         from tui.cli.progress import ProgressBar
+        from tui.sources.master_alias import MasterAlias
 
         self.now = start_us
         """Current simulated time, in microseconds."""
@@ -166,6 +160,7 @@ class _RecordedSimulation:
         self._recorder = recorder
         self._begin, self._end = start_us, end_us
         self._bar = ProgressBar("s")
+        self._master = MasterAlias()
 
     def run_until(self, time_us: int) -> None:
         from cluster.sim.interactive.commands import AdvanceTime
@@ -181,11 +176,19 @@ class _RecordedSimulation:
             self._bar.clear()
 
     def inject(self, planned: PlannedFault, fault: FaultRequest) -> None:
+        from cluster.values.fault_actions import InvalidFaultError
+
+        time = f"{planned.at_us / 1e6:g} s"
+        try:
+            fault = self._master.resolve(fault, self._recorder.view, self.now)
+        except InvalidFaultError as error:
+            warn(f"{time}  {planned.text}: {error}")
+            return
         response = self._run_and_record(fault)
         if response.refused:
-            warn(f"{planned.at_us / 1e6:g} s  {planned.text}: {response.refused}")
+            warn(f"{time}  {planned.text}: {response.refused}")
         else:
-            say(f"{planned.at_us / 1e6:g} s  {response.message}")
+            say(f"{time}  {response.message}")
 
     def _run_and_record(self, command: AdvanceTime | FaultRequest) -> SimResponse:
         response = self._session.handle_command(command)
