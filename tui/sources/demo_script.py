@@ -15,9 +15,10 @@ from cluster.config import PROFILES, SECOND
 from cluster.errors import ExitStatus
 from cluster.lab.lab_facts import LabError
 from cluster.runtime import clock
-from cluster.values.fault_actions import FaultRequest, requested_fault
+from cluster.values.fault_actions import FaultRequest, InvalidFaultError, requested_fault
 from tui.scene import Scene
 from tui.screens.panels.forecast import upcoming_events
+from tui.sources.master_alias import MasterAlias
 from tui.status.health.cluster_state import cluster_state
 from tui.status.state.assessment import assess
 from tui.status.state.incident_accounts import incident_accounts, unresolved_incidents
@@ -95,12 +96,14 @@ class DemoScript:
             self._fail(target, f"no fault was injected, because {reason}")
             return False
         self._began_s = asyncio.get_running_loop().time()
+        master = MasterAlias()
         for at_s, request in self.faults:
             await self._sleep_until(at_s)
             option = f"--inject {at_s:g} {requested_fault(request).text}"
             try:
-                target.show_notice(f"{option}: {await target.apply_fault(request)}")
-            except LabError as error:
+                resolved = master.resolve(request, target.view(), clock.now())
+                target.show_notice(f"{option}: {await target.apply_fault(resolved)}")
+            except (LabError, InvalidFaultError) as error:
                 self._fail(target, f"{option} failed: {error}")
         return True
 

@@ -13,11 +13,13 @@ from tui.recording.history import RecordedHistory
 from tui.sources.demo_script import DemoScript, ScriptedFault
 
 
-def parse_script(arguments: list[list[str]], nodes: int, duration_s: float | None) -> DemoScript:
+def parse_script(
+    arguments: list[list[str]], nodes: int, duration_s: float | None, *, has_master: bool = False
+) -> DemoScript:
     """Parse the arguments of every `--inject` option. Raises `CommandError`."""
     duration_us = sys.maxsize if duration_s is None else round(duration_s * SECOND)
     planned = parse_fault_plan(arguments, duration_us)
-    requests = parse_fault_requests(planned, nodes)
+    requests = parse_fault_requests(planned, nodes, has_master=has_master)
     faults = [
         ScriptedFault(each.at_us / SECOND, request)
         for each, request in zip(planned, requests, strict=True)
