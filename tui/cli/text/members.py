@@ -3,11 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import Final
 
+from cluster.values.members import NodeId
 from tui.cli.text.layout import format_table
 from tui.status.state.agreement import member_agreement
 from tui.status.state.observed import group_agreement_text, member_state_in_group, nodes_of_group
+from tui.view.format import joined
 from tui.view.model import ClusterView
+
+_OBSERVER_HEADING: Final = "seen by"
 
 
 def membership_matrix(view: ClusterView, now: int) -> dict[str, dict[str, str]]:
@@ -27,11 +32,14 @@ def members_text(matrix: dict[str, dict[str, str]], names: Sequence[str]) -> lis
     """Format the membership states as a table. Each row shows the states that one node reports for
     the other nodes.
     """
-    rows = [["", *names]]
+    rows = [[_OBSERVER_HEADING, *names]]
     for observer, row in matrix.items():
         cells = ["·" if name == observer else row.get(name, "unknown") for name in names]
         rows.append([observer, *cells])
-    return format_table(rows)
+    lines = [*format_table(rows), "Each row is one node's own view of the other members."]
+    if unread := [NodeId(name) for name in names if name not in matrix]:
+        lines.append(f"No view was read from {joined(unread)}.")
+    return lines
 
 
 def format_group_members(view: ClusterView) -> list[str]:
@@ -42,7 +50,7 @@ def format_group_members(view: ClusterView) -> list[str]:
     for group in view.observed.groups:
         names, common = nodes_of_group(group), group.opinions[0]
         held = {name: opinion for opinion in group.opinions for name in opinion.observers}
-        rows = [["", *names]]
+        rows = [[_OBSERVER_HEADING, *names]]
         for observer in (name for name in names if name in held):
             pairs = (
                 (member_state_in_group(held[observer], n), member_state_in_group(common, n))

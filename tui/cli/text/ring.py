@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Container, Sequence
+from collections.abc import Container, Mapping, Sequence
 from typing import Any
 
 from msgspec.structs import asdict
@@ -22,6 +22,7 @@ from tui.cli.text.observed_report import (
 from tui.status.state.coverage import (
     most_common_ring,
 )
+from tui.status.state.node_states import NodeState, node_states
 from tui.status.state.observed import (
     format_position,
     invalid_key_reason,
@@ -166,23 +167,38 @@ def ring_json(view: ClusterView, now: int) -> dict[str, Any]:
     }
 
 
-def ring_text(document: dict[str, Any], table: RingTable | None = None) -> list[str]:
+def ring_text(
+    document: dict[str, Any],
+    table: RingTable | None = None,
+    states: Mapping[NodeId, NodeState] | None = None,
+) -> list[str]:
     """List the owners of each partition, or of each group of slots if `table` has hash slots."""
-    count = document["partitions"]
-    parts, labels = f"{count} partitions", [f"{number:>5}" for number in range(count)]
+    count, digest = document["partitions"], document["digest"]
+    heading, parts = "partition", f"{count} partitions"
+    labels = [str(number) for number in range(count)]
     if table is not None and table.slots:
-        parts = f"{table.slots:,} slots in groups of {table.slots // count}"
-        labels = [f"{format_slot_range(table, number):>11}" for number in range(count)]
-    lines = [
-        f"ring {document['digest']}: {parts}, {counted(document['n'], 'owner')} each",
-        *(
-            f"{label}  {' '.join(owners)}"
-            for label, owners in zip(labels, document["owners"], strict=True)
-        ),
-    ]
+        heading, parts = "slots", f"{table.slots:,} slots in groups of {table.slots // count}"
+        labels = [format_slot_range(table, number) for number in range(count)]
+    columns = max(map(len, document["owners"]), default=0)
+    rows = [[heading, *(f"owner {rank + 1}" for rank in range(columns))]]
+    for label, owners in zip(labels, document["owners"], strict=True):
+        cells = [_owner_with_state(name, states or {}) for name in owners]
+        rows.append([label, *cells, *["-"] * (columns - len(cells))])
+    lines = [f"ring {digest}: {parts}, {counted(document['n'], 'owner')} each"]
+    if count:
+        lines += format_table(rows)
+        lines.append(
+            f"{digest} is the ring's checksum. Nodes with the same checksum agree on the owners."
+        )
     if idle := members_without_partitions(table):
         lines.append(no_partitions_text(idle))
     return lines
+
+
+def _owner_with_state(name: NodeId, states: Mapping[NodeId, NodeState]) -> str:
+    """Return an owner's name, followed by its state unless it is healthy, as in "n4 (dead)"."""
+    state = states.get(name)
+    return name if state is None or state.healthy else f"{name} ({state.label})"
 
 
 def _locate_own_key(view: ClusterView, now: int, key: str) -> PartitionLocation:
@@ -213,7 +229,8 @@ def key_text(view: ClusterView, now: int, key: str) -> str:
     """Describe the location of a key in a masterless cluster."""
     location = _locate_own_key(view, now, key)
     label = key if key.isprintable() else repr(key)
+    owners = [_owner_with_state(name, node_states(view, now)) for name in location.replicas]
     return (
         f"key {label} has the hash {location.hash:#010x} and is in partition "
-        f"{location.partition}; owners: {', '.join(location.replicas)}"
+        f"{location.partition}; owners: {', '.join(owners)}"
     )
