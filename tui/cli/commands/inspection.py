@@ -374,6 +374,7 @@ def ring_command(args: argparse.Namespace) -> ExitStatus:
     from tui.cli.text.ring import key_json, key_text, ring_text, rings_json, rings_text
     from tui.cli.text.ring import ring_json as ring_document
     from tui.status.state.coverage import most_common_ring
+    from tui.status.state.node_states import node_states
     from tui.status.text.external_systems import unavailable_reason
 
     view, now = cluster_view(args.address)
@@ -389,9 +390,9 @@ def ring_command(args: argparse.Namespace) -> ExitStatus:
         return print_result(to_json(result | {"key": key_json(view, now, args.key)}))
     if args.key is not None:
         return print_result(key_text(view, now, args.key))
-    table = most_common_ring(view.nodes, now)
+    table, states = most_common_ring(view.nodes, now), node_states(view, now)
     return print_result(
-        to_json(result) if args.json else [none] if none else ring_text(result, table)
+        to_json(result) if args.json else [none] if none else ring_text(result, table, states)
     )
 
 
