@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Final
 
+from cluster.api.http_client import REFUSES
 from cluster.client.routing import silence_causes
 from cluster.membership.founders import permanent_member_error
 from cluster.values.findings import Finding
@@ -26,9 +27,11 @@ from tui.status.state.masters import architecture_of
 from tui.status.state.node_states import node_states
 from tui.status.state.system import engine_info, is_inspected
 from tui.view.format import capitalized, duration, format_ring_share, joined
-from tui.view.model import ClusterView, NodeView
+from tui.view.model import ClusterView, Launcher, NodeView
 
 _HOW_TO_RESTART: Final = "with the same data directory, and read its log if it doesn't stay up"
+_DEMOS: Final[tuple[Launcher, ...]] = ("demo", "plain-demo", "talk")
+"""The launchers that kill nodes on purpose, and whose users manage no disks or hosts."""
 
 
 def operator_advice(view: ClusterView, now: int) -> list[str]:
@@ -56,6 +59,8 @@ def advice_steps(view: ClusterView, now: int) -> list[AdviceStep]:
     has_own_step = has_master and any(a.next_step and a.subcode != "voters-down" for a in alarms)
     if not is_other_cluster and not has_own_step:
         advice += _recovery_advice(view, now, alarms, has_master=has_master)
+    elif not is_other_cluster and (killed := _killed_in_demo(view, now)):
+        advice.append(_restart_step(view, killed))
     advice += _unread_advice(assess(view, now))
     if len(view.nodes) == 1 and alarms:
         check = f"If {next(iter(view.nodes))} should have joined other nodes, check --join and --cluster"
@@ -146,6 +151,9 @@ def _recovery_advice(
             action="resume",
             nodes=hung,
         )
+    if killed := _killed_in_demo(view, now):
+        yield _restart_step(view, killed)
+        unexplained = {name: state for name, state in unexplained.items() if name not in killed}
     suspects = [n for n, s in unexplained.items() if s.word == "suspect" and n not in reporting]
     silent = [name for name in suspects if states[name].diagnosis == "silent"]
     if others := [name for name in suspects if name not in silent]:
@@ -172,6 +180,14 @@ def _recovery_advice(
         yield from _replacement_advice(assess(view, now), lost, can_restart=can_restart)
     else:
         yield from _replacement_advice_with_master(assess(view, now), lost)
+
+
+def _killed_in_demo(view: ClusterView, now: int) -> list[NodeId]:
+    """Return the nodes of the user's own demo or talk whose processes have exited."""
+    if view.launcher not in _DEMOS:
+        return []
+    stopped = assess(view, now).nodes_with("stopped")
+    return [name for name in stopped if view.nodes[name].window_fails == REFUSES]
 
 
 def _added_nodes(assessment: Assessment, names: Sequence[NodeId]) -> list[NodeId]:

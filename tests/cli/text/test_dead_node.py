@@ -1,0 +1,87 @@
+"""Tests of what `ring`, `members` and `status` print while a node is dead."""
+
+from __future__ import annotations
+
+import json
+import re
+
+import pytest
+from msgspec.structs import replace
+
+import masterless
+from cluster.config import DEMO, LAN
+from tests.tui.truth.drill.cluster import DrillCluster, Vantage
+from tests.tui.truth.late_observer import Schedule
+from tui.status.details.advice import advice_steps
+from tui.status.state.node_states import node_state
+
+ALL = Vantage("all")
+
+
+def cluster_after(verb: str, architecture: str = "masterless") -> DrillCluster:
+    cluster = DrillCluster(Schedule((), 3, architecture, config=DEMO))
+    cluster.do(verb, "n1")
+    cluster.simulation.run(2)
+    return cluster
+
+
+def actions(cluster: DrillCluster, launcher: str) -> list[tuple[str, list[str]]]:
+    view = replace(cluster.view_from(ALL), launcher=launcher)
+    return [(step.action, list(step.nodes)) for step in advice_steps(view, cluster.now)]
+
+
+@pytest.fixture(name="run")
+def _run(monkeypatch, capsys):
+    cluster = cluster_after("kill")
+    reading = cluster.view_from(ALL), cluster.now
+    monkeypatch.setattr("tui.cli.commands.inspection.cluster_view", lambda _: reading)
+
+    def run(command: str, *options: str) -> str:
+        assert masterless.main([command, "127.0.0.1:1", *options]) == 0
+        return capsys.readouterr().out
+
+    return run
+
+
+@pytest.mark.wording
+def test_ring_has_headings_and_marks_only_the_dead_owner(run) -> None:
+    headings, *rows = (re.split(" {2,}", line) for line in run("ring").splitlines()[1:-1])
+    assert headings == ["partition", "owner 1", "owner 2", "owner 3"]
+    cells = {"n1": "n1 (dead)", "n2": "n2", "n3": "n3"}
+    owners = json.loads(run("ring", "--json"))["owners"]
+    assert rows == [[str(number), *map(cells.get, names)] for number, names in enumerate(owners)]
+    assert "n1 (dead)" in run("ring", "--key", "cart")
+
+
+@pytest.mark.wording
+def test_members_says_whose_view_a_row_is(run) -> None:
+    assert run("members").splitlines() == [
+        "seen by  n1    n2     n3",
+        "n2       dead  ·      alive",
+        "n3       dead  alive  ·",
+        "Each row is one node's own view of the other members.",
+        "No view was read from n1.",
+    ]
+
+
+@pytest.mark.parametrize("architecture", ["masterless", "primary", "failover", "majority"])
+def test_a_node_that_a_demo_killed_only_needs_a_restart(architecture: str) -> None:
+    cluster = cluster_after("kill", architecture)
+    for launcher in ("demo", "plain-demo", "talk"):
+        assert actions(cluster, launcher) == [("restart", ["n1"])]
+
+
+def test_the_restart_is_offered_while_the_killed_node_is_suspect() -> None:
+    cluster = DrillCluster(Schedule((), 3, "masterless", config=LAN))
+    cluster.do("kill", "n1")
+    by_state = {}
+    for _ in range(20):
+        cluster.simulation.run(0.2)
+        state = node_state(cluster.view_from(ALL), "n1", cluster.now)
+        by_state[state.word] = actions(cluster, "demo")
+    assert by_state["suspect"] == [("restart", ["n1"])]
+
+
+def test_other_clusters_and_paused_nodes_keep_their_advice() -> None:
+    assert len(actions(cluster_after("kill"), "up")) > 1
+    assert ("restart", ["n1"]) not in actions(cluster_after("pause"), "demo")
