@@ -118,7 +118,7 @@ def _cannot_write_error(path: Path, error: OSError) -> CommandError:
 
 NO_TERMINAL_HINT: Final = (
     "The presentation needs an interactive terminal. Use --export FILE.html to save the slides "
-    "and their measurements as a web page."
+    "with their pictures as a web page."
 )
 TEXT_WIDTH: Final = 100
 """Maximum width of slides that are printed as plain text, in columns."""
@@ -137,13 +137,13 @@ def print_deck_syntax_reference() -> ExitStatus:
     )
 
 
-def print_slides(deck: Deck, start_index: int) -> ExitStatus:
+def print_slides(deck: Deck, start_index: int, *, is_bundled: bool = False) -> ExitStatus:
     """Print the slides as plain text, starting at index `start_index`."""
-    from talk.stage.painting import slide_as_text
+    from talk.transcript import load_bundled_results, transcript_lines
 
     width = min(TEXT_WIDTH, get_terminal_size().columns)
-    lines = [line for slide in deck.slides[start_index:] for line in slide_as_text(slide, width)]
-    return print_result([*lines, NO_TERMINAL_HINT])
+    results = load_bundled_results() if is_bundled else {}
+    return print_result([*transcript_lines(deck, start_index, width, results), NO_TERMINAL_HINT])
 
 
 def lint_warnings(deck: Deck) -> list[LintWarning]:

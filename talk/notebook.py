@@ -53,7 +53,7 @@ def render_notebook(report: DeckReport, *, seed: int, with_notes: bool = False) 
     used_scripts: set[Path] = set()
     for slide in report.slides:
         if not _is_generated_title(slide.slide):
-            parts += _slide_markdown_parts(slide, used_scripts, with_notes=with_notes)
+            parts += _slide_markdown_parts(slide, deck.parts, used_scripts, with_notes=with_notes)
     if project is not None and (project / "MEASURED.md").exists():
         parts.append(_demote_headings((project / "MEASURED.md").read_text("utf-8")))
     return "\n\n".join(part for part in parts if part) + "\n"
@@ -106,7 +106,7 @@ def _is_generated_title(slide: Slide) -> bool:
 
 
 def _slide_markdown_parts(
-    report: SlideReport, used_scripts: set[Path], *, with_notes: bool
+    report: SlideReport, agenda: Sequence[str], used_scripts: set[Path], *, with_notes: bool
 ) -> Iterator[str]:
     slide = with_heading_as_title(report.slide)
     yield f"## {slide.title or f'Slide {slide.number}'}"
@@ -124,6 +124,9 @@ def _slide_markdown_parts(
             used_scripts.add(cell)
             yield _code_cell(cell.read_text("utf-8"))
     yield "\n".join(items)
+    if slide.shows_agenda:
+        numbered = enumerate(map(_escape_markdown, agenda), start=1)
+        yield "\n".join(f"{number}. {part}" for number, part in numbered)
     yield _claims_table(report)
     yield strip_stage_directions(slide.notes) if with_notes else ""
 

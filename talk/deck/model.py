@@ -360,6 +360,11 @@ class Slide(Struct, frozen=True):
         return diagram in steps and (not self.diagrams or None in steps[: steps.index(diagram)])
 
     @property
+    def shows_agenda(self) -> bool:
+        """Whether one of the slide's diagrams lists the parts of the talk."""
+        return any(diagram.kind == "agenda" for diagram in diagrams_of(self))
+
+    @property
     def is_static(self) -> bool:
         """Whether the slide has only static content and so doesn't need a cluster."""
         return not (self.diagrams or self.cues or self.claims)

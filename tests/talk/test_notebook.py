@@ -55,6 +55,12 @@ def test_excerpt_is_text_and_its_example_is_a_runnable_cell() -> None:
     assert any(section.startswith("Elixir experiments") for section in sections)
 
 
+def test_agenda_lists_the_seven_parts() -> None:
+    agenda = next(section for section in road().split("\n## ") if section.startswith("Agenda"))
+    assert "\n\n1. Basis of the talk\n2. The starting line\n" in agenda
+    assert agenda.endswith("7. Q & A\n")
+
+
 def test_python_code_is_not_executable() -> None:
     deck = read(GOOD.replace("the end", "```python\nprint(1)\n```"))
     slides = tuple(SlideReport(slide, (), (), 0) for slide in deck.slides)

@@ -102,11 +102,10 @@ def test_slides_are_printed_as_text_without_a_terminal(
     deck.write_text(f"Before\n===\n\n```elixir\n:ok\n```\n<!-- end_slide -->\n{TALK}")
     assert masterless.main(["talk", str(deck)]) == 0
     output = capsys.readouterr().out
-    assert [line.strip() for line in output.splitlines() if line][:5:2] == [
-        "Before",
-        ":ok",
-        "━━━━━━━",
-    ]
+    title, _, code, next_title, *_ = (line.strip() for line in output.splitlines() if line)
+    assert title.endswith("1: Before")
+    assert code == ":ok"
+    assert next_title.endswith("2: A death")
     assert "· it is seen" in output
     assert "--export FILE.html" in output
     assert masterless.main(["talk", str(deck), "--slide", "2"]) == 0
