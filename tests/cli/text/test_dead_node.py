@@ -19,9 +19,9 @@ ALL = Vantage("all")
 
 
 def cluster_after(verb: str, architecture: str = "masterless") -> DrillCluster:
-    cluster = DrillCluster(Schedule((), 3, architecture, config=DEMO))
+    cluster = DrillCluster(Schedule((), 3, architecture, config=DEMO), has_traffic=True)
     cluster.do(verb, "n1")
-    cluster.simulation.run(2)
+    cluster.simulation.run(3)
     return cluster
 
 

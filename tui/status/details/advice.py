@@ -59,14 +59,15 @@ def advice_steps(view: ClusterView, now: int) -> list[AdviceStep]:
     has_own_step = has_master and any(a.next_step and a.subcode != "voters-down" for a in alarms)
     if not is_other_cluster and not has_own_step:
         advice += _recovery_advice(view, now, alarms, has_master=has_master)
-    elif not is_other_cluster and (killed := _killed_in_demo(view, now)):
-        advice.append(_restart_step(view, killed))
     advice += _unread_advice(assess(view, now))
     if len(view.nodes) == 1 and alarms:
         check = f"If {next(iter(view.nodes))} should have joined other nodes, check --join and --cluster"
         ports = "that their gossip ports are open for both TCP and UDP"
         advice.append(AdviceStep(f"{check}, and {ports}.", (f"{check}.",)))
-    return [*advice, *_notice_advice(assess_health(view, now).findings)]
+    findings = list(assess_health(view, now).findings)
+    if _killed_in_demo(view, now):  # The restart is also the remedy for failed requests.
+        findings = [each for each in findings if each.code != "requests-failed"]
+    return [*advice, *_notice_advice(findings)]
 
 
 def _notice_advice(findings: Sequence[Finding]) -> Iterator[AdviceStep]:
