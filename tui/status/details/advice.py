@@ -25,6 +25,7 @@ from tui.status.state.diagnoses import ABSENT
 from tui.status.state.legacy_findings import disk_error_cause
 from tui.status.state.masters import architecture_of
 from tui.status.state.node_states import node_states
+from tui.status.state.stability import has_unstable_link
 from tui.status.state.system import engine_info, is_inspected
 from tui.view.format import capitalized, duration, format_ring_share, joined
 from tui.view.model import ClusterView, Launcher, NodeView
@@ -67,7 +68,10 @@ def advice_steps(view: ClusterView, now: int) -> list[AdviceStep]:
     findings = list(assess_health(view, now).findings)
     if _killed_in_demo(view, now):  # The restart is also the remedy for failed requests.
         findings = [each for each in findings if each.code != "requests-failed"]
-    return [*advice, *_notice_advice(findings)]
+    # The step for a lasting headline precedes those for its passing symptoms.
+    leading = [each.finding for each in assess_health(view, now).entries[:1] if each.rule.absorbs]
+    others = [each for each in findings if each not in leading]
+    return [*_notice_advice(leading), *advice, *_notice_advice(others)]
 
 
 def _notice_advice(findings: Sequence[Finding]) -> Iterator[AdviceStep]:
@@ -106,6 +110,7 @@ def _storage_advice(assessment: Assessment) -> Iterator[AdviceStep]:
 def _unread_advice(assessment: Assessment) -> Iterator[AdviceStep]:
     view = assessment.view
     names = [name for name in assessment.nodes_with("unread") if not view.nodes[name].window_fails]
+    names = [name for name in names if not has_unstable_link(view, assessment.now, (name,))]
     if names and is_inspected(view) and not view.launcher:
         addresses = ", ".join(view.nodes[name].window or name for name in names)
         check = f"Check that no firewall blocks the client port of {joined(names)}"

@@ -13,6 +13,7 @@ from tests.tui.truth.drill.steadiness import badge, count_changes, headline
 from tests.tui.truth.drill.watch import SAMPLES_PER_S, Sample, Scenario, WatchedCluster
 from tui.cli.text.status_report import build_status, predict_outage
 from tui.fold.fold import fold
+from tui.status.details.advice import advice_steps
 from tui.status.health.checks import instability
 from tui.status.health.checks.network import LASTING_FAILURES
 from tui.status.health.findings import assess_health
@@ -138,3 +139,19 @@ def test_a_lossy_link_needs_lasting_evidence_of_a_cause(lossy, kind, peer, failu
     node = replace(lossy.view.nodes["n1"], path_problems=(problem,))
     report = assess_health(replace(lossy.view, nodes=lossy.view.nodes | {"n1": node}), lossy.now)
     assert report.entries[0].finding.subcode == (kind if is_named else "node")
+
+
+def test_an_unread_lossy_node_is_not_blamed_on_a_firewall(lossy) -> None:
+    view = lossy.view_from(Vantage("all but one", frozenset({"n4"})))
+    assert lead(Sample.of(view, lossy.now)) == (UNSTABLE, "node", {"n4"})
+    steps = advice_steps(view, lossy.now)
+    assert steps[0].repeats_notice
+    assert "open-route" not in [step.action for step in steps]
+
+
+def test_a_node_that_fails_during_its_recovery_is_not_back() -> None:
+    cluster = WatchedCluster(Scenario("crashes", 4)).run_fault(15)
+    assert badge(cluster.samples[-1]) == "RECOVERING"
+    cluster.crash("n4")
+    cluster.watch(2)
+    assert lead(cluster.samples[-1]) == ("node-failed", "silent", {"n4"})
