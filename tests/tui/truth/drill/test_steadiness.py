@@ -15,7 +15,6 @@ from tui.cli.text.status_report import build_status, predict_outage
 from tui.fold.fold import fold
 from tui.status.details.advice import advice_steps
 from tui.status.health.checks import instability
-from tui.status.health.checks.network import LASTING_FAILURES
 from tui.status.health.findings import assess_health
 from tui.view.model import ClusterView
 
@@ -129,16 +128,20 @@ def test_the_record_follows_the_correction_of_a_clock(lossy) -> None:
     assert lead(sample) == (UNSTABLE, "node", {"n4"})
 
 
-@pytest.mark.parametrize("kind", ["udp-blocked", "mtu-too-small"])
 @pytest.mark.parametrize(
-    ("peer", "failures", "is_named"),
-    [("n4", LASTING_FAILURES - 1, False), ("n4", LASTING_FAILURES, True), ("n2", 3, True)],
+    ("problem", "is_named"),
+    [
+        (PathProblem("n4", "udp-blocked", 5 * SECOND, 7), False),
+        (PathProblem("n4", "udp-blocked", 28 * SECOND, 3), True),
+        (PathProblem("n2", "udp-blocked", 5 * SECOND, 3), True),
+        (PathProblem("n4", "mtu-too-small", 50 * SECOND, 2), False),
+        (PathProblem("n4", "mtu-too-small", 50 * SECOND, 6), True),
+    ],
 )
-def test_a_lossy_link_needs_lasting_evidence_of_a_cause(lossy, kind, peer, failures, is_named):
-    problem = PathProblem(peer, kind, 30 * SECOND, failures, segment_bytes=1_400)
+def test_a_lossy_link_needs_lasting_evidence_of_a_cause(lossy, problem, is_named) -> None:
     node = replace(lossy.view.nodes["n1"], path_problems=(problem,))
     report = assess_health(replace(lossy.view, nodes=lossy.view.nodes | {"n1": node}), lossy.now)
-    assert report.entries[0].finding.subcode == (kind if is_named else "node")
+    assert report.entries[0].finding.subcode == (problem.kind if is_named else "node")
 
 
 def test_an_unread_lossy_node_is_not_blamed_on_a_firewall(lossy) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from cluster.config import DEMO, MS, PROFILES
+from cluster.config import DEMO, MS, PROFILES, MembershipConfig
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from tui.status.state.assessment import Assessment
@@ -78,5 +78,8 @@ def check_slow_commits(assessment: Assessment) -> Iterator[Finding]:
 
 def reports_stalls(node: NodeView) -> bool:
     """Return whether a node's process has recently paused for long enough to miss a probe."""
-    config = next((each for name, each in PROFILES.items() if name == node.profile), DEMO)
-    return node.recent.longest_lag_us > config.membership.stall_us
+    return node.recent.longest_lag_us > timing_of(node).stall_us
+
+
+def timing_of(node: NodeView) -> MembershipConfig:
+    return next((each for name, each in PROFILES.items() if name == node.profile), DEMO).membership
