@@ -191,6 +191,12 @@ def pictured_story(scene: Scene, copies: KeyCopies) -> PicturedStory:
     return _trace_story(scene, trace, since, copies)
 
 
+def request_story(scene: Scene, copies: KeyCopies) -> PicturedStory:
+    """Return the latest traced request, even if a chapter takes its place on the Overview."""
+    saved = retained_traces(scene)
+    return _trace_story(scene, saved.playing, saved.playing_since, copies)
+
+
 def drawn_location(scene: Scene) -> PartitionLocation | None:
     """Return the place of the drawn request on the ring, unless a followed key has the ring's mark.
     The partition is the one that the node reported, because a trace cuts a long key.

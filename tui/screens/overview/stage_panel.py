@@ -12,7 +12,7 @@ from tui.scene import Scene
 from tui.screens.overview.caption import caption_lines, paint_caption
 from tui.screens.overview.cards import card_labels, paint_cards
 from tui.screens.overview.chapter_story import offset_text, step_time
-from tui.screens.overview.columns import lay_out_columns
+from tui.screens.overview.columns import ColumnLayout, lay_out_columns
 from tui.screens.overview.columns_panel import involved_nodes, paint_walls
 from tui.screens.overview.figures import paint_changes
 from tui.screens.overview.lifelines import paint_lifelines, paint_steps
@@ -59,7 +59,7 @@ def paint_stage_picture(
     if stage is None or box.width < _WIDTH_MIN or box.height < 1:
         return
     picture = stage_picture(scene.view, incident, stage, highlighted_key(scene))
-    nodes, copies = _cards_of(scene, picture, is_running=not stage.ended)
+    nodes, copies = cards_of(scene, picture, is_running=not stage.ended)
     if for_slide:
         steps = tuple(step._replace(at=0) for step in picture.brief_steps[:1])
         picture = picture._replace(steps=steps, brief_steps=steps, figure=None)
@@ -92,10 +92,7 @@ def paint_stage_picture(
             rows, figure = box.split_top(card_rows)[1], None
     # The cards name the columns, so the row of names stays visible only in the gutter and the lanes.
     names_y = rows.y - 1
-    steps = _with_times(
-        most_detailed(layout, picture.steps, picture.brief_steps, rows.height), incident.began
-    )
-    steps = spread(fitted(layout, steps, rows.height), rows.height)
+    steps = spread(timed_rows(layout, picture, incident.began, rows.height), rows.height)
     paint_lifelines(frame, scene, layout, box.split_top(names_y - box.y)[1], steps, names=not card_rows)  # fmt: skip
     if card_rows:
         paint_cards(frame, scene, layout, copies, box._replace(height=card_rows))
@@ -107,6 +104,14 @@ def paint_stage_picture(
         paint_changes(frame, layout, figure, box.y + card_rows)
     paint_walls(frame, scene, layout, box.y, box.height)
     paint_steps(frame, scene, layout, rows, steps, None)
+
+
+def timed_rows(
+    layout: ColumnLayout, picture: StagePicture, began: int, rows: int
+) -> tuple[Step, ...]:
+    """Return as much of a picture as fits into `rows`, with the times since `began`."""
+    steps = most_detailed(layout, picture.steps, picture.brief_steps, rows)
+    return fitted(layout, _with_times(steps, began), rows)
 
 
 def _with_times(steps: Sequence[Step], began: int) -> tuple[Step, ...]:
@@ -130,7 +135,7 @@ def _participants(nodes: PicturedNodes, steps: Sequence[Step]) -> PicturedNodes:
     return nodes._replace(states=states)
 
 
-def _cards_of(
+def cards_of(
     scene: Scene, picture: StagePicture, *, is_running: bool
 ) -> tuple[PicturedNodes, KeyCopies]:
     if is_running:

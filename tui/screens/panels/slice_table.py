@@ -53,6 +53,7 @@ class _Table(NamedTuple):
     highlighted: int | None
     left: int
     pitch: int
+    as_text: bool
 
 
 def paint_slice_table(
@@ -62,9 +63,14 @@ def paint_slice_table(
     ring: RingTable,
     highlighted: PartitionLocation | None,
     move: RingDiff | None,
+    *,
+    as_text: bool = False,
 ) -> RemainingBox:
-    """Draw the Ownership panel, and return the rows that the table leaves free."""
-    state, inner = ring_state(scene), box.inset(2, 1)
+    """Draw the Ownership panel, and return the rows that the table leaves free. With `as_text`, the
+    table has no border, and words instead of bars.
+    """
+    state = ring_state(scene)
+    inner = box.inset(1, 0) if as_text else box.inset(2, 1)
     members = [name for name in state.states if name in state.owned]
     if move is not None:  # A removed node keeps its row while its replicas move.
         members = sorted({*members, *move.left}.intersection(state.states), key=natural_sort_key)
@@ -75,7 +81,8 @@ def paint_slice_table(
     if pitch < _WORDY_PITCH:
         pitch = min(_WORDY_PITCH, (room - _SHORT_COUNT_WIDTH) // ring.partitions)
     pitch = max(_PITCH_MIN, pitch)
-    _paint_border(frame, scene, box, ring, move, explains_marks=pitch < _WORDY_PITCH)
+    if not as_text:
+        _paint_border(frame, scene, box, ring, move, explains_marks=pitch < _WORDY_PITCH)
     if inner.height < 2 or room < pitch * ring.partitions:
         return inner._replace(height=0)
 
@@ -86,6 +93,7 @@ def paint_slice_table(
         highlighted=highlighted.partition if highlighted else None,
         left=inner.x + label_width,
         pitch=pitch,
+        as_text=as_text,
     )
     for partition in range(ring.partitions):
         role = "accent" if partition == table.highlighted else "faint"
@@ -191,6 +199,8 @@ def _cell(scene: Scene, table: _Table, name: NodeId, partition: int) -> tuple[st
         symbol = replica_symbol(state, scene.glyphs)
         text = first_fitting([f"{symbol} {_WORDS.get(state, '')}".strip(), symbol], table.pitch - 1)
         return text, CellStyle("badge", REPLICA_ROLES[state], bold=True)
+    if table.as_text:
+        return f"owns{KEY_MARK}" if partition == table.highlighted else "owns", CellStyle("band")
     if partition == table.highlighted:
         return KEY_MARK, INVERTED
     role = "warn" if partition in assess(scene.view, scene.now).divided else "band"
