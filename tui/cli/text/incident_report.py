@@ -19,6 +19,8 @@ from msgspec import Struct
 
 from cluster.analysis.incidents.model import Incident, IncidentStage
 from cluster.values.findings import UNRELIABLE_LINKS
+from tui.cli.text.layout import wrap_lines
+from tui.cli.text.pictures import WIDTH, stage_as_text, text_scene
 from tui.engines.grouping import group_pairs
 from tui.recording.history import (
     Impact,
@@ -28,6 +30,9 @@ from tui.recording.history import (
     notable_impacts,
     observed_stages,
 )
+from tui.recording.stage_moments import walked_stages
+from tui.scene import has_stage_pictures
+from tui.status.details.pictures import stage_picture
 from tui.status.health.table import RANKS
 from tui.status.state.incident_accounts import account_of
 from tui.status.state.node_states import node_states
@@ -41,6 +46,7 @@ from tui.status.text.incident_summary import (
     qualify_duration,
 )
 from tui.status.text.stage_text import stage_title
+from tui.view.episodes.model import episode_id_of
 from tui.view.format import counted, duration, joined, log_source_label, with_verb
 from tui.view.model import EventLine
 
@@ -238,6 +244,31 @@ def _section(history: RecordedHistory, episode: _Episode) -> Iterator[str]:
     header = "Node", "Stage", "Start", "Duration", "Result"
     yield from _table("Stages", header, list(_stage_rows(history, episode)), STAGE_ROWS_MAX)
     yield from _table("Timeline", ("Time", "Event"), _timeline_rows(history, episode), ROWS_MAX)
+    if has_stage_pictures(history.view):
+        for incident in episode.failures[:CAUSES_MAX]:
+            yield from _stage_diagrams(history, incident)
+
+
+def _stage_diagrams(history: RecordedHistory, incident: Incident) -> Iterator[str]:
+    """Yield the caption and the diagram of each stage whose messages the history contains."""
+    view, scene = history.view, text_scene(history.view, history.end_us)
+    account = account_of(view, history.end_us, incident)
+    nodes = _escape(joined(account.subjects) or "all nodes")
+    for stage in walked_stages(account):
+        picture = stage_picture(view, account, stage, view.followed.key)
+        text = stage_as_text(scene, picture, episode_id_of(account), is_running=not stage.ended)
+        if text.messages:
+            yield from ("", f"### Messages: {stage_title(stage.name, ())} ({nodes})", "")
+            sentences = wrap_lines(text.caption.wordings[0], WIDTH)
+            yield from _code_block([*sentences, "", *text.names, *text.messages, *text.values])
+
+
+def _code_block(lines: Sequence[str]) -> list[str]:
+    """Enclose lines in a fence that is longer than any run of backticks in them."""
+    lines = [_sanitize(line) for line in lines]
+    longest = max(map(len, re.findall("`+", "\n".join(lines))), default=0)
+    fence = "`" * max(3, longest + 1)
+    return [f"{fence}text", *lines, fence]
 
 
 def _impact_row(history: RecordedHistory, problem: Sequence[Impact]) -> Row:
@@ -361,8 +392,13 @@ def _table(heading: str, header: Row, rows: Sequence[Row], rows_max: int) -> Ite
 
 
 def _escape(text: str) -> str:
-    printable = "".join(filter(str.isprintable, " ".join(text.split())))
-    return _MARKUP.sub(lambda m: "".join(f"\\{c}" for c in m[0]), _CREDENTIALS.sub("", printable))
+    line = _sanitize(" ".join(text.split()))
+    return _MARKUP.sub(lambda m: "".join(f"\\{c}" for c in m[0]), line)
+
+
+def _sanitize(text: str) -> str:
+    """Remove line breaks, other unprintable characters and credentials."""
+    return _CREDENTIALS.sub("", "".join(filter(str.isprintable, text)))
 
 
 def _moment(time_us: int) -> datetime:
