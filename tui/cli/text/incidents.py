@@ -344,9 +344,12 @@ def document_for_text(document: IncidentsDocument, history: RecordedHistory) -> 
     return replace(document, open=still_open, incidents=documents, impacts=history.problems)
 
 
-def incidents_text(document: IncidentsDocument, stage_titles: DeclaredTitles = ()) -> list[str]:
+def incidents_text(
+    document: IncidentsDocument, stage_titles: DeclaredTitles = (), *, is_brief: bool = False
+) -> list[str]:
     """Format each incident with its stages, oldest first, followed by warnings about missing
-    history. `stage_titles` has the system's own names for stages.
+    history. `stage_titles` has the system's own names for stages. A brief table has the stages in
+    the dashboard's order, without milestones and witnesses.
     """
     lines = [document.cause, ""] if document.cause else []
     listed = [i for i in document.incidents if not i.sides or i.subject == i.sides[-1][0]]
@@ -354,7 +357,7 @@ def incidents_text(document: IncidentsDocument, stage_titles: DeclaredTitles = (
     for incident in listed:
         lines += [
             f"{format_time(incident.began)}  {incident.summary}",
-            *_timeline_rows(incident, stage_titles),
+            *_timeline_rows(incident, stage_titles, is_brief=is_brief),
             "",
         ]
     if impacts := notable_impacts(document.impacts):
@@ -425,18 +428,24 @@ def missing_history_lines(document: IncidentsDocument) -> list[str]:
     return lines
 
 
-def _timeline_rows(incident: IncidentDocument, titles: DeclaredTitles) -> list[str]:
+def _timeline_rows(
+    incident: IncidentDocument, titles: DeclaredTitles, *, is_brief: bool
+) -> list[str]:
     """Format the stages and milestones in chronological order, followed by the stages that haven't
     started.
     """
-    past = [(m.at, _milestone_row(incident, m)) for m in incident.milestones if m.at]
-    past += [(s.began, _stage_row(incident, s, titles)) for s in incident.stages if s.began]
-    past.sort(key=lambda row: row[0])
-    rows = format_table([
+    past = [(s.began, _stage_row(incident, s, titles)) for s in incident.stages if s.began]
+    if not is_brief:
+        milestones = [(m.at, _milestone_row(incident, m)) for m in incident.milestones if m.at]
+        past = sorted(milestones + past, key=lambda row: row[0])
+    cells = [
         ["", "stage", "began", "took", "witness", "details"],
         *(row for _, row in past),
         *(_stage_row(incident, s, titles) for s in incident.stages if not s.began and s.state != "skipped"),
-    ])  # fmt: skip
+    ]  # fmt: skip
+    if is_brief:
+        cells = [[*times, details] for *times, _witness, details in cells]
+    rows = format_table(cells)
     if incident.lacks_witnesses:
         rows.append("  Some nodes' events are missing, so these stages might be incomplete.")
     return rows

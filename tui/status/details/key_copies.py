@@ -60,12 +60,13 @@ CopyState = Literal[
 """
 ARRIVAL_US: Final = 4 * SECOND
 """Time for which a node is marked after it has received a write that it had missed."""
+TEMPORARY: Final = "temporary"
 _STATE_LABELS: Final[dict[CopyState, tuple[str, Tone]]] = {
     "unknown": ("unknown", "muted"),
     "wiped": ("wiped", "bad"),
     "missing": ("no value", "bad"),
     "outdated": ("outdated", "bad"),
-    "leftover": ("temporary", "muted"),
+    "leftover": (TEMPORARY, "muted"),
 }
 
 
@@ -352,7 +353,7 @@ def _label_and_tone(copy: NodeCopy) -> tuple[str, Tone]:
         return f"lost {shortened(copy.dropped[0], copy.known_values)}", "bad"
     if copy.caught_up:
         return "caught up", "good"
-    return ("replica" if copy.is_replica else "temporary"), "muted"
+    return ("replica" if copy.is_replica else TEMPORARY), "muted"
 
 
 # --- The caption ---------------------------------------------------------------------------------
