@@ -5,7 +5,7 @@ from __future__ import annotations
 import argparse
 from typing import Any, Final
 
-NEWER_OPTIONS: Final = ("--replicas", "--restored", "--json-errors", "--accept-loss")
+NEWER_OPTIONS: Final = ("--replicas", "--restored", "--json-errors", "--accept-loss", "--tour")
 """Options that share a prefix with an older option of the same command, the oldest first."""
 
 

@@ -6,8 +6,9 @@ They are separate from `cluster.lab.demo`, whose imports would delay the dashboa
 from __future__ import annotations
 
 from msgspec import Struct
+from msgspec.structs import replace
 
-from cluster.config import ArchitectureName, ProfileName
+from cluster.config import ArchitectureName, ProfileName, dashboard_partitions
 
 
 class DemoOptions(Struct, frozen=True):
@@ -29,3 +30,10 @@ class DemoOptions(Struct, frozen=True):
     """Whether each answer is sent to only one node, as from a player who can reach no other."""
     partitions: int = 0
     """Number of partitions, or 0 for the default."""
+
+    def for_dashboard(self, profile: ProfileName | None) -> DemoOptions:
+        """Return the options with the dashboard's defaults. `profile` is the user's choice."""
+        partitions = self.partitions or dashboard_partitions(
+            self.architecture, self.nodes, self.replicas
+        )
+        return replace(self, profile=profile or "interactive", partitions=partitions)

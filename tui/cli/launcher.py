@@ -9,9 +9,8 @@ from contextlib import closing
 from typing import TYPE_CHECKING, Protocol
 
 from msgspec import Struct
-from msgspec.structs import replace
 
-from cluster.config import ProfileName, dashboard_partitions
+from cluster.config import ProfileName
 from cluster.errors import ExitStatus
 from cluster.lab.lab_facts import LabError
 from cluster.lab.options import DemoOptions
@@ -68,13 +67,10 @@ class DemoLauncher(Struct, frozen=True, kw_only=True):
     def _run_demo(self, listing: ClusterListing) -> Activity | ExitStatus:
         from tui.app import run_demo
 
-        options, teaching = self.options, self.teaching
-        partitions = options.partitions or dashboard_partitions(
-            options.architecture, options.nodes, options.replicas
-        )
+        teaching = self.teaching
         with exit_on_error(EXIT_FAILURE, LabError), serve_errors_as_command_errors():
             return run_demo(
-                replace(options, profile=self.profile or "interactive", partitions=partitions),
+                self.options.for_dashboard(self.profile),
                 self.duration_s,
                 self.page,
                 self.appearance,

@@ -224,7 +224,7 @@ def add_log_option(parser: Parser) -> None:
         "--log",
         type=parse_output_file,
         metavar="FILE",
-        help="Also write events to FILE, one per line",
+        help="Also write all events to FILE, one per line",
     )
 
 

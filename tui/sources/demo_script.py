@@ -20,6 +20,7 @@ from tui.scene import Scene
 from tui.screens.panels.forecast import upcoming_events
 from tui.sources.master_alias import MasterAlias
 from tui.status.health.cluster_state import cluster_state
+from tui.status.health.verdict import verdict
 from tui.status.state.assessment import assess
 from tui.status.state.incident_accounts import incident_accounts, unresolved_incidents
 from tui.view.format import counted
@@ -47,6 +48,10 @@ class ScriptTarget(NamedTuple):
     view: Callable[[], ClusterView]
     apply_fault: Callable[[FaultRequest], Awaitable[str]]
     show_notice: Callable[[str], None]
+    on_begin: Callable[[], None] = lambda: None
+    """Called when the script's times begin to count."""
+    on_end: Callable[[], None] = lambda: None
+    """Called before the audit."""
 
 
 @dataclass
@@ -63,6 +68,7 @@ class DemoScript:
     final_view: ClusterView | None = None
     """The cluster as `run_to_end` last saw it."""
     _began_s: float = 0.0
+    _master: MasterAlias = field(default_factory=MasterAlias)
 
     @property
     def exit_status(self) -> ExitStatus:
@@ -82,6 +88,7 @@ class DemoScript:
         try:
             if await self._try_inject_faults(target):
                 await self._wait_for_end(target)
+                target.on_end()
                 await self._audit(target)
         except asyncio.CancelledError:
             self.errors.append("the run was stopped before its audit had finished")
@@ -91,21 +98,33 @@ class DemoScript:
 
     async def _try_inject_faults(self, target: ScriptTarget) -> bool:
         """Inject each fault at its time. Return False if the cluster never became healthy."""
-        if not await _holds_in_time(lambda: _has_formed(target)):
+        if not await holds_in_time(lambda: _has_formed(target)):
             reason = f"the workload was not running on a healthy cluster within {TIMEOUT_S} s"
-            self._fail(target, f"no fault was injected, because {reason}")
+            state = verdict(target.view(), clock.now()).full_text
+            self._fail(target, f"no fault was injected, because {reason}. {state}")
             return False
+        await self._prepare(target)
         self._began_s = asyncio.get_running_loop().time()
-        master = MasterAlias()
+        target.on_begin()
+        await self._inject_faults(target)
+        return True
+
+    async def _prepare(self, target: ScriptTarget) -> None:
+        """Wait for anything that the first fault needs besides a healthy cluster."""
+
+    async def _inject_faults(self, target: ScriptTarget) -> None:
         for at_s, request in self.faults:
             await self._sleep_until(at_s)
-            option = f"--inject {at_s:g} {requested_fault(request).text}"
-            try:
-                resolved = master.resolve(request, target.view(), clock.now())
-                target.show_notice(f"{option}: {await target.apply_fault(resolved)}")
-            except (LabError, InvalidFaultError) as error:
-                self._fail(target, f"{option} failed: {error}")
-        return True
+            await self._inject(
+                target, request, f"--inject {at_s:g} {requested_fault(request).text}"
+            )
+
+    async def _inject(self, target: ScriptTarget, request: FaultRequest, label: str) -> None:
+        try:
+            resolved = self._master.resolve(request, target.view(), clock.now())
+            target.show_notice(f"{label}: {await target.apply_fault(resolved)}")
+        except (LabError, InvalidFaultError) as error:
+            self._fail(target, f"{label} failed: {error}")
 
     async def _wait_for_end(self, target: ScriptTarget) -> None:
         if self.duration_s is not None:
@@ -113,7 +132,7 @@ class DemoScript:
         else:
             period_us = PROFILES[target.demo.options.profile].membership.probe_period_us
             quiet_s = QUIET_PROBE_PERIODS * period_us / SECOND
-            if not await _holds_in_time(lambda: has_settled(target.view(), clock.now()), quiet_s):
+            if not await holds_in_time(lambda: has_settled(target.view(), clock.now()), quiet_s):
                 target.show_notice(f"The cluster has not settled within {TIMEOUT_S} s.")
 
     async def _audit(self, target: ScriptTarget) -> None:
@@ -161,7 +180,7 @@ def _has_formed(target: ScriptTarget) -> bool:
     return has_workload and cluster_state(view, clock.now()) == "HEALTHY"
 
 
-async def _holds_in_time(condition: Callable[[], bool], for_s: float = 0.0) -> bool:
+async def holds_in_time(condition: Callable[[], bool], for_s: float = 0.0) -> bool:
     """Wait until a condition has held for `for_s` seconds. Return False after `TIMEOUT_S`."""
     now = asyncio.get_running_loop().time
     began = since = now()

@@ -148,7 +148,7 @@ def add_inspection_commands(commands: Commands) -> None:
     formats.add_argument(
         "--markdown",
         action="store_true",
-        help="Print a report for a ticket, with the impact, the observed cause, the stages and a timeline",
+        help="Print a report for a ticket, with the impact, the observed cause, the stages, their diagrams and a timeline",
     )
     command.epilog = INCIDENTS_END
 
@@ -198,7 +198,7 @@ def inspect_command(args: argparse.Namespace) -> ExitStatus:
     if page is None and (args.plain or not is_ansi_terminal()):
         from tui.cli.commands.plain import print_cluster_events
 
-        return run_async(print_cluster_events(args.address, make_line_printer(log), demo))
+        return run_async(print_cluster_events(args.address, make_line_printer(log), demo, log))
     appearance = appearance_from_args(args)
     from tui.app import run_inspect as run_dashboard
 

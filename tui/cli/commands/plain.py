@@ -8,30 +8,40 @@ import asyncio
 import os
 import select
 import sys
-from collections.abc import Callable, Coroutine, Sequence
+from collections.abc import Callable, Coroutine
 from contextlib import closing, suppress
-from typing import Final
+from functools import partial
+from typing import TYPE_CHECKING, Final
 
 from cluster.errors import ExitStatus
 from cluster.facts import Fact
 from cluster.lab.cluster import ONE_COPY, replication_factor_for
-from cluster.lab.demo import Demo, DemoOptions, StopEvent, listen_for_stop_signals
+from cluster.lab.demo import Demo, DemoOptions, listen_for_stop_signals
 from cluster.runtime.tasks import cancel_and_wait
+from cluster.values.fault_actions import FaultRequest, resolve_toggle
 from cluster.values.members import Address
-from tui.cli.plain_log import PERIOD_S, PlainLog
-from tui.cli.text.layout import format_time
+from tui.cli.plain_log import PERIOD_S, LogFile, PlainStream, note_line
+from tui.cli.text.present import earlier_incident_lines, member_lines
 from tui.fold.fold import fold
 from tui.keys import PROGRAM
+from tui.sources.demo import DemoSource
 from tui.sources.demo_script import TIMEOUT_S, DemoScript, ScriptTarget
 from tui.sources.followed_demo import FollowedDemo, demo_news
+from tui.sources.history import first_view
 from tui.sources.live import FactSink, LiveSource, now_us
 from tui.sources.own_clusters import ClusterListing, OwnCluster
 from tui.sources.polled import ExternalClusterSource, open_fact_source
 from tui.status.state.observed import time_to_display
+from tui.terminal import replace_control_chars
 from tui.view.format import counted
 from tui.view.model import ClusterView
 
+if TYPE_CHECKING:
+    from tui.cli.text.tour import TourText
+
 INTERRUPTED: Final = 130
+FIRST_REPORTS_S: Final = 10.0
+"""Longest wait of `inspect` for the nodes' first reports, in seconds."""
 FAILURE_EXAMPLE: Final = (
     f"{PROGRAM} demo --plain --inject 2 kill n4 --inject 9 start n4"  # verbatim
 )
@@ -39,42 +49,114 @@ FAILURE_EXAMPLE: Final = (
 LinePrinter = Callable[[str], None]
 
 
-async def print_cluster_events(
-    address: str, print_line: LinePrinter, demo: OwnCluster | None = None
-) -> ExitStatus:
-    """Print a cluster's events until Ctrl-C, for `inspect --plain`. If the address is that of a
-    `demo` that the command has found, follow that demo.
-    """
+class _ViewFeed:
+    """Folds the facts of a source into a view, and passes each new view to its listeners."""
 
-    async def print_events_of(source: LiveSource | ExternalClusterSource) -> None:
-        source.start()
-        try:
-            await _print_events(source, [], print_line, stopping)
-        finally:
-            await source.close()
+    def __init__(self, source: LiveSource | ExternalClusterSource) -> None:
+        self._source = source
+        self.view = ClusterView()
+        self.launcher_facts: list[Fact] = []
+        self.listeners: list[Callable[[ClusterView, int], None]] = []
+
+    @property
+    def now(self) -> int:
+        return time_to_display(self.view, now_us())
+
+    def update(self) -> list[Fact]:
+        """Fold the facts that have arrived, and return them."""
+        batch = [*self.launcher_facts, *self._source.drain()]
+        self.launcher_facts.clear()
+        self.view = fold(self.view, batch)
+        now = self.now
+        for listener in self.listeners:
+            listener(self.view, now)
+        return batch
+
+    async def run(self, *, stop_on_epipe: bool = True) -> None:
+        """Update the view four times per second, and once more when cancelled. If `stop_on_epipe` is
+        true, a closed output pipe raises `BrokenPipeError`.
+        """
+        while not (stop_on_epipe and stdout_is_closed()):
+            try:
+                await asyncio.sleep(PERIOD_S)
+            finally:
+                self.update()
+        raise BrokenPipeError
+
+
+async def print_cluster_events(
+    address: str,
+    print_line: LinePrinter,
+    demo: OwnCluster | None = None,
+    log: LogFile | None = None,
+) -> ExitStatus:
+    """Print a cluster's state, and then its events until Ctrl-C, for `inspect --plain`. If the address
+    is that of a `demo` that the command has found, follow that demo.
+    """
 
     def print_news(entry: OwnCluster | None) -> None:
         assert demo is not None
-        print_line(f"{format_time(now_us())}  --  {demo_news(demo.command, entry)}")
+        _print_note(print_line, demo_news(demo.command, entry))
 
     async def watch(addresses: list[Address], _sink: FactSink) -> None:
-        await print_events_of(LiveSource(addresses, probe_http=True))
+        await _inspect(LiveSource(addresses, probe_http=True), print_line, log)
 
     with listen_for_stop_signals() as stopping:
         if demo is None:
-            await print_events_of(open_fact_source(address))
+            work = _inspect(open_fact_source(address), print_line, log)
         else:
-            following = asyncio.create_task(FollowedDemo(demo, watch, print_news).run(_ignore))
-            following.add_done_callback(lambda _: stopping.set())
-            await stopping.wait()
-            if following.done():
-                following.result()  # This raises if the output pipe was closed.
-            await cancel_and_wait(following)
+            work = FollowedDemo(demo, watch, print_news).run(_ignore)
+        stopped = asyncio.create_task(stopping.wait())
+        try:
+            await _run_until_one_ends(work, stopped)
+        finally:
+            await cancel_and_wait(stopped)
     return INTERRUPTED if stopping.interrupted else 0
 
 
-def _ignore(_fact: Fact) -> None:
-    """Discard a fact, for a source whose facts are read with `drain`."""
+async def _inspect(
+    source: LiveSource | ExternalClusterSource, print_line: LinePrinter, log: LogFile | None
+) -> None:
+    """Print the verdict, the members and the earlier incidents, and then events until cancelled."""
+    feed, stream = _ViewFeed(source), PlainStream(print_line, log.write if log else _ignore)
+    source.start()
+    try:
+        streamed: list[Fact] = []
+        with suppress(TimeoutError):
+            async with asyncio.timeout(FIRST_REPORTS_S):
+                while not _has_first_reports(source, feed.view):
+                    await asyncio.sleep(PERIOD_S)
+                    streamed += feed.update()
+        stream.print_verdict(feed.view, feed.now)
+        for line in member_lines(feed.view, feed.now):
+            _print_note(print_line, line)
+        if isinstance(source, LiveSource) and feed.view.nodes:
+            history = await source.fetch_history()
+            view = await first_view(history, streamed + feed.update())
+            for line in earlier_incident_lines(view, feed.now):
+                _print_note(print_line, line)
+        _print_note(
+            print_line,
+            f"inspect keeps running, and prints each change until you {_interruption_text()}.",
+        )
+        feed.listeners.append(stream.print_new_events)
+        await feed.run()
+    finally:
+        await source.close()
+
+
+def _has_first_reports(source: LiveSource | ExternalClusterSource, view: ClusterView) -> bool:
+    if isinstance(source, LiveSource):
+        return all(each.open or each.refused for each in source.connections())
+    return bool(view.nodes or view.adapter_findings)
+
+
+def _print_note(print_line: LinePrinter, text: str) -> None:
+    print_line(note_line(now_us(), replace_control_chars(text.strip())))
+
+
+def _ignore(_value: object) -> None:
+    """Discard a line without a log, or a fact of a source that is read with `drain`."""
 
 
 async def run_text_demo(
@@ -82,40 +164,45 @@ async def run_text_demo(
     print_line: LinePrinter,
     duration_s: float | None,
     script: DemoScript | None = None,
+    *,
+    log: LogFile | None = None,
+    tour: TourText | None = None,
 ) -> ExitStatus:
     """Run the demo and print its events until Ctrl-C or for `duration_s` seconds.
 
     After a timed run, read back every acknowledged write and return 1 if any is missing. A `script`
-    ends the run itself, and keeps its own result. May raise `LabError`.
+    ends the run itself, and keeps its own result. `log` receives the lines that `print_line` doesn't,
+    which are all lines during a `tour`. May raise `LabError`.
     """
-    source = LiveSource()
-    lab_facts: list[Fact] = []
-    listing = ClusterListing("demo")
-    view = ClusterView()
-
-    def on_view(latest: ClusterView) -> None:
-        nonlocal view
-        view = latest
-
-    def print_note(text: str) -> None:
-        print_line(f"{format_time(now_us())}  --  {text}")
+    source, listing = LiveSource(), ClusterListing("demo")
+    feed = _ViewFeed(source)
+    log_line = log.write if log else _ignore
+    stream_line = print_line if tour is None else log_line
+    print_note = partial(_print_note, stream_line)
+    feed.listeners.append(PlainStream(stream_line, log_line, is_starting=True).print_new_events)
 
     def on_fact(fact: Fact) -> None:
         source.learn_address_from(fact)
         listing.on_fact(fact)
-        lab_facts.append(fact)
+        feed.launcher_facts.append(fact)
+
+    async def run_script(script: DemoScript) -> None:
+        target = ScriptTarget(demo, lambda: feed.view, demo.apply_fault, print_note)
+        if tour is None:
+            await script.run_to_end(target)
+        else:
+            await _run_tour(tour, script, target, DemoSource(demo, source), feed)
 
     _print_introduction(options, print_note, duration_s, is_scripted=script is not None)
+    if tour is not None:
+        tour.print_title(
+            options, f"The tour ends automatically. To stop it earlier, {_interruption_text()}."
+        )
     demo = Demo(options, on_fact)
-    target = ScriptTarget(demo, lambda: view, demo.apply_fault, print_note)
     source.start()
     with listen_for_stop_signals() as stopping, closing(listing):
         endless = duration_s is None and script is None
-        printing = asyncio.create_task(
-            _print_events(
-                source, lab_facts, print_line, stopping, stop_on_epipe=endless, on_view=on_view
-            )
-        )
+        printing = asyncio.create_task(feed.run(stop_on_epipe=endless))
         starting = asyncio.create_task(demo.start())
         stopped = asyncio.create_task(stopping.wait())
         try:
@@ -123,28 +210,53 @@ async def run_text_demo(
             await asyncio.wait((starting, stopped, printing), return_when=first)
             if starting.done():
                 starting.result()
-                addresses = (f"{node.name} {node.http_address}" for node in listing.nodes)
-                print_note(f"HTTP addresses: {', '.join(addresses)}")
-                print_note(f"To check this cluster, run: {PROGRAM} status {listing.first_address}")
+                _print_addresses(listing, print_note)
                 if script is None:
                     await asyncio.wait((stopped, printing), timeout=duration_s, return_when=first)
                 else:
-                    await _run_until_one_ends(script.run_to_end(target), stopped, printing)
+                    await _run_until_one_ends(run_script(script), stopped, printing)
             if printing.done():
                 printing.result()  # This raises if the output pipe was closed.
             if stopping.is_set() or script is not None:
                 return INTERRUPTED if stopping.interrupted else 0
             await demo.workload.pause()
             audit = await demo.check_lost_writes()
-            stopping.set()
-            await printing  # The remaining events come first, so that the result is the last line.
+            await cancel_and_wait(printing)  # It prints the remaining events before the result.
             print_note(f"audit: {audit}")
             return 1 if audit.unreadable_keys else 0
         finally:
-            stopping.set()
+            await cancel_and_wait(printing, stopped)
             await demo.stop()
             await source.close()
-            await asyncio.gather(printing, starting, stopped, return_exceptions=True)
+            await asyncio.gather(starting, return_exceptions=True)
+
+
+async def _run_tour(
+    tour: TourText, script: DemoScript, target: ScriptTarget, source: DemoSource, feed: _ViewFeed
+) -> None:
+    """Run a script while the demo writes its key, as it does in the dashboard."""
+
+    async def apply_fault(request: FaultRequest) -> str:
+        feed.update()
+        tour.expect_fault(resolve_toggle(request, target.demo.lab.has_fault))
+        return await source.apply_fault(request)
+
+    def show_notice(text: str) -> None:
+        target.show_notice(text)
+        tour.print_notice(text)
+
+    narrated = target._replace(
+        apply_fault=apply_fault,
+        show_notice=show_notice,
+        on_begin=tour.print_cluster,
+        on_end=tour.print_end,
+    )
+    feed.listeners.append(tour.update)
+    writing = asyncio.create_task(source.write_repeatedly())
+    try:
+        await script.run_to_end(narrated)
+    finally:
+        await cancel_and_wait(writing)
 
 
 async def _run_until_one_ends(
@@ -171,11 +283,24 @@ def _print_introduction(
     print_note(summary + (f", {kind}" if kind != "masterless" else ""))
     print_note(_how_to_stop_text(duration_s, is_scripted=is_scripted))
     if not is_scripted:
-        print_note(f"The demo injects no faults. To see a recovery, run: {FAILURE_EXAMPLE}")
+        print_note(
+            f"The demo injects no faults. For a tour of a recovery, run: {PROGRAM} demo --tour"
+        )
+        print_note(f"To inject your own faults, run: {FAILURE_EXAMPLE}")
+
+
+def _print_addresses(listing: ClusterListing, print_note: LinePrinter) -> None:
+    addresses = (f"{node.name} {node.http_address}" for node in listing.nodes)
+    print_note(f"HTTP addresses: {', '.join(addresses)}")
+    print_note(f"To check this cluster, run: {PROGRAM} status {listing.first_address}")
+
+
+def _interruption_text() -> str:
+    return f"press Ctrl-C or run `kill {os.getpid()}`"
 
 
 def _how_to_stop_text(duration_s: float | None, *, is_scripted: bool) -> str:
-    interruption = f"press Ctrl-C or run `kill {os.getpid()}`"
+    interruption = _interruption_text()
     if duration_s is None and is_scripted:
         return (
             f"The demo ends when its last fault has settled, or {TIMEOUT_S} s after that fault. "
@@ -196,30 +321,3 @@ def stdout_is_closed() -> bool:
         return any(event & select.POLLERR for _, event in poll.poll(0))
     except (OSError, ValueError):  # Standard output has no file descriptor.
         return False
-
-
-async def _print_events(
-    source: LiveSource | ExternalClusterSource,
-    launcher_facts: list[Fact],
-    print_line: LinePrinter,
-    stopping: StopEvent,
-    *,
-    stop_on_epipe: bool = True,
-    on_view: Callable[[ClusterView], None] = lambda _view: None,
-) -> None:
-    """Print new cluster events four times per second, until a stop is requested. If `stop_on_epipe` is
-    true, a closed output pipe raises `BrokenPipeError`.
-    """
-    view = ClusterView()
-    plain = PlainLog(print_line)
-    while not stopping.is_set():
-        with suppress(TimeoutError):
-            async with asyncio.timeout(PERIOD_S):
-                await stopping.wait()
-        if stop_on_epipe and stdout_is_closed():
-            raise BrokenPipeError
-        batch: Sequence[Fact] = [*launcher_facts, *source.drain()]
-        launcher_facts.clear()
-        view = fold(view, batch)
-        on_view(view)
-        plain.print_new_events(view, time_to_display(view, now_us()))
