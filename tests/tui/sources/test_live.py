@@ -204,6 +204,66 @@ async def test_lost_connection_is_reported_and_resumed_after_the_last_fact() -> 
         assert window.asked == ["", "since=7.1"]
 
 
+def move(old: Window, new: Window) -> MemberChanged:
+    """Return the report that the process behind `old` now listens at the address of `new`."""
+    claim = msgspec.structs.replace(old.claim(), incarnation=1, http_address=new.address)
+    return MemberChanged(claim, MemberState.ALIVE, "gossip", old.name)
+
+
+def open_addresses(source: LiveSource) -> dict[NodeId | None, Address]:
+    return {each.name: each.address for each in source.connections() if each.open}
+
+
+async def report_for(seconds: int, *reporting: Window) -> None:
+    for _ in range(2 * seconds):
+        for window in reporting:
+            await window.say(PULSE)
+        await asyncio.sleep(0.5)
+
+
+@pytest.mark.parametrize("is_closed", [False, True])
+async def test_moved_node_is_resumed_at_its_new_address(is_closed: bool) -> None:
+    async with windows(N1, N2, N2) as (one, old, new):
+        one.known = [(N2, old.address)]
+        async with following(one.address) as source:
+            await until(source, from_node(N2, SnapshotTaken))
+            if is_closed:
+                await old.close()
+            outdated = MemberChanged(old.claim(), MemberState.ALIVE, "gossip", N3)
+            await one.say(move(old, new), outdated)
+            await report_for(6, one, new)
+            assert open_addresses(source) == {N1: one.address, N2: new.address}
+            assert new.asked[-1] == "since=7.1"
+            assert len(source.connections()) == 2, "the old address gets no further token"
+
+
+@pytest.mark.parametrize("is_reachable", [False, True])
+async def test_working_stream_outlasts_a_move(is_reachable: bool) -> None:
+    """A forwarded port or a `--map` can still lead to the node."""
+    async with windows(N1, N1) as (old, new), following(old.address) as source:
+        await until(source, from_node(N1, SnapshotTaken))
+        if not is_reachable:
+            await new.close()
+        await old.say(move(old, new))
+        await report_for(6, old, new)
+        assert open_addresses(source) == {N1: old.address}
+        assert [f.seq for f in source.drain() if f.node == N1] == list(range(2, old.seq + 1))
+
+
+async def test_node_is_followed_to_the_address_that_a_peer_has_left() -> None:
+    async with windows(N1, N2, N3, N3) as (one, two, three, spare):
+        one.known = [(N2, two.address), (N3, three.address)]
+        async with following(one.address) as source:
+            await soon(lambda: len(open_addresses(source)) == 3)
+            await three.close()
+            await one.say(move(three, spare), move(two, three))
+            await report_for(3, one, spare)
+            three.name = N2
+            await three.open(int(three.address.rpartition(":")[2]))
+            await report_for(6, one, three, spare)
+            assert open_addresses(source) == {N1: one.address, N2: three.address, N3: spare.address}
+
+
 async def test_two_addresses_of_one_node_are_followed_once() -> None:
     async with windows(N1) as (window,):
         port = window.address.rsplit(":")[-1]
