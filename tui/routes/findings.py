@@ -34,6 +34,9 @@ def append_tunnel_warning(message: str, tunnel: Tunnel) -> str:
 def route_failed_finding(tunnel: Tunnel, last_read_us: int) -> Finding:
     """Return the alarm that marks the view as old. Its `since` is the time of that view."""
     failure, time = tunnel.failure, strftime("%H:%M:%S", localtime(last_read_us / 1e6))
+    step = "check this computer's network connection"
+    if failure and not failure.retry:
+        step = "restart the command to log in again"
     return Finding(
         "nobody-reports",
         f"{capitalized(tunnel.name)} failed, so the view is old ({time})",
@@ -41,7 +44,7 @@ def route_failed_finding(tunnel: Tunnel, last_read_us: int) -> Finding:
         since=last_read_us,
         short=f"The route failed, so the view is old ({time})",
         outlook="masterless is reconnecting" if failure and failure.retry else "",
-        next_step="restart the command to log in again" if failure and not failure.retry else "",
+        next_step=step,
         subcode=ROUTE_FAILED,
     )
 

@@ -7,7 +7,7 @@ from typing import Final, NamedTuple
 from tui.draw.frame import Button, Frame
 from tui.glyphs import SETS, convert_for_glyph_set
 from tui.scene import Scene, format_clock
-from tui.status.state.observed import is_tunnel_down
+from tui.status.state.connection import is_disconnected
 
 _SLOW_PACES: Final = ("⅛", "¼", "½", "0.", "1/")
 """Prefixes of the playback speeds below real time."""
@@ -42,7 +42,7 @@ def playback_indicator(scene: Scene, *, is_brief: bool = False) -> PlaybackIndic
         label, role = scene.simulated.label, "notice"
     elif scene.simulated is not None or scene.simulated_nodes:
         label, role = "SIMULATED", "notice"
-    elif scene.live and not is_tunnel_down(scene.view):
+    elif scene.live and not is_disconnected(scene.view, scene.now):
         label, role = f"{glyphs.alive} LIVE", "good"
     else:
         label, role = f"{glyphs.silent} NOT LIVE", "warn"

@@ -21,6 +21,7 @@ ENTRIES: Final = (
     E(("missing writes", "missing recent writes", "lack a current"), "The node rejects writes, or hints for it have waited for several delivery attempts.",
       screens=_PICTURE),
     E(("may be down",), "Other nodes suspect this node, or it hasn't reported recently.", screens=_PICTURE),
+    E(("no reports",), "No node is reporting, so the present state of the cluster is unknown."),
     E(("requests fail", "but can fail"), "The replicas are up, but requests fail. The ring is grey, because the affected partitions aren't known.",
       screens=_PICTURE),
     E(("replicas up", "replica up", "all up", "no replica down", "complete", "or none up", "none up", "only 2", "only 2 up", "lack a replica", "lack a quorum"),

@@ -31,6 +31,7 @@ from tui.screens.panels.members_table import (
 from tui.screens.panels.parts import filtered_nodes, hidden_rows_text, paint_master_symbol
 from tui.screens.panels.ring_state import LABEL_WIDTH, sides_in_order
 from tui.status.state.agreement import is_live, member_agreement
+from tui.status.state.connection import is_disconnected
 from tui.status.state.node_states import node_states
 from tui.status.state.observed import NOT_INSPECTED, is_adapter_detached
 from tui.status.state.system import engine_info
@@ -81,6 +82,8 @@ def membership_status(scene: Scene) -> StyledVariants:
     glyphs, membership = SETS[scene.glyphs], member_agreement(scene.view, scene.now)
     if is_adapter_detached(scene.view):
         return (NOT_INSPECTED,), "muted"
+    if is_disconnected(scene.view, scene.now) and not scene.view.is_stopped:
+        return (f"{glyphs.silent} no reports",), "warn"
     if len(membership.network_groups) > 1:
         return (f"{glyphs.no} {len(membership.network_groups)} sides",), "bad"
     states = [s for s in node_states(scene.view, scene.now).values() if s.word != "left"]

@@ -22,6 +22,7 @@ from tui.status.health.findings import assess_health
 from tui.status.state.agreement import member_agreement
 from tui.status.state.assessment import Assessment, Side, assess
 from tui.status.state.client_writes import read_back_result
+from tui.status.state.connection import is_disconnected
 from tui.status.state.incident_accounts import incident_accounts
 from tui.status.state.masters import architecture_of
 from tui.status.state.requirements import outdated_replicas
@@ -65,6 +66,8 @@ class GuaranteeResult(Struct, frozen=True):
 
 
 def check_guarantees(scene: Scene) -> list[GuaranteeResult]:
+    if is_disconnected(scene.view, scene.now):
+        return [GuaranteeResult("pending", "Nothing can be checked", "no reports", "no reports")]
     results = [
         _check_read_back(scene),
         _check_durability(scene),

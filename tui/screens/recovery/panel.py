@@ -51,6 +51,7 @@ from tui.status.health.findings import assess_health
 from tui.status.state.agreement import member_agreement
 from tui.status.state.assessment import assess
 from tui.status.state.client_writes import read_back_result
+from tui.status.state.connection import is_disconnected
 from tui.status.state.incident_accounts import IncidentAccount, unresolved_incidents
 from tui.status.state.system import engine_info, has_suspect_state
 from tui.status.text.incident_summary import (
@@ -237,7 +238,7 @@ def _panel_status_label(scene: Scene, incident: IncidentAccount | None) -> Style
         is_intact = False
     if incident is None and missing_history_texts(scene.view, scene.now):
         is_intact = False
-    if unresolved_incidents(scene.view, scene.now):
+    if unresolved_incidents(scene.view, scene.now) or is_disconnected(scene.view, scene.now):
         is_intact = False
     mark = f"{SETS[scene.glyphs].yes} " if is_intact else ""
     role = "good" if is_intact else "muted"
@@ -342,6 +343,8 @@ def _paint_next_step_advice(
         state = "No node is running."
         offers = _suggest_action_when_idle(scene)
         variants = [*(f"{state} {offer}" for offer in offers[-1:]), state]
+    elif is_disconnected(scene.view, scene.now):
+        variants = ["Without reports, failures and recoveries are unknown.", "No reports."]
     elif incident is not None and not incident.ended:
         stage = stages[current_stage_index(stages)]
         wait = describe_stage_blocker(stage, incident, has_suspicion=has_suspect_state(scene.view))

@@ -46,6 +46,7 @@ from tui.screens.panels.ring_state import (
 from tui.status.health.cluster_state import cluster_state
 from tui.status.health.findings import assess_health
 from tui.status.state.assessment import Assessment, assess
+from tui.status.state.connection import is_disconnected
 from tui.status.state.masters import architecture_of
 from tui.status.state.placement import (
     Health,
@@ -162,10 +163,31 @@ def summarise_cluster(
         (choices, nodes, status[0], role, assessment.unreachable),
         lambda: _summarise_ring(scene, ring, health, move, highlights_band=highlights_band),
     )
+    if _is_health_unknown(scene, role):
+        return _mark_health_unknown(scene, summary)
     is_unexplained = summary.status_role in ("warn", "bad") and not scene.view.incidents
     if is_unexplained and cluster_state(scene.view, scene.now) == "STARTING":
         return _mark_startup_partitions_pending(scene, summary, health)
     return summary
+
+
+def _is_health_unknown(scene: Scene, role: ColourRole) -> bool:
+    """Return whether a status in this role would be a guess. A failure of an external system stays,
+    because its adapter knows why each poll has failed.
+    """
+    is_observed = role != "good" and engine_info(scene.view) is not None
+    return not is_observed and is_disconnected(scene.view, scene.now)
+
+
+def _mark_health_unknown(scene: Scene, summary: ClusterSummary) -> ClusterSummary:
+    arc, count = Arc("muted", "half"), len(summary.arcs)
+    entry = LegendEntry(arc, count, "no reports", ["have no reports"])
+    return summary._replace(
+        status=[f"{SETS[scene.glyphs].silent} no reports"],
+        status_role="muted",
+        arcs=(arc,) * count,
+        entries=(entry,) if count else (),
+    )
 
 
 def _mark_startup_partitions_pending(
@@ -473,6 +495,8 @@ def _summarise_members(scene: Scene, state: RingState) -> ClusterSummary:
         status, role = f"{glyphs.suspect} {total - unhealthy} of {total} up", "warn"
     else:
         status, role = f"{glyphs.yes} all up" if state.states else "", "good"
+    if _is_health_unknown(scene, role):
+        return _mark_health_unknown(scene, ClusterSummary("Cluster", [*subtitles, nodes], [], role))
     if role == "good" and assess_health(view, scene.now).effect.fails:
         role = "warn"
         if not masters:

@@ -1,0 +1,21 @@
+"""Decides whether an observer has lost its connection to the whole cluster."""
+
+from __future__ import annotations
+
+from tui.status.state.agreement import member_agreement
+from tui.status.state.observed import is_tunnel_down
+from tui.status.state.system import engine_info, is_inspected, is_locally_managed
+from tui.view.model import ClusterView
+
+
+def is_disconnected(view: ClusterView, now: int) -> bool:
+    """Return whether the view has only old reports, so that the cluster's present state is unknown.
+    The launcher of a cluster is never disconnected, because it observes the processes.
+    """
+    if is_tunnel_down(view):
+        return True
+    if member_agreement(view, now).observers or is_locally_managed(view):
+        return False
+    if engine_info(view) is None and not is_inspected(view):
+        return False
+    return any(node.reported_at for node in view.nodes.values())
