@@ -20,6 +20,7 @@ from tui.status.health.checks.members import nodes_with_failing_api
 from tui.status.health.statements import info_finding
 from tui.status.state.agreement import is_live, is_node_monitored
 from tui.status.state.assessment import Assessment
+from tui.status.state.connection import is_disconnected
 from tui.status.state.observed import is_adapter_detached
 from tui.status.state.system import LINKS_MISSING, is_inspected, nodes_reported_by_adapter
 from tui.view.format import counted, duration, joined, singular_or_plural, with_verb
@@ -48,6 +49,8 @@ def check_reports(assessment: Assessment) -> Iterator[Finding]:
             alarm = replace(alarm, impact="All reads and writes fail", cause="no node is running")
             text = short = f"{alarm.impact}: {alarm.cause}"
             yield info_finding("nobody-reports", text, subcode="none-running")
+        if is_disconnected(view, assessment.now) and not alarm.next_step:
+            alarm = replace(alarm, next_step=_reconnection_step(view))
         yield replace(alarm, summary=text, short=short)
         return
     yield alarm
@@ -60,6 +63,12 @@ def check_reports(assessment: Assessment) -> Iterator[Finding]:
         )
     else:
         yield info_finding("nodes-starting", "No node has reported yet", subcode="unreported")
+
+
+def _reconnection_step(view: ClusterView) -> str:
+    if view.launcher:  # No network is between the observer and its user's own demo.
+        return "check the terminal in which you started the cluster"
+    return "check this computer's network, and that the nodes are running"
 
 
 def _no_node_reporting_alarm(view: ClusterView) -> Finding:

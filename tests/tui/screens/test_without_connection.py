@@ -1,0 +1,73 @@
+"""Tests of a dashboard that has lost its connection to every node."""
+
+from __future__ import annotations
+
+from functools import cache
+
+import pytest
+from msgspec.structs import replace
+
+from cluster.config import SECOND, ArchitectureName
+from cluster.facts import Fact, ServiceObserved, WindowClosed
+from cluster.values.findings import Finding
+from tests.tui.truth.late_observer import LateObserver, Schedule
+from tui.draw.frame import Frame, style_by_id
+from tui.draw.themes import DARK
+from tui.fold.fold import fold
+from tui.scene import Scene
+from tui.screens.panels.claims import check_guarantees
+from tui.screens.panels.cluster_picture.summary import summarise_cluster
+from tui.screens.registry import PAINTERS, paint_screen
+from tui.status.health.findings import assess_health
+from tui.status.state.observed import ROUTE_FAILED
+from tui.view.model import OBSERVER
+
+
+@cache
+def connected(architecture: ArchitectureName) -> Scene:
+    observer = LateObserver(Schedule([], nodes=3, architecture=architecture))
+    observer.simulation.client().put("cart", b"tea")
+    return Scene(view=observer.dashboard(1), now=observer.now)
+
+
+def disconnected(architecture: ArchitectureName, cause: str) -> Scene:
+    scene = connected(architecture)
+    if cause == "silence":
+        return replace(scene, now=scene.now + 20 * SECOND)
+    events = [WindowClosed(name) for name in scene.view.nodes]
+    if cause == "route":
+        events = [
+            ServiceObserved((Finding("nobody-reports", "No route", subcode=ROUTE_FAILED),), 0)
+        ]
+    facts = [
+        Fact(OBSERVER, 1, number, scene.now, scene.now, event, (), "inferred")
+        for number, event in enumerate(events, start=1)
+    ]
+    return replace(scene, view=fold(scene.view, facts))
+
+
+def green_roles(frame: Frame) -> set[str]:
+    used = {role for ink in set().union(*frame.inks) for role in style_by_id(ink)[:2]}
+    colours = {role: bytes.fromhex(DARK.roles[role][0][1:]) for role in used & DARK.roles.keys()}
+    return {role for role, (red, green, blue) in colours.items() if green > max(red, blue)}
+
+
+@pytest.mark.parametrize("cause", ["silence", "closed", "route"])
+@pytest.mark.parametrize("architecture", ["masterless", "majority"])
+def test_no_screen_is_green_or_confirms_health(architecture, cause):
+    assert green_roles(paint_screen("home", connected(architecture), 120, 36))
+    scene = disconnected(architecture, cause)
+    for screen in PAINTERS:
+        for size in ((120, 36), (80, 24), (40, 12)):
+            assert not green_roles(paint_screen(screen, scene, *size)), (screen, size)
+    assert summarise_cluster(scene).status_role == "muted"
+    assert all(claim.mark != "yes" for claim in check_guarantees(scene))
+
+
+@pytest.mark.parametrize("cause", ["silence", "closed"])
+@pytest.mark.parametrize("size", [(120, 36), (80, 24)])
+def test_overview_shows_a_step(cause, size):
+    scene = disconnected("masterless", cause)
+    (alarm,) = assess_health(scene.view, scene.now).alarms
+    assert alarm.next_step
+    assert alarm.next_step[1:30] in "".join(paint_screen("home", scene, *size).lines())
