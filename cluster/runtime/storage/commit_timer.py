@@ -2,21 +2,34 @@
 
 from __future__ import annotations
 
+from typing import Final
+
+from cluster.config import SECOND
 from cluster.runtime import clock
+
+BLOCKED_US: Final = 10 * SECOND
+"""Time after which a transaction that hasn't reached its flush counts as a running commit. It then
+waits for a page or a lock, whereas a busy processor can explain a shorter delay.
+"""
 
 
 class CommitTimer:
     """The duration of the latest commit. The commit thread measures it, and the event loop samples it."""
 
     def __init__(self) -> None:
+        self._transaction_began_at = 0
         self._started_at = 0
         self._took_us = 0
         self._is_sampled = True
+
+    def begin_transaction(self) -> None:
+        self._transaction_began_at = clock.now()
 
     def start(self) -> None:
         self._started_at = clock.now()
 
     def stop(self) -> None:
+        self._transaction_began_at = 0
         if self._started_at:
             self._took_us = clock.now() - self._started_at
             self._is_sampled = False
@@ -30,4 +43,7 @@ class CommitTimer:
         was_sampled, self._is_sampled = self._is_sampled, True
         if started_at := self._started_at:
             return max(self._took_us, clock.now() - started_at)
+        began_at = self._transaction_began_at
+        if began_at and clock.now() - began_at >= BLOCKED_US:
+            return clock.now() - began_at
         return 0 if was_sampled else self._took_us

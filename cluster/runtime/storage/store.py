@@ -432,6 +432,7 @@ class Store:
         self, batch: WriteBatch, tables: tuple[tuple[lmdb._Database, Table], ...]
     ) -> None:
         batch.written = 0
+        self.commit_timer.begin_transaction()
         with self._env.begin(write=True) as txn:
             for database, table in tables:
                 puts = [(k, v) for k, v in table.items() if v is not None]
