@@ -11,6 +11,7 @@ from functools import partial
 from itertools import product
 from typing import TYPE_CHECKING, Final, Literal, get_args
 
+from cluster.analysis.node_problems import problems_by_code
 from cluster.analysis.totals import CountedEvent, NodeTotals
 from cluster.api.http import (
     ApiContext,
@@ -205,7 +206,9 @@ class NodeMetrics:
             "1 if the node is ready for clients, as reported by /healthz.",
             not (self._is_overloaded or not_ready_reason(state)),
         )
-        yield _gauge("disk_refusing", "1 if the last disk write failed.", bool(state.disk_error))
+        problems = problems_by_code(state)
+        yield _gauge("problem", "1 while this node reports the problem.", problems, "code")
+        yield _gauge("disk_refusing", "1 if the last disk write failed.", problems["disk-error"])
         yield _gauge(
             "faults",
             "Number of injected faults that are active on the node's links.",

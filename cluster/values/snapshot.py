@@ -324,6 +324,11 @@ class OtherClusterNode(Struct, frozen=True, array_like=True):
     """Name and identity of the node's cluster, formatted as in error messages."""
     relation: OtherClusterRelation
 
+    @property
+    def has_same_members(self) -> bool:
+        """Whether the two clusters claim the same nodes, so that each lacks the other's writes."""
+        return self.relation != "seed"
+
 
 class DrainRow(Struct, frozen=True, array_like=True):
     """The progress of a node that is moving its partitions to other nodes."""
@@ -481,6 +486,10 @@ class VotingState(Struct, frozen=True, array_like=True):
     """On a master, the number of keys that it doesn't serve, because too few voters have an intact
     record of them.
     """
+
+    @property
+    def can_vote(self) -> bool:
+        return self.role == "voter"
 
 
 RoomState = Literal["starting", "serving", "moving", "failed"]

@@ -92,8 +92,7 @@ async def test_manual_lists_exactly_the_exported_metrics() -> None:
         body = parse(await exchange(address, http("GET", "/metrics")))[2].decode()
     exported = set(re.findall(r"^# TYPE (masterless_\w+)", body, re.MULTILINE))
     page = (Path(__file__).parents[2] / "docs/operations/monitoring.md").read_text("utf-8")
-    listed = {name for row in re.findall(r"^\| (`masterless_.*?) \|", page, re.MULTILINE)
-              for name in re.findall(r"`(\w+)`", row)}  # fmt: skip
+    listed = set(re.findall(r"^\| `(masterless_\w+)", page, re.MULTILINE))
     assert exported == listed
 
 

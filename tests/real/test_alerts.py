@@ -14,6 +14,7 @@ from http.client import HTTPConnection
 from pathlib import Path
 from urllib.parse import quote
 
+import lmdb
 import pytest
 
 import masterless
@@ -94,24 +95,91 @@ def monitored(addresses: tuple[str, ...], folder: Path) -> Generator[Prometheus]
             process.kill()
 
 
-def test_unchanged_files_are_valid_and_a_faulty_machine_fires(tmp_path: Path) -> None:
+def test_unchanged_rules_fire_for_lasting_problems_and_end_with_them(tmp_path: Path) -> None:
     (tmp_path / "prometheus.yml").write_text(CONFIGURATION)
     (tmp_path / "masterless-alerts.yml").write_text(RULES)
     subprocess.run(["promtool", "check", "config", "prometheus.yml"], cwd=tmp_path, check=True)
-    tests = []
-    for series, alert in (
-        ("masterless_disk_refusing", "MasterlessDiskRejectsWrites"),
-        ("masterless_event_loop_lag_seconds", "MasterlessNodeStalls"),
+    errors, lasting = 'masterless_request_errors_total{class="failure"}', "0x4 1x20 0x40"
+    tests = [
+        rule_test(errors, "0x4 1+1x20 21x40", "RequestsFail"),
+        rule_test(errors, "0x4 1x60", None),
+        rule_test(errors, "0x4 20 40x60", None),  # A client retries one request.
+        rule_test("masterless_disk_refusing", lasting, "DiskRejectsWrites"),
+        rule_test("masterless_disk_refusing", "0x4 1 1 1 0x60", None),
+        rule_test("masterless_event_loop_lag_seconds", lasting, "NodeStalls"),
+    ]
+    for code, alert in (
+        ("replicas-lost", "DataLost"),
+        ("disk-hung", "DiskHangs"),
+        ("room-quarantined", "NodeProblem"),
     ):
-        checks = [
-            {"eval_time": "0m", "alertname": alert, "exp_alerts": []},
-            {"eval_time": "1m", "alertname": alert, "exp_alerts": [{}]},
-        ]
-        inputs = [{"series": series, "values": "0 1"}]
-        tests.append({"interval": "1m", "input_series": inputs, "alert_rule_test": checks})
-    suite = {"rule_files": ["masterless-alerts.yml"], "tests": tests}
+        series = f'masterless_problem{{code="{code}"}}'
+        tests += [rule_test(series, lasting, alert), rule_test(series, "0x4 1 0x60", None)]
+    suite = {"rule_files": ["masterless-alerts.yml"], "evaluation_interval": "15s", "tests": tests}
     (tmp_path / "suite.yml").write_text(json.dumps(suite))
     subprocess.run(["promtool", "test", "rules", "suite.yml"], cwd=tmp_path, check=True)
+
+
+def rule_test(series: str, values: str, alert: str | None) -> dict[str, object]:
+    """Return a test for promtool, in which only `alert` ever fires, and has ended after 15 minutes."""
+    firing = 'ALERTS{alertstate="firing"}'
+    ever = f"group by (alertname) (count_over_time({firing}[15m]))"
+    fired = [{"labels": f'{{alertname="Masterless{alert}"}}', "value": 1}] if alert else []
+    ready = {"series": 'masterless_ready{job="masterless"}', "values": "1x64"}
+    return {
+        "interval": "15s",
+        "input_series": [ready, {"series": series, "values": values}],
+        "promql_expr_test": [
+            {"expr": ever, "eval_time": "15m", "exp_samples": fired},
+            {"expr": firing, "eval_time": "15m", "exp_samples": []},
+        ],
+    }
+
+
+def accept_loss(cluster: LocalCluster) -> None:
+    assert masterless.main(["forget", "--accept-loss", "--yes", "--at", cluster.address("n1")]) == 0
+
+
+def test_lost_data_fires_until_the_loss_is_accepted(tmp_path: Path) -> None:
+    with LocalCluster(4) as cluster, monitored(cluster.addresses, tmp_path) as prometheus:
+        for number in range(30):
+            cluster.client("n1").put(f"order{number}", b"tea")
+        for action in (cluster.pause, cluster.wipe, cluster.start):
+            for name in ("n2", "n3", "n4"):
+                action(name)
+        until(lambda: prometheus.query('ALERTS{code="replicas-lost"}'))
+        prometheus.expect("DataLost")
+        accept_loss(cluster)
+        prometheus.expect()
+
+
+def test_discarded_writes_fire_until_the_loss_is_accepted(tmp_path: Path) -> None:
+    with LocalCluster(3, architecture="failover") as cluster:
+        cluster.client("n1").put("cart", b"tea")
+        cluster.split("n3")
+        cluster.client("n3", retry_for=PATIENCE_S).put("cart", b"rice")
+        # The first attempt of that write was forwarded, and can still reach n1 after the split.
+        cluster.client("n3").put("order", b"rice")
+        cluster.heal()
+        with monitored(cluster.addresses, tmp_path) as prometheus:
+            until(lambda: prometheus.query('ALERTS{code="writes-discarded"}'))
+            prometheus.expect("DataLost")
+            accept_loss(cluster)
+            prometheus.expect()
+
+
+def test_hung_disk_fires_until_its_commit_ends(tmp_path: Path) -> None:
+    with (
+        LocalCluster(3, data=tmp_path / "data") as cluster,
+        monitored(cluster.addresses, tmp_path) as prometheus,
+    ):
+        # LMDB has one writer at a time, so this transaction blocks the node's commits.
+        with lmdb.open(str(tmp_path / "data/n2"), create=False) as disk, disk.begin(write=True):
+            cluster.client("n1").put("cart", b"tea")
+            prometheus.expect("DiskHangs")
+            (alert,) = prometheus.query('ALERTS{code="disk-hung"}')
+            assert alert["instance"] == cluster.address("n2")
+        prometheus.expect()
 
 
 def test_cluster_without_targets_fires(tmp_path: Path) -> None:

@@ -1,0 +1,66 @@
+"""The problems that a node knows of without comparing its state with that of its peers.
+
+`/metrics` exports them as the gauge `masterless_problem`. Most of them are decided where they arise,
+and are a plain field of the node's reports. The others need a condition, which the health checks of
+`status` import from here.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from typing import Final
+
+from cluster.config import DEMO
+from cluster.facts import SnapshotTaken
+from cluster.values.members import NodeId
+from cluster.values.snapshot import RecentOperations, RoomCode
+
+OVERDUE_US: Final = DEMO.data.operation_timeout_us
+"""Duration from which a commit is too late for the request that waits for it."""
+
+
+def problems_by_code(state: SnapshotTaken) -> dict[str, bool]:
+    """Return whether the node has each problem. Alert rules select these codes, so they never change."""
+    losses = {report.state for report in state.lost_partitions or ()}
+    voting, rooms = state.voting, state.room_code or RoomCode()
+    unproven = [state.name] if state.unproven else []
+    return {
+        "replicas-lost": "lost" in losses,
+        "owners-removed": "unreachable" in losses,
+        "new-disks": might_have_lost_writes(state.new_disks, unproven, state.write_quorum),
+        "writes-discarded": bool(state.discarded_writes),
+        "corrupt-records": bool(voting and voting.blocked_keys),
+        "other-cluster": any(other.has_same_members for other in state.other_clusters),
+        "disk-error": bool(state.disk_error),
+        "disk-hung": is_disk_hung(state.recent),
+        "founders-differ": bool(voting and voting.conflicts),
+        "founder-without-vote": bool(
+            voting and state.name in voting.founders and not voting.can_vote
+        ),
+        "room-worker-fails": bool(rooms.worker_error),
+        "room-kind-missing": bool(rooms.unrunnable_count),
+        "room-quarantined": bool(rooms.quarantined_count),
+        # Only a comparison of both ends can tell a firewall from a stall or from packet loss.
+        "partial-link": bool(state.path_problems),
+        "peer-restarts": bool(state.repeated_restarts),
+    }
+
+
+def might_have_lost_writes(
+    new_disks: Collection[NodeId], unproven: Collection[NodeId], write_quorum: int
+) -> bool:
+    """Return whether enough nodes have restarted empty to have had every replica of a write.
+    `unproven` has the nodes whose transfers might have been incomplete.
+    """
+    return len(new_disks) >= write_quorum and any(name in new_disks for name in unproven)
+
+
+def is_disk_hung(recent: RecentOperations) -> bool:
+    return latest_commit_us(recent) >= OVERDUE_US
+
+
+def latest_commit_us(recent: RecentOperations) -> int:
+    """Return the duration of the running or latest commit. Earlier releases report only a median."""
+    if recent.latest_commit_us is None:
+        return recent.median_commit_us or 0
+    return recent.latest_commit_us
