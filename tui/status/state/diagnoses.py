@@ -9,8 +9,9 @@ from __future__ import annotations
 from statistics import median
 from typing import Final, Literal
 
+from cluster.analysis.node_problems import is_disk_hung
 from cluster.api.http_client import HANGS, REFUSES
-from cluster.config import DEMO, MS, SECOND
+from cluster.config import MS, SECOND
 from cluster.values.members import MemberState, NodeId
 from tui.status.state.agreement import MemberViews, member_agreement
 from tui.status.state.coverage import has_left, refuses_writes
@@ -36,8 +37,6 @@ FAILED_DISK: Final[tuple[Diagnosis, ...]] = ("disk-error", "disk-hung")
 SLOW: Final[tuple[Diagnosis, ...]] = ("slow-process", "slow-disk", "slow-link")
 """A slow process comes first, because it also delays its commits and its pings."""
 
-OVERDUE_US: Final = DEMO.data.operation_timeout_us
-"""Duration from which a commit is too late for the request that waits for it."""
 SLOW_US: Final = 50 * MS
 SLOW_FACTOR: Final = 4
 """A delay is slow if it reaches both `SLOW_US` and this multiple of the peers' median. The
@@ -87,7 +86,7 @@ def _diagnose_absence(view: ClusterView, node: NodeView, membership: MemberViews
 def _diagnose_report(view: ClusterView, node: NodeView, now: int) -> Diagnosis:
     if refuses_writes(node, now):
         return "disk-error"
-    if latest_commit_us(node) >= OVERDUE_US:
+    if is_disk_hung(node.recent):
         return "disk-hung"
     if node.drain is not None:
         return "drained"
@@ -97,13 +96,6 @@ def _diagnose_report(view: ClusterView, node: NodeView, now: int) -> Diagnosis:
     if node.returned_empty and now - node.started_at < RETURNED_EMPTY_US and is_inspected(view):
         return "returned-empty"
     return ""
-
-
-def latest_commit_us(node: NodeView) -> int:
-    """Return the duration of the running or latest commit. Earlier releases report only a median."""
-    if node.recent.latest_commit_us is None:
-        return node.recent.median_commit_us or 0
-    return node.recent.latest_commit_us
 
 
 def compare_delay(

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 
 from cluster.analysis.incidents.stranded import unavailable_partitions
+from cluster.analysis.node_problems import might_have_lost_writes
 from cluster.values.members import MemberState, NodeId, natural_sort_key
 from cluster.values.snapshot import LostPartitions
 from tui.status.state.agreement import MemberViews, is_live
@@ -118,7 +119,7 @@ def nodes_with_lost_data(view: ClusterView, now: int) -> tuple[NodeId, ...]:
     live = [node for node in view.nodes.values() if is_live(node, now)]
     new = {name for node in live for name in node.new_disks}
     needed = max((node.write_quorum for node in live), default=0)
-    if len(new) < needed or not any(node.unproven and node.name in new for node in live):
+    if not might_have_lost_writes(new, [node.name for node in live if node.unproven], needed):
         return ()  # Every write still exists on at least one other disk.
     return tuple(sorted(new, key=natural_sort_key))
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
+from cluster.analysis.node_problems import latest_commit_us
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from cluster.values.request_errors import RequestService
@@ -18,7 +19,7 @@ from tui.status.health.refusals import SPAN_US, currently_failing_nodes, measure
 from tui.status.health.secrets import find_secret_mismatch
 from tui.status.health.statements import drop_none, info_finding
 from tui.status.state.assessment import Assessment
-from tui.status.state.diagnoses import FAILED_DISK, latest_commit_us
+from tui.status.state.diagnoses import FAILED_DISK
 from tui.status.state.incident_accounts import incident_accounts
 from tui.status.state.legacy_findings import disk_error_cause, has_full_disk
 from tui.view.format import duration, joined, singular_or_plural, with_verb
@@ -119,7 +120,8 @@ def check_disks(assessment: Assessment) -> Iterator[Finding]:
         impact = (
             f"The {singular_or_plural(hung, 'disk', 'disks')} of {with_verb(hung, 'hangs', 'hang')}"
         )
-        cause = f"a commit has taken {duration(max(latest_commit_us(view.nodes[n]) for n in hung))}"
+        longest_us = max(latest_commit_us(view.nodes[name].recent) for name in hung)
+        cause = f"a commit has taken {duration(longest_us)}"
         yield Finding(code, impact, cause, tuple(hung), subcode="disk-hung")
     names = unhealthy_nodes_by_state(view, now).get("refusing", [])
     if names:

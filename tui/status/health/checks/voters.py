@@ -72,7 +72,7 @@ def _classify_voters(view: ClusterView, membership: MemberViews) -> _Electorate 
     absent = sorted_nodes(
         n for n in unread if n not in view.nodes or not is_serving(view.nodes[n], membership)
     )
-    voteless = sorted_nodes(n for n in founders if n in reports and reports[n].role != "voter")
+    voteless = sorted_nodes(n for n in founders if n in reports and not reports[n].can_vote)
     return _Electorate(reports, founders, absent, voteless)
 
 
@@ -223,7 +223,7 @@ def _missing_voter_alarm(view: ClusterView, electorate: _Electorate) -> Finding 
     """
     explained = set(view.nodes)
     for node in view.nodes.values():
-        explained.update(other.name for other in node.other_clusters if other.relation != "seed")
+        explained.update(other.name for other in node.other_clusters if other.has_same_members)
     names = tuple(name for name in electorate.absent if name not in explained)
     if not names:
         return None
