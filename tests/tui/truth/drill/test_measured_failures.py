@@ -16,16 +16,17 @@ from tui.view.model import OBSERVER
 
 
 def test_failed_writes_overrule_a_side_that_should_accept_them() -> None:
-    cluster = WatchedCluster(Scenario("split")).run_fault(30)
+    cluster = WatchedCluster(Scenario("split", node="n1")).run_fault(30)
+    assert cluster.samples[-1].report.effect.kind == "reads-fail"
     assert len(cluster.samples[-1].report.effect.writing) == 5
     # Each commit is within a request's timeout, but a write also waits for the previous commit.
     cluster.world.host("n5").disk.sync_us = (1_800 * MS, 1_900 * MS)
     cluster.watch(5)
-    assert cluster.probe()["n4"].writes == 0
+    assert cluster.probe()["n1"].writes == 0
     cluster.watch(1.4)
     report = cluster.samples[-1].report
     assert not report.find_alarm("disk-hung")
-    assert {"n1", "n4"}.intersection(report.effect.writing) == {"n1"}
+    assert {"n1", "n4"}.intersection(report.effect.writing) == {"n4"}
 
 
 def test_a_stalling_disk_stays_hung_between_its_commits() -> None:
