@@ -125,6 +125,10 @@ def _is_caused_by_split(view: ClusterView, fork: Fork, now: int) -> bool:
         ends = (*heals, incident.stage("back").began, incident.ended)
         if min(times) < incident.began or any(incident.began < at <= max(times) for at in ends):
             continue
+        # An incident has only its latest sides, and a later fault might have added one.
+        faults = (mark.at for mark in view.marks if mark.kind == "fault")
+        if len(incident.sides) > 2 and any(at > min(times) for at in faults):
+            continue
         has_sides = all(any(name in side for side in incident.sides) for name in writers)
         if has_sides and all(incident.separates(*pair) for pair in combinations(writers, 2)):
             return True
