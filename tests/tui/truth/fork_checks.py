@@ -28,6 +28,7 @@ from cluster.values.versions import (
 )
 from tests.tui.truth.delivery import StreamedCluster
 from tests.tui.truth.number_checks import panels
+from tests.tui.truth.polled_copies import INTERVAL_US, REPLICATION_US
 from tui.draw.frame import Frame, style_by_id
 from tui.fold.fold import fold
 
@@ -43,6 +44,7 @@ class ForkCluster(StreamedCluster):
 
     def __init__(self, poll_us: int = 0, **options: Any) -> None:
         self.stored: list[Versions] = []
+        self.stored_at: list[int] = []
         self.cut_off: dict[Sibling, set[str]] = {}
         """The nodes that the writer of each version couldn't reach at the time."""
         self.world = None
@@ -78,6 +80,7 @@ class ForkCluster(StreamedCluster):
         if fact.node not in self.world.hosts or self.on_disk(fact.node) in self.stored:
             return
         self.stored.append(self.on_disk(fact.node))
+        self.stored_at.append(self.world.now)
         for sibling in self.stored[-1].siblings:
             writer = node_of_actor(sibling.actor)
             cut_off = {name for name in self.world.hosts if self.world.network.is_cut(writer, name)}
@@ -237,5 +240,8 @@ def staleness_faults(cluster: ForkCluster, frame: Frame) -> Iterator[str]:
             yield f"the disks have the siblings {present}"
     elif text and present != sorted(card.value for card in cards if "wrote" in card.title):
         yield f"the disks have {present}"
-    if "not merged yet" in text and present in map(_values, disks):
+    polled_until = cluster.now - INTERVAL_US - REPLICATION_US
+    states = zip(cluster.stored, cluster.stored_at, strict=True)
+    polled = [each for each, at in states if at <= polled_until and each in disks]
+    if "not merged yet" in text and present in map(_values, polled):
         yield "a disk has merged the values"
