@@ -256,7 +256,7 @@ def _is_replaced(scene: Scene, chapter: Chapter, traces: list[tuple[CausalTrace,
         return True  # This chapter has only counts, which stand in for a request.
     free_at = held_until(scene, chapter)
     writes = [each.began for each in scene.view.followed.writes if each.began > chapter.due]
-    if scene.now < free_at or (writes and scene.now < writes[0] + _REPORTED_US):
+    if scene.now <= free_at or (writes and scene.now < writes[0] + _REPORTED_US):
         return False
     earliest = free_at - cluster_time_us(scene, _OVERLAP_US)
     if chapter.kind in ("detection", "failover"):
