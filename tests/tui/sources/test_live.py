@@ -264,6 +264,16 @@ async def test_node_is_followed_to_the_address_that_a_peer_has_left() -> None:
             assert open_addresses(source) == {N1: one.address, N2: three.address, N3: spare.address}
 
 
+async def test_address_that_was_never_tried_does_not_suggest_a_route() -> None:
+    async with windows(N1, N1) as (old, new), following(old.address) as source:
+        await until(source, from_node(N1, SnapshotTaken))
+        await old.say(move(old, new))
+        await report_for(1, old)
+        await old.close()
+        await until(source, from_node(OBSERVER, WindowClosed))
+        assert source._routable_members() == {N1}
+
+
 async def test_two_addresses_of_one_node_are_followed_once() -> None:
     async with windows(N1) as (window,):
         port = window.address.rsplit(":")[-1]
