@@ -154,18 +154,25 @@ def test_lost_data_fires_until_the_loss_is_accepted(tmp_path: Path) -> None:
 
 
 def test_discarded_writes_fire_until_the_loss_is_accepted(tmp_path: Path) -> None:
-    with LocalCluster(3, architecture="failover") as cluster:
+    with (
+        LocalCluster(3, architecture="failover") as cluster,
+        monitored(cluster.addresses, tmp_path) as prometheus,
+    ):
         cluster.client("n1").put("cart", b"tea")
+        # A node that takes over before its first copy is merged later, and discards nothing.
+        until(lambda: len(prometheus.query("masterless_keys == 1")) == 3)
         cluster.split("n3")
-        cluster.client("n3", retry_for=PATIENCE_S).put("cart", b"rice")
-        # The first attempt of that write was forwarded, and can still reach n1 after the split.
+        serves_alone = (
+            'masterless_ready == 1 and on (instance) masterless_members{state="alive"} == 1'
+        )
+        until(lambda: prometheus.query(serves_alone))
         cluster.client("n3").put("order", b"rice")
         cluster.heal()
-        with monitored(cluster.addresses, tmp_path) as prometheus:
-            until(lambda: prometheus.query('ALERTS{code="writes-discarded"}'))
-            prometheus.expect("DataLost")
-            accept_loss(cluster)
-            prometheus.expect()
+        until(lambda: prometheus.query('ALERTS{code="writes-discarded"}'))
+        prometheus.expect("DataLost")
+        assert not cluster.client("n1").get("order")
+        accept_loss(cluster)
+        prometheus.expect()
 
 
 def test_hung_disk_fires_until_its_commit_ends(tmp_path: Path) -> None:
