@@ -162,10 +162,9 @@ def test_discarded_writes_fire_until_the_loss_is_accepted(tmp_path: Path) -> Non
         # A node that takes over before its first copy is merged later, and discards nothing.
         until(lambda: len(prometheus.query("masterless_keys == 1")) == 3)
         cluster.split("n3")
-        serves_alone = (
-            'masterless_ready == 1 and on (instance) masterless_members{state="alive"} == 1'
-        )
-        until(lambda: prometheus.query(serves_alone))
+        # A write before the takeover would fail, which the shortened rules report.
+        is_alone = 'sum by (instance) (masterless_members{state=~"dead|removed"}) == 2'
+        until(lambda: prometheus.query(f"masterless_ready == 1 and on (instance) {is_alone}"))
         cluster.client("n3").put("order", b"rice")
         cluster.heal()
         until(lambda: prometheus.query('ALERTS{code="writes-discarded"}'))
