@@ -156,6 +156,8 @@ class PushPull(Struct, frozen=True, array_like=True, tag=5):
     """In a response, whether the responder admits that process, provided that the counts don't stop it."""
     is_address_indirect: bool = False
     """Whether the sender advertises another gossip address than the one that it has bound."""
+    ring_options: Annotated[str, Meta(max_length=256)] = ""
+    """The sender's `cluster.values.ring_options`. Empty from earlier releases."""
 
 
 class Hello(Struct, frozen=True, array_like=True, tag=28):

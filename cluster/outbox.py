@@ -76,6 +76,8 @@ class Outbox:
         """Number of messages that this node's clients and rooms published since the last metrics
         report.
         """
+        self.options_warning = ""
+        """The next value of `PulseReported.options_warning`."""
         self.requests = RequestCounter()
         """The responses to clients since the last metrics report."""
         self.piggyback: Callable[[int], tuple[Claim, ...]] = lambda _free_bytes: ()

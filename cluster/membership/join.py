@@ -32,6 +32,7 @@ from cluster.messages import NOWHERE, Gossip, Packet, PushPull
 from cluster.outbox import Outbox
 from cluster.values.losses import Loss, awaited_members
 from cluster.values.members import NOBODY, Address, Claim, MemberState, NodeId
+from cluster.values.ring_options import differing_options, ring_options
 from cluster.values.snapshot import OtherClusterRelation
 
 NOTICE_INTERVAL_US = 200_000
@@ -63,6 +64,8 @@ class MemberListSync:
         """Seeds that responded as a member that is known under another address."""
         self._refused_at = -NOTICE_INTERVAL_US
         self._partitions = out.config.ring.partitions
+        architecture, replicas = out.config.architecture, out.config.ring.replicas
+        self._ring_options = ring_options(architecture.kind, replicas, architecture.founders)
         self._notified_at: dict[NodeId, int] = {}
         self._refuted_at: dict[NodeId, int] = {}
         self._reconnector = Reconnector(out, config, members.roster, rng, self._try_reconnect)
@@ -173,6 +176,7 @@ class MemberListSync:
             has_data=self.has_data(),
             origin=self._members.founders.origin,
             is_address_indirect=self.is_address_indirect,
+            ring_options=self._ring_options,
         )
 
     def _is_cluster_established(self) -> bool:
@@ -251,12 +255,24 @@ class MemberListSync:
                 self._members.record_disk_commit_count(sender, body.commits)
                 self._members.moves.on_response(sender_claim, body.at)
         self._members.founders.record_matching_voters(body, sender)
+        self._compare_ring_options(body.ring_options, sender)
         merge = partial(self._merge_member_list, body, sender, sender_claim, evidence)
         if sender_claim is not None and self._is_unadmitted(sender_claim, evidence):
             # The list might be the only one that shows that this node was removed from the ring.
             self._members.moves.try_postpone(sender, sender_claim.epoch, merge)
         else:
             merge()
+
+    def _compare_ring_options(self, options: str, sender: NodeId) -> None:
+        if options in ("", self._ring_options):
+            return
+        self._out.options_warning = (
+            f"{sender} uses {differing_options(options, self._ring_options)}, but {self._out.name} "
+            f"uses {differing_options(self._ring_options, options)}. Their rings differ, so "
+            "requests can fail. Stop the misconfigured node with kill -9, and restart it with the "
+            "same data directory and the cluster's options. If the cluster has a master, first copy "
+            "the keys that were written through that node."
+        )
 
     def _merge_member_list(
         self, body: PushPull, sender: NodeId, sender_claim: Claim | None, evidence: SenderEvidence

@@ -31,7 +31,7 @@ from cluster.effects import (
     Send,
     SetTimer,
 )
-from cluster.facts import DropReason, Fact, MessageDropped
+from cluster.facts import DropReason, Fact, MessageDropped, PulseReported
 from cluster.inputs import (
     CorruptionFound,
     CorruptionKind,
@@ -295,6 +295,8 @@ class Driver:
         self.totals.apply_fact(fact)
         if type(fact.payload) is MessageDropped and fact.payload.reason == "foreign":
             self._warn_once(fact.payload.detail)
+        elif type(fact.payload) is PulseReported and fact.payload.options_warning:
+            self._warn_once(fact.payload.options_warning)
 
     def _halt(self, halt: Halt) -> None:
         if self.halted.done():

@@ -123,7 +123,7 @@ def add_arguments(parser: ArgumentParser) -> None:
     add_number(
         "--replicas",
         default=3,
-        help=f"Number of replicas of each key, from 1 to {REPLICAS_MAX} (default: 3)",
+        help=f"Number of replicas of each key, from 1 to {REPLICAS_MAX}; must match on all nodes (default: 3)",
     )
     architectures = get_args(ArchitectureName)
     add(
@@ -131,13 +131,13 @@ def add_arguments(parser: ArgumentParser) -> None:
         choices=architectures,
         default="masterless",
         metavar="NAME",
-        help=f"Cluster architecture: {', '.join(architectures)} (default: masterless)",
+        help=f"Cluster architecture: {', '.join(architectures)}; must match on all nodes (default: masterless)",
     )
     add(
         "--founders",
         metavar="NAME,NAME",
         default="",
-        help="Comma-separated names of the initial members, which are the only voters of a majority cluster; required unless the architecture is masterless",
+        help="Comma-separated names of the initial members, which are the only voters of a majority cluster; must match on all nodes, and is required unless the architecture is masterless",
     )
     add_flag(
         "--restored",

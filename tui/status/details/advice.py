@@ -66,7 +66,8 @@ def advice_steps(view: ClusterView, now: int) -> list[AdviceStep]:
         ports = "that their gossip ports are open for both TCP and UDP"
         advice.append(AdviceStep(f"{check}, and {ports}.", (f"{check}.",)))
     findings = list(assess_health(view, now).findings)
-    if _killed_in_demo(view, now):  # The restart is also the remedy for failed requests.
+    # In both cases, the restart is also the remedy for failed requests.
+    if _killed_in_demo(view, now) or assess_health(view, now).find_alarm("ring-options-differ"):
         findings = [each for each in findings if each.code != "requests-failed"]
     # The step for a lasting headline precedes those for its passing symptoms.
     leading = [each.finding for each in assess_health(view, now).entries[:1] if each.rule.absorbs]

@@ -24,6 +24,7 @@ from tui.status.health.refusals import (
 from tui.status.health.statements import SHORT_NAMES_MAX, info_finding
 from tui.status.state.assessment import Assessment, Side
 from tui.status.state.diagnoses import ABSENT, has_failing_api
+from tui.status.state.ring_options import nodes_by_ring_options
 from tui.status.state.system import is_inspected
 from tui.view.format import counted, joined, singular_or_plural
 from tui.view.memo import IdentityCache
@@ -109,6 +110,8 @@ def client_effect(assessment: Assessment) -> ClientEffect:
 
 
 def _decide_effect(assessment: Assessment) -> ClientEffect:
+    if len(nodes_by_ring_options(assessment)) > 1:
+        return UNKNOWN_EFFECT  # The assessment assumes that all nodes follow the same rules.
     view, total = assessment.view, len(assessment.replicas)
     unread = set(assessment.nodes_with("unread", *ABSENT) if is_inspected(view) else ())
     unread.update(name for name in view.nodes if has_failing_api(view, name))
