@@ -117,8 +117,13 @@ class LinkSender:
 
     @property
     def lost_count(self) -> int:
-        """The number of sent items that are known to be lost."""
+        """The number of sent items that are lost. After `close`, this is an upper bound."""
         return self._lost_earlier_boots + self._lost_this_boot
+
+    @property
+    def is_down(self) -> bool:
+        """Whether the receiver is dead, or a connection that had worked is broken."""
+        return self.closed or (bool(self.receiver_epoch) and not self.open)
 
     @property
     def remaining_demand(self) -> int:

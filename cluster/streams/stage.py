@@ -202,6 +202,7 @@ class PipelineStage:
             else 0,
             p50_us=ages[(len(ages) - 1) // 2] if ages else 0,
             p99_us=ages[(len(ages) - 1) * 99 // 100] if ages else 0,
+            is_cut_off=outlet is not None and outlet.is_down,
         )
 
 

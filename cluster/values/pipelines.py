@@ -135,3 +135,5 @@ class StageRow(Struct, frozen=True, array_like=True):
     taken from it. It excludes network time, so clock differences between nodes don't affect it.
     """
     p99_us: int = 0
+    is_cut_off: bool = False
+    """Whether the stage has lost its link to the next stage."""

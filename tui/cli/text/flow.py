@@ -6,6 +6,7 @@ calculated from two consecutive polls.
 
 from __future__ import annotations
 
+from itertools import pairwise
 from typing import Any, Final
 
 from tui.draw.sparkline import sparkline_text
@@ -46,7 +47,7 @@ def merge_pipeline_reports(responses: dict[str, dict[str, Any] | None]) -> dict[
 
 
 def stalled_pipelines(report: dict[str, Any]) -> list[str]:
-    """Return the names of the running pipelines that have a stage on an unreachable node."""
+    """Return the names of the running pipelines that have a stage on an unreachable node, or a broken link."""
     return [flow["name"] for flow in report["flows"] if flow["stalled_at"]]
 
 
@@ -78,13 +79,34 @@ def _pipeline_json(
         "queue_max",
         "lasting_us",
     )
-    missing = {s["node"]: None for s in stages if responses.get(s["node"]) is None}
+    ended = None
+    stalled_at: list[str] = []
+    broken_links: list[list[str]] = []
+    if not flow["stopped"]:
+        ended = _final_item_counts(flow, [stage["now"] for stage in stages])
+        stalled_at = [stage["node"] for stage in stages if responses.get(stage["node"]) is None]
+        if not stalled_at and ended is None:
+            broken_links = _broken_links(flow, stage_stats)
+            stalled_at = [receiver for _, receiver in broken_links]
     return {
         **{name: flow[name] for name in copied_fields},
-        "stalled_at": [] if flow["stopped"] else list(missing),
-        "ended": None if flow["stopped"] else _final_item_counts(flow, [s["now"] for s in stages]),
+        "stalled_at": list(dict.fromkeys(stalled_at)),
+        "broken_links": broken_links,
+        "ended": ended,
         "stages": stages,
     }
+
+
+def _broken_links(
+    flow: dict[str, Any], stage_stats: dict[tuple[str, str, str], dict[str, Any]]
+) -> list[list[str]]:
+    """Return the sending and the receiving node of each link that its sender reports as down."""
+    links: list[list[str]] = []
+    for sender, receiver in pairwise(flow["stages"]):
+        row = stage_stats.get((flow["name"], sender["name"], sender["node"]), {})
+        if row.get("is_cut_off"):  # Earlier releases don't report it.
+            links.append([sender["node"], receiver["node"]])
+    return links
 
 
 def _final_item_counts(
@@ -92,7 +114,8 @@ def _final_item_counts(
 ) -> dict[str, int] | None:
     """Return the final item counts of a finished pipeline, or None if it hasn't finished.
 
-    The counts cover only the time since each node last started.
+    The counts cover only the time since each node last started. The loss is what remains after the
+    other counts, so it includes the items that a restarted node had processed.
     """
     known = [row for row in stage_stats if row is not None]
     if not flow["lasting_us"] or len(known) < len(stage_stats):
@@ -101,8 +124,9 @@ def _final_item_counts(
     arrived = known[0]["entered"] + known[0]["refused"]
     if arrived < total or any(row["queue"] or row["waiting"] for row in known):
         return None
-    refused, lost = (sum(row[name] for row in known) for name in ("refused", "lost"))
-    return {"arrived": arrived, "done": known[-1]["left"], "refused": refused, "lost": lost}
+    done, refused = known[-1]["left"], sum(row["refused"] for row in known)
+    arrived = max(arrived, done + refused)  # A restarted producer generates its items again.
+    return {"arrived": arrived, "done": done, "refused": refused, "lost": arrived - done - refused}
 
 
 class PipelineMonitor:
@@ -136,7 +160,7 @@ class PipelineMonitor:
         head = f"  {stage['name']:<12} {stage['kind']:<8} {stage['node']:<6}"
         if row is None:
             self._left.pop(key, None)
-            unreachable = stage["node"] in flow["stalled_at"]
+            unreachable = stage["node"] in flow["stalled_at"] and not flow.get("broken_links")
             return f"{head} {'not responding' if unreachable else 'pipeline definition not received yet'}"
         limit = f"of {row['limit']:,}"
         parts = [f"{head} queue {row['queue']:>7,} {limit:<10}"]
@@ -158,6 +182,9 @@ class PipelineMonitor:
 
 def _format_state(flow: dict[str, Any]) -> str:
     ended = flow["ended"]
+    if links := flow.get("broken_links"):
+        causes = ", and ".join(f"{sender} cannot reach {receiver}" for sender, receiver in links)
+        return f"  STALLED: the pipeline is blocked because {causes}"
     if flow["stalled_at"]:
         subject = with_verb(flow["stalled_at"], "is", "are")
         return f"  STALLED: the pipeline is blocked because {subject} not responding"
@@ -168,4 +195,9 @@ def _format_state(flow: dict[str, Any]) -> str:
 
 
 def _format_dropped_items(counts: dict[str, Any]) -> list[str]:
-    return [f"{counts[outcome]:,} {outcome}" for outcome in ("refused", "lost") if counts[outcome]]
+    texts: list[str] = []
+    if counts["refused"]:
+        texts.append(f"{counts['refused']:,} refused")
+    if counts["lost"]:
+        texts.append(f"up to {counts['lost']:,} lost")
+    return texts
