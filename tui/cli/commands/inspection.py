@@ -270,7 +270,9 @@ def _report_status(args: argparse.Namespace) -> ExitStatus:
         result = watched.query_with_failover(cluster_view)
 
 
-def _print_status(args: argparse.Namespace, view: ClusterView, now: int) -> ExitStatus:
+def _print_status(
+    args: argparse.Namespace, view: ClusterView, now: int, *, is_ready: bool = False
+) -> ExitStatus:
     """Print the status, and return the exit status of the check that the options ask for."""
     from msgspec.structs import replace
 
@@ -278,8 +280,10 @@ def _print_status(args: argparse.Namespace, view: ClusterView, now: int) -> Exit
     from tui.cli.text.status import status_text, summary_lines
     from tui.cli.text.status_report import build_status, predict_outage
     from tui.status.details.discards import discard_findings
+    from tui.status.health.verdict import verdict, verdict_after_wait
 
-    report = build_status(view, now)
+    line = verdict_after_wait(view, now) if is_ready else verdict(view, now)
+    report = replace(build_status(view, now), verdict=line.full_text)
     if args.without:
         try:
             report = replace(report, without=predict_outage(view, now, args.without))
@@ -288,7 +292,7 @@ def _print_status(args: argparse.Namespace, view: ClusterView, now: int) -> Exit
     print_result(
         to_json(report)
         if args.json
-        else status_text(report, output_width(), summary_lines(view, now))
+        else status_text(report, output_width(), summary_lines(view, now, line))
     )
     if report.without is not None:
         return EXIT_OK if report.without.outcome == "safe" else EXIT_FAILURE
@@ -346,7 +350,7 @@ def _wait_until_healthy(args: argparse.Namespace) -> ExitStatus:
         raise result
     if reason:
         warn(f"Stopped waiting after {args.wait:g} s: {reason}")
-    _print_status(args, result, now)
+    _print_status(args, result, now, is_ready=bool(healthy_polls))
     for text in restart_warnings(result, now) if healthy_polls else ():
         warn(f"warning: stopping a node might not be safe. {text}")
     return EXIT_OK if healthy_polls else EXIT_FAILURE
