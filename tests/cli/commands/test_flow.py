@@ -94,7 +94,7 @@ def test_timed_pipeline_ends_with_totals_once_its_queues_are_empty() -> None:
         return found["flows"][0]["ended"]
 
     assert ended(100) is None
-    assert ended(0) == {"arrived": 2_000, "done": 800, "refused": 1_100, "lost": 0}
+    assert ended(0) == {"arrived": 2_000, "done": 800, "refused": 1_100, "lost": 100}
 
 
 def test_two_polls_give_a_rate_and_the_queue_length() -> None:
