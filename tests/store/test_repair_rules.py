@@ -101,6 +101,20 @@ def test_invalid_tree_is_rebuilt_without_waiting_for_the_periodic_rebuild():
     assert node.core.trees.is_built(0)
 
 
+@pytest.mark.parametrize("omission", [{"unready": 1}, {"differing": ((0, ()),)}])
+def test_incomplete_round_proves_no_agreement(omission):
+    node = owner(KEY)
+    confirm(node, B)
+    agreed_at = node.now
+    node.receive(B, TreeLeaves(start_round(node).number, **omission))
+    number = start_round(node).number
+    node.store(NEW, KEY)  # The next round skips this busy leaf, and relies on the earlier rounds.
+    node.receive(B, TreeLeaves(number, differing=OTHER_LEAVES))
+    (comparison,) = node.core.antientropy.latest_comparisons()
+    assert comparison.is_in_sync
+    assert comparison.at - comparison.unverified_us == agreed_at
+
+
 def test_equal_trees_are_reported_only_when_they_become_equal():
     node = owner()
     confirm(node, B, B)

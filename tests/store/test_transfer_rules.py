@@ -176,6 +176,21 @@ def test_late_page_does_not_displace_a_source_that_has_responded():
     assert (status(node).source, status(node).merged) == (C, ())
 
 
+def test_late_page_that_withholds_its_data_does_not_displace_the_current_source():
+    node = new_owner((A, B, C, D), transfer_timeout_us=RETRY_US)
+    node.mark(C, DEAD)
+    send_page(node, B, KEY, complete=False)
+    node.fire("transfers")
+    repeated = node.expect(Fetch, B)
+    assert repeated.only_if_complete
+    node.mark(C, ALIVE)
+    node.fire("transfers")
+    current = node.expect(Fetch, C)
+    node.receive(B, FetchPage(repeated.number, 0, (), last=True, complete=False))
+    node.receive(C, FetchPage(current.number, 0, ((KEY2, OLD),), last=True, complete=True))
+    assert (status(node).merged, node.stored(KEY2)) == ((C,), OLD)
+
+
 def test_late_page_of_an_earlier_ring_is_ignored():
     node, page = owner_with_a_late_page()
     node.mark(E, REMOVED)

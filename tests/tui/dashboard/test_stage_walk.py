@@ -12,6 +12,7 @@ from cluster.runtime import clock
 from cluster.sim.interactive.commands import SimCommand
 from tests.tui.headless import COLOUR
 from tests.tui.screens.overview.simulated import SimulatedCluster, cards
+from tests.tui.truth.delivery import StreamedCluster
 from tui.dashboard.dashboard import Dashboard
 from tui.dashboard.feed import FactFeed
 from tui.dashboard.frame_widget import FrameView
@@ -174,3 +175,15 @@ def test_space_pauses_only_some_time_after_the_last_stop(monkeypatch) -> None:
     assert (viewer.press("r", *["space"] * 3), viewer.scene.frozen) == (None, False)
     assert (viewer.press("space"), viewer.scene.frozen) == (None, False)
     assert (viewer.run(3).press("space"), viewer.scene.frozen) == (None, True)
+
+
+class StreamedViewer(Viewer, StreamedCluster):
+    """A dashboard that receives the facts late and in batches, as from real nodes."""
+
+
+def test_stop_includes_the_late_report_that_ends_its_stage() -> None:
+    viewer = StreamedViewer().run(*RESTART)
+    viewer.press("r")
+    for name in ("dead", "back", "returned", "trees clean", "one view"):
+        assert viewer.click(name) == name
+        assert viewer.scene.view.incidents[-1].stage(name).ended, name
