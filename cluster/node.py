@@ -498,6 +498,8 @@ class Node:
         if claim.has_left_drained and claim.name != self.name:
             # The ring changed when the drain began, so nothing else saves the departure.
             self._save_state()
+        elif old is not None and claim.gossip != old.gossip:
+            self._save_state()  # After a restart, this node would otherwise try the old address.
 
     def _has_complete_data(self) -> bool:
         """Return the value of `PushPull.whole`. A draining node has no transfers, and whether its
