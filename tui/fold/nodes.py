@@ -145,6 +145,7 @@ def apply_snapshot(node: NodeView, fact: Fact, payload: SnapshotTaken) -> NodeVi
         started_at=payload.started_at,
         is_joining=payload.is_joining,
         founders=payload.founders,
+        configured_replicas=payload.replicas,
         beliefs=beliefs,
         heard=heard,
         ring=None if ringless else payload.ring,

@@ -5,6 +5,7 @@ from __future__ import annotations
 from cluster.values.members import NodeId
 from cluster.values.ring_options import ring_options
 from tui.status.state.assessment import Assessment
+from tui.view.model import NodeView
 
 
 def nodes_by_ring_options(assessment: Assessment) -> dict[str, list[NodeId]]:
@@ -13,9 +14,17 @@ def nodes_by_ring_options(assessment: Assessment) -> dict[str, list[NodeId]]:
     if assessment.is_external:
         return groups
     for node in sorted(assessment.live_nodes, key=lambda each: each.started_at):
-        # Only a snapshot has the options, and earlier releases don't report their founders.
-        is_known = node.write_quorum and (node.founders or node.architecture == "masterless")
-        if is_known and node.ring is not None:
-            options = ring_options(node.architecture, node.ring.replicas, node.founders)
+        if options := _options_of(node):
             groups.setdefault(options, []).append(node.name)
     return groups
+
+
+def _options_of(node: NodeView) -> str | None:
+    """Return a node's ring options, or None if its snapshot or its release doesn't show them."""
+    if not node.write_quorum or node.ring is None:
+        return None
+    replicas = node.configured_replicas
+    if not replicas and node.ring.replicas < len(node.ring.members):
+        replicas = node.ring.replicas
+    is_known = replicas if node.architecture == "masterless" else node.founders
+    return ring_options(node.architecture, replicas, node.founders) if is_known else None

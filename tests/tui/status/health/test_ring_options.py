@@ -1,0 +1,57 @@
+"""Tests that a node with other ring options is named, and that the remedy loses nothing."""
+
+from __future__ import annotations
+
+import pytest
+from msgspec.structs import replace
+
+from cluster.config import DEMO, ArchitectureConfig, apply_architecture_quorums
+from cluster.facts import PulseReported
+from cluster.inputs import SnapshotQuery
+from tests.tui.truth.drill.cluster import SERVED, DrillCluster, Vantage
+from tests.tui.truth.late_observer import Schedule
+from tests.world import World
+from tui.fold.fold import fold
+from tui.status.health.findings import assess_health
+from tui.view.model import ClusterView
+
+
+@pytest.mark.parametrize(
+    ("changes", "option"),
+    [
+        ({"ring": replace(DEMO.ring, partitions=8, replicas=2)}, "--replicas 2"),
+        ({"ring": replace(DEMO.ring, partitions=8, replicas=5)}, "--replicas 5"),
+        ({"architecture": ArchitectureConfig("failover", ("n1",))}, "--architecture failover"),
+    ],
+)
+def test_status_and_log_name_the_option_until_the_node_is_restarted(changes, option) -> None:
+    cluster = DrillCluster(Schedule((), nodes=4))
+    host = cluster.world.host("n4")
+    host.config = apply_architecture_quorums(replace(cluster.world.config, **changes))
+    cluster.play([("kill", "n4"), ("start", "n4"), 4])
+    report = assess_health(cluster.view_from(Vantage("all")), cluster.now)
+    alarm = report.entries[0].finding
+    assert (alarm.subcode, alarm.nodes, alarm.alarm) == ("ring-options-differ", ("n4",), True)
+    assert option in alarm.cause
+    assert "--replicas 3" in alarm.next_step
+    assert not report.effect.outcomes
+    reports = [each for each in cluster._facts if isinstance(each.payload, PulseReported)]
+    assert {each.node for each in reports if option in each.payload.options_warning} > {"n4"}
+
+    host.config = None
+    cluster.play([("kill", "n4"), ("start", "n4"), 4])
+    assert not assess_health(cluster.view_from(Vantage("all")), cluster.now).alarms
+    assert set(cluster.probe().values()) == {SERVED}
+
+
+@pytest.mark.parametrize("reported", [3, 0])
+def test_a_ring_with_too_few_members_implies_no_other_option(reported) -> None:
+    world = World(4)
+    world.run(3)
+    world.start("n5")
+    assert world.node("n5").placement.ring.replicas == 1
+    facts = [world.call(node.name, SnapshotQuery()) for node in world.live()]
+    facts = [replace(each, payload=replace(each.payload, replicas=reported)) for each in facts]
+    assert not assess_health(fold(ClusterView(), facts), world.now).find_alarm(
+        "ring-options-differ"
+    )
