@@ -107,6 +107,7 @@ def test_unchanged_rules_fire_for_lasting_problems_and_end_with_them(tmp_path: P
         rule_test("masterless_disk_refusing", lasting, "DiskRejectsWrites"),
         rule_test("masterless_disk_refusing", "0x4 1 1 1 0x60", None),
         rule_test("masterless_event_loop_lag_seconds", lasting, "NodeStalls"),
+        rule_test("masterless_stalls_total", "0x4 1+1x20 21x40", "NodeStalls"),
     ]
     for code, alert in (
         ("replicas-lost", "DataLost"),

@@ -181,6 +181,8 @@ def _lead(history: RecordedHistory, episode: _Episode) -> tuple[str, list[Impact
         return problems[0][0].impact, joined_periods(problems[0])
     first, ended = episode.failures[0], 0 if episode.is_open else episode.ended
     title = headline(first, history.end_us, node_states(history.view, history.end_us))
+    if len(episode.failures) > 1:
+        title = f"{len(episode.failures)} failures, starting with {title}"
     whole = Impact(code="", impact=title, cause="", nodes=(), began=episode.began, ended=ended)
     whole.began_earlier = (first.subject, first.began) in history.undated
     return title, [whole]

@@ -286,7 +286,9 @@ def _restart_step(view: ClusterView, lost: Sequence[NodeId]) -> AdviceStep:
         case "simulation":
             step = "call `Simulation.start`"
         case "plain-demo":
-            step = "restart the demo, which deletes all its data"
+            step = (
+                "wait for a scripted restart, or else restart the demo, which deletes all its data"
+            )
         case "up":
             step = (
                 "restart `up` with the same --data. Without --data, stopping `up` deletes all data"

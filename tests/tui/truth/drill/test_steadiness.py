@@ -103,6 +103,8 @@ def test_the_notice_outlasts_the_fault_without_blocking_anything() -> None:
     assert not sample.delays_restart
     assert "n4" in status.advice[0]
     assert predict_outage(view, cluster.now, ["n4"]).outcome == "safe"
+    assert not predict_outage(view, cluster.now, ["n4"]).warnings
+    assert predict_outage(view, cluster.now, ["n1"]).warnings
     cluster.watch(18)
     assert not is_unstable(cluster.samples[-1])
 
