@@ -22,6 +22,7 @@ from cluster.client.results import (
     RoomResult,
     WriteResult,
 )
+from cluster.client.seen_messages import SeenMessages
 from cluster.input_limits import parse_json
 
 Key = str | bytes
@@ -30,9 +31,9 @@ ValueType = Literal["counter", "set", "map", "register", "lww"]
 Durability = Literal["memory", "heir", "checkpoint"]
 
 SUCCESS: Final = range(200, 300)
-SEEN_MAX: Final = 20_000
+SEEN_MAX: Final = 131_072
 """Maximum number of message identifiers that a subscription stores to drop duplicates after a
-failover.
+failover. It is twice `SpreadConfig.kept_max`, because the sides of a split retain different messages.
 """
 _NAME_IN: Final = {"kv": "a key", "rooms": "a room name", "topics": "a topic"}
 
@@ -190,7 +191,7 @@ class TopicReader:
         self._nodes = nodes
         path = _resource_path("topics", topic, kept=1 if with_history else None)
         self._request = Request("GET", path, b"", {HEARTBEAT_HEADER: "1"})
-        self._seen: dict[tuple[str, int, int], None] = {}
+        self._seen = SeenMessages(SEEN_MAX)
         self._gap = False
 
     def connect(self) -> Operation[HttpReply]:
@@ -214,17 +215,17 @@ class TopicReader:
             if "missed" in frame:
                 self._gap = True
                 return None
-            identity = frame["origin"], frame.get("epoch", 0), frame["number"]
+            identity = frame["origin"], frame.get("epoch", 0), int(frame["number"])
             text = frame["payload"]
             payload = a2b_base64(text) if frame["encoding"] == "base64" else text.encode()
             message = Message(frame["topic"], payload, frame["origin"], self._gap)
         except (ValueError, KeyError, TypeError):
             raise RequestError("the server is not a masterless node", "protocol") from None
         if frame["number"]:  # Messages that a node doesn't retain all have the number 0.
-            if identity in self._seen:
+            status = self._seen.add(*identity)
+            if status == "unknown":
+                self._gap = True
+            if status != "new":
                 return None
-            self._seen[identity] = None
-            if len(self._seen) > SEEN_MAX:
-                del self._seen[next(iter(self._seen))]
         self._gap = False
         return message

@@ -15,7 +15,8 @@ import pytest
 
 from cluster.api.access import AccessTokens
 from cluster.client.failover import Failover
-from cluster.client.operations import TopicReader
+from cluster.client.operations import SEEN_MAX, TopicReader
+from cluster.config import SpreadConfig
 from cluster.messages import Refusal, WriteResponse
 from cluster.values.members import NodeId
 from masterless import AsyncClient, Client, OutcomeUnknownError, RequestError, Simulation
@@ -189,6 +190,20 @@ def test_subscription_drops_duplicates_and_reports_gaps() -> None:
     assert reader.decode(b'{"topic":"t","missed":3}') is None
     assert reader.decode(line % 5) == ("t", b"\xff", "n1", True)
     assert reader.decode(line % 6) == ("t", b"\xff", "n1", False)
+
+
+def test_subscription_remembers_the_histories_of_both_sides_of_a_split() -> None:
+    assert 2 * SpreadConfig().kept_max <= SEEN_MAX
+
+
+def test_subscription_drops_forgotten_messages_and_reports_a_gap(monkeypatch) -> None:
+    monkeypatch.setattr("cluster.client.operations.SEEN_MAX", 3)
+    reader = TopicReader(Failover(("a:1",), 0, lambda: 0), "t", with_history=True)
+    line = b'{"topic":"t","origin":"n1","epoch":1,"number":%d,"encoding":"utf-8","payload":""}'
+    numbers = (9, 1, 2, 3, 4, 5)
+    assert all(reader.decode(line % number) for number in numbers)
+    assert not any(reader.decode(line % number) for number in numbers)
+    assert reader.decode(line % 10) == ("t", b"", "n1", True)
 
 
 def test_unexpected_status_of_a_node_is_not_a_foreign_server() -> None:
