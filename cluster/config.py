@@ -308,6 +308,10 @@ class DataConfig(Struct, frozen=True):
     """
     archived_receipts_max: int = ARCHIVED_RECEIPTS_MAX
     """Maximum number of receipts that a node keeps in memory after its records have dropped them."""
+    unarchived_keys: str = ""
+    """Regular expression for the keys whose dropped receipts a replica doesn't keep. The demo sets it
+    to the keys of its own workload.
+    """
 
 
 class RepairConfig(Struct, frozen=True):
@@ -608,6 +612,16 @@ class SpreadConfig(Struct, frozen=True):
     when a node recovers missed messages. During this time, only `kept_max` and `kept_bytes_max`
     limit the queue.
     """
+    short_history_topics: tuple[str, ...] = ()
+    """Topics whose messages count against `short_history_max` instead of `kept_max` and
+    `kept_bytes_max`. The demo lists the feeds of its own rooms.
+    """
+    short_history_max: int = 1_024
+    """Maximum number of messages that a node retains for all `short_history_topics` together."""
+    forwards_recovered: bool = False
+    """Whether a node also forwards the messages that it recovers through a digest. Its neighbours
+    usually have them, so only `for_seeded_run` enables this.
+    """
 
 
 class FlowConfig(Struct, frozen=True):
@@ -836,6 +850,15 @@ def dashboard_partitions(architecture: ArchitectureName, nodes: int, replicas: i
     if architecture == "masterless" and nodes <= TEACHING_PARTITIONS and replicas in (2, 3):
         return TEACHING_PARTITIONS
     return 0
+
+
+def for_seeded_run(config: Config) -> Config:
+    """Return the configuration for a simulation that users repeat from a seed or a link.
+
+    Every packet draws from the simulator's random numbers, so a released seed keeps its run only if
+    the nodes send the same packets.
+    """
+    return replace(config, spread=replace(config.spread, forwards_recovered=True))
 
 
 def apply_architecture_quorums(config: Config) -> Config:

@@ -219,6 +219,20 @@ class DeliverToListeners(Struct, frozen=True):
     """Number of the only listener to deliver to, counted from 1 in order of subscription, or 0 for
     all listeners.
     """
+    is_history: bool = False
+    """Whether the message is from before this node started, and so is only for the listeners that
+    requested the history.
+    """
+
+
+class ReportMissed(Struct, frozen=True):
+    """An effect that notifies local listeners of messages that were evicted before they reached this
+    node. The topics of the messages are unknown, so it applies to every topic.
+    """
+
+    count: int
+    is_history: bool
+    """Whether all the messages are from before this node started."""
 
 
 HaltKind = Literal[
@@ -244,7 +258,17 @@ class Halt(Struct, frozen=True):
     """Stable code for the cause. `reason` is for display only."""
 
 
-Effect = Send | SetTimer | CancelTimer | Persist | Reply | Emit | DeliverToListeners | Halt
+Effect = (
+    Send
+    | SetTimer
+    | CancelTimer
+    | Persist
+    | Reply
+    | Emit
+    | DeliverToListeners
+    | ReportMissed
+    | Halt
+)
 StoredHint = tuple[NodeId, int, bytes, int]
 """A hint on disk, as (target, partition, key, creation time)."""
 

@@ -1003,6 +1003,10 @@ class BroadcastItem(Struct, frozen=True, array_like=True):
     """
     traced_at: Count = 0
     """Publication time on the origin's clock if the message is traced, and otherwise 0."""
+    age_us: Count = 0
+    """Time that the message spent on other nodes before it was sent, in microseconds. It is a lower
+    bound of the age, because it omits the time in transit, and earlier releases reset it to 0.
+    """
 
 
 class StreamPosition(Struct, frozen=True, array_like=True):
@@ -1016,6 +1020,8 @@ class StreamPosition(Struct, frozen=True, array_like=True):
     epoch: Count
     floor: Count
     above: Annotated[tuple[Count, ...], Meta(max_length=65_536)] = ()
+    age_us: Count = 0
+    """In `BroadcastItems.gone`, a lower bound of the age of the evicted messages, in microseconds."""
 
 
 StreamPositions = Annotated[tuple[StreamPosition, ...], Meta(max_length=65_536)]

@@ -128,7 +128,7 @@ class Node:
         placement = self.placement = Placement(out, config, members)
         hints = self.hints = Hints(out, config.data, members, placement, records)
         self.reaped_keys = ReapedKeys(out, config.reap, records)
-        archive = ReceiptArchive(config.data.archived_receipts_max)
+        archive = ReceiptArchive(config.data.archived_receipts_max, config.data.unarchived_keys)
         replica = self.replica = Replica(out, records, placement, hints, self.reaped_keys, archive)
         self.coordinator = Coordinator(out, config.data, config.ring, members, placement, replica)
         self.policy = self.coordinator.policy = create_architecture_policy(
@@ -328,10 +328,14 @@ class Node:
 
     # --- startup ------------------------------------------------------------------------------
 
+    def _record_start(self, event: Booted) -> None:
+        self._report.record_start(event.pid)
+        self.replica.receipts.complete_since = self._out.now
+        self.topics.started_at = self._out.now
+
     def _boot(self, event: Booted) -> None:
         out = self._out
-        self._report.record_start(event.pid)
-        self.replica.receipts.complete_since = out.now
+        self._record_start(event)
         if not self.members.founders.verify_saved_voters(self._records):
             return
         disks = self.members.disks

@@ -23,6 +23,7 @@ from cluster.effects import (
     HaltKind,
     Persist,
     Reply,
+    ReportMissed,
     Response,
     Send,
     SetTimer,
@@ -303,11 +304,17 @@ class Outbox:
             service, code, label, self.now, is_new_room=is_new_room, is_write=is_write
         )
 
-    def deliver_to_listeners(self, item: BroadcastItem, listener_number: int = 0) -> None:
+    def deliver_to_listeners(
+        self, item: BroadcastItem, listener_number: int = 0, *, is_history: bool = False
+    ) -> None:
         """Deliver a message to one local listener, or to all listeners of its topic if `listener_number`
         is 0.
         """
-        self.effects.append(DeliverToListeners(item, listener_number))
+        self.effects.append(DeliverToListeners(item, listener_number, is_history))
+
+    def report_missed(self, count: int, *, is_history: bool) -> None:
+        """Notify the local listeners of messages that can't be recovered."""
+        self.effects.append(ReportMissed(count, is_history))
 
     def halt(
         self,

@@ -109,7 +109,7 @@ class ScriptedNode:
                 self._facts.append(fact.payload)
             case effects.Halt():
                 self.halts.append(effect.kind)
-            case effects.DeliverToListeners():
+            case effects.DeliverToListeners() | effects.ReportMissed():
                 pass
 
     def receive(self, sender: NodeId, body: Message, **envelope: Any) -> None:

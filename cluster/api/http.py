@@ -187,7 +187,7 @@ class TopicReader(Protocol):
 
     async def read(self) -> tuple[DroppedMessageCount, list[BroadcastItem]]:
         """Wait for new messages. Return the number of messages dropped since the last read, and the
-        list of new messages. The list is empty if the node has stopped.
+        list of new messages. The result is (0, []) if the node has stopped.
         """
         ...
 
@@ -224,8 +224,11 @@ class ServedNode(Protocol):
         """
         ...
 
-    async def listen(self, topic: str, /) -> TopicReader | Refusal:
-        """Subscribe to a topic. The subscription lasts until the returned reader is closed."""
+    async def listen(self, topic: str, /, *, with_history: bool = False) -> TopicReader | Refusal:
+        """Subscribe to a topic. The subscription lasts until the returned reader is closed.
+
+        With `with_history`, it includes the recovered messages from before the node started.
+        """
         ...
 
     def record(self) -> list[Fact]:

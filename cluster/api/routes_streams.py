@@ -3,7 +3,7 @@
 POST publishes to a topic, and GET subscribes to it. Each message is one JSON text frame, `{"topic",
 "origin", "number", "hops", "encoding", "payload"}`. The payload is text if it is valid UTF-8, and
 otherwise base64. A slow subscriber loses the oldest messages and receives the notice `{"topic",
-"missed"}`.
+"missed"}`. Every subscriber receives that notice if messages were evicted before they reached the node.
 
 `number` counts the messages that the origin node has published on all topics since it started, so a
 gap doesn't indicate a loss. A message that was sent to each subscriber individually (`?apart=1`)
@@ -103,8 +103,10 @@ class TopicFeeds:
         try:
             # Check the limit again, because many clients can connect at once before any of them is
             # counted.
-            full = self._count > LISTENERS_MAX
-            listener = _subscriber_limit_error() if full else await self._node.listen(topic)
+            if self._count > LISTENERS_MAX:
+                listener = _subscriber_limit_error()
+            else:
+                listener = await self._node.listen(topic, with_history=with_history)
             if isinstance(listener, Refusal):
                 await send(_to_json({"error": listener.error, "detail": listener.detail}))
                 return
@@ -145,7 +147,7 @@ class TopicFeeds:
                 if item.number:
                     already_sent.clear()
                 await send(self._encode_cached(item, encode))
-            if not items:
+            if not items and not missed:
                 return
 
     def _encode_cached(self, item: BroadcastItem, encode: MessageEncoder) -> str:

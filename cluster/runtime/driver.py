@@ -27,6 +27,7 @@ from cluster.effects import (
     Halt,
     Persist,
     Reply,
+    ReportMissed,
     Response,
     Send,
     SetTimer,
@@ -280,12 +281,16 @@ class Driver:
             else:
                 self._execute_rare_effect(effect)
 
-    def _execute_rare_effect(self, effect: CancelTimer | DeliverToListeners | Halt) -> None:
+    def _execute_rare_effect(
+        self, effect: CancelTimer | DeliverToListeners | ReportMissed | Halt
+    ) -> None:
         match effect:
             case CancelTimer(timer):
                 self._timers.cancel(timer)
-            case DeliverToListeners(item, listener):
-                self._listeners.deliver(item, listener)
+            case DeliverToListeners(item, listener, is_history):
+                self._listeners.deliver(item, listener, is_history=is_history)
+            case ReportMissed(missed, is_history):
+                self._listeners.report_missed(missed, is_history=is_history)
             case Halt():
                 self._halt(effect)
 
@@ -472,9 +477,9 @@ class Driver:
         """
         return FactLogReader(self, since)
 
-    async def listen(self, topic: str, /) -> TopicListener | Refusal:
+    async def listen(self, topic: str, /, *, with_history: bool = False) -> TopicListener | Refusal:
         """Subscribe to a topic. The listener receives every new message until it is closed."""
-        listener, count = self._listeners.subscribe(topic)
+        listener, count = self._listeners.subscribe(topic, with_history=with_history)
         try:
             response = await self.request(SetListenerCountCommand(topic, count))
         except asyncio.CancelledError:

@@ -170,8 +170,16 @@ READ_MAX: Final = 64
 class TopicListener:
     """One subscriber in this process, with a bounded queue."""
 
-    def __init__(self, topic: str, config: SpreadConfig, on_close: Callable[[TopicListener], None]):
+    def __init__(
+        self,
+        topic: str,
+        config: SpreadConfig,
+        on_close: Callable[[TopicListener], None],
+        *,
+        with_history: bool = False,
+    ):
         self.topic = topic
+        self.with_history = with_history
         self.closed = False
         self.dropped = 0
         """Number of dropped messages that have not been reported to the subscriber yet."""
@@ -199,6 +207,11 @@ class TopicListener:
         self._changed.set()
         return drop_count
 
+    def report_missed(self, count: int) -> None:
+        """Notify the subscriber of messages that never reached the queue."""
+        self.dropped += count
+        self._changed.set()
+
     def _queue_exceeds(self, items_max: int, bytes_max: int) -> bool:
         """Return whether the queue exceeds either limit. A single message may have any size."""
         return len(self._queue) > 1 and (len(self._queue) > items_max or self._bytes > bytes_max)
@@ -217,9 +230,9 @@ class TopicListener:
         """Wait for messages. Return the number of messages dropped since the last read, and the
         next batch of messages.
 
-        The batch is empty once the listener is closed and its queue is drained.
+        The result is (0, []) once the listener is closed and its queue is drained.
         """
-        while not self._queue and not self.closed:
+        while not (self._queue or self.dropped or self.closed):
             self._changed.clear()
             await self._changed.wait()
         items = [self._queue.popleft() for _ in range(min(READ_MAX, len(self._queue)))]
@@ -248,11 +261,15 @@ class TopicListeners:
         self._topics: dict[str, list[TopicListener]] = {}
         self._missed = 0
 
-    def subscribe(self, topic: str) -> tuple[TopicListener, ListenerCount]:
+    def subscribe(
+        self, topic: str, *, with_history: bool = False
+    ) -> tuple[TopicListener, ListenerCount]:
         """Add a listener to a topic. Return the listener and the number of listeners that the topic
         now has.
         """
-        listener = TopicListener(topic, self._config, self._remove_listener)
+        listener = TopicListener(
+            topic, self._config, self._remove_listener, with_history=with_history
+        )
         listeners = self._topics.setdefault(topic, [])
         listeners.append(listener)
         return listener, len(listeners)
@@ -266,7 +283,9 @@ class TopicListeners:
             del self._topics[listener.topic]
         self._on_listener_closed(listener.topic, len(listeners))
 
-    def deliver(self, item: BroadcastItem, listener_number: int) -> None:
+    def deliver(
+        self, item: BroadcastItem, listener_number: int, *, is_history: bool = False
+    ) -> None:
         """Deliver a message to the listeners of its topic. If `listener_number` is 0, all listeners receive
         the message. Otherwise, `listener_number` selects a single listener, counting from 1.
         """
@@ -274,7 +293,15 @@ class TopicListeners:
         for listener in (
             listeners[listener_number - 1 : listener_number] if listener_number else listeners
         ):
-            self._missed += listener.deliver(item)
+            if listener.with_history or not is_history:
+                self._missed += listener.deliver(item)
+
+    def report_missed(self, count: int, *, is_history: bool) -> None:
+        """Notify the listeners of every topic of messages that never reached this node."""
+        for listeners in self._topics.values():
+            for listener in listeners:
+                if listener.with_history or not is_history:
+                    listener.report_missed(count)
 
     def take_missed_count(self) -> int:
         """Return the number of messages that slow listeners have lost since the last call."""

@@ -27,6 +27,7 @@ from cluster.effects import (
     Halt,
     Persist,
     Reply,
+    ReportMissed,
     Response,
     Send,
     SetTimer,
@@ -273,6 +274,8 @@ class World:
         """Callbacks that receive each batch of disk writes before it is applied."""
         self.handover_watchers: list[HandOverWatcher] = []
         """Callbacks that receive each message delivered to a topic listener (`SetListenerCountCommand`)."""
+        self.missed_watchers: list[Callable[[Host, ReportMissed], None]] = []
+        """Callbacks that receive each notice of missed messages for a node's topic listeners."""
         self.packet_watchers: list[PacketWatcher] = []
         """Callbacks that receive every packet when its recipient handles it. Facts only sample
         packets.
@@ -626,7 +629,9 @@ class World:
         host.held.append((host.boots, event))
 
     def _apply_effect(
-        self, host: Host, effect: Persist | Reply | CancelTimer | DeliverToListeners | Halt
+        self,
+        host: Host,
+        effect: Persist | Reply | CancelTimer | DeliverToListeners | ReportMissed | Halt,
     ) -> None:
         match effect:
             case CancelTimer(timer):
@@ -643,6 +648,9 @@ class World:
             case DeliverToListeners():
                 for listener in self.handover_watchers:
                     listener(host, effect)
+            case ReportMissed():
+                for on_missed in self.missed_watchers:
+                    on_missed(host, effect)
             case Halt():
                 host.halted = effect
                 host.disk.simulate_crash(commit_completes=True)

@@ -191,15 +191,26 @@ class Subscribers:
             len(topics), sum(entry.size for entry in topics), published_count, dropped_count
         )
 
-    def deliver_broadcast(self, item: BroadcastItem) -> SubscriberCount:
-        """Deliver a broadcast to this node's subscribers, and return their number."""
+    def deliver_broadcast(
+        self, item: BroadcastItem, *, is_history: bool = False
+    ) -> SubscriberCount:
+        """Deliver a broadcast to this node's subscribers, and return their number. A message from
+        before the node started is history, which doesn't count as a delivery.
+        """
         entry = self._topics.get(item.topic)
         if entry is None:
             return 0
-        self._out.delivered += entry.size
         if entry.listeners:
-            self._out.deliver_to_listeners(item)
+            self._out.deliver_to_listeners(item, is_history=is_history)
+        if is_history:
+            return 0
+        self._out.delivered += entry.size
         return entry.size
+
+    def report_missed(self, count: int, *, is_history: bool) -> None:
+        """Notify this node's listeners of messages that were evicted before they arrived."""
+        if any(entry.listeners for entry in self._topics.values()):
+            self._out.report_missed(count, is_history=is_history)
 
     def on_direct_message(self, body: SubscriberMessage, sender: NodeId, sender_epoch: int) -> None:
         """Deliver a message to the single subscriber that it addresses, if that subscriber still

@@ -8,19 +8,23 @@ announcements. Some digests go to members that are marked as dead, so that messa
 after an undetected network partition heals.
 
 Messages aren't persisted. A message is lost if its origin fails before another node receives it.
+
+A restarted node recovers the messages that its peers retain. Those from before its start are
+*history*, which a subscriber receives only on request. Each node adds the time for which it held a
+message to the message's age, so a node recognizes history without comparing two clocks.
 """
 
 from __future__ import annotations
 
 import hashlib
-from collections import deque
+from collections import defaultdict, deque
 from collections.abc import Iterable, Iterator, Sequence
 from random import Random
 
 from msgspec import Struct, field
 from msgspec.structs import replace
 
-from cluster.config import ObserveConfig, SpreadConfig
+from cluster.config import ObserveConfig, SpreadConfig, TimeUs
 from cluster.effects import TopicHistory
 from cluster.facts import MessagesMissed
 from cluster.inputs import (
@@ -82,6 +86,11 @@ class RetainedMessage(Struct, frozen=True):
     item: BroadcastItem
     received_at: int
 
+    @property
+    def published_at(self) -> TimeUs:
+        """Latest time at which the message can have been published, by this node's clock."""
+        return max(0, self.received_at - self.item.age_us)
+
 
 class PublisherStream(Struct):
     """The messages that this node has received from one run of one publishing node (the origin).
@@ -101,9 +110,11 @@ class PublisherStream(Struct):
     """Numbers of the messages that were received after a gap."""
     kept: dict[int, RetainedMessage] = field(default_factory=dict[int, RetainedMessage])
     forgotten: int = 0
-    """Highest number of a message that has been evicted from `kept`."""
+    """Highest number of a message that has been evicted from `kept` or abandoned."""
     first: int = 0
-    """Lowest number that was received. Earlier messages were published before this node joined."""
+    """Lowest number that was received. Earlier messages might be from before this node joined."""
+    forgotten_published_at: TimeUs = 0
+    """Latest time at which an evicted or abandoned message can have been published."""
 
     @property
     def highest_received_seq(self) -> int:
@@ -129,6 +140,29 @@ class PublisherStream(Struct):
         self._advance_contiguous_prefix()
         return missed
 
+    def mark_forgotten(self, seq: int, published_at: TimeUs) -> None:
+        self.forgotten = max(self.forgotten, seq)
+        self.forgotten_published_at = max(self.forgotten_published_at, published_at)
+
+    def count_missing(self, position: StreamPosition) -> MissedCount:
+        """Return how many of the messages in `position` haven't been received or abandoned."""
+        received = sum(1 for number in self.above if number <= position.floor)
+        missing_above = sum(1 for number in position.above if not self.has_received(number))
+        return max(0, position.floor - self.floor) - received + missing_above
+
+    def evicted_position(self, peer: PublisherStream) -> tuple[int, tuple[int, ...]]:
+        """Return the `floor` and `above` of the messages that a peer must stop waiting for.
+
+        Messages aren't evicted in the order of their numbers. The floor therefore ends before the
+        first message that the peer can still receive, from this node or from another node.
+        """
+        floor = min(self.floor, self.forgotten)
+        for number in self.kept:
+            if number <= floor and not peer.has_received(number):
+                floor = number - 1
+        evicted = self.above.difference(self.kept)
+        return floor, tuple(sorted(number for number in evicted if not peer.has_received(number)))
+
     def _advance_contiguous_prefix(self) -> None:
         while self.floor + 1 in self.above:
             self.floor += 1
@@ -144,55 +178,71 @@ class MessageLog:
         self._topics: dict[str, dict[tuple[StreamKey, int], BroadcastItem]] = {}
         self._order: deque[tuple[StreamKey, int]] = deque()
         self._bytes = 0
+        self._short_history_order: deque[tuple[StreamKey, int]] = deque()
 
     def __len__(self) -> int:
-        return len(self._order)
+        return len(self._order) + len(self._short_history_order)
 
     def add_if_new(self, item: BroadcastItem, now: int) -> bool:
         """Add a message to the log. Return False if it is a duplicate or a limit prevents adding
         it.
         """
         key = (item.origin, item.epoch)
-        stream = self._streams.get(key)
-        if stream is None:
-            if not self._try_make_space_for_publisher():
-                return False
-            stream = self._streams[key] = PublisherStream()
-        if item.number < 1 or stream.has_received(item.number):
+        stream = self._find_or_add_stream(key)
+        if stream is None or item.number < 1 or stream.has_received(item.number):
             return False
         if len(stream.above) >= self._config.early_max and item.number != stream.floor + 1:
             return False
         stream.mark_received(item.number)
         stream.kept[item.number] = RetainedMessage(item, now)
         self._topics.setdefault(item.topic, {})[key, item.number] = item
-        self._order.append((key, item.number))
-        self._bytes += len(item.payload)
-        while len(self._order) > self._config.kept_max or self._bytes > self._config.kept_bytes_max:
-            self._evict_oldest()
+        if item.topic in self._config.short_history_topics:
+            self._short_history_order.append((key, item.number))
+        else:
+            self._order.append((key, item.number))
+            self._bytes += len(item.payload)
+        self._evict_excess()
         return True
 
-    def _try_make_space_for_publisher(self) -> bool:
-        """Try to make space for tracking another publisher's messages, and return whether there is
-        space. If the log is full, a publisher with no retained messages is evicted.
+    def _find_or_add_stream(self, key: StreamKey) -> PublisherStream | None:
+        """Return a publisher's stream, or None if there is no space for it. If the log is full, a
+        new stream replaces one that has no retained messages.
         """
-        if len(self._streams) < self._config.streams_max:
-            return True
-        empty = next((k for k, s in self._streams.items() if not s.kept), None)
-        if empty is None:
-            return False
-        del self._streams[empty]
-        return True
+        if key in self._streams:
+            return self._streams[key]
+        if len(self._streams) >= self._config.streams_max:
+            empty = next((k for k, s in self._streams.items() if not s.kept), None)
+            if empty is None:
+                return None
+            del self._streams[empty]
+        stream = self._streams[key] = PublisherStream()
+        return stream
 
-    def _evict_oldest(self) -> None:
-        key, number = self._order.popleft()
+    def _evict_excess(self) -> None:
+        config = self._config
+        while len(self._order) > config.kept_max or self._bytes > config.kept_bytes_max:
+            evicted = self._evict(*self._order.popleft())
+            self._bytes -= len(evicted.payload)
+        while len(self._short_history_order) > config.short_history_max:
+            self._evict(*self._short_history_order.popleft())
+
+    def _evict(self, key: StreamKey, number: int) -> BroadcastItem:
         stream = self._streams[key]
-        item = stream.kept.pop(number).item
-        self._bytes -= len(item.payload)
-        stream.forgotten = max(stream.forgotten, number)
+        retained = stream.kept.pop(number)
+        stream.mark_forgotten(number, retained.published_at)
+        item = retained.item
         topic = self._topics[item.topic]
         del topic[key, number]
         if not topic:
             del self._topics[item.topic]
+        return item
+
+    def with_current_age(self, item: BroadcastItem, now: TimeUs) -> BroadcastItem:
+        """Return a message whose age includes its time in this log, if it is still retained."""
+        stream = self._streams.get((item.origin, item.epoch))
+        if stream is None or item.number not in stream.kept:
+            return item
+        return replace(item, age_us=max(0, now - stream.kept[item.number].published_at))
 
     def history(self, topic: str) -> tuple[BroadcastItem, ...]:
         """Return the retained messages of a topic, in order of arrival."""
@@ -244,41 +294,54 @@ class MessageLog:
                 yield kept.item
 
     def evicted_positions_peer_lacks(
-        self, peer_positions: tuple[StreamPosition, ...]
+        self,
+        peer_positions: tuple[StreamPosition, ...],
+        sent: Sequence[BroadcastItem] = (),
+        now: TimeUs = 0,
     ) -> tuple[StreamPosition, ...]:
         """Find the messages that a peer is missing but that this node no longer keeps. Return one
         position for each affected publisher, so that the peer can stop waiting for those messages.
+
+        `sent` has the messages that the peer receives in the same batch.
         """
-        peer_heads = {(h.origin, h.epoch): h for h in peer_positions}
+        peer_streams: defaultdict[StreamKey, PublisherStream] = defaultdict(PublisherStream)
+        for head in peer_positions:
+            peer_streams[head.origin, head.epoch] = PublisherStream(head.floor, set(head.above))
+        for item in sent:
+            peer_streams[item.origin, item.epoch].mark_received(item.number)
         positions: list[StreamPosition] = []
         for key, stream in self._streams.items():
-            head = peer_heads.get(key) or StreamPosition(*key, 0)
-            if stream.forgotten > head.floor and (lost := self._highest_evicted_seq(stream, head)):
-                positions.append(StreamPosition(*key, lost))
+            peer = peer_streams[key]
+            if stream.forgotten <= peer.floor:
+                continue
+            floor, above = stream.evicted_position(peer)
+            if floor > peer.floor or above:
+                age_us = max(0, now - stream.forgotten_published_at)
+                positions.append(StreamPosition(*key, floor, above, age_us))
         return tuple(positions)
 
-    def _highest_evicted_seq(self, stream: PublisherStream, peer_position: StreamPosition) -> int:
-        """Return the highest message number that the peer lacks and this node has evicted, or 0."""
-        floor, above = peer_position.floor, frozenset(peer_position.above)
-        for number in range(stream.forgotten, max(floor, stream.forgotten - len(above) - 1), -1):
-            if number not in above and number not in stream.kept and stream.has_received(number):
-                return number
-        return 0
+    def count_missing(self, position: StreamPosition) -> MissedCount:
+        """Return how many of the messages in `position` this node is still waiting for."""
+        stream = self._streams.get((position.origin, position.epoch), PublisherStream())
+        return stream.count_missing(position)
 
-    def skip_evicted_messages(self, position: StreamPosition) -> MissedCount:
-        """Stop waiting for a publisher's messages up to the position `position`, because a peer no
-        longer keeps them. Return the number of messages that were lost.
+    def skip_evicted_messages(self, position: StreamPosition, now: TimeUs = 0) -> MissedCount:
+        """Stop waiting for the messages in `position`, because a peer no longer keeps them.
 
-        The result is 0 for an unknown publisher, because its messages were published before this
-        node joined.
+        Return the number of lost messages that follow a received message. The earlier messages
+        might have been published before this node joined.
         """
-        key = (position.origin, position.epoch)
-        stream = self._streams.get(key)
-        if stream is not None:
-            return stream.skip_to(position.floor)
-        if self._try_make_space_for_publisher():
-            self._streams[key] = PublisherStream(floor=position.floor, forgotten=position.floor)
-        return 0
+        stream = self._find_or_add_stream((position.origin, position.epoch))
+        if stream is None:
+            return 0
+        space = max(0, self._config.early_max - len(stream.above))
+        abandoned = [number for number in position.above if not stream.has_received(number)][:space]
+        stream.above.update(abandoned)
+        stream.mark_forgotten(max([position.floor, *abandoned]), now - position.age_us)
+        missed = stream.skip_to(position.floor)
+        if not stream.first:
+            return 0
+        return missed + sum(1 for number in abandoned if number > stream.first)
 
 
 FLUSH = ("spread", "flush")
@@ -310,6 +373,7 @@ class Topics:
         self._exchanges = 0
         self._trees: dict[str, tuple[NodeId, ...]] = {}
         self._trees_version = -1
+        self.started_at: TimeUs = 0
         self.ledger = MessageLog(config)
         self._tracing = BroadcastTracing(out, trace_config)
         self.subscribers = Subscribers(out, config, members, self._tracing)
@@ -405,7 +469,7 @@ class Topics:
 
     def on_broadcast_items(self, body: BroadcastItems, sender: NodeId) -> None:
         """Deliver the new messages in a batch, and forward them to every neighbour except the
-        sender.
+        sender. Recovered messages aren't forwarded, because each neighbour recovers what it lacks.
         """
         received = [replace(item, hops=min(HOPS_MAX, item.hops + 1)) for item in body.items]
         new_items = [
@@ -413,21 +477,35 @@ class Topics:
             for item in received
             if self._deliver_if_new(item, sender, via_repair=body.recovered)
         ]
-        for head in body.gone:
-            missed = self.ledger.skip_evicted_messages(head)
-            if missed:
-                self._out.emit(MessagesMissed(head.origin, missed))
-        if new_items:
+        for position in body.gone:
+            self._abandon_evicted(position)
+        if not body.recovered or self._config.forwards_recovered:
             self._queue_for_neighbours(new_items, sender)
-            if body.more:
-                self._send_digest(sender, is_reply=True)
+        if new_items and body.more:
+            self._send_digest(sender, is_reply=True)
+
+    def _abandon_evicted(self, position: StreamPosition) -> None:
+        missing = self.ledger.count_missing(position)
+        if not missing:
+            return
+        is_history = self._is_history(position.age_us)
+        self.subscribers.report_missed(missing, is_history=is_history)
+        missed = self.ledger.skip_evicted_messages(position, self._out.now)
+        if missed and not is_history:
+            self._out.emit(MessagesMissed(position.origin, missed))
+
+    def _is_history(self, age_us: int) -> bool:
+        """Return whether a message of this age was published before this node started."""
+        return age_us > max(0, self._out.now - self.started_at)
 
     def _deliver_if_new(
         self, item: BroadcastItem, sender: NodeId, *, via_repair: bool = False
     ) -> bool:
         if not self.ledger.add_if_new(item, self._out.now):
             return False
-        subscribers = self.subscribers.deliver_broadcast(item)
+        subscribers = self.subscribers.deliver_broadcast(
+            item, is_history=self._is_history(item.age_us)
+        )
         self._tracing.report_arrival(item, sender, subscribers, via_repair=via_repair)
         if not self._exchange_started:
             self._exchange_started = True
@@ -495,7 +573,7 @@ class Topics:
             if page and size + len(item.payload) > self._config.page_bytes:
                 yield BroadcastItems(tuple(page), more=True)
                 page, size = [], 0
-            page.append(item)
+            page.append(self.ledger.with_current_age(item, self._out.now))
             size += len(item.payload) + ITEM_BYTES
         yield BroadcastItems(tuple(page))
 
@@ -525,7 +603,7 @@ class Topics:
         """
         before = self._out.now - self._config.exchange_settle_us
         page = next(self._paginate(self.ledger.messages_missing_from(body.heads, before)))
-        gone = self.ledger.evicted_positions_peer_lacks(body.heads)
+        gone = self.ledger.evicted_positions_peer_lacks(body.heads, page.items, self._out.now)
         if page.items or gone:
             self._members.send(sender, replace(page, gone=gone, recovered=True))
         if not body.answer and self.ledger.is_behind_peer(body.heads):

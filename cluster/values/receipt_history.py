@@ -59,7 +59,7 @@ class ReceiptHistory:
         """Return whether `find` knows every write that has entered `versions` since a time."""
         if len(versions.receipts) < RECEIPTS_MAX:
             return True
-        if since > max(self.complete_since, self.archive.forgotten_until, self._gaps.get(key, 0)):
+        if since > max(self.complete_since, self.archive.forgotten_at(key), self._gaps.get(key, 0)):
             return True
         receipts = merge_receipts(self.archive.receipts(key), versions.receipts)
         return _accounts_for_new_writes(_included_in(versions, receipts), {}, versions.context)

@@ -22,6 +22,7 @@ before either has the other's receipt. `cluster.values.versions.merge` resolves 
 
 from __future__ import annotations
 
+import re
 from collections import OrderedDict
 from collections.abc import Collection
 from hashlib import blake2b
@@ -183,15 +184,23 @@ def trim_receipts(receipts: Receipts, live_dots: Collection[Dot] = ()) -> Receip
 class ReceiptArchive:
     """The receipts that records have dropped recently, in memory. When the archive is full, it
     forgets the oldest receipt of the key that was written least recently.
+
+    For the keys that match `unarchived_keys`, it keeps only the time of the latest dropped receipt.
     """
 
-    def __init__(self, capacity: int = ARCHIVED_RECEIPTS_MAX) -> None:
+    def __init__(self, capacity: int = ARCHIVED_RECEIPTS_MAX, unarchived_keys: str = "") -> None:
+        self._unarchived_keys = re.compile(unarchived_keys.encode())
+        self._dropped_at: dict[bytes, TimeUs] = {}
         self._capacity = capacity
         self._keys: OrderedDict[bytes, OrderedDict[bytes, tuple[Receipt, TimeUs]]] = OrderedDict()
         """Each receipt with the time at which it was archived, by key and by write."""
         self._count = 0
         self.forgotten_until: TimeUs = 0
         """Latest time at which a receipt was archived that has since been forgotten."""
+
+    def forgotten_at(self, key: bytes) -> TimeUs:
+        """Return the latest time at which a key might have dropped a receipt that isn't archived."""
+        return max(self.forgotten_until, self._dropped_at.get(key, 0))
 
     def clear(self) -> None:
         self._keys.clear()
@@ -208,6 +217,9 @@ class ReceiptArchive:
             kept = set(map(_write_of, after))
             dropped = tuple(receipt for receipt in before if receipt.write not in kept)
         if not dropped:
+            return
+        if self._unarchived_keys.fullmatch(key) and len(self._dropped_at) < self._capacity:
+            self._dropped_at[key] = now
             return
         archived = self._keys.setdefault(key, OrderedDict())
         self._keys.move_to_end(key)

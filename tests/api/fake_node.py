@@ -76,10 +76,10 @@ class FakeNode:
     def observe(self, since: tuple[int, int] | None, /) -> FactLogReader:
         return FactLogReader(self, since)
 
-    async def listen(self, topic: str, /) -> TopicListener | Refusal:
+    async def listen(self, topic: str, /, *, with_history: bool = False) -> TopicListener | Refusal:
         if topic == "refused":
             return Refusal(503, "too many topics", "as the test has it")
-        return self.listeners.subscribe(topic)[0]
+        return self.listeners.subscribe(topic, with_history=with_history)[0]
 
     def record(self) -> list[Fact]:
         return self.log.read(self.log.start_position, 50)

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from cluster.config import MS, SECOND, SpreadConfig
 from cluster.facts import MessagesMissed
 from cluster.inputs import PublishCommand, SetBroadcastPeersCommand
-from cluster.messages import BroadcastDigest, BroadcastItem, Refusal
+from cluster.messages import BroadcastDigest, BroadcastItem, BroadcastItems, Refusal
 from cluster.streams.topics import MessageLog, tree_neighbours
 from cluster.values.members import NodeId
 from tests.streams.topic_world import all_have, carried, cluster, publish, seen
@@ -149,6 +149,48 @@ def test_unrecoverable_gap_is_reported_with_its_size() -> None:
     world.until(lambda: "m29" in seen(world, "n3"), 8.0, "what is kept")
     missed = world.told(MessagesMissed, by="n3")
     assert missed == [MessagesMissed(NodeId("n1"), 20)]
+
+
+@pytest.mark.parametrize("forwards", [False, True])
+def test_recovered_messages_are_forwarded_only_on_request(forwards: bool) -> None:
+    world = cluster(5, spread=SpreadConfig(forwards_recovered=forwards, page_bytes=500))
+    for number in range(100):
+        publish(world, f"n{number % 5 + 1}", "x", topic=f"topic {number}")
+    world.run(1)
+    world.kill("n4")
+    world.sent.clear()
+    world.start("n4", seeds=("n1",))
+    world.until(lambda: len(world.node("n4").topics.ledger) == 100, 8.0, "the history")
+    world.run(1)
+    reached = {to for _, to, packet in world.sent if isinstance(packet.body, BroadcastItems)}
+    assert (reached != {"n4"}) == forwards
+
+
+def test_short_history_neither_evicts_nor_skips_messages_of_other_topics() -> None:
+    spread = SpreadConfig(
+        kept_max=20, page_bytes=200, short_history_topics=("feed",), short_history_max=3
+    )
+    world = cluster(3, spread=spread)
+    world.partition(("n1", "n2"), ("n3",))
+    for number in range(20):
+        publish(world, "n1", f"m{number}")
+        publish(world, "n1", f"event {number}", topic="feed")
+    world.run(1)
+    world.heal()
+    world.until(lambda: all_have(world, 20), 8.0, "the other topic")
+    world.run(1)
+    assert seen(world, "n3", "feed") == ["event 17", "event 18", "event 19"]
+
+
+def test_node_with_a_gap_reports_only_the_messages_that_it_evicted() -> None:
+    sender, receiver = MessageLog(SpreadConfig(kept_max=1)), MessageLog(SpreadConfig())
+    items = [BroadcastItem("t", NodeId("n1"), 1, number, b"") for number in range(1, 5)]
+    for item in (items[0], *items[2:]):
+        sender.add_if_new(item, 0)
+    (gone,) = sender.evicted_positions_peer_lacks(())
+    assert receiver.count_missing(gone) == 2
+    receiver.skip_evicted_messages(gone)
+    assert [item.number for item in items if receiver.add_if_new(item, 0)] == [2, 4]
 
 
 def test_synchronized_nodes_exchange_only_digests_and_unused_ones_nothing() -> None:

@@ -24,6 +24,7 @@ from cluster.effects import (
     PutMeta,
     PutRecord,
     Reply,
+    ReportMissed,
     Response,
     Send,
     SetTimer,
@@ -212,7 +213,7 @@ class MaelstromHost:
                 self._inbox.append(Persisted(token))
             case Reply(request, response):
                 self._callbacks.pop(request)(response)
-            case DeliverToListeners():
+            case DeliverToListeners() | ReportMissed():
                 pass  # Maelstrom's clients poll with `TopicQuery` instead of subscribing.
             case Halt(reason):
                 self.halted = reason
