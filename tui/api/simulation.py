@@ -12,7 +12,14 @@ from cluster.client.arguments import check_choice, check_seconds, check_type
 from cluster.client.errors import ClusterError
 from cluster.client.failover import RETRY_FOR_S, TIMEOUT_S
 from cluster.client.sync_client import Client
-from cluster.config import DEMO, SECOND, ArchitectureConfig, ArchitectureName, Config
+from cluster.config import (
+    DEMO,
+    SECOND,
+    ArchitectureConfig,
+    ArchitectureName,
+    Config,
+    for_seeded_run,
+)
 from cluster.effects import Response
 from cluster.facts import Fact
 from cluster.inputs import SnapshotQuery
@@ -90,7 +97,7 @@ class Simulation:
         self.config = config
         self._behaviours = self._load_rooms(rooms)
         self._interrupt: KeyboardInterrupt | None = None
-        self._world = World(seed, config)
+        self._world = World(seed, for_seeded_run(config))
         self._split_sides: list[tuple[NodeId, ...]] = []
         """The listed side of each active split. An added node is on the other side."""
         self._gate = MessageGate(self._world)
