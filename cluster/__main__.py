@@ -374,6 +374,7 @@ def main() -> ExitStatus:
         help="Also print a fatal error as JSON on standard output, with a machine-readable error code",
     )
     parser.add_argument("--temporary-data", action="store_true", help=SUPPRESS)
+    parser.add_argument("--demo-rooms", type=int, help=SUPPRESS)
     try:
         args = parser.parse_args()
         return run_node(options_from_args(args), json_errors=args.json_errors)

@@ -144,6 +144,8 @@ class LabOptions(Struct, frozen=True):
     All nodes share one drive. If its flushes are slow, the replicas of a healthy cluster would miss
     their timeouts.
     """
+    demo_rooms: int | None = None
+    """Number of rooms of the demo's workload, or None outside a demo."""
 
 
 class Lab:
@@ -587,6 +589,7 @@ class Lab:
             rooms=self.options.rooms,
             partitions=self.options.partitions,
             skips_flush=self.options.may_skip_flush and not self.options.data,
+            demo_rooms=self.options.demo_rooms,
         )
         return await start_node(start, self._cleanup.register, self._fork_server)
 

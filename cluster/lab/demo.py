@@ -45,9 +45,9 @@ from cluster.values.fault_actions import FaultAction, FaultRequest, Toggle, reso
 from cluster.values.members import Address, NodeId
 from cluster.values.rooms import Durability
 
-QUIZ_KEYS_MAX = 20_000
-"""Number of distinct quiz keys, after which new answers overwrite old ones. The workload remembers
-every key, so this limit makes its memory level off before the dashboard's history is full.
+QUIZ_KEYS_MAX = 1_000
+"""Number of distinct quiz keys, after which new answers overwrite old ones. The first minute writes
+all of them, so an old demo has no more keys to recover than a new demo.
 """
 AUDIT_MAX = 3_000
 """Maximum number of quiz answers to read back after a fault is healed, which keeps the audit short.
@@ -72,6 +72,7 @@ class Demo:
                 replicas=options.replicas,
                 partitions=options.partitions,
                 may_skip_flush=True,
+                demo_rooms=options.rooms,
             ),
             self._facts,
             server,
@@ -96,7 +97,6 @@ class Demo:
         )
         self._workload_starter: asyncio.Task[None] | None = None
         self._audit_task: asyncio.Task[None] | None = None
-        self._audits = 0
         self._quizzes: dict[str, tuple[Durability, int]] = {}
         """The state retention mode and the number of acknowledged answers of each room that `run_quiz_room`
         opened.
@@ -230,9 +230,7 @@ class Demo:
         # A write that went to fallback nodes is readable everywhere only after hinted handoff.
         await self.lab.wait_until_serving()
         await self.lab.wait_for_hint_delivery()
-        # Vary the sample size, so that consumers of the counts can distinguish successive audits.
-        self._audits += 1
-        await self.workload.check_lost_writes(AUDIT_MAX + self._audits)
+        await self.workload.check_lost_writes(AUDIT_MAX)
 
 
 # --- `masterless up`: a cluster without a dashboard ----------------------------------------------------

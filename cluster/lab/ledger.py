@@ -45,6 +45,9 @@ class AckedWriteLedger:
     def __len__(self) -> int:
         return len(self._acknowledged)
 
+    def __contains__(self, key: str) -> bool:
+        return key in self._acknowledged
+
     def keys(self) -> list[str]:
         """Return all keys that have an acknowledged answer, oldest first."""
         return list(self._keys)

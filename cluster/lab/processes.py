@@ -154,6 +154,8 @@ class NodeLaunchOptions(Struct, frozen=True):
     """Number of partitions, or 0 for the default."""
     skips_flush: bool = False
     """Whether the node commits without a flush to the device."""
+    demo_rooms: int | None = None
+    """Number of rooms of the demo's workload, or None outside a demo."""
 
     def command_line(self) -> list[str]:
         """Return the node's command line. The `-P` option prevents Python from importing a
@@ -175,6 +177,8 @@ class NodeLaunchOptions(Struct, frozen=True):
             command += ["--partitions", str(self.partitions)]
         if self.skips_flush:
             command.append("--temporary-data")
+        if self.demo_rooms is not None:
+            command += ["--demo-rooms", str(self.demo_rooms)]
         if self.log:
             command += ["--log", self.log]
         if self.rooms:

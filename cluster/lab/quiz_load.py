@@ -4,6 +4,10 @@ The load is open-loop: each write starts on schedule, even if earlier writes are
 outage therefore shows up as failed writes instead of a lower rate. A client that gets no response
 tries the next node, and knows only which nodes failed recently. Exact totals are emitted four times
 per second. The operations can also be retained for consistency checking.
+
+The quiz reuses its keys, and overwriting a lost answer would hide the loss from the audit. An answer
+is therefore overwritten only after a read has returned it. Otherwise, the new answer goes to the
+key's spare key. Only the audit reports a loss, because a read during a fault can be stale.
 """
 
 from __future__ import annotations
@@ -15,6 +19,7 @@ from random import Random
 from typing import Final
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from cluster.analysis.history import (
     ClientOperation,
@@ -26,7 +31,7 @@ from cluster.analysis.history import (
 )
 from cluster.analysis.masters import MasterSpan
 from cluster.analysis.workload_ledger import WorkloadLedger
-from cluster.config import TimeUs
+from cluster.config import SECOND, TimeUs
 from cluster.lab.connections import PlayerConnections, PutResult, QuorumReadResult
 from cluster.lab.lab_facts import LabFactEmitter
 from cluster.lab.ledger import AckedWriteLedger, LostWriteReport
@@ -39,6 +44,7 @@ _OUTCOMES: Final[dict[PutResult, OperationOutcome]] = {
     "refused": "failed",
     "maybe": "maybe",
 }
+SPARE_KEY_SUFFIX: Final = "-spare"
 
 
 class QuizAnswer(Struct, frozen=True):
@@ -63,7 +69,7 @@ class QuizAnswerGenerator:
         self._random = random
         self._rooms = room_count
         self._players = players_per_room
-        self._questions = max(1, keys_max // (room_count * players_per_room))
+        self.keys_max = keys_max
         self._question = 0
         self._round = 1
         self._waiting: list[tuple[int, int]] = []
@@ -71,7 +77,7 @@ class QuizAnswerGenerator:
     def next_answer(self) -> QuizAnswer:
         if not self._waiting:
             self._question += 1
-            if self._question > self._questions:
+            if self._question > max(1, self.keys_max // (self._rooms * self._players)):
                 self._question = 1
                 self._round += 1
             self._waiting = list(product(range(self._rooms), range(self._players)))
@@ -170,6 +176,8 @@ class WorkloadOptions(Struct, frozen=True):
     """
     is_pinned: bool = False
     """Whether each answer goes to the next node in turn, and is never retried on another node."""
+    loss_kept_us: int = 500 * SECOND
+    """Time after an audit first reports a lost answer during which its key isn't overwritten."""
 
 
 class Workload:
@@ -198,6 +206,7 @@ class Workload:
         self._turn = 0
         self._pinned_writes = 0
         self._failed_at: dict[NodeId, int] = {}
+        self._loss_reported_at: dict[str, TimeUs] = {}
         self._tasks = TaskSet()
         self._last_ack = facts.now()
         self._loops: list[asyncio.Task[None]] = []
@@ -263,7 +272,10 @@ class Workload:
                 self._tasks.spawn(self._write_quiz_answer())
 
     async def write_extra_quiz_answers(self, count: int, concurrency: int = 16) -> None:
-        """Write `count` answers in addition to the steady load, and wait until they finish."""
+        """Write `count` answers in addition to the steady load, and wait until they finish. The
+        quiz grows by the same number of keys.
+        """
+        self._quiz.keys_max += count
         remaining = iter(range(count))
 
         async def write_next_answers() -> None:
@@ -272,10 +284,31 @@ class Workload:
 
         await asyncio.gather(*(write_next_answers() for _ in range(concurrency)))
 
-    async def _write_quiz_answer(self) -> None:
+    async def _prepare_next_answer(self) -> tuple[QuizAnswer, QuorumReadResult | None]:
+        """Return the next answer, and the result of reading the values that it replaces."""
         answer = self._quiz.next_answer()
+        if not answer.overwrites:
+            return answer, None
+        before = await self._read_and_log_history(answer.key)
+        if self._may_overwrite(answer.key, before):
+            return answer, before
+        spare = replace(answer, key=answer.key + SPARE_KEY_SUFFIX)
+        if not self.ledger.valid_read_values(spare.key):
+            return spare, None
+        return spare, await self._read_and_log_history(spare.key)
+
+    def _may_overwrite(self, key: str, reading: QuorumReadResult | None) -> bool:
+        """Return whether a key can be overwritten without hiding a lost answer from the audit."""
+        if key not in self.ledger:
+            return True
+        if reading is not None and self.ledger.valid_read_values(key).intersection(reading.values):
+            return True
+        now = self._facts.now()
+        return now - self._loss_reported_at.get(key, now) > self.options.loss_kept_us
+
+    async def _write_quiz_answer(self) -> None:
+        answer, before = await self._prepare_next_answer()
         self.ledger.record_attempt(answer.key, answer.value)
-        before = await self._read_and_log_history(answer.key) if answer.overwrites else None
         read, context = (before.values, before.context) if before is not None else ((), {})
         operation = self.history.begin_operation(
             "write", answer.key, self._facts.now(), answer.value, read
@@ -308,6 +341,7 @@ class Workload:
         now = self._facts.now()
         self._longest_gap_us = max(self._longest_gap_us, now - self._last_ack)
         self._last_ack = now
+        self._loss_reported_at.pop(answer.key, None)
         self.ledger.record_acknowledged(answer.key, answer.value)
 
     async def _run_read_operation(self, key: str) -> None:
@@ -404,6 +438,8 @@ class Workload:
                     missing.append(key)
 
         await asyncio.gather(*(verify_next_keys() for _ in range(self.options.audit_parallel)))
+        for key in missing:
+            self._loss_reported_at.setdefault(key, self._facts.now())
         audit = LostWriteReport(len(keys), tuple(sorted(missing)), tuple(sorted(unanswered)))
         self._facts.emit(self.totals.record_audit(len(keys), lost=missing, unanswered=unanswered))
         return audit

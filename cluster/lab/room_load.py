@@ -20,6 +20,7 @@ from cluster.lab.processes import NodeAddresses
 from cluster.messages import RoomRequest, RoomResponse
 from cluster.rooms import quiz as short
 from cluster.runtime.tasks import TaskSet, cancel_and_wait
+from cluster.values.demo_workload import demo_room_names
 from cluster.values.receipts import ID_BYTES, WriteId
 from cluster.values.rooms import Durability
 
@@ -102,8 +103,7 @@ class QuizRoomWorkload:
                     await self._request_with_retries(RoomRequest(room, "open", b"{}", again=True))
                     self._questions[room] = 0
 
-        names = [f"room-{number}" for number in range(1, self.options.rooms + 1)]
-        await asyncio.gather(*map(open_room, names))
+        await asyncio.gather(*map(open_room, demo_room_names(self.options.rooms)))
         pause = 1 / self.options.answers_per_s
         while self._questions:
             await asyncio.sleep(pause)

@@ -12,6 +12,7 @@ from cluster.runtime.options import (
     InvalidOptionsError,
     NodeOptions,
 )
+from cluster.values.demo_workload import limit_demo_history
 
 if TYPE_CHECKING:
     from cluster.config import Config
@@ -61,6 +62,8 @@ def build_config(options: NodeOptions) -> Config:
         )
     architecture = _build_architecture(options)
     majority = options.replicas // 2 + 1
+    if options.demo_rooms is not None:
+        profile = limit_demo_history(profile, options.demo_rooms)
     return replace(
         profile,
         ring=replace(profile.ring, partitions=count, replicas=options.replicas),

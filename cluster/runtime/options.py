@@ -55,6 +55,8 @@ class NodeOptions(Struct, frozen=True):
     """Whether the data is deleted when the cluster stops, so that commits need no flush to the
     device. Only a lab sets it, and the `node` command has no such option.
     """
+    demo_rooms: int | None = None
+    """Number of rooms of the demo's workload, or None outside a demo. Only a lab sets it."""
 
 
 class InvalidOptionsError(ClassifiedError[str]):

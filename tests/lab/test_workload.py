@@ -99,6 +99,43 @@ async def test_audit_lists_exactly_the_lost_and_changed_answers() -> None:
     assert audit.unanswered == ()
 
 
+async def write_rounds(workload: Workload, rounds: int) -> None:
+    for _ in range(rounds * workload.options.keys_max):
+        await workload._write_quiz_answer()
+
+
+@pytest.mark.parametrize(("loss_kept_us", "is_kept"), [(10**9, True), (0, False)])
+async def test_later_rounds_do_not_hide_a_lost_answer(loss_kept_us: int, is_kept: bool) -> None:
+    board = Board()
+    workload = new_workload(board, [], keys_max=40, loss_kept_us=loss_kept_us)
+    await write_rounds(workload, 2)
+    lost, reverted = sorted(board.values)[:2]
+    del board.values[lost]
+    board.values[reverted] = b"an earlier answer"
+    await write_rounds(workload, 3)
+    assert (workload.acknowledged, len(board.values)) == (200, 41)
+    assert (await workload.check_lost_writes()).missing == (lost, reverted)
+    await asyncio.sleep(0.001)
+    await write_rounds(workload, 1)
+    assert bool((await workload.check_lost_writes()).missing) == is_kept
+
+
+async def test_stale_read_before_an_overwrite_is_not_a_loss() -> None:
+    board = Board()
+    workload = new_workload(board, [], keys_max=40)
+    await write_rounds(workload, 1)
+    key, value = board.values.popitem()
+    await write_rounds(workload, 1)
+    board.values[key] = value
+    assert (await workload.check_lost_writes()).unreadable_keys == ()
+
+
+async def test_extra_answers_get_keys_of_their_own() -> None:
+    board = Board()
+    await new_workload(board, [], keys_max=40).write_extra_quiz_answers(100)
+    assert len(board.values) == 100
+
+
 async def test_failing_node_is_temporarily_avoided() -> None:
     board = Board()
     board.broken["n2"] = "refused"
