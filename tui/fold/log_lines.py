@@ -224,8 +224,8 @@ def describe_connection_check(payload: WindowTried, _: Fact, before: ViewDraft) 
 
 def describe_workload_counts(payload: WorkloadCounted, _: Fact, before: ViewDraft) -> Phrase | None:
     load = before.load
-    known = (load.unreadable, load.audited) if load is not None else (-1, 0)
-    if payload.unreadable < 0 or (payload.unreadable, payload.audited) == known:
+    known = (load.unreadable, load.audited, load.audits) if load is not None else None
+    if payload.unreadable < 0 or (payload.unreadable, payload.audited, payload.audits) == known:
         return None
     if payload.unreadable:
         missing = counted(payload.unreadable, "write is", "writes are")
