@@ -19,7 +19,7 @@ from functools import partial
 from random import Random
 from typing import Final
 
-from cluster.config import MS, SECOND, for_seeded_run
+from cluster.config import MS, SECOND
 from cluster.effects import DropRecord, Persist, Response
 from cluster.facts import Fact, SnapshotTaken
 from cluster.inputs import SnapshotQuery
@@ -90,7 +90,7 @@ class RestartTrial:
         self._options = options
         self._episodes = episodes
         self._reports_loss = reports_loss
-        self.world = World(options.seed, for_seeded_run(options.config()), options.conditions)
+        self.world = World(options.seed, options.config(), options.conditions)
         self._names = node_names(options.nodes)
         self._cluster = SimulatedCluster(self.world, self._names)
         self._rng = self.world.random.stream("restarts")

@@ -8,6 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+import masterless
 from cluster.config import MS, SECOND, SpreadConfig
 from cluster.facts import MessagesMissed
 from cluster.inputs import PublishCommand, SetBroadcastPeersCommand
@@ -299,3 +300,14 @@ def test_digest_exchange_does_not_resend_in_flight_messages() -> None:
         publish(world, "n1", f"m{i}")
         world.run(0.03)
     assert carried(world) == 20 * 4
+
+
+def test_released_seed_keeps_its_run_when_a_node_recovers_messages() -> None:
+    world = masterless.Simulation(5)._world
+    for number in range(9):
+        world.ask("n1", PublishCommand(f"t{number}", b"x"), lambda _response: None)
+    world.run(world.now + SECOND)
+    world.kill("n4")
+    world.start("n4", ("n1",))
+    world.run(world.now + 5 * SECOND)
+    assert world.state_digest() == "7f01e5dd"  # This is the digest of release 982cd0bb.

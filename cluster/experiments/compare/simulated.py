@@ -36,7 +36,6 @@ from cluster.config import (
     DurationUs,
     ObserveConfig,
     TimeUs,
-    for_seeded_run,
 )
 from cluster.experiments.compare.results import (
     ARCHITECTURES,
@@ -157,9 +156,7 @@ class ComparedCluster:
         observe = ObserveConfig(pulse_period_us=SECOND, traced_messages_per_s=0)
         config = replace(DEMO, architecture=self.architecture, observe=observe)
         slowest = RandomStreams(plan.seed).stream("weather").choice(SLOWEST_US)
-        self.world = World(
-            plan.seed, for_seeded_run(config), LinkConditions(latency_us=(150, slowest))
-        )
+        self.world = World(plan.seed, config, LinkConditions(latency_us=(150, slowest)))
         self.plan = plan
         self.faults = FaultEpisodeInjector(self.world, ())
         self.cluster = SimulatedCluster(self.world, self.faults.expected)
