@@ -904,7 +904,7 @@ paths:
       operationId: subscribe
       summary: Subscribe to a topic.
       description: If the subscriber reads too slowly, the node drops the oldest messages and sends an object with
-        the `missed` count.
+        the `missed` count. It also reports messages of any topic that were evicted before they arrived.
       security:
       - token:
         - read
