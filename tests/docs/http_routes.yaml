@@ -126,7 +126,7 @@ operations:
   GET /topics/TOPIC:
     id: subscribe
     summary: Subscribe to a topic.
-    text: If the subscriber reads too slowly, the node drops the oldest messages and sends an object with the `missed` count.
+    text: If the subscriber reads too slowly, the node drops the oldest messages and sends an object with the `missed` count. It also reports messages of any topic that were evicted before they arrived.
     parameters: [topic, kept]
     responses:
       101: {text: The connection is now a WebSocket. Each text frame contains one message.}
