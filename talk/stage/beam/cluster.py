@@ -41,6 +41,7 @@ NOTICED_US: Final = 30_000_000
 """Timeout for peers to detect a killed node, in microseconds. Detection normally takes
 milliseconds.
 """
+PLAYBACK_POLL_S: Final = 0.01
 _Result = TypeVar("_Result")
 
 
@@ -121,6 +122,9 @@ class BeamCluster:
         self._recording: BeamRecording | None = None
         self._invocation_counts: dict[str, int] = {}
         self._now = 0
+        self._skipped_us = 0
+        """Time by which playback is ahead of the wall clock."""
+        self._command_ends_at = 0
         self._reader = BeamOutputParser()
         self._nodes: BeamNodes | None = None
         self._inbox: deque[TimedLine] = deque()
@@ -142,7 +146,17 @@ class BeamCluster:
 
     @property
     def now(self) -> TimeUs:
-        return time_ns() // 1_000 if self._paced else self._now
+        return time_ns() // 1_000 + self._skipped_us if self._paced else self._now
+
+    def skip_time(self, duration_us: int) -> None:
+        """Move real-time playback forward. This has no effect on real nodes."""
+        if not self.live:
+            self._skipped_us += duration_us
+
+    @property
+    def is_replaying_command(self) -> bool:
+        """Whether a command is waiting for its recorded duration to pass."""
+        return self.now < self._command_ends_at
 
     def advance_clock(self, duration_us: int) -> None:
         """Advance the virtual clock. This has no effect when wall-clock time is used."""
@@ -317,7 +331,9 @@ class BeamCluster:
         """
         done = next((at for at, line in lines if line.startswith(("did ", "cannot "))), 0)
         if self._paced:
-            await asyncio.sleep(done / 1e6)
+            self._command_ends_at = self.now + done
+            while self.is_replaying_command:  # noqa: ASYNC110
+                await asyncio.sleep(PLAYBACK_POLL_S)
         else:
             self._now += done + FOLLOWS_US
 
