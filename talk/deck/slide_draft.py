@@ -152,9 +152,10 @@ class SlideDraft:
             raise self._source.error(
                 line, "this content is not in a column; add <!-- column: 0 --> above it"
             )
-        if self._pause_pending:
-            self._step, self._pause_pending = self._step + 1, False
         items = self._incremental and any(block.kind in ("item", "number") for block in blocks)
+        starts_with_item = items and blocks[0].kind in ("item", "number")
+        if self._pause_pending and not starts_with_item:  # An item starts its own step.
+            self._step += 1
         column = self._column if len(self._columns) == COLUMNS else 0
         for block in blocks:
             if items and block.kind in ("item", "number"):

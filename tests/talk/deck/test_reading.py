@@ -236,6 +236,13 @@ def test_incremental_list_items_get_consecutive_steps() -> None:
     assert slide.steps == 4
 
 
+@pytest.mark.parametrize("comment", ["speaker_note: Red.", "new_line", "just a remark"])
+def test_comment_in_an_incremental_list_adds_no_step(comment: str) -> None:
+    (slide,) = read(f"<!-- incremental_lists: true -->\n- a\n<!-- {comment} -->\n- b\n\nc\n").slides
+    assert [block.step for block in slide.blocks] == [1, 2, 3]
+    assert slide.steps == 3
+
+
 def test_blocks_are_assigned_to_their_columns() -> None:
     text = (
         "above\n<!-- column_layout: [3, 2] -->\n<!-- column: 0 -->\nleft\n"
