@@ -4,4 +4,4 @@ from __future__ import annotations
 
 from typing import Literal
 
-PresenterCommand = Literal["next", "back", "go", "again", "recording", "still", "black"]
+PresenterCommand = Literal["next", "back", "go", "skip", "again", "recording", "still", "black"]

@@ -42,6 +42,7 @@ from talk.deck.model import (
 )
 from talk.deck.versions import has_same_demo, matching_slide_index
 from talk.stage.claims import END, describe_predicate, rename_predicate_nodes
+from talk.stage.wait_text import describe_wait
 
 # --- inputs and commands ---------------------------------------------------------------------------
 
@@ -184,9 +185,7 @@ class CueProgress(Struct, frozen=True):
 
 HARMLESS: Final = frozenset({"play", "put", "audit", "beam"})
 """Actions after which the cluster can be reused without a reset."""
-SKIP_HINT: Final = "Tab skips the slide"
-_AWAITED_WIDTH_MAX: Final = 41
-"""Characters that a footer of 80 columns has left for the awaited condition."""
+SKIP_HINT: Final = "Tab/F5 skips the slide"
 AT_LAST_SLIDE: Final = "this is the last slide"
 AT_FIRST_SLIDE: Final = "this is the first slide"
 TOO_SOON: Final = f"nodes are starting; {SKIP_HINT}"
@@ -215,7 +214,7 @@ def _rename_step_nodes(step: Step, replacements: Mapping[str, str]) -> Step:
 
 
 def _seconds_left(duration_us: int) -> str:
-    return f"{max(1, ceil(duration_us / SECOND))} s more"
+    return f"watching the nodes for {max(1, ceil(duration_us / SECOND))} s more"
 
 
 class DeckRunner:
@@ -352,14 +351,11 @@ class DeckRunner:
         step = run.step
         if run.state == "pending":
             awaited = _seconds_left(self.entered + run.cue.trigger.delay_us - now)
-        elif isinstance(step, Wait):
-            prose = describe_predicate(step.predicate)
-            awaited = prose if len(prose) <= _AWAITED_WIDTH_MAX else step.predicate.text
         elif isinstance(step, Sleep):
             awaited = _seconds_left(run.step_began + step.us - now)
         else:
-            awaited = step.command_text if isinstance(step, Act) else "the next picture"
-        return f"waiting ({awaited}); {SKIP_HINT}"
+            awaited = describe_wait(step)
+        return f"{awaited}; {SKIP_HINT}"
 
     @property
     def next_automatic_actions(self) -> list[Act]:

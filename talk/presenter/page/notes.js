@@ -9,8 +9,8 @@ const MARKS = {
 const PHONE = matchMedia("(max-width: 800px)");
 const CONFIRM_MS = 3000;
 const RETRY_MS = [500, 1000, 2000, 4000];
-const NEEDS_CONFIRMATION = ["again", "recording"];
-const FALLBACK_COMMANDS = {R: "recording", N: "again", S: "still", B: "black"};
+const NEEDS_CONFIRMATION = ["again", "recording", "skip"];
+const FALLBACK_COMMANDS = {R: "recording", N: "again", S: "still", B: "black", F5: "skip"};
 const $ = (id) => document.getElementById(id);
 const clock = (s) => `${s < 0 ? "−" : ""}${Math.floor(Math.abs(s) / 60)}:${String(Math.floor(Math.abs(s) % 60)).padStart(2, "0")}`;
 
@@ -258,6 +258,7 @@ function showOverview() {
 const KEYS = {
   " ": "next", ArrowRight: "next", Enter: "next", PageDown: "next", ArrowLeft: "back",
   Backspace: "back", PageUp: "back", R: "recording", N: "again", S: "still", B: "black",
+  b: "black", ".": "black", F5: "skip", // Clickers send these keys. Tab must keep moving the focus.
 };
 
 function changeTextSize(delta) {
@@ -270,6 +271,7 @@ addEventListener("keydown", (event) => {
   if (event.ctrlKey || event.metaKey || event.altKey || $("goto").open) return;
   const pressed = document.activeElement?.tagName === "BUTTON" && [" ", "Enter"].includes(event.key);
   if (pressed) return; // The focused button handles the key.
+  if (event.key === "F5" && document.body.classList.contains("disconnected")) return; // Reload.
   if (KEYS[event.key]) sendCommand(KEYS[event.key]);
   else if (event.key === "g") $("goto").showModal();
   else if (event.key === "+" || event.key === "=") changeTextSize(0.1);

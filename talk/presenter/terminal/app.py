@@ -27,10 +27,11 @@ TYPED_MAX: Final = 4
 KEY_COMMANDS: Final[dict[str, PresenterCommand]] = {
     "space,right,enter,pagedown,l,n": "next",
     "left,backspace,pageup,h,p": "back",
+    "tab,f5": "skip",
     "N": "again",
     "R": "recording",
     "S": "still",
-    "B,full_stop": "black",
+    "b,B,full_stop": "black",
 }
 
 

@@ -115,12 +115,13 @@ CUE_ROLES: Final[dict[LineState, str]] = {
 KEYS: Final = (
     ("space", "next"),
     ("←", "back"),
+    ("F5", "skip"),
     ("g", "slide"),
     ("R", "recording"),
     ("N", "restart"),
-    ("S", "hide"),
-    ("B", "black"),
     ("q", "quit"),
+    ("B", "black"),
+    ("S", "hide"),
     ("↑↓", "notes"),
 )
 
