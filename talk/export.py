@@ -20,10 +20,11 @@ from typing import TYPE_CHECKING, Final
 from msgspec import Struct
 from msgspec.structs import replace
 
+from cluster.experiments.pairs.model import BOUNDS
 from talk import cli_files
 from talk.check import DeckReport, SlideReport
 from talk.deck.lint import strip_stage_directions
-from talk.deck.model import Act, Diagram, Slide
+from talk.deck.model import ALL, Act, Diagram, Slide
 from talk.deck.titles import deck_title, slide_title, with_heading_as_title
 from talk.deck.vocabulary import MESH, WAVES
 from talk.handout.text import footnotes_html, notes_html, slide_text_html, table_html
@@ -42,13 +43,14 @@ from talk.pictures.appendix import SLOW_MOTION_FACTOR
 from talk.pictures.overlay import DRAWN_US, PAUSE_US, playback_length_us
 from talk.pictures.slide import shows_claim_values
 from talk.report import summary_line
-from talk.stage.claims import PREDICTED, format_condition, format_measurement, status_symbol
+from talk.stage.claims import PREDICTED, RELATIONS, ClaimResult, format_measurement, status_symbol
 from talk.stage.painting import SlideScene, paint_slide
 from talk.stage.performance import RunningTalk
 from tui.cli.output import say
 from tui.draw.frame import Frame
 from tui.draw.svg import frame_to_svg
 from tui.draw.themes import Palette
+from tui.view.format import number
 
 if TYPE_CHECKING:
     from talk.deck.model import Deck
@@ -84,6 +86,8 @@ class _Moment(Struct, frozen=True):
         before, after = self.stage.live, later.stage.live
         if self.slide_index != later.slide_index or before is None or after is None:
             return False
+        if before.options.get("arrows") == "0" and before != after:
+            return False  # This is the situation that the arrows change, such as a netsplit.
         if "arrows" in before.options:  # The speaker reveals this diagram arrow by arrow.
             return (before.kind, before.subject) == (after.kind, after.subject)
         if before != after or self.stage.caption != later.stage.caption:
@@ -117,14 +121,9 @@ class ScreenshotCollector:
         self._zone_us = utc_offset_us
         self._seed = seed
         self._moments: list[_Moment] = []
-        self._clock = _TalkClock()
 
     def __call__(self, performance: RunningTalk) -> None:
-        stage = capture_slide_scene(
-            performance,
-            utc_offset_us=self._zone_us,
-            elapsed_s=self._clock.elapsed_seconds(performance),
-        )
+        stage = capture_slide_scene(performance, utc_offset_us=self._zone_us)
         director = performance.director
         steps = (step for run in director.runs for step in run.cue.steps[: run.at])
         moment = _Moment(
@@ -154,12 +153,12 @@ class ScreenshotCollector:
     def _animation_scenes(self, stage: SlideScene) -> Iterator[SlideScene]:
         live = stage.live
         length = self._animation_length_us(live) if live is not None else 0
-        for number in range(1, FRAMES + 1) if length else (FRAMES,):
+        for frame_number in range(1, FRAMES + 1) if length else (FRAMES,):
             playing = replace(
                 stage.playing,
                 traces=self.film,
                 pipelines=self.flood,
-                playback_us=length * number // FRAMES,
+                playback_us=length * frame_number // FRAMES,
                 seed=self._seed,
             )
             yield replace(stage, playing=playing)
@@ -188,7 +187,7 @@ def _diagram_only_scene(stage: SlideScene) -> SlideScene:
     claims = stage.slide.claims if draws_claims else ()
     slide = replace(stage.slide, title="", subtitle="", blocks=(), claims=claims)
     results = stage.results if draws_claims else ()
-    return replace(stage, slide=slide, caption="", results=results, next_title="")
+    return replace(stage, slide=slide, caption="", results=results, is_handout=True)
 
 
 def _collapse_blank_rows(frames: Sequence[Frame]) -> list[Frame]:
@@ -207,27 +206,6 @@ def _collapse_blank_rows(frames: Sequence[Frame]) -> list[Frame]:
         copy.chars[:], copy.inks[:] = [frame.chars[y] for y in kept], [frame.inks[y] for y in kept]
         copy.add_alt_text(frame.words)
     return shortened
-
-
-class _TalkClock:
-    """The elapsed time of the talk, summed over the clocks of all its clusters."""
-
-    def __init__(self) -> None:
-        self._before_us = 0
-        self._slide_us = 0
-        self._visit = 0
-
-    def elapsed_seconds(self, talk: RunningTalk) -> int:
-        """Return the talk's elapsed time in seconds, counted from the start of the second slide.
-
-        The caller must call this method at every step of the talk.
-        """
-        director = talk.director
-        if director.visit != self._visit:
-            self._before_us, self._visit = self._before_us + self._slide_us, director.visit
-        slide_us = talk.backend.now - director.entered if director.place > 0 else 0
-        self._slide_us = max(0, slide_us)
-        return (self._before_us + self._slide_us) // 1_000_000
 
 
 # --- the HTML page ---------------------------------------------------------------------------------
@@ -358,12 +336,23 @@ def _figure_html(shot: Screenshot) -> str:
     return f"<figure{kind}>{region}{caption}</figure>\n"
 
 
+def _describe_expected_value(result: ClaimResult) -> str:
+    """Return the value that a claim requires, such as "at least 2". The claim's text names it."""
+    if (pair := result.pair) is not None:
+        return f"{BOUNDS[pair.relation]} {number(pair.bound)} {pair.unit}".strip()
+    condition = result.claim.predicate
+    if condition is None:
+        return ""
+    value = "all" if condition.bound == ALL else f"{number(condition.bound)} {result.unit}"
+    return f"{RELATIONS[condition.relation]}{value}".rstrip()
+
+
 def _claims_html(report: SlideReport) -> str:
     if not report.results:
         return ""
     rows = [
         f'<tr class="{"predicted" if j.is_predicted_failure else j.state}"><td title="{STATES[j.state]}">{status_symbol(j)}</td>'
-        f"<td>{escape(j.text)}</td><td>{escape(format_measurement(j))}</td><td>{escape(format_condition(j))}</td></tr>"
+        f"<td>{escape(j.text)}</td><td>{escape(format_measurement(j))}</td><td>{escape(_describe_expected_value(j))}</td></tr>"
         for j in report.results
     ]
     head = "<tr><th></th><th>Claim</th><th>Measured</th><th>Expected</th></tr>"

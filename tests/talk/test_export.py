@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import re
 from functools import cache
+from html import escape
 from pathlib import Path
 from xml.etree import ElementTree as Xml
 
@@ -13,7 +14,9 @@ import pytest
 from cluster.experiments.overlay.simulation import record_broadcast_traces
 from talk.check import DeckReport, check_deck
 from talk.export import FRAMES, Screenshot, ScreenshotCollector, page
+from talk.pictures.slide import MODEL_LABEL
 from talk.report import summary_line
+from talk.stage.claims import format_condition
 from talk.stage.simulated import SimulatedBackend
 from tests.chromium import NEEDS_CHROMIUM, chromium
 from tests.talk.small_decks import GOOD, read
@@ -137,13 +140,25 @@ def test_animation_is_exported_as_frames_including_the_last() -> None:
     assert html.count('<figure class="film">') == 2
 
 
-def test_footer_clock_advances_across_steps() -> None:
-    _, shots = checked_deck()
-    clocks = [re.findall(r">([0-9]+):([0-9]{2})</text>", shot.frames[-1]) for shot in shots]
-    seconds = [int(found[-1][0]) * 60 + int(found[-1][1]) for found in clocks]
-    assert seconds == sorted(seconds)
-    assert seconds[0] == 0
-    assert seconds[-1] > 0
+def test_pictures_have_their_source_but_no_clock() -> None:
+    for shot in checked_deck()[1]:
+        assert MODEL_LABEL in shot.frames[-1]
+        assert not re.search(r">[0-9]+:[0-9]{2}</text>", shot.frames[-1])
+
+
+def test_claims_have_no_cue_syntax(html: str) -> None:
+    for result in checked_deck()[0].claims:
+        assert escape(format_condition(result)) not in html
+
+
+async def test_netsplit_is_exported_as_well_as_the_messages_that_end_it() -> None:
+    deck = read(
+        "```live\nbeam conflict arrows=0\n```\n```cue\non enter\nbeam duplicate\nhold\n"
+        "beam resolve\nshow beam conflict\n```\n"
+    )
+    collector = ScreenshotCollector(80, 30)
+    await check_deck(deck, SimulatedBackend(1), lambda _slide: None, on_step=collector)
+    assert [":kill" in shot.frames[0] for shot in collector.render_screenshots()] == [False, True]
 
 
 def test_notes_are_omitted_by_default() -> None:

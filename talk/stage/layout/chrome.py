@@ -60,6 +60,9 @@ def paint_footer(frame: Frame, stage: SlideScene, keys: StyledText | None = None
     drawn on the rule above it.
     """
     y, right = frame.height - 1, frame.width - LEFT
+    if stage.is_handout:
+        _paint_data_source_label(frame, stage, Box(LEFT, y, right - LEFT, 1), brief=False)
+        return
     rule = Box(LEFT, y - 1, right - LEFT, 1)
     frame.text(rule.x, rule.y, "─" * rule.width, "rule")
     if keys:
