@@ -13,6 +13,7 @@ import re
 from collections.abc import Callable, Mapping
 from contextlib import nullcontext
 from itertools import groupby
+from pathlib import Path
 from typing import Final
 
 from markdown_it.tree import SyntaxTreeNode
@@ -58,6 +59,7 @@ from talk.deck.model import (
 )
 from talk.deck.slide_draft import DeckParseState, SlideDraft
 from talk.deck.vocabulary import ActionSyntax
+from tui.keys import PROGRAM
 
 FILE_KEYS: Final = ("path", "language", "cut", "start_line", "end_line")
 CHARS_MAX: Final = 250_000
@@ -73,6 +75,7 @@ _SOURCE_CHARS_MIN: Final = 16_000
 """
 _FRAME_CHARS: Final = 1_000
 """The layout cost of an empty slide."""
+_BUNDLED_SLIDES: Final = Path(__file__).resolve().parents[1] / "slides"
 FileLoader = Callable[[str], str]
 """A function that returns the text of an included file, or raises `OSError` or `UnicodeError`."""
 
@@ -148,6 +151,8 @@ def read_deck_text(path: str) -> str:
     text = normalize_spaces(decode_text(read_file(path, BYTES_MAX)))
     if "\0" in text:
         raise ValueError("a zero byte")
+    if Path(path).resolve().parent == _BUNDLED_SLIDES:
+        return text.replace("./demo.sh", PROGRAM)  # An installed package has no launcher script.
     return text
 
 

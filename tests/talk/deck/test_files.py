@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from talk.cli import BUNDLED_DECK
 from talk.deck.model import Block, DeckError
 from talk.deck.parser import find_deck_errors, open_deck
 from tests.talk.deck.writing import fenced, mistake, read
@@ -79,3 +80,16 @@ def test_path_is_relative_to_the_deck(tmp_path: Path) -> None:
 def test_file_block_without_a_path_is_plain_code() -> None:
     (block,) = read(fenced("file", "room.ex")).slides[0].blocks
     assert shown(block) == ["room.ex"]
+
+
+@pytest.mark.parametrize("program", ["masterless", "./demo.sh"])
+def test_only_the_bundled_talk_names_the_command_that_started_it(
+    program: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("talk.deck.parser.PROGRAM", program)
+    slides = repr(open_deck(str(BUNDLED_DECK)).slides)
+    assert f"{program} mix" in slides
+    assert ("demo.sh" in slides) == (program == "./demo.sh")
+    own = tmp_path / "own.md"
+    own.write_text("Run ./demo.sh", encoding="utf-8")
+    assert "./demo.sh" in repr(open_deck(str(own)).slides)
