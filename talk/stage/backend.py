@@ -147,7 +147,21 @@ class ProcessBackend(Protocol):
         ...
 
 
-class SeekableBackend(TalkBackend, Protocol):
+@runtime_checkable
+class SkippingBackend(Protocol):
+    """A backend whose clock can run ahead of the wall clock."""
+
+    @property
+    def is_replaying_action(self) -> bool:
+        """Whether an action is waiting for its recorded duration to pass."""
+        ...
+
+    def skip_time(self, duration_us: int) -> None:
+        """Advance the clock. A recording stops at its next action and at the end of the slide."""
+        ...
+
+
+class SeekableBackend(TalkBackend, SkippingBackend, Protocol):
     """A backend that replays a recording and can seek to any slide."""
 
     def seek(self, slide: int) -> None:
@@ -156,8 +170,4 @@ class SeekableBackend(TalkBackend, Protocol):
 
     def skip(self, act: Act) -> None:
         """Seek to just after an action on the current slide. Raise `TalkBackendError` on failure."""
-        ...
-
-    def skip_time(self, duration_us: int) -> None:
-        """Seek forward by `duration_us`, but not beyond the next action or the end of the slide."""
         ...

@@ -6,7 +6,8 @@ evaluates conditions through `TimeAndState.met`, so the same deck runs on real p
 time and from a recording, and tests can use random decks and keys.
 
 A key press never shortens or overtakes a running cue, because later actions and claims depend on its
-waits and sleeps. Only going to another slide abandons a cue.
+waits and sleeps. Only going to another slide abandons a cue. `talk.stage.seeking` speeds up the clock
+instead, where that is possible.
 
 On stage, `talk.stage.navigation` shows earlier slides without moving the director. If the director
 itself returns to a slide, the cues wait for a key press, so that no fault is repeated automatically.
@@ -257,7 +258,8 @@ class DeckRunner:
         self._revisited = False
         self._return_index: int | None = None
         """Index of the main-sequence slide to return to after a question or the appendix."""
-        self._was_key_early = False
+        self.was_key_early = False
+        """Whether the forward key was pressed during the step that is still running."""
         self._orders: list[StageCommand] = []
 
     @property
@@ -346,7 +348,7 @@ class DeckRunner:
     def wait_notice(self, now: int) -> str:
         """Say what the slide waits for, if a key press came too early or the wait is overdue."""
         run = self.awaited_cue
-        if run is None or not (self._was_key_early or run.state == "late"):
+        if run is None or not (self.was_key_early or run.state == "late"):
             return ""
         step = run.step
         if run.state == "pending":
@@ -517,7 +519,7 @@ class DeckRunner:
         if self.restarts_on_key:
             self._open_slide(self.place, moment, new_cluster=True)
         elif (awaited := self.awaited_cue) and not self._did_rehearsal_move_on(awaited, moment):
-            self._was_key_early = True
+            self.was_key_early = True
         elif holding is not None:
             self._advance_cue(holding, moment)
         elif self.step < self.slide.steps:
@@ -597,7 +599,7 @@ class DeckRunner:
         become stale. Return the indexes of the cues whose action must be repeated.
         """
         self.visit += 1
-        self.preparing = False
+        self.preparing = self.was_key_early = False
         self.prepare_error = self.notice = ""
         self.entered = now
         for number, run in enumerate(self.runs):
@@ -731,7 +733,7 @@ class DeckRunner:
         self.caption = ""
         self.frozen = False
         self.live = slide.diagrams[0] if slide.diagrams else None
-        self._was_key_early = False
+        self.was_key_early = False
         self.visit += 1
         if self.is_off_script:
             self.manual_changes, self.need, self._is_cluster_spoiled = 0, None, True
@@ -832,6 +834,6 @@ class DeckRunner:
 
     def _take_pending_commands(self) -> list[StageCommand]:
         if self.awaited_cue is None:
-            self._was_key_early = False
+            self.was_key_early = False
         orders, self._orders = self._orders, []
         return orders

@@ -281,6 +281,10 @@ class RecordedBackend:
         recorded = self._next_action()
         return recorded.label if recorded is not None else ""
 
+    @property
+    def is_replaying_action(self) -> bool:
+        return self._current_action is not None and self.stands is None
+
     def skip_time(self, duration_us: int) -> None:
         self._t = min(self._t + duration_us, self._next_pause_time_us())
 

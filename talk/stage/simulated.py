@@ -341,6 +341,7 @@ class RealTimeSimBackend:
     makes = True
     missing: frozenset[int] = frozenset()
     stands: str | None = None
+    is_replaying_action = False
 
     def __init__(self, backend: SimulatedBackend) -> None:
         self._world = backend
@@ -364,6 +365,10 @@ class RealTimeSimBackend:
         passed_us, self._last_ns = (now - self._last_ns) // 1_000, now
         self._world.simulate_for(min(passed_us, CATCH_UP_MAX_US))
         return self._world.take()
+
+    def skip_time(self, duration_us: int) -> None:
+        self._world.simulate_for(duration_us)
+        self._last_ns = monotonic_ns()
 
     async def prepare(
         self, spec: ClusterSpec, *, fresh: bool, progress: ProgressSink, slide: int = 0

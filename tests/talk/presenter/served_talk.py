@@ -115,7 +115,7 @@ class Hand:
                 self.stilled = not self.stilled
             case "black":
                 self.black = not self.black
-            case "recording":
+            case "recording" | "skip":
                 pass
 
 
