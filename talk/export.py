@@ -86,8 +86,8 @@ class _Moment(Struct, frozen=True):
         before, after = self.stage.live, later.stage.live
         if self.slide_index != later.slide_index or before is None or after is None:
             return False
-        if before.options.get("arrows") == "0" and before != after:
-            return False  # This is the situation that the arrows change, such as a netsplit.
+        if before.subject == "conflict" and before != after:
+            return False  # Before its first arrow, this diagram draws the netsplit instead.
         if "arrows" in before.options:  # The speaker reveals this diagram arrow by arrow.
             return (before.kind, before.subject) == (after.kind, after.subject)
         if before != after or self.stage.caption != later.stage.caption:
