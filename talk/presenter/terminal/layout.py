@@ -35,6 +35,8 @@ def paint_presenter_view(
     return page.frame
 
 
+SHORTCUTS_MAX: Final = 4
+"""Number of recovery shortcuts that the wide layout explains. The footer names all of them."""
 LEAST: Final = (2, 3, 1, 1)
 """Minimum rows for the claims, the cues, the slide text and the next slide in the wide layout."""
 FIRST: Final = (0, 1, 0, 1, 2, 3)
@@ -51,7 +53,8 @@ def _paint_wide_layout(painter: PresenterPainter) -> None:
     width, height = frame.width, frame.height
     left, middle = 3, width * 55 // 100
     column, side = middle - left - 3, width - middle - 4
-    ways = -(-len(moment.fallbacks) // 2)
+    shortcuts = moment.fallbacks[:SHORTCUTS_MAX]
+    ways = -(-len(shortcuts) // 2)
     bottom = height - 8 - ways  # Reserve rows for the cluster, shortcuts, overview and footer.
     painter.draw_horizontal_rule(1)
     frame.text(1, 2, "NOTES", "muted")
@@ -75,7 +78,7 @@ def _paint_wide_layout(painter: PresenterPainter) -> None:
         y = painter.draw_lines(middle + 2, y + 1, y + 1 + available, lines) + 1
     painter.draw_horizontal_rule(bottom)
     _paint_cluster_status(painter, bottom + 1)
-    for index, way in enumerate(moment.fallbacks):
+    for index, way in enumerate(shortcuts):
         x, y = (left, middle)[index % 2], bottom + 2 + index // 2
         frame.text(x, y, way.key, "key" if way.available else "faint")
         available = (middle - 2 if x == left else width - 1) - x - 3

@@ -119,9 +119,9 @@ KEYS: Final = (
     ("g", "slide"),
     ("R", "recording"),
     ("N", "restart"),
-    ("q", "quit"),
     ("B", "black"),
     ("S", "hide"),
+    ("q", "quit"),
     ("↑↓", "notes"),
 )
 
