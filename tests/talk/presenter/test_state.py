@@ -196,7 +196,7 @@ async def test_pace_uses_rehearsal_medians_if_available() -> None:
 async def test_recovery_options_reflect_what_is_available() -> None:
     async with presented() as talk:
         ways = {way.key: way for way in talk.moment().fallbacks}
-        assert list(ways) == ["R", "N", "S", "B"]
+        assert list(ways) == ["R", "N", "S", "B", "F5"]
         assert not ways["R"].available, "this deck names no recording"
         assert not ways["S"].available, "nothing live is on the first slide"
         await talk.press("next")

@@ -31,6 +31,7 @@ from talk.stage.director import (
     FirstActionDone,
     SlideEntered,
 )
+from talk.stage.wait_text import describe_wait
 from tests.talk.stage.decks import KEY, Board, cue, deck, slide, so
 
 FIVE = ClusterSpec()
@@ -165,9 +166,9 @@ def test_early_space_names_each_wait_until_the_step_has_finished() -> None:
     notice = board.director.wait_notice
     assert not notice(board.now)
     board.space()
-    assert "kill n4" in notice(board.now)
+    assert describe_wait(KILL) in notice(board.now)
     board.did()
-    assert "suspected" in notice(board.now)
+    assert describe_wait(SUSPECT) in notice(board.now)
     board.true.add("suspected")
     board.passes()
     assert "2 s" in notice(board.now)
