@@ -27,6 +27,7 @@ from talk.stage.claims import format_claim
 from talk.stage.measures import MEASURES
 from talk.stage.pair_worker import ExperimentWorkers
 from talk.stage.simulated import SimulatedBackend
+from tui.keys import PROGRAM
 
 SEED = 7
 CLAIMS_MIN = 45
@@ -171,7 +172,7 @@ def test_notes_mark_every_key_press() -> None:
 
 def test_last_slide_gives_the_mix_command() -> None:
     last = main_slides()[-1]
-    assert any("./demo.sh mix" in line_text(line) for block in last.blocks for line in block.lines)
+    assert any(f"{PROGRAM} mix" in line_text(line) for block in last.blocks for line in block.lines)
 
 
 @pytest.mark.slow

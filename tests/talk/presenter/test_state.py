@@ -200,7 +200,12 @@ async def test_recovery_options_reflect_what_is_available() -> None:
         assert not ways["R"].available, "this deck names no recording"
         assert not ways["S"].available, "nothing live is on the first slide"
         await talk.press("next")
-        assert {way.key for way in talk.moment().fallbacks if way.available} == {"N", "S", "B"}
+        assert {way.key for way in talk.moment().fallbacks if way.available} == {
+            "N",
+            "S",
+            "B",
+            "F5",
+        }
         await talk.press("still")
         await talk.press("black")
         assert len(talk.moment().states) == 2
