@@ -5,6 +5,8 @@
 #   kill NODE, restart NODE, pause NODE, resume NODE
 #   split NODE,NODE           drop all packets between these nodes and the other nodes
 #   mend                      end the split
+#   diverge                   split off n4 and n5, and give room-7 4 and 10 answers on the two sides
+#   merge                     end that split, and report how the duplicate exits and what is left
 #   audit                     read every acknowledged answer back; fails if a room doesn't respond
 #
 # A command is done when the cluster has settled. The script prints the events of `stage.exs`.
@@ -15,6 +17,9 @@ defmodule Final do
 
   @names ~w(n1 n2 n3 n4 n5)
   @rooms for i <- 1..12, do: "room-#{i}"
+  @duplicated "room-7"
+  @large_side ~w(n1 n2 n3)
+  @small_side ~w(n4 n5)
   @poll_every_ms 100
   @settle_within_ms 30_000
 
@@ -77,7 +82,42 @@ defmodule Final do
     launch("audit #{Enum.join(one_node_per_side(), " ")}")
   end
 
+  defp execute(["diverge"]) do
+    launch("partition #{Enum.join(@small_side, " ")}")
+
+    settle(fn -> connected?(@large_side) and connected?(@small_side) end) ||
+      raise "the nodes have not detected the split"
+
+    answer(@large_side, 1..4)
+    answer(@small_side, 5..14)
+
+    for side <- [@large_side, @small_side],
+        do: say("holds #{home(side)} #{@duplicated} #{count_answers(side)}")
+  end
+
+  defp execute(["merge"]) do
+    given = count_answers(@large_side) + count_answers(@small_side)
+    monitor = Process.monitor(room_process(@small_side))
+    launch("heal")
+
+    receive do
+      {:DOWN, ^monitor, :process, room, reason} ->
+        say("exited #{short(node(room))} #{inspect(reason)}")
+    after
+      @settle_within_ms -> raise "the duplicate is still running"
+    end
+
+    say("counted #{@duplicated} #{given} #{count_answers(@names)}")
+  end
+
   defp execute(_), do: raise("unknown command")
+
+  defp answer(side, players) do
+    for player <- players do
+      settle(fn -> on(home(side), MergingRoom, :answer, [@duplicated, player, :b]) == :got_it end) ||
+        raise "an answer was not acknowledged"
+    end
+  end
 
   defp launch(request) do
     say("launcher #{request}")
@@ -97,6 +137,20 @@ defmodule Final do
       if rooms != old_rooms, do: say(Enum.join(["runs", name | rooms], " "))
       update(:views, &Map.put(&1, name, {peers, rooms}))
     end
+  end
+
+  defp home(side), do: short(Quiz.Placement.home(@duplicated, Enum.map(side, &node_name/1)))
+
+  defp room_process(side) do
+    case on(home(side), Rooms, :whereis, [MergingRoom, @duplicated]) do
+      pid when is_pid(pid) -> pid
+      _ -> raise "run `beam diverge` first"
+    end
+  end
+
+  # Asks only the room's process, because `MergingRoom.answers/1` would also read the replicas.
+  defp count_answers(side) do
+    MapSet.size(on(home(side), GenServer, :call, [room_process(side), :answers]))
   end
 
   defp one_node_per_side do

@@ -1,8 +1,7 @@
-"""A sequence diagram of the messages with which `:global` resolves a name conflict."""
+"""A room that runs twice, and the messages that kill or merge the duplicate after the heal."""
 
 from __future__ import annotations
 
-from functools import partial
 from operator import attrgetter
 from typing import Final
 
@@ -11,11 +10,12 @@ from msgspec.structs import replace
 
 from cluster.values.members import NodeId
 from cluster.values.process_messages import ProcessMessage
-from talk.pictures.bars import Bar, paint_with_figures
+from talk.pictures.bars import Bar
 from talk.pictures.big_font import render_large_text
+from talk.pictures.story.split import paint_healed_wall
 from talk.pictures.tiles import paint_tile, supports_half_blocks
 from talk.pictures.views.copies import paint_wall
-from talk.pictures.views.sequence import paint_large_sequence, revealed_rows
+from talk.pictures.views.sequence import ROOMY_HEIGHT, paint_large_sequence
 from tui.draw.frame import Frame
 from tui.draw.panel import Box
 from tui.scene import Scene
@@ -34,10 +34,18 @@ class NameConflict(Struct, frozen=True):
     answers: dict[NodeId, int] = {}
     """The number of answers that the room on each node has acknowledged."""
     messages: tuple[ProcessMessage, ...] = ()
-    """The name tables and exit signals that the two nodes have sent to each other."""
+    """The name tables, exit signals and merges that the two nodes have sent to each other."""
     exits: dict[NodeId, str] = {}
     """The exit reason of each room that has ended, as a monitor reported it."""
     answers_left: int | None = None
+
+
+def ends_duplicate(message: ProcessMessage) -> bool:
+    """Return whether a message is a call of `Process.exit/2`, or a room's handoff of its answers."""
+    if message.kind == "exit":
+        return not message.linked
+    # A replica also receives `:merge`, but under its registered name.
+    return (message.kind, message.tag) == ("call", ":merge") and not message.receiver.name
 
 
 def conflict_rows(conflict: NameConflict) -> list[SequenceRow]:
@@ -47,7 +55,8 @@ def conflict_rows(conflict: NameConflict) -> list[SequenceRow]:
     rows = [note_row(0, second, (f"a second {room} runs here", "duplicate"), "warn")]
     rows += [message_row(TrackedMessage(each), attrgetter("tag")) for each in conflict.messages]
     for node, reason in conflict.exits.items():
-        rows.append(note_row(0, node, (f"{room} exits: {reason}", reason), "bad", "decision"))
+        role = "good" if reason == ":normal" else "bad"
+        rows.append(note_row(0, node, (f"{room} exits: {reason}", reason), role, "decision"))
     return rows
 
 
@@ -69,22 +78,46 @@ def _paint_netsplit(scene: Scene, conflict: NameConflict, width: int, height: in
 def paint_name_conflict(
     scene: Scene, conflict: NameConflict, arrows: int | None, width: int, height: int
 ) -> Frame:
-    """Draw the first `arrows` messages, or only the exit signals if `arrows` is None."""
+    """Draw the first `arrows` messages, or only the decisive message if `arrows` is None."""
     if arrows == 0:
         return _paint_netsplit(scene, conflict, width, height)
-    signals = tuple(each for each in conflict.messages if each.kind == "exit")
+    frame, revealed = Frame(width, height), _revealed_part(conflict, arrows)
+    frame.paste(paint_large_sequence(scene, _sequence(revealed), arrows, width, height - 1), 0, 1)
+    if conflict.messages or conflict.exits:
+        paint_healed_wall(frame, Box(width // 2, 1, 1, 3 if height > ROOMY_HEIGHT else 1))
+    return frame
+
+
+def conflict_figures(conflict: NameConflict, arrows: int | None) -> list[Bar]:
+    """Return the number of answers that are left, once the diagram has revealed every step."""
+    if arrows == 0 or not conflict.answers:
+        return []
+    left, given = _revealed_part(conflict, arrows).answers_left, sum(conflict.answers.values())
+    if left is None:
+        return []
+    return [Bar("", left, f"of {given} answers kept", "good" if left == given else "bad")]
+
+
+def _revealed_part(conflict: NameConflict, arrows: int | None) -> NameConflict:
+    decisive = tuple(filter(ends_duplicate, conflict.messages))
     if arrows is None:
-        conflict = replace(conflict, messages=signals)
-    elif not signals:
-        # The exit can be reported before its signal is decoded, and must not be revealed early.
-        conflict = replace(conflict, exits={}, answers_left=None)
-    roles = {node: f"({counted(count, 'answer')})" for node, count in conflict.answers.items()}
-    diagram = SequenceDiagram(tuple(conflict_rows(conflict)), roles, frozenset(roles))
-    figures: list[Bar] = []
-    if conflict.answers_left is not None and len(revealed_rows(diagram, arrows)) == len(
-        diagram.rows
-    ):
-        unit = f"of {sum(conflict.answers.values())} answers are left"
-        figures.append(Bar("", conflict.answers_left, unit, "bad"))
-    paint = partial(paint_large_sequence, scene, diagram, arrows)
-    return paint_with_figures(paint, figures, width, height, glyphs=scene.glyphs)
+        return replace(conflict, messages=decisive[:1])
+    if not decisive:
+        # The exit can be reported before its cause is decoded, and must not be revealed early.
+        return replace(conflict, exits={}, answers_left=None)
+    if arrows < len(conflict.messages):
+        return replace(conflict, answers_left=None)
+    return conflict
+
+
+def _sequence(conflict: NameConflict) -> SequenceDiagram:
+    roles = {node: f"({_answers_on(conflict, node)})" for node in conflict.answers}
+    return SequenceDiagram(tuple(conflict_rows(conflict)), roles, frozenset(roles))
+
+
+def _answers_on(conflict: NameConflict, node: NodeId) -> str:
+    if conflict.answers_left is None:
+        return counted(conflict.answers[node], "answer")
+    if node in conflict.exits:
+        return f"had {conflict.answers[node]}"
+    return counted(conflict.answers_left, "answer")

@@ -7,13 +7,12 @@ import asyncio
 import sys
 
 from talk.stage.beam.processes import is_elixir_installed
-from talk.stage.beam.recorder import SPLIT_SIDES, record_erlang_session
+from talk.stage.beam.recorder import record_erlang_session, record_final_design
 
 if __name__ == "__main__":
     if not is_elixir_installed():
         sys.exit("recording requires Elixir (mix) and Erlang")
     if sys.argv[1:] == ["final"]:
-        for side in SPLIT_SIDES:
-            asyncio.run(record_erlang_session(final_design=True, side=side))
+        asyncio.run(record_final_design())
     else:
         asyncio.run(record_erlang_session())

@@ -111,8 +111,10 @@ class BeamCluster:
         real_time: bool = True,
         recording_path: Path = RECORDED,
         final: bool = False,
+        decodes_messages: bool = True,
     ) -> None:
         self.final = final
+        self._decodes_messages = decodes_messages
         self.live = use_real_nodes and is_elixir_installed()
         self.view = ClusterView()
         self.error_message = ""
@@ -184,7 +186,9 @@ class BeamCluster:
         self._up.clear()
         self._exited = False
         if self.live:
-            self._nodes = BeamNodes(self._on_output, final_design=self.final)
+            self._nodes = BeamNodes(
+                self._on_output, final_design=self.final, decodes_messages=self._decodes_messages
+            )
             try:
                 await self._nodes.start()
                 await self._await_with_timeout(UP_WITHIN_S, self._up.wait(), is_prefetch=True)

@@ -1,4 +1,4 @@
-"""The output lines that describe a `:global` name conflict.
+"""The output lines that describe a room that runs twice.
 
 The controller prints `holds`, `exited` and `counted`. The messages come from the decoder in the
 nodes' proxies, and become lines too, so that a recorded run can replay them:
@@ -16,16 +16,16 @@ from msgspec.structs import replace
 from cluster.facts import MessagesObserved, Payload
 from cluster.values.members import NodeId
 from cluster.values.process_messages import ProcessMessage, ProcessRef
-from talk.pictures.views.name_conflict import NameConflict
+from talk.pictures.views.name_conflict import NameConflict, ends_duplicate
 
 
 def message_lines(payload: Payload) -> Iterator[str]:
-    """Yield a line for each name table of `:global`, and for each call of `Process.exit/2`."""
+    """Yield a line for each name table of `:global`, and for each message that ends a duplicate."""
     if not isinstance(payload, MessagesObserved):
         return
     for message in payload.messages:
         is_name_table = (message.library, message.tag) == (":global", ":exchange")
-        if is_name_table or (message.kind == "exit" and not message.linked):
+        if is_name_table or ends_duplicate(message):
             sender, receiver = _without_host(message.sender), _without_host(message.receiver)
             encoded = msgspec.json.encode(replace(message, sender=sender, receiver=receiver))
             yield f"message {encoded.decode()}"

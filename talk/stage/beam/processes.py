@@ -49,9 +49,17 @@ class BeamNodes:
     """The nodes and their controller, `demo/stage.exs`, which describes the lines that it accepts
     and prints. With `final_design`, the controller is `demo/final.exs`, and there are five nodes with the
     settings of `masterless mix --no-connect`. All of them exit when the current process exits.
+
+    Decoding the messages between the nodes costs CPU time, so disable it if there are players.
     """
 
-    def __init__(self, on_output: Callable[[str], None], *, final_design: bool = False) -> None:
+    def __init__(
+        self,
+        on_output: Callable[[str], None],
+        *,
+        final_design: bool = False,
+        decodes_messages: bool = True,
+    ) -> None:
         self._on_line = on_output
         self._script = "demo/final.exs" if final_design else "demo/stage.exs"
         options = BeamOptions(
@@ -68,7 +76,7 @@ class BeamNodes:
         from tui.sources.beam import MessageTap
 
         self._lab = BeamLab(options, LabFactEmitter(lambda _fact: None))
-        self._tap = None if final_design else MessageTap(self._lab, self._on_traffic)
+        self._tap = MessageTap(self._lab, self._on_traffic) if decodes_messages else None
         self._process: Process | None = None
         self._players: Players | None = None
         self._task: asyncio.Task[None] | None = None

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Sequence
 from datetime import date
 from time import time_ns
 from typing import Final
@@ -51,9 +52,23 @@ FINAL_COMMANDS: Final = (  # verbatim
 )
 SPLIT_SIDES: Final = ("n4,n5", "n1,n2")
 """The small sides that a deck can split off without Elixir. Each has its own recorded run."""
+MERGE_COMMANDS: Final = ((1.0, "diverge"), (2.0, "merge"))  # verbatim
 
 
-async def record_erlang_session(*, final_design: bool = False, side: str = SPLIT_SIDES[0]) -> None:
+async def record_final_design() -> None:
+    """Record one run with players for each split, and then the merge of one room."""
+    for side in SPLIT_SIDES:
+        commands = [(seconds, text.format(side=side)) for seconds, text in FINAL_COMMANDS]
+        await record_erlang_session(commands, final_design=True, decodes_messages=False)
+    await record_erlang_session(MERGE_COMMANDS, final_design=True)
+
+
+async def record_erlang_session(
+    commands: Sequence[tuple[float, str]] = RECORDED_COMMANDS,
+    *,
+    final_design: bool = False,
+    decodes_messages: bool = True,
+) -> None:
     """Run the commands on real nodes, and print their output in the `BeamRecording` format."""
     began = time_ns()
 
@@ -70,13 +85,12 @@ async def record_erlang_session(*, final_design: bool = False, side: str = SPLIT
             print((time_ns() - began) // 1_000, line, flush=True)  # noqa: T201
 
     up, done = asyncio.Event(), asyncio.Event()
-    nodes = BeamNodes(on_output_line, final_design=final_design)
+    nodes = BeamNodes(on_output_line, final_design=final_design, decodes_messages=decodes_messages)
     try:
         await nodes.start()
         await up.wait()
         await asyncio.sleep(1)
-        for seconds, template in FINAL_COMMANDS if final_design else RECORDED_COMMANDS:
-            command = template.format(side=side)
+        for seconds, command in commands:
             print(f"> {command}", flush=True)  # noqa: T201
             began = time_ns()
             done.clear()

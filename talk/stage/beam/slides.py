@@ -8,7 +8,7 @@ from functools import partial
 from typing import Final
 
 from talk.deck.model import Deck, Slide, diagrams_of, is_in_main_sequence, slide_actions
-from talk.deck.vocabulary import BEAM, BEAM_FINAL_ACTS
+from talk.deck.vocabulary import BEAM, BEAM_FINAL_ACTS, BEAM_MERGE_ACTS
 from talk.pictures.beam import STARTING, STARTING_TEXT
 from talk.stage.beam.cluster import RECORDED_FINAL, BeamCluster, BeamError
 
@@ -40,12 +40,16 @@ class BeamSlideController:
 
     The final design has its own nodes. They keep running up to the last slide that uses them, so
     that a later slide can audit the answers that they acknowledged.
+
+    A slide that merges a room has five more nodes. Their start takes enough CPU time to delay another
+    cluster's probes, so they don't start before the last earlier slide with claims has ended.
     """
 
     def __init__(self, deck: Deck, *, use_real_nodes: bool, real_time: bool) -> None:
         new_cluster = partial(BeamCluster, use_real_nodes=use_real_nodes, real_time=real_time)
         self._earlier, self._timed = new_cluster(), new_cluster()
-        self._final = new_cluster(recording_path=RECORDED_FINAL, final=True)
+        self._final = new_cluster(recording_path=RECORDED_FINAL, final=True, decodes_messages=False)
+        self._merging = new_cluster(recording_path=RECORDED_FINAL, final=True)
         self.cluster = self._earlier
         """The nodes of the current slide."""
         self.is_restarting = False
@@ -71,11 +75,16 @@ class BeamSlideController:
             if not each.isdisjoint(BEAM_FINAL_ACTS)
         }
         """For the index of each slide that uses the final design, whether it needs new nodes."""
+        self._merge_slides = {
+            place for place, each in enumerate(commands) if not each.isdisjoint(BEAM_MERGE_ACTS)
+        }
+        self._has_claims = [bool(slide.claims) for slide in deck.slides]
         self._comparing = [_shows_detection_times(slide) for slide in deck.slides]
         self._timing = [c and not a for c, a in zip(self._comparing, self._acting, strict=True)]
         """For each slide, whether it shows the comparison without injecting its own faults."""
         self._used = [
             place not in self._final_slides
+            and place not in self._merge_slides
             and not self._timing[place]
             and (self._acting[place] or any(s.kind == BEAM for s in diagrams_of(slide)))
             for place, slide in enumerate(deck.slides)
@@ -89,8 +98,11 @@ class BeamSlideController:
         """Prepare the BEAM nodes for the slide at index `slide_index`."""
         is_restart, self.is_restarting, self._place = self.is_restarting, False, slide_index
         self._prepare_final_demo_nodes(slide_index)
+        self._prepare_merge_nodes(slide_index)
         upcoming = slice(slide_index, slide_index + 1 + AHEAD)
-        if slide_index in self._final_slides:
+        if slide_index in self._merge_slides:
+            self.cluster = self._merging
+        elif slide_index in self._final_slides:
             self.cluster = self._final
         elif self._acting[slide_index]:
             self.cluster, self._compared = self._earlier, False
@@ -138,6 +150,15 @@ class BeamSlideController:
             slides and self._is_main[slide_index] and not min(slides) <= slide_index <= max(slides)
         ):
             self._enqueue_task(self._final, self._final.stop)
+
+    def _prepare_merge_nodes(self, slide_index: int) -> None:
+        """Start or reset the nodes if a merge is the next demonstration. Otherwise, stop them."""
+        for index in range(slide_index, slide_index + 1 + AHEAD):
+            if index in self._merge_slides and not any(self._has_claims[slide_index:index]):
+                self._enqueue_task(self._merging, self._merging.reset_nodes)
+                return
+        if self._merging in self._tasks:
+            self._enqueue_task(self._merging, self._merging.stop)
 
     @property
     def footer_note(self) -> str:
@@ -203,7 +224,8 @@ class BeamSlideController:
         for task in self._tasks.values():
             task.cancel()
         await asyncio.gather(*self._tasks.values(), return_exceptions=True)
-        await asyncio.gather(self._earlier.stop(), self._timed.stop(), self._final.stop())
+        clusters = (self._earlier, self._timed, self._final, self._merging)
+        await asyncio.gather(*(cluster.stop() for cluster in clusters))
 
 
 def _shows_detection_times(slide: Slide) -> bool:

@@ -167,7 +167,7 @@ HOLDS: dict[str, Callable[[float, float], bool]] = {
     ">=": lambda a, b: a >= b,
     "<=": lambda a, b: a <= b,
 }
-BY_HAND = {"terms-refused", "answers-in", "kill-signals", "acked-with"}
+BY_HAND = {"terms-refused", "answers-in", "kill-signals", "merge-calls", "acked-with"}
 """The metrics that are tested below with handwritten events instead of a scenario."""
 
 
@@ -229,9 +229,16 @@ def test_stale_term_rejections_are_counted_with_their_fact() -> None:
 
 
 @pytest.mark.parametrize(
-    ("kind", "tag", "count"), [("exit", ":kill", 1), ("exit", ":normal", 0), ("cast", ":kill", 0)]
+    ("kind", "tag", "kills", "merges"),
+    [
+        ("exit", ":kill", 1, 0),
+        ("exit", ":normal", 0, 0),
+        ("cast", ":kill", 0, 0),
+        ("call", ":merge", 0, 1),
+        ("cast", ":merge", 0, 0),
+    ],
 )
-def test_only_an_exit_signal_counts_as_a_kill(kind, tag, count) -> None:
+def test_kills_and_merges_are_counted_by_kind_and_tag(kind, tag, kills, merges) -> None:
     since = FactStatistics(ClusterView(), SECOND)
     sender, receiver = ProcessRef(NodeId("n1"), ""), ProcessRef(NodeId("n2"), "")
     message = ProcessMessage(1, SECOND, kind, sender, receiver, tag=tag, text="", size=1)
@@ -239,7 +246,8 @@ def test_only_an_exit_signal_counts_as_a_kill(kind, tag, count) -> None:
         [Fact(NodeId("lab"), 1, 1, SECOND, SECOND, MessagesObserved((message,)), (), "reported")]
     )
     evidence = ClusterStats(ClusterView(), SECOND, since)
-    assert MEASURES["kill-signals"].read(evidence, ()).value == count
+    assert MEASURES["kill-signals"].read(evidence, ()).value == kills
+    assert MEASURES["merge-calls"].read(evidence, ()).value == merges
 
 
 def test_answers_in_uses_the_last_count_of_the_room() -> None:

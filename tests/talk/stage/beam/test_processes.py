@@ -68,13 +68,27 @@ async def test_beam_nodes_execute_commands() -> None:
         await cluster.stop()
 
 
+async def test_duplicate_room_merges_after_a_netsplit() -> None:
+    cluster = BeamCluster(final=True)
+    try:
+        for command in ("diverge", "merge"):
+            await cluster.run_command((command,))
+        cluster.take_new_facts()
+        assert cluster.live, cluster.error_message
+        conflict = cluster.status.conflict
+        assert conflict.answers == {"n1": 4, "n5": 10}
+        assert (conflict.exits, conflict.answers_left) == ({"n5": ":normal"}, 14)
+    finally:
+        await cluster.stop()
+
+
 def acknowledged(cluster: BeamCluster) -> int:
     cluster.take_new_facts()
     return cluster.view.load.acknowledged if cluster.view.load else 0
 
 
 async def test_audit_finds_every_answer_after_a_kill_and_during_a_netsplit() -> None:
-    cluster = BeamCluster(final=True)
+    cluster = BeamCluster(final=True, decodes_messages=False)
     try:
         for command in ("final", "kill n3", "split n1,n2"):
             await cluster.run_command(tuple(command.split()))
