@@ -188,7 +188,7 @@ async def test_recorded_run_is_used_and_labelled_without_elixir(
         await cluster.run_command(words)
     cluster.advance_clock(90_000_000)
     cluster.take_new_facts()
-    assert "Elixir 1.19" in cluster.status.recorded
+    assert "Elixir 1.14" in cluster.status.recorded
     assert cluster.status.stop is not None
     assert 45 <= cluster.status.stop.after_s <= 80
     with pytest.raises(BeamError, match="“crash room-9”"):
