@@ -458,6 +458,23 @@ defmodule FiveNodesTest do
       await_all_at_home(kill(n, victim, "TERM"))
     end
 
+    # The replicas restore the answers even without `prep_stop`, so only the exit reason differs.
+    test "prep_stop ends a room by a handoff, before its supervisor shuts it down", %{n: n} do
+      [{victim, room}] = open_at_home(n)[@room]
+      observer = hd(@names -- [victim])
+
+      stop_and_observe = """
+      monitor = Process.monitor(room)
+      :erpc.cast(node(room), System, :stop, [])
+      receive do: ({:DOWN, ^monitor, :process, _room, reason} -> reason)
+      """
+
+      {reason, _binding} = on(n, observer, Code, :eval_string, [stop_and_observe, [room: room]])
+      {peer, _node, _pid} = n[victim]
+      eventually(fn -> not Process.alive?(peer) end)
+      assert reason == :normal
+    end
+
     test "a draining node starts no room, even for a caller that doesn't know yet", %{n: n} do
       open_at_home(n)
       victim = home(n, @room)
