@@ -8,9 +8,6 @@ the design has evolved.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from itertools import pairwise
-from math import cos, pi, sin
-from random import Random
 from typing import Final
 
 from cluster.config import RingConfig
@@ -28,7 +25,7 @@ from talk.pictures.tiles import (
 )
 from tui.draw.cluster_diagram import Arrow, ClusterDiagram
 from tui.draw.cluster_drawing import draw_cluster
-from tui.draw.frame import DOTS_X, DOTS_Y, CellStyle, DotRaster, Frame, intern_style
+from tui.draw.frame import Frame
 from tui.draw.node_box import NodeBox
 from tui.draw.panel import Box
 from tui.draw.ring_band import Arc, ReplicaMark, RingSegment
@@ -59,8 +56,6 @@ WIDTH_MIN: Final = 60
 _BESIDE_FIGURES: Final = ("fan-out", "join", "merge", "partial-views")
 """The diagrams that are narrow enough for a figure beside them on 80 columns."""
 ROWS_MIN: Final = 7
-PEERS: Final = 24
-"""Number of nodes in the diagram of partial views."""
 _CLIENTS, _NODE, _MASTER = "accent", "node.bg", MASTER_FILL
 
 
@@ -298,31 +293,6 @@ def _paint_ring(grid: _GridPainter) -> DiagramCaption:
     return "No master: any node can take any request."
 
 
-def _paint_partial_membership(grid: _GridPainter) -> DiagramCaption:
-    box = grid.box
-    radius = min(box.width * DOTS_X, box.height * DOTS_Y) / 2 - 2
-    centre_x, centre_y = box.width * DOTS_X / 2, box.height * DOTS_Y / 2
-    angles = [2 * pi * peer / PEERS for peer in range(PEERS)]
-    points = [(centre_x + radius * sin(a), centre_y - radius * cos(a)) for a in angles]
-    order = Random(3).sample(range(1, PEERS), PEERS - 1)
-    active = (5, 11, 17)
-    dots = DotRaster(box.width, box.height)
-    for first, second in pairwise(order):
-        dots.draw_line(
-            points[first], points[second], intern_style(CellStyle("thread")), spacing=2.0
-        )
-    for peer in active:
-        dots.draw_line(
-            points[0], points[peer], intern_style(CellStyle("accent", bold=True)), priority=1
-        )
-    dots.copy_to_frame(grid.frame, box.x, box.y, grid.scene.glyphs)
-    for peer, (x, y) in enumerate(points):
-        role = "crown" if peer == 0 else "accent" if peer in active else "alive"
-        position = box.x + int(x) // DOTS_X, box.y + int(y) // DOTS_Y
-        grid.frame.text(*position, SETS[grid.scene.glyphs].alive, role, bold=True)
-    return "A small example: the top node needs only 3 links."
-
-
 def _paint_join(grid: _GridPainter) -> DiagramCaption:
     final_design.paint_join(grid.frame, grid.scene, grid.box)
     return "Rooms move only to the new node. The others stay."
@@ -343,6 +313,16 @@ _FAN_OUT: Final = NodeRow(
     (dict.fromkeys(("n2", "n3", "n4", "n5"), Content(("60 viewers",), fill="done.bg")),),
     "n1 sends the question",
     message="1 message",
+)
+_PARTIAL_VIEW: Final = NodeRow(
+    (
+        dict.fromkeys(
+            ("n17", "n240", "n512", "n733", "n901"),
+            Content(("passes it on", "relays"), fill="done.bg"),
+        ),
+    ),
+    "any node sends the question",
+    message="link",
 )
 _PAINTERS: Final[dict[str, _Painter]] = {
     "single": _paint_single_node,
@@ -376,7 +356,9 @@ _PAINTERS: Final[dict[str, _Painter]] = {
         final_design.DRAIN, "A node that leaves first sends each room to its next home."
     ),
     "ring": _paint_ring,
-    "partial-views": _paint_partial_membership,
+    "partial-views": _node_row_painter(
+        _PARTIAL_VIEW, "Each node links to about 5 others, not to all."
+    ),
 }
 """The painter of each stop. A painter returns the sentence that explains its diagram."""
 

@@ -28,7 +28,7 @@ def test_readme_and_slide_name_the_kernel_settings_of_the_release() -> None:
     assert len(flags) == 2
     readme = (PROJECT / "README.md").read_text().splitlines()
     (command,) = (line for line in readme if line.startswith("iex "))
-    *_, caption = open_deck(str(BUNDLED_DECK)).slides[17].cue_steps(Say)
+    *_, caption = open_deck(str(BUNDLED_DECK)).slides[25].cue_steps(Say)
     for flag in flags:
         assert flag in command
         assert flag.removeprefix("-kernel ") in caption.text

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from cluster.experiments.overlay.simulation import record_broadcast_traces
+from cluster.experiments.overlay.simulation import PEERS, record_broadcast_traces
 from cluster.experiments.pairs.model import PAIRS
 from talk.check import DeckReport, check_deck, experiments_with_claims
 from talk.cli import BUNDLED_DECK
@@ -38,10 +38,11 @@ KEY_PRESSES_MAX = 6
 MAIN_TERMS = (
     *("quorum", "netsplit", "split brain", "hinted handoff", "Consistent hashing", "CRDT", "SWIM"),
     *("max_restarts", ":pg", "libcluster", "DNSCluster", "Phoenix.PubSub", "Presence"),
+    *("libring", "DeltaCrdt", "ProcessHub", "prep_stop"),
 )
 OTHER_TERMS = (
     *("Merkle tree", "Registry", ":erpc"),
-    *("Horde", "libring", "DeltaCrdt", "Mnesia", "Raft"),
+    *("Horde", "Mnesia", "Raft"),
 )
 
 
@@ -95,17 +96,13 @@ def test_no_main_slide_ends_on_a_bar_chart() -> None:
     assert "bars" not in {diagram.kind for diagram in last_diagrams}
 
 
-def test_final_design_is_drawn_whole_in_parts_and_again_at_the_end() -> None:
+def test_final_design_is_drawn_only_on_slides_without_a_demonstration() -> None:
     drawn = {
         slide.number: [each.subject for each in diagrams_of(slide) if each.kind == "architecture"]
         for slide in main_slides()
     }
-    assert drawn[18] == ["masterless"]
-    assert (drawn[19], drawn[20], drawn[24]) == (
-        ["home", "join"],
-        ["duplicate", "merge"],
-        ["drain"],
-    )
+    assert drawn[18] == drawn[20] == drawn[24] == []
+    assert drawn[19] == ["home", "join"]
     assert drawn[30] == ["masterless"]
 
 
@@ -210,7 +207,8 @@ def test_broadcast_on_the_overlay_slide_reaches_all_700_survivors() -> None:
     _, _, disaster, _ = record_broadcast_traces(StageOptions().seed)
     assert disaster.count_peers_reached_by(disaster.duration_us) == disaster.live_peer_count == 700
     figures = [diagram.options for slide in main_slides() for diagram in diagrams_of(slide)]
-    assert f"{disaster.links}_links" in [options.get("figure") for options in figures]
+    links_per_node = round(2 * disaster.links / PEERS)
+    assert f"{links_per_node}_links_per_node" in [options.get("figure") for options in figures]
 
 
 async def check_on_simulated_nodes(seed: int) -> DeckReport:

@@ -73,7 +73,7 @@ def _drained() -> NodeRow:
     return NodeRow((contents,), _CLIENTS, (hand_off,), focus=(old_home, new_home))
 
 
-WHOLE: Final = NodeRow((_contents(FIVE, "answer B"),), _CLIENTS, (_replication(FIVE),))
+WHOLE: Final = NodeRow((_contents(FIVE, ""),), _CLIENTS, (_replication(FIVE),))
 SPLIT: Final = NodeRow(
     (_contents(LARGE_SIDE, "4 answers"), _contents(SMALL_SIDE, "10 answers")),
     _CLIENTS,

@@ -46,11 +46,14 @@ def paint_outcome(frame: Frame, scene: Scene, write: ScriptedWrite, box: Box) ->
     role, title = _ROLES[word], f"{write.value} {word}"
     area, band = box.split_bottom(1)
     # The large font has only capitals, so it would misrepresent any other value.
-    if title.isupper() and supports_half_blocks(scene):
-        letters = render_large_text(title, area.width, area.height) or []
+    is_large = title.isupper() and supports_half_blocks(scene)
+    if is_large and (letters := render_large_text(title, area.width, area.height)):
         for y, row in enumerate(letters, area.bottom - len(letters)):
             paint_centred(frame, area, y, row, role)
-    text = first_fitting([f"{word}: {reason}", word], band.width)
+        frame.add_alt_text(f"{word}: {reason}")
+        text = first_fitting([reason, word], band.width)
+    else:
+        text = first_fitting([f"{word}: {reason}", word], band.width)
     paint_tile(frame, band, [text], role, half_blocks=False)
 
 

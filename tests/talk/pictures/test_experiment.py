@@ -19,7 +19,7 @@ from tests.talk.pictures.slide_steps import SEED, body_text, deck_at, steps_of
 from tests.talk.small_decks import read
 
 LOST, REFUSED, KEPT = "Two masters", "In a netsplit, the minority", "Without a master"
-QUORUM = "Don't say"
+QUORUM, DRAIN = "Don't say", "Drain a node"
 DECK_TEXT = Path(BUNDLED_DECK).read_text("utf-8")
 BOTH_SIZES = pytest.mark.parametrize("size", [(120, 36), (80, 24)])
 Size = tuple[int, int]
@@ -38,7 +38,7 @@ async def run_changed_slide(title: str, old: str, new: str) -> tuple[list[str], 
     slide = DECK_TEXT[DECK_TEXT.index(f"\n{title}") :].partition("<!-- end_slide -->")[0]
     scenes: list[SlideScene] = []
     report = await check_deck(
-        read(re.sub(old, new, re.sub(r"(?s)<!--.*?-->", "", slide))),
+        read(re.sub(old, new, re.sub(r"(?s)<!--.*?-->|```file.*?```", "", slide))),
         SimulatedBackend(SEED),
         lambda _report: None,
         on_step=lambda talk: scenes.append(capture_slide_scene(talk)),
@@ -71,7 +71,8 @@ def test_outcome_agrees_with_the_cards(
     *_, written, healed = stories(title)
     assert nodes_with_large_b(written, size) == in_split.split()
     assert nodes_with_large_b(healed, size) == after_heal.split()
-    assert re.findall(r"([A-Z]+):", body_text(healed, *size)) == [word]
+    assert re.findall(r"([A-Z]{2,}):", paint_slide(healed, *size).words) == [word]
+    assert word not in body_text(healed, *size), "the large letters already say it"
     for step in (healed, replace(healed, live=written.live)):
         assert "HEALED" in body_text(step, *size)
         assert "answer B" not in body_text(step, *size)
@@ -80,7 +81,8 @@ def test_outcome_agrees_with_the_cards(
 def test_write_without_a_response_has_an_unknown_outcome() -> None:
     step = stories(REFUSED)[-1]
     writes = tuple(write._replace(steps=write.steps[:1]) for write in step.playing.writes)
-    assert "UNKNOWN:" in body_text(replace(step, playing=replace(step.playing, writes=writes)))
+    step = replace(step, playing=replace(step.playing, writes=writes))
+    assert "UNKNOWN:" in paint_slide(step, 100, 30).words
 
 
 @BOTH_SIZES
@@ -147,3 +149,31 @@ async def test_kill_moves_only_the_tiles_of_the_dead_node(node: str) -> None:
         rows = [(old, new) for old, new in lines if "room-" in old and node not in old]
         assert len(rows) == 4
         assert all(new.startswith(old.rstrip()) for old, new in rows)
+
+
+@BOTH_SIZES
+def test_leaving_node_is_marked_until_it_has_left(size: Size) -> None:
+    before, code, after = (body_text(step, *size) for step in steps_of(DRAIN))
+    assert re.findall(r"n\d leaves", before) == ["n1 leaves"]
+    assert "def prep_stop" in code
+    assert re.search(r"n1 +left", after)
+
+
+@pytest.mark.slow
+async def test_claims_of_the_drain_fail_if_the_node_just_stops() -> None:
+    failed, _ = await run_changed_slide(DRAIN, r"leave n1\nwait handed-over.*", "kill n1\nsleep 9s")
+    assert {"handed-over", "restarts"} <= set(failed)
+
+
+@pytest.mark.slow
+async def test_other_players_answer_also_reaches_all_its_replicas() -> None:
+    script = """write your-choice B n4
+write other-choice C n1
+heal
+sleep 10s
+```
+```claim
+C is kept: copies other-choice = 3 at end
+```"""
+    failed, _ = await run_changed_slide(KEPT, r"(?s)write other-choice.*", script)
+    assert failed == []

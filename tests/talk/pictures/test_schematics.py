@@ -122,10 +122,9 @@ def test_equal_outcomes_look_equal_in_every_column(width: int, height: int) -> N
     assert figure(1, refused) != figure(0, refused) == figure(2, refused)
 
 
-@pytest.mark.wording
-def test_partial_views_are_drawn_as_a_small_example() -> None:
+def test_partial_view_has_as_many_links_as_an_average_simulated_node() -> None:
     frame = draw("architecture partial-views figure=2552_links source=test", 74, 18)
-    assert "A small example: the top node needs only 3 links." in "\n".join(frame.lines())
+    assert len(text_on(frame, "node.bg")) == round(2 * 2552 / 1000)
 
 
 def test_single_node_has_a_supervisor_for_each_room() -> None:

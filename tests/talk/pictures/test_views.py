@@ -257,14 +257,6 @@ def test_wall_separates_the_duplicate_rooms_until_the_heal() -> None:
     assert "SPLIT" not in body_text(healed)
 
 
-def test_drain_slide_drains_the_node_that_it_draws() -> None:
-    drawing, *_, drained = steps_of("Drain a node")
-    lines = body_text(drawing).splitlines()
-    x = next(line.index("drains") for line in lines if "drains" in line)
-    name = next(line for line in lines if "n5" in line)[x : x + len("drains")].strip()
-    assert re.search(rf"{name} .* left", body_text(replace(drained, caption="")))
-
-
 def test_counted_rooms_show_their_answers() -> None:
     assert re.search(r" 0 answers +20 answers", body_text(steps_of("A restart loses")[1]))
 
