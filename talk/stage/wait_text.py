@@ -31,6 +31,7 @@ _RISING: Final = {
     "outage-on": "writes through {0} to fail",
     "refutations": "a suspected node to respond",
     "restarts": "rooms to restart",
+    "rooms-on": "{0} to run its rooms",
     "rooms-served": "the rooms to be served",
     "rooms-twice": "a room to run on two nodes",
     "share": "{0} to take its partitions",
