@@ -17,6 +17,7 @@ from cluster.values.snapshot import RECENT_US
 from tui.status.state.agreement import member_agreement
 from tui.status.state.coverage import MIN_SUCCESS_RATE, nodes_failing_operations
 from tui.status.state.incident_accounts import incident_accounts
+from tui.status.state.masters import leading_since
 from tui.view.format import joined
 from tui.view.model import ClusterView, NodeView
 
@@ -103,8 +104,11 @@ def has_failing_writes(view: ClusterView, now: int, name: NodeId) -> bool:
     if not node.recent.write_failed_at or failed_at < now - RECENT_US // 2:
         return False
     opinions = view.casebook.lives.node(name).opinions.values()
-    detections = (each.suspected_at or each.since for each in opinions if each.reports_failure)
-    return failed_at > max(detections, default=0) + DEMO.data.operation_timeout_us
+    absent = [each for each in opinions if each.reports_failure]
+    detections = [each.suspected_at or each.since for each in absent]
+    # A node sends its writes to the former master until it takes over.
+    detections.append(leading_since(view, name))
+    return failed_at > max(detections) + DEMO.data.operation_timeout_us
 
 
 def currently_failing_nodes(view: ClusterView, now: int, service: RequestService) -> list[NodeView]:
