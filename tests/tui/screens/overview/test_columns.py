@@ -39,7 +39,9 @@ UNCONFIRMED = ("kill n2", 1, "isolate n3", 7)
 def after(
     *steps: str | int, nodes: int = 5, architecture: ArchitectureName = "masterless"
 ) -> Scene:
-    return SimulatedCluster(nodes, architecture=architecture).run(*steps).scene
+    cluster = SimulatedCluster(nodes, architecture=architecture).run(*steps)
+    cluster.advance(1)  # A chapter is still shown in the microsecond in which its turn ends.
+    return cluster.scene
 
 
 def text(frame: Frame) -> str:
