@@ -49,6 +49,9 @@ UNUSED: Final = re.compile(
     | (_markupbase|cmd|code|compileall|cProfile|filecmp|fileinput|modulefinder|netrc|profile|pstats
     |pyclbr|rlcompleter|runpy|sched|shelve|socketserver|stringprep|symtable|tabnanny|timeit|trace
     |wave|zipapp)\.py
+    | (_py_abc|_strptime|_threading_local|calendar|csv|ctypes/util|getpass|quopri|tracemalloc
+    |rich/(bar|json|progress_bar)|textual/(eta|highlight|renderables/(bar|digits|sparkline))
+    |tui/sources/(master_alias|tour_script))\.py
     | (_pydatetime|_pyio|argparse|bdb|configparser|doctest|ftplib|imaplib|mailbox|optparse|pdb
     |pickletools|plistlib|poplib|pydoc|smtplib|tarfile)\.py
     | (_collections_abc|codecs|importlib/_bootstrap\w*|ntpath|os|posixpath|site|zipimport)\.py  # frozen
