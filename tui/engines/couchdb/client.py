@@ -23,7 +23,7 @@ from cluster.runtime import clock
 from cluster.runtime.tasks import cancel_and_wait
 from cluster.values.members import Address, NodeId
 from cluster.values.observed import PeerTraffic, SkippedCheck
-from tui.engines.couchdb.copies import ReplicaState, Shard
+from tui.engines.couchdb.copies import ReplicaState, Shard, truncated_replica
 from tui.engines.couchdb.replies import (
     ChangeFeed,
     Checkpoints,
@@ -330,35 +330,34 @@ async def read_replica_state(http: HttpClient, address: Address, shard: Shard) -
         return replica
     # The file is truncated, or CouchDB counts a copied attachment twice. The latest change is near
     # the end of the file, so a read of it fails or hangs if the file is truncated.
-    try:
-        async with asyncio.timeout(REQUEST_TIMEOUT_S):
-            probed = await with_last_change_seq(http, address, shard, replica)
-        if not probed.error:
-            return replica
-    except TimeoutError:
-        reopened = await http.get_json(address, _shard_path(shard), FileInfo)
-        if reopened.update_seq >= info.update_seq:
-            detail = f"the file of {subject} is smaller than its data, and a read of it timed out"
-            raise PollError("other", detail) from None
-    error = f"the file of range {shard.range} seems truncated, so writes might be lost"
-    return ReplicaState(error=error, lost_seq=info.update_seq)
+    probed = await with_last_change_seq(http, address, shard, replica)
+    return truncated_replica(shard, info.update_seq) if probed.error else replica
 
 
 async def with_last_change_seq(
     http: HttpClient, address: Address, shard: Shard, replica: ReplicaState
 ) -> ReplicaState:
     """Return `replica` with the sequence number of its last change, or with the error that the node
-    reports for it. Raises PollError on any other failure.
+    reports for it. Raises PollError on any other failure. The caller must set a timeout.
     """
     if not replica.uuid:
         return replica
     path = f"{_shard_path(shard)}/_changes?descending=true&limit=1"
+    read = asyncio.create_task(http.get_json(address, path, ChangeFeed))
     try:
-        changes = await http.get_json(address, path, ChangeFeed)
+        await asyncio.wait([read], timeout=REQUEST_TIMEOUT_S)
+        if not read.done():
+            # The disk is slow, or the read has failed and left its response unfinished.
+            reopened = await http.get_json(address, _shard_path(shard), FileInfo)
+            if reopened.update_seq < replica.update_seq:
+                return truncated_replica(shard, replica.update_seq)
+        changes = await read
     except PollError as error:
         if error.kind != "not-ready":
             raise
-        return ReplicaState(error=error.detail)
+        return ReplicaState(error=error.detail, lost_seq=replica.update_seq)
+    finally:
+        await cancel_and_wait(read)
     return replica._replace(last_change=max((change.seq for change in changes.results), default=0))
 
 

@@ -69,7 +69,15 @@ class ReplicaState(NamedTuple):
     is_cut_off: bool = False
     """The value of `FileInfo.is_truncated`."""
     lost_seq: int = 0
-    """The update sequence that a truncated file had before it was read."""
+    """The update sequence that the file had before a read of it failed."""
+    is_rolled_back: bool = False
+    """Whether the file is truncated, so that CouchDB reopens it at a commit before `lost_seq`."""
+
+
+def truncated_replica(shard: Shard, lost_seq: int) -> ReplicaState:
+    """Return the state of a copy whose file no longer reaches the update sequence `lost_seq`."""
+    error = f"the file of range {shard.range} seems truncated, so writes might be lost"
+    return ReplicaState(error=error, lost_seq=lost_seq, is_rolled_back=True)
 
 
 class ReplicaLag(NamedTuple):
@@ -238,9 +246,9 @@ class ReplicaTracker:
         """
         self._first_round_at = self._first_round_at or now
         for shard, owners in plan.items():
-            faults = self.faults.pop(shard, None)  # Reinsertion moves the shard to the end.
-            if shard in readings and not _are_all_rolled_back(readings[shard], faults or {}):
-                copies = readings[shard].items()
+            faults = self.faults.pop(shard, {})  # Reinsertion moves the shard to the end.
+            if shard in readings:
+                copies = _with_lost_writes(shard, readings[shard], faults).items()
                 faults = {node: c for node, c in copies if c.error or c.is_cut_off}
                 self._update_shard_lag(
                     shard, owners, {node: c for node, c in copies if not c.error}, now
@@ -353,13 +361,20 @@ def _has_caught_up(
     )
 
 
-def _are_all_rolled_back(copies: ReplicaStates, faults: ReplicaStates) -> bool:
-    """Return whether every copy still lacks the writes that it lost to a truncation. CouchDB reopens
-    such a file at an earlier commit, so only the earlier reading shows the damage.
+def _with_lost_writes(shard: Shard, copies: ReplicaStates, faults: ReplicaStates) -> ReplicaStates:
+    """Return `copies`, each with an error if all of them lack writes that they had before a failed
+    read. CouchDB reopens a truncated file at an earlier commit, so only `faults` shows the damage.
     """
-    return bool(copies) and all(
-        node in faults and copy.update_seq < faults[node].lost_seq for node, copy in copies.items()
-    )
+    damaged: dict[NodeId, ReplicaState] = {}
+    for node, copy in copies.items():
+        if node not in faults or copy.update_seq >= faults[node].lost_seq:
+            return copies  # The comparison with this copy shows what the other copies lack.
+        lost_seq = max(copy.lost_seq, faults[node].lost_seq)
+        if copy.error:
+            damaged[node] = copy._replace(lost_seq=lost_seq)
+        else:
+            damaged[node] = truncated_replica(shard, lost_seq)
+    return damaged
 
 
 def _hash_update_sequences(copies: ReplicaStates) -> int:

@@ -7,6 +7,7 @@ from collections.abc import Awaitable, Callable, Iterator, Mapping
 from itertools import islice
 from typing import Final
 
+from cluster.config import TimeUs
 from cluster.runtime import clock
 from cluster.runtime.tasks import cancel_and_wait
 from cluster.values.members import Address, NodeId
@@ -15,6 +16,7 @@ from tui.engines.couchdb.cluster_state import ClusterState
 from tui.engines.couchdb.copies import (
     ROUND_RANGES,
     ReplicaState,
+    ReplicaStates,
     ReplicaTracker,
     Shard,
     ShardReadPlan,
@@ -26,6 +28,10 @@ COPY_TIMEOUT_S: Final = 10.0
 """Seconds after which a node's remaining copies are left out of a round."""
 FIRST_ROUND_REQUESTS: Final = 2
 """Concurrent requests to each node in the first round, for which a one-shot command waits."""
+DOUBT_US: Final = 15_000_000
+"""Time for which a node stays unverified after the read of a copy has failed. It outlasts a
+one-shot command, because the next read succeeds even if CouchDB has discarded a part of the file.
+"""
 
 Reader = Callable[[NodeId, Shard], Awaitable[ReplicaState]]
 
@@ -37,7 +43,10 @@ class ReplicaReader:
 
     def __init__(self, http: HttpClient, tracker: ReplicaTracker) -> None:
         self.failures: dict[NodeId, str] = {}
-        """The reason why a copy on each node couldn't be read, in the last round that had copies."""
+        """The reason why a copy on each node couldn't be read, in the last round that had copies or
+        within `DOUBT_US` before it.
+        """
+        self._last_errors: dict[NodeId, tuple[Shard, TimeUs]] = {}
         self._http, self._tracker = http, tracker
         self._task: asyncio.Task[None] | None = None
 
@@ -86,6 +95,8 @@ class ReplicaReader:
                 except TimeoutError:
                     failures[node] = "a request timed out"
                     slow.add(node)
+                    if not self._tracker.rounds:  # Later timeouts outlast a one-shot command.
+                        self._last_errors[node] = shard, clock.now()
                 incomplete.add(shard)
 
         async def counts(node: NodeId, shard: Shard) -> ReplicaState:
@@ -119,8 +130,24 @@ class ReplicaReader:
         await read_all(probed, errors)
         complete = {shard: copies for shard, copies in readings.items() if shard not in incomplete}
         self._tracker.record_shard_reads(plan, complete, clock.now())
+        self._record_errors(readings)
         if plan:
-            self.failures = failures
+            self.failures = self._recent_errors() | failures
+
+    def _record_errors(self, readings: Mapping[Shard, ReplicaStates]) -> None:
+        for shard, copies in readings.items():
+            for node, copy in copies.items():
+                if copy.error:
+                    self._last_errors[node] = shard, clock.now()
+
+    def _recent_errors(self) -> dict[NodeId, str]:
+        """Describe each node's recent error, unless the tracker still reports it as a fault."""
+        return {
+            node: f"a read of database {shard.database} failed recently"
+            for node, (shard, failed_at) in self._last_errors.items()
+            if clock.now() - failed_at < DOUBT_US
+            and node not in self._tracker.faults.get(shard, {})
+        }
 
     async def close(self) -> None:
         task, self._task = self._task, None

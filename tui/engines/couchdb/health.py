@@ -228,7 +228,8 @@ def _check_unwritable_shards(
         for name, owners in subranges_by_range(shard_map.placement).items():
             shard = Shard(database, shard_map.suffix, name)
             # CouchDB reopens a truncated file, which then accepts writes.
-            failing = {node for node, copy in faults.get(shard, {}).items() if not copy.lost_seq}
+            copies = faults.get(shard, {})
+            failing = {node for node, copy in copies.items() if not copy.is_rolled_back}
             if failing and absent.union(failing).issuperset(owners):
                 unwritable.append(shard)
             else:

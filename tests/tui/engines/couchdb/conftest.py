@@ -9,7 +9,7 @@ import pytest
 from tests.tui.engines.couchdb.fake import PASSWORD, FakeCluster, fake_cluster
 from tests.tui.engines.couchdb.inspector import Inspector, inspecting
 from tests.tui.engines.scenario import reschedule
-from tui.engines.couchdb import client, copies, health
+from tui.engines.couchdb import client, copies, copy_reader, health
 from tui.engines.couchdb.adapter import CouchAdapter
 
 
@@ -28,6 +28,7 @@ async def cluster(monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[FakeCluster]
     for name in ("ROUND_INTERVAL_US", "PASS_INTERVAL_US", "COUNT_GRACE_US"):
         monkeypatch.setattr(copies, name, 50_000)
     monkeypatch.setattr(client, "STATS_INTERVAL_US", 50_000)
+    monkeypatch.setattr(copy_reader, "DOUBT_US", 1_000_000)
     async with fake_cluster() as running:
         yield running
 

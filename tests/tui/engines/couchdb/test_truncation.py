@@ -8,7 +8,8 @@ from unittest.mock import AsyncMock
 import pytest
 
 from cluster.values.members import Address
-from tests.tui.engines.couchdb.fake import C1, RECORDED
+from tests.tui.engines.couchdb.fake import C1, RECORDED, shard_map
+from tests.tui.engines.couchdb.inspector import alarms
 from tui.engines.couchdb import client
 from tui.engines.couchdb.copies import ReplicaState, ReplicaTracker, Shard
 from tui.engines.errors import PollError
@@ -50,5 +51,34 @@ async def test_read_that_hangs_shows_damage_only_if_the_file_rolls_back(monkeypa
 
     monkeypatch.setattr(client, "REQUEST_TIMEOUT_S", 0.01)
     assert (await read_small_file(partial(hang, 1))).error
-    with pytest.raises(PollError):
-        await read_small_file(partial(hang, 2))
+    with pytest.raises(TimeoutError):
+        await asyncio.wait_for(read_small_file(partial(hang, 2)), 1)
+
+    http = AsyncMock()  # The file's size needn't reveal the truncation.
+    http.get_json.side_effect = partial(hang, 1)
+    read = client.with_last_change_seq(http, Address("c1:5984"), SHARD, ReplicaState("a", 2, 2))
+    assert (await asyncio.wait_for(read, 1)).is_rolled_back
+
+
+@pytest.fixture
+async def failed_node(cluster, inspector):
+    """Return a node that has failed to read the only copy of a shard, and now responds again."""
+    cluster.put(shard_map("quiz", {SHARD.range: [C1]}, shard_suffix=[*b".56"]))
+    node = cluster.nodes[C1]
+    node.responses["56/_changes"] = 500, {"error": "read_beyond_eof"}
+    await inspector.until(lambda seen: "no-writable-copy" in alarms(seen))
+    node.responses.clear()
+    return node
+
+
+async def test_file_that_rolls_back_after_a_failed_read_stays_an_alarm(failed_node, inspector):
+    failed_node.responses["56/_changes"] = 200, {"results": []}
+    failed_node.responses["shards%2F"] = 200, RECORDED["copy"] | {"update_seq": 3}
+    seen = await inspector.until(lambda seen: "no-writable-copy" not in alarms(seen))
+    assert alarms(seen) == ["copy-unreadable"]
+
+
+async def test_transient_failure_is_unverified_for_a_limited_time(failed_node, inspector):
+    seen = await inspector.until(lambda _: not inspector.adapter.copies.faults)
+    assert [check.nodes for check in seen.poll.skipped_checks] == [(failed_node.name,)]
+    await inspector.until(lambda seen: not (seen.poll.skipped_checks or alarms(seen)))
