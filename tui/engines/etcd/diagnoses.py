@@ -169,6 +169,12 @@ _ETCD: Final = Section(
             "at-risk",
             "A database is close to its quota. The suffix names the remedy.",
         ),
+        Diagnosis(
+            "quota-used",
+            ("filling-defragment", "filling-raise-quota"),
+            "none",
+            "A database has reached 80% of its quota. The suffix names the remedy.",
+        ),
     ),
 )
 DIAGNOSES: Final = DiagnosisTable(_ETCD)

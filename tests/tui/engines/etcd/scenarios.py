@@ -132,6 +132,9 @@ async def follower_hangs(session: Session) -> None:
 
 
 @scenario(
+    roomy=(790, 790, 9),
+    filling=(870, 860, 9),
+    filling_fragmented=(870, 300, 9),
     nearly_full=(970, 500, 9),
     fragmented=(1100, 500, 9),
     uncompacted=(1100, 1050, 5),

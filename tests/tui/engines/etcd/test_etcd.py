@@ -142,6 +142,15 @@ async def test_advice_for_a_full_database_depends_on_its_content(
     seen.expect(f"space-short/{subcode}", "n1", size, "1.0 MB")
 
 
+@pytest.mark.parametrize(
+    ("variant", "remedy"), [("filling", "raise-quota"), ("filling_fragmented", "defragment")]
+)
+async def test_database_that_approaches_its_quota_is_a_notice(variant: str, remedy: str) -> None:
+    seen = await scenarios.database_fills.last(variant)
+    seen.expect(f"quota-used/filling-{remedy}", "n1", "870 kB", "1.0 MB")
+    assert not seen.finding.alarm
+
+
 async def test_leadership_transfer_is_reported_briefly_and_is_no_alarm() -> None:
     _, transferred, later = await scenarios.leadership_transfer.run()
     transferred.expect("leader-changed/new-leader", "n1", "0.25 s")

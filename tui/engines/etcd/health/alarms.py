@@ -13,6 +13,8 @@ from tui.engines.findings import CandidateFinding
 from tui.view.format import format_bytes, joined
 
 NEARLY_FULL: Final = 0.95
+FILLING: Final = 0.8
+"""Fraction of the quota at which a database gets a notice."""
 _COMPACT: Final = "compact (which discards history), defragment"
 SubcodeCauseAndAdvice = tuple[str, str, str]
 SubcodeAndAdvice = tuple[str, str]
@@ -99,11 +101,21 @@ def _advise_freeing_space(member: EtcdMember) -> SubcodeAndAdvice:
 def check_quota(poll: PollResult) -> Iterator[CandidateFinding]:
     """Report a database that is close to its quota."""
     fullest = max(poll.answers.values(), key=_quota_used_fraction)
-    if _quota_used_fraction(fullest) >= NEARLY_FULL and not fullest.status.alarms:
-        name, status = poll.names[fullest.id], fullest.status
-        usage = (
-            f"{name} stores {format_bytes(status.db_size)} of {format_bytes(fullest.quota_bytes)}"
-        )
+    name, status, used = poll.names[fullest.id], fullest.status, _quota_used_fraction(fullest)
+    if used < FILLING or status.alarms:
+        return
+    usage = f"{name} stores {format_bytes(status.db_size)} of {format_bytes(fullest.quota_bytes)}"
+    if used < NEARLY_FULL:
+        # Nothing fails yet, so the advice neither discards history nor deletes keys.
+        remedy, step = "raise-quota", "raise --quota-backend-bytes on one member at a time"
+        if 0 < status.db_size_in_use < status.db_size / 2:
+            remedy, step = "defragment", "defragment one member at a time, which pauses its clients"
+        notice = Finding(
+            "quota-used", f"{name}'s database is approaching its quota", usage, (name,),
+            alarm=False, next_step=step, subcode=f"filling-{remedy}",
+        )  # fmt: skip
+        yield CandidateFinding(notice)
+    else:
         level = "nearly-full"
         impact = "Writes will soon be rejected"
         if status.db_size >= fullest.quota_bytes:
