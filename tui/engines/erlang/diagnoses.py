@@ -417,7 +417,13 @@ _RABBITMQ: Final = Section(
             "queries-refused",
             ("rabbitmq-tenant-limit",),
             "affected",
-            "A virtual host or a user has reached `max-connections`, so its new clients are rejected.",
+            "Every virtual host or every user has reached `max-connections`, so no client can connect.",
+        ),
+        Diagnosis(
+            "quota-used",
+            ("rabbitmq-tenant-full",),
+            "none",
+            "Some virtual hosts or users have reached `max-connections`, so their new clients are rejected.",
         ),
         Diagnosis(
             "queries-refused",

@@ -113,7 +113,7 @@ class ErlangHealthChecker:
         self.broker_evidence = build_health_evidence(cluster, self.positions) if brokers else None
         broker_problems = tuple(find_broker_problems(cluster))
         # The processes of working brokers queue up while they wait for a failed broker.
-        without_victims = others if broker_problems else states
+        without_victims = others if any(each.alarm for each in broker_problems) else states
         candidates = (
             *broker_problems,
             *check_metadata_locks({} if stuck else brokers),

@@ -308,23 +308,40 @@ def _check_refused_connections(cluster: BrokerCluster) -> Iterator[Finding]:
 
 
 def _find_full_tenants(cluster: BrokerCluster) -> Iterator[Finding]:
-    """Report a virtual host or a user that has as many connections as the cluster allows it."""
+    """Report a virtual host or a user that has as many connections as the cluster allows it.
+
+    A quota can be sized to a connection pool, or block a tenant on purpose. It is therefore an alarm
+    only if every virtual host or every user is full, so that no client can connect.
+    """
     for group in cluster.groups:
         connections: Counter[TenantLimit] = Counter()
         for broker in group:
             connections.update(cluster.brokers[broker].tenant_connections)
         full = sorted(tenant for tenant, count in connections.items() if count >= tenant.limit)
+        full_counts = Counter(tenant.kind for tenant in full)
+        totals = cluster.brokers[min(group)].tenant_totals
         listing = cluster.format_command(
             "rabbitmqctl", min(group), "list_connections vhost user peer_host"
         )
         for (kind, limit), names in group_pairs(((t.kind, t.limit), t.name) for t in full).items():
             more = f" and {len(names) - 1:,} more" if len(names) > 1 else ""
+            subject = f"the {kind} `{names[0]}`{more}"
+            if kind not in totals or full_counts[kind] < totals[kind]:
+                yield Finding(
+                    "quota-used",
+                    f"The quota of {counted(limit, 'connection')} is fully used for {subject}",
+                    alarm=False,
+                    next_step=f"to admit more clients, raise max-connections with set_{kind}_limits",
+                    subcode="rabbitmq-tenant-full",
+                )
+                continue
             leak = f"look for a client that leaks connections with {listing}; otherwise"
             condition = leak if limit else "unless that is intended,"
             yield Finding(
                 "queries-refused",
-                f"RabbitMQ accepts no new clients for the {kind} `{names[0]}`{more}",
-                f"the {kind} has reached its limit of {counted(limit, 'connection')}",
+                f"RabbitMQ accepts no new clients for {subject}",
+                f"the {kind} has reached its limit of {counted(limit, 'connection')}, "
+                f"and no other {kind} is available",
                 next_step=f"{condition} raise max-connections with set_{kind}_limits",
                 short_cause="the connection limit is reached",
                 short_step=f"{'close idle connections, or ' if limit else ''}raise max-connections",

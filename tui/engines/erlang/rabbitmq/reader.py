@@ -32,8 +32,9 @@ from tui.engines.erlang.rabbitmq.state import (
     MetadataStore,
     Phase,
     ReplicaSet,
+    TenantKind,
 )
-from tui.engines.erlang.rabbitmq.tenant_limits import read_tenant_connections
+from tui.engines.erlang.rabbitmq.tenant_limits import count_users, read_tenant_connections
 from tui.engines.erlang.readers.stopped_applications import CallSender
 from tui.engines.erlang.replies import (
     as_list,
@@ -286,6 +287,10 @@ class _BrokerReader:
         self._mark_skipped_unless(
             "RabbitMQ's connection limit", None not in (full_listeners, tenants)
         )
+        is_running = self._parse_virtual_hosts(virtual_hosts)
+        totals: dict[TenantKind, int] = {"vhost": len(is_running)} if is_running else {}
+        if tenants and (users := await count_users(self._call, broker.store)):
+            totals["user"] = users
         # Mnesia can keep the maintenance table on a single member, and then reads it from there.
         # Maintenance mode suspends all listeners, so open listeners make that call unnecessary.
         is_listening = broker.store == "mnesia" and bool(as_list(bound)) and not closed_ports
@@ -298,7 +303,8 @@ class _BrokerReader:
             closed_ports=closed_ports,
             full_listeners=full_listeners or (),
             tenant_connections=tenants or {},
-            stopped_virtual_hosts=self._stopped_virtual_hosts(virtual_hosts),
+            tenant_totals=totals,
+            stopped_virtual_hosts=frozenset(name for name, runs in is_running.items() if not runs),
         )
 
     async def _is_in_maintenance(self) -> bool:
@@ -312,18 +318,18 @@ class _BrokerReader:
         stopped = () if _LISTENERS in self.skipped else configured - dict(listeners).keys()
         return frozenset(port for port, is_open in listeners if not is_open).union(stopped)
 
-    def _stopped_virtual_hosts(self, response: object) -> frozenset[str]:
+    def _parse_virtual_hosts(self, response: object) -> dict[str, bool]:
+        """Return whether each virtual host runs on this broker."""
         match response:
             case ("value", (list(names), list(states)), _):
-                stopped = (
-                    name for name, runs in zip(names, states, strict=False) if runs != "true"
-                )
-                return frozenset(
-                    n.decode(errors="replace") for n in stopped if isinstance(n, bytes)
-                )
+                return {
+                    name.decode(errors="replace"): runs == "true"
+                    for name, runs in zip(names, states, strict=False)
+                    if isinstance(name, bytes)
+                }
             case _:
                 self._mark_skipped_unless("RabbitMQ's virtual hosts", False)
-                return frozenset()
+                return {}
 
 
 def _broker_phase(running: CallResult, booting: CallResult, restarter_pid: CallResult) -> Phase:

@@ -111,3 +111,5 @@ class Broker(NamedTuple):
     full_listeners: tuple[FullListener, ...] = ()
     tenant_connections: Mapping[TenantLimit, int] = {}
     """The number of this broker's connections that count towards each limit."""
+    tenant_totals: Mapping[TenantKind, int] = {}
+    """The number of virtual hosts and of users, with or without a limit, where it is known."""

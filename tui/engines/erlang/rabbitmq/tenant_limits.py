@@ -23,6 +23,9 @@ class _Tables(NamedTuple):
     khepri_limits: tuple[str, ...]
     counts: tuple[str, ...]
 
+    def limits(self, store: MetadataStore | None) -> tuple[str, ...]:
+        return self.khepri_limits if store == "khepri" else self.mnesia_limits
+
 
 _TABLES: Final[dict[TenantKind, _Tables]] = {
     "vhost": _Tables(
@@ -55,8 +58,7 @@ async def read_tenant_connections(
 
     connections: dict[TenantLimit, int] = {}
     for kind, tables in _TABLES.items():
-        limit_tables = tables.khepri_limits if store == "khepri" else tables.mnesia_limits
-        limits = await select(limit_tables, match_specs.TENANT_LIMITS)
+        limits = await select(tables.limits(store), match_specs.TENANT_LIMITS)
         if limits is None:
             return None
         if not limits:
@@ -68,6 +70,17 @@ async def read_tenant_connections(
             if limit >= 0:  # A negative value means that there is no limit.
                 connections[TenantLimit(kind, name, limit)] = counts.get(name, 0)
     return connections
+
+
+async def count_users(send_calls: CallSender, store: MetadataStore | None) -> int | None:
+    """Return the number of users, or None if it is unknown, as with LDAP or OAuth."""
+    setting = RemoteCall("application", "get_env", (Atom("rabbit"), Atom("auth_backends")))
+    tables = _TABLES["user"].limits(store)
+    size_calls = [RemoteCall("ets", "info", (Atom(table), Atom("size"))) for table in tables]
+    backends, *sizes = await send_calls([setting, *size_calls])
+    if backends != ("ok", ["rabbit_auth_backend_internal"]):
+        return None
+    return next((size for size in sizes if isinstance(size, int)), None)
 
 
 def _parse_numbers_by_name(rows: list[Term]) -> dict[str, int] | None:

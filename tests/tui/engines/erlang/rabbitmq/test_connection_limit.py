@@ -104,6 +104,9 @@ async def test_limits_of_a_vhost_and_a_user_count_the_clients_of_all_brokers(
         limits = json.dumps({"max-connections": limit, **others})
         assert await brokers.run_command(f"rabbitmqctl -n {MQ1} {command} '{limits}'") == 0
 
+    def has_notice(poll):
+        return any(each.subcode == "rabbitmq-tenant-full" for each in poll.findings)
+
     def is_healthy(poll):
         return poll.evidence and not (poll.unsettled or alarms(poll) or poll.skipped_checks)
 
@@ -113,9 +116,9 @@ async def test_limits_of_a_vhost_and_a_user_count_the_clients_of_all_brokers(
             await brokers.start([MQ1, MQ2])
         assert await connect(brokers.client_ports[MQ1], writers)
         async with opened(brokers.address(MQ1)) as adapter:
-            for command, limit, others in (
-                ("set_vhost_limits -p /", 2, {"max-queues": 1}),
-                ("set_user_limits guest", 3, {"max-channels": 1}),
+            for command, limit, others, add_tenant in (
+                ("set_vhost_limits -p /", 2, {"max-queues": 1}, "add_vhost spare"),
+                ("set_user_limits guest", 3, {"max-channels": 1}, "add_user spare secret"),
             ):
                 await set_limit(command, limit, others)
                 await until(adapter, is_healthy)
@@ -123,8 +126,10 @@ async def test_limits_of_a_vhost_and_a_user_count_the_clients_of_all_brokers(
                 poll = await until(adapter, lambda poll: any(each.alarm for each in poll.findings))
                 assert alarms(poll) == ["rabbitmq-tenant-limit"]
                 assert not await connect(brokers.client_ports[MQ1], writers)
+                assert await brokers.run_command(f"rabbitmqctl -n {MQ1} {add_tenant}") == 0
+                assert has_notice(await until(adapter, is_healthy))
                 await set_limit(command, -1, others)
-                await until(adapter, is_healthy)
+                await until(adapter, lambda poll: is_healthy(poll) and not has_notice(poll))
     finally:
         for writer in writers:
             writer.close()

@@ -19,6 +19,7 @@ from tui.engines.erlang.dist.terms import Atom, Map, Pid, encode_term
 from tui.engines.erlang.health.versions import version_notices
 from tui.engines.erlang.node_details import NodeResponses
 from tui.engines.erlang.rabbitmq.state import LogPosition, ReplicaSet, TenantLimit
+from tui.engines.erlang.rabbitmq.tenant_limits import count_users
 from tui.engines.erlang.replies import UnreachableNodes
 from tui.engines.erlang.runtime_state import DistributionSettings, GlobalLock
 from tui.status.state.requirements import replicas_in_state, unmet_requirements
@@ -79,10 +80,33 @@ async def replay_with(state, name, prefix, response):
 
 @pytest.mark.parametrize(("limit", "expected"), [(3, [("tenant-limit",)]), (4, [])])
 async def test_tenant_limit_counts_the_connections_of_all_brokers(limit, expected):
-    connections = {TenantLimit("vhost", "shop", limit): 1}
+    connections = {TenantLimit("vhost", "/", limit): 1}
     answers = await replay("healthy")
     answers = {n: with_broker(s, tenant_connections=connections) for n, s in answers.items()}
     assert summary(answers) == expected
+
+
+@pytest.mark.parametrize("kind", ["vhost", "user"])
+@pytest.mark.parametrize(("total", "is_alarm"), [(1, True), (2, False), (None, False)])
+async def test_full_quota_is_a_notice_unless_no_client_can_connect(kind, total, is_alarm):
+    answers = await replay("healthy")
+    answers[MQ1] = with_broker(
+        answers[MQ1],
+        tenant_connections={TenantLimit(kind, "mails", 1): 1},
+        tenant_totals={kind: total} if total else {},
+    )
+    (finding,) = findings_for(answers)
+    assert finding.alarm == is_alarm
+    assert DIAGNOSES.effect_of(finding) == ("affected" if is_alarm else "none")
+    assert "mails" in finding.impact
+
+
+@pytest.mark.parametrize(("backends", "users"), [(["internal"], 2), (["internal", "ldap"], None)])
+async def test_users_are_counted_only_without_an_external_backend(backends, users):
+    async def respond(_calls):
+        return [(Atom("ok"), [Atom(f"rabbit_auth_backend_{name}") for name in backends]), 2]
+
+    assert await count_users(respond, "mnesia") == users
 
 
 @pytest.mark.wording
@@ -90,7 +114,7 @@ async def test_blocked_user_is_not_a_leak_and_does_not_hide_a_full_vhost():
     connections = {TenantLimit("user", "ada", 0): 0, TenantLimit("vhost", "shop", 5): 5}
     answers = await replay("healthy")
     answers[MQ1] = with_broker(answers[MQ1], tenant_connections=connections)
-    user, vhost = map(describe_finding, findings_for(answers))
+    vhost, user = map(describe_finding, findings_for(answers))
     assert ("`ada`" in user, "leaks" in user) == (True, False)
     assert ("`shop`" in vhost, "leaks" in vhost) == (True, True)
 
