@@ -40,6 +40,7 @@ def parted(*phases, **options):
 
 SCENARIOS = {
     "healthy": healthy,
+    "connections are known": lambda: healthy(telling=SUSPECTLESS),
     "members not polled": lambda: Watch().look(NAMES[0]),
     "addresses not given": lambda: Watch(SerfAdapter.info).look(NAMES[0]),
     "connection closed": lambda: healthy().look(*OTHERS, silent={LOST: "closed"}),
@@ -68,15 +69,16 @@ SCENARIOS = {
     "alive but refusing": failover.alive_but_refusing,
 }
 VERDICTS = {
-    "healthy": "Healthy: 3 nodes are running and connected.",
+    "connections are known": "Healthy: 3 nodes are running and connected.",
+    "healthy": "Healthy: 3 nodes are running.",
     "members not polled": "Unverified: could not check health on s2 and s3: their addresses were not given.",
     "addresses not given": "Unverified: could not check health on s2 and s3: their addresses were not given.",
     "connection closed": "Unverified: could not check health on s3: no response. s3 stopped responding; its peers consider it alive.",
     "refuses": "s3 refuses connections (1.0 s); no peer reports it yet.",
     "refuses in the first poll": "s3 refuses connections; no peer reports it yet.",
     "refuses for long": "s3 refuses connections; its peers consider it alive.",
-    "refused briefly": "Healthy: 3 nodes are running and connected. s3 was silent for 0.75 s, and no peer suspected it.",
-    "left": "Healthy: 2 nodes are running and connected. s3 has left.",
+    "refused briefly": "Healthy: 3 nodes are running. s3 was silent for 0.75 s, and no peer suspected it.",
+    "left": "Healthy: 2 nodes are running. s3 has left.",
     "port mapper refuses": "Unverified: could not check health on s3: no response. s3 stopped responding; its peers consider it alive.",
     "lone node": "Healthy: 1 node is running. s1 is not connected to any node; its earlier peers, if any, are unknown.",
     "three sides": "The cluster has been split for 4.8 s: a@127.0.0.1 | b@127.0.0.1 | c@127.0.0.1, although every node responds to polls.",

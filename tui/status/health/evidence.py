@@ -171,7 +171,12 @@ def healthy_service_finding(
     running.difference_update(evidence.standby, outdated_replicas(view))
     count = len(running) if view.sample is None else view.sample.nodes
     if not evidence.service:
-        text = f"{count:,} nodes are running and connected" if count > 1 else "1 node is running"
+        text = f"{counted(count, 'node is', 'nodes are')} running"
+        engine = engine_info(view)
+        # Without suspicion, a member list is the list of a node's connections. With it, a member
+        # stays alive as long as any peer reaches it, which proves nothing about the other links.
+        if count > 1 and engine is not None and not engine.suspects:
+            text += " and connected"
         return info_finding("nodes-serve", text, subcode="no-service")
     serve = f"{counted(count, 'node serves', 'nodes serve')} {evidence.service}"
     _, points, _, operations = fault_tolerance(evidence)

@@ -110,7 +110,7 @@ def test_a_gap_in_the_evidence_is_unverified(run, changes: dict[str, Any]) -> No
         (poll(), "Healthy: 3 nodes serve reads and writes, and any one can fail."),
         (poll(LOGINS), "Healthy: 3 nodes serve reads and writes, but c3 is a single point of failure. The failure of c3 would break logins."),
         (poll(MOVE), "Healthy: 3 nodes serve reads and writes, during the move."),
-        (poll(evidence=Evidence(NAMES, service="")), "Healthy: 3 nodes are running and connected."),
+        (poll(evidence=Evidence(NAMES, service="")), "Healthy: 3 nodes are running."),
         (poll(skipped_checks=SKIPPED), "Unverified: could not check the alarms: permission denied."),
     ],
 )  # fmt: skip
