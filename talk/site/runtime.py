@@ -26,25 +26,25 @@ UNUSED: Final = re.compile(
     | cluster/(client|compiled|lab|runtime) | pygments/(formatters|lexers) | textual/(demo|widgets)
     | _pyrepl | email | encodings | html | http | multiprocessing | sqlite3 | unittest | wsgiref
     | xml | xmlrpc | logging | urllib
-    | cluster/(api|experiments/pairs) | talk/(site|stage/layout) | pygments/styles | mdit_py_plugins
+    | cluster/(api|experiments/pairs) | talk/(site|stage/layout) | mdit_py_plugins
     | linkify_it | tomllib | textual/document | (?!textual)[^/]+\.dist-info
     | (tui|talk)/compat | cluster/compat/adapters | cluster/sim/invariants
     )/
     | (talk/\w+|talk/stage/(app|live|navigation|recorded)|talk/deck/lint|talk/learn/export
-    |cluster/(__main__|encryption|experiments/compare/real))\.py
-    | (cluster/sim/(trial|clients/repeats)|talk/learn/(live|recorder)|tui/sources/demo
+    |cluster/(encryption|experiments/compare/real))\.py
+    | (cluster/sim/(trial|http_routes|clients/(public|repeats))|talk/learn/(live|recorder)|tui/sources/demo
     |tui/recording/(reader|repair|scan))\.py
-    | (tui/sources/(copy_poller|demo_script|followed_demo|history|live|pod_evidence|polled|routed)
-    |tui/engines/(addresses|base|certificates|checks|http|poller|replication)
-    |talk/stage/(dashboard|number_input|reload))\.py
+    | (tui/sources/(beam|copy_poller|demo_script|followed_demo|history|live|pod_evidence|polled|routed)
+    |tui/engines/(addresses|base|certificates|checks|http|moved|passwords|poller|replication)
+    |talk/stage/(dashboard|number_input|painting|reload))\.py
     | (textual/(_binary_encode|_doc|_markup_playground|_text_area_theme|_win_sleep)
     |markdown_it/cli/parse|platformdirs/ios|ctypes/(wintypes|macholib/\w+)|pty)\.py
     | rich/_unicode_data/unicode([4-9]|1[0-6])-[\d-]+\.py  # Rich loads only the newest table.
-    | (rich/(__main__|_inspect|_spinners|live|live_render|spinner|status)|pygments/sphinxext
+    | (rich/(_inspect|_spinners|live|live_render|spinner|status)|pygments/sphinxext
     |getopt|graphlib|py_compile)\.py
     | (rich/(_win32_console|layout|logging|markdown|progress|prompt)|pygments/(cmdline|unistring)
     |ctypes/_aix
-    |textual/drivers/(linux_inline_driver|web_driver|win32|windows_driver)|sysconfig/__main__
+    |textual/drivers/(linux_inline_driver|web_driver|win32|windows_driver)
     |platformdirs/(android|macos|windows))\.py
     | (_markupbase|cmd|code|compileall|cProfile|filecmp|fileinput|modulefinder|netrc|profile|pstats
     |pyclbr|rlcompleter|runpy|sched|shelve|socketserver|stringprep|symtable|tabnanny|timeit|trace
@@ -54,6 +54,8 @@ UNUSED: Final = re.compile(
     |tui/sources/(master_alias|tour_script))\.py
     | (_pydatetime|_pyio|argparse|bdb|configparser|doctest|ftplib|imaplib|mailbox|optparse|pdb
     |pickletools|plistlib|poplib|pydoc|smtplib|tarfile)\.py
+    | (.*/__main__|asyncio/(proactor_events|tools|windows_\w+)|json/tool|pyodide/(console|http/\w+)
+    |concurrent/(futures/(interpreter|process)|interpreters/\w+))\.py
     | (_collections_abc|codecs|importlib/_bootstrap\w*|ntpath|os|posixpath|site|zipimport)\.py  # frozen
     | .*(-linux-gnu\.so|\.pyi|\.scm|/RECORD|\.json)$""",
     re.VERBOSE,
@@ -62,7 +64,8 @@ UNUSED: Final = re.compile(
 _PRECOMPILE: Final = """
 const [directory, cache] = process.argv.slice(1);
 const { loadPyodide } = await import(`${directory}/pyodide/pyodide.mjs`);
-const pyodide = await loadPyodide({ env: { PYTHONPATH: "/app" } });
+// Column numbers compress badly, and a traceback can't show them without the source.
+const pyodide = await loadPyodide({ env: { PYTHONPATH: "/app", PYTHONNODEBUGRANGES: "1" } });
 pyodide.mountNodeFS("/app", `${directory}/app`);
 pyodide.mountNodeFS("/cache", cache);
 try {
@@ -117,7 +120,7 @@ def _bytecode_and_boot_packages(
     """Return the bytecode of the modules that the page imports, by the path of their source, and the
     names of the packages that Python needs before it can unpack the app.
     """
-    cache = cache_directory() / "bytecode"
+    cache = cache_directory() / "bytecode-without-columns"
     cache.mkdir(parents=True, exist_ok=True)
     with scratch_directory() as directory:
         for folder, files in (("pyodide", pyodide_files), ("app", app_files)):
