@@ -1,6 +1,6 @@
 // Displays a PageStatus of talk/site/content.py. Elements are updated in place, so that the focus, a
 // touch in progress and a screen reader's position survive each update.
-/* exported showContent, expectSelection */
+/* exported showContent, expectSelection, revealMoreActions */
 "use strict";
 
 const PLACES = ["views", "choices", "actions", "more", "dock"];
@@ -108,6 +108,11 @@ function revealChanges(before, after) {
     if (!after.is_challenge) reveal(document.querySelector("[data-group=data] button")); // Write and Read stay in view.
   }
   if (hasChanged((group) => group.place === "choices")) reveal(document.querySelector("#choices [aria-pressed=true]"));
+}
+
+// Follows a click on "More actions". The browser opens the list only after the click's handlers.
+function revealMoreActions() {
+  requestAnimationFrame(() => element("more").closest("details").scrollIntoView({ block: "nearest" }));
 }
 
 function showContent(status) {

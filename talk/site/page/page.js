@@ -1,6 +1,6 @@
 // The page around the dashboard. Python runs in worker.js, and talk/site/bridge.py describes the
 // messages. Text from Python or from the URL is only ever assigned as text.
-/* global element, terminal, openTerminal, showRegions, showContent, showDiagram, expectSelection */
+/* global element, terminal, openTerminal, showRegions, showContent, showDiagram, expectSelection, revealMoreActions */
 "use strict";
 
 const WORKER = new URL("worker.js", document.currentScript.src);
@@ -103,6 +103,7 @@ function press({ target, detail }) {
     type(":");
     return terminal.focus();
   }
+  if (target.closest("summary")) return revealMoreActions();
   const button = target.closest("[data-button]");
   if (detail < 2) firstPressed = button?.dataset.button;
   if (!button) return;
