@@ -20,6 +20,7 @@ from textual.driver import Driver
 from textual.geometry import Size
 
 from cluster.sim.interactive.commands import SimCommand, SimResponse
+from cluster.sim.interactive.links import ReplayLink
 from cluster.sim.interactive.session import WatchSession
 from cluster.sim.workers import (
     ANSWER,
@@ -30,6 +31,7 @@ from cluster.sim.workers import (
     WorkFailedError,
     load_handler,
 )
+from talk.site.link_replay import LinkReplay
 
 PROGRESS_FILE: Final = Path("/app/completed.txt")
 """The copy of the list of completed lessons, which the page keeps in the browser's storage."""
@@ -110,15 +112,17 @@ class LocalSimulation:
     Each request ends within a frame or two, and a second Pyodide would delay the first frame.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, link: ReplayLink, is_seeking: Callable[[], bool]) -> None:
         self.session = WatchSession()
+        self.replay = LinkReplay(self.session, link)
+        self._is_seeking = is_seeking
 
     async def request_async(
         self,
         request: SimCommand,
         on_progress: ProgressCallback | None = None,  # noqa: ARG002
     ) -> SimResponse:
-        return self.session.handle_command(request)
+        return self.replay.handle_command(request, is_seeking=self._is_seeking())
 
     async def end(self) -> None:
         """Do nothing, because the simulation runs only during a request."""

@@ -9,13 +9,7 @@ from typing import TYPE_CHECKING, Final
 from msgspec.structs import replace
 
 from cluster.config import SECOND
-from cluster.sim.interactive.links import (
-    ReplayLink,
-    ReplayLinkError,
-    format_link,
-    parse_link,
-    replay_notice_text,
-)
+from cluster.sim.interactive.links import ReplayLink, ReplayLinkError, format_link, parse_link
 from talk.site.arrivals import ArrivalDelay, request_arrows
 from talk.site.bridge import LocalSimulation
 from talk.site.content import (
@@ -32,6 +26,7 @@ from talk.site.content import (
 )
 from talk.site.controls import control_groups
 from talk.site.data_loss import explain_loss, find_lost_write
+from talk.site.link_replay import LinkReplay, describe_action
 from talk.site.page_app import LESSON_LIST, VERDICT_CHARACTERS, PageApp
 from talk.site.stories import STORIES, Story, can_tell_story
 from talk.site.story_player import StoryPlayer
@@ -43,33 +38,36 @@ from tui.draw.cluster_diagram import Arrow, ClusterDiagram
 from tui.draw.themes import AppearanceOptions
 from tui.names import TABS_BY_NAME, Action
 from tui.offers.model import Offer
-from tui.scene import Scene, WalkStop
+from tui.scene import Scene, WalkStop, can_walk
 from tui.screens.overview.pictured_story import pictured_story
 from tui.screens.panels.cluster_picture.summary import NAMED_PARTITIONS_MAX
 from tui.screens.panels.followed import followed_copies
 from tui.screens.recovery.walk_panel import stop_title
 from tui.sources.simulated import SimSource
-from tui.status.health.findings import entry_of
 from tui.status.health.verdict import brief_verdict
+from tui.view.format import capitalized
 
 if TYPE_CHECKING:
     from talk.learn.menu import LessonMenu
 
-FRONT_PAGE: Final = parse_link("#partitions=8&profile=interactive&do=4.2+put+n1+cart+milk")
+FRONT_PAGE: Final = parse_link("#partitions=8&rooms=0&profile=interactive&do=4.2+put+n1+cart+milk")
 """The run that the site opens on. Its ring is small enough to name every replica. No story
 lets time run until a dead node is removed, so the profile affects only the visitor's own faults.
+It has no rooms, because the page doesn't introduce them.
 """
 LEAD_IN_US: Final = 2 * SECOND
 """Simulated time for which a shared run plays before its first action."""
 CAPTION: Final = "masterless · a live, simulated database"
 TITLE: Final = "Can you make it lose data?"
 ANSWER: Final = "Yes: you made it lose data"
+REPLAYING: Final = "Replaying a shared run"
 _BACKGROUND_CODES: Final = ("hints-waiting", "recovery-progress")
 """The findings that count the hints and the keys of the background workload."""
 _KILL: Final = PageButton("kill", "Kill a node", "bad")
 _SPLIT: Final = PageButton("split", "Split the network", "warn")
 _ADD: Final = PageButton("add", "Add a node")
 _RUN_COMPARISON: Final = PageButton("press run", "Run the comparison", "primary")
+_WALK: Final = PageButton("replay", "Replay stages", "primary")
 _WALK_ACTIONS: Final[dict[str, Action]] = {"previous stage": "left", "next stage": "right"}
 _TUTORIAL: Final = PageButton("tutorial", "Start the tutorial", "primary")
 
@@ -84,8 +82,9 @@ class PageClusterApp(PageApp):
         appearance: AppearanceOptions,
         fragment: str = "",
     ) -> None:
-        self.simulation = LocalSimulation()
+        self.simulation = LocalSimulation(link, is_seeking=lambda: bool(self.source.rewinding_to))
         self.story: StoryPlayer | None = None
+        self._story_has_stages = False
         self._arrivals = ArrivalDelay()
         self.shows_diagram = link.setup.partitions > 0 and not link.tab
         """Whether the visitor has chosen the picture. Links without a small ring open the dashboard."""
@@ -97,12 +96,7 @@ class PageClusterApp(PageApp):
             return source, source
 
         options = sim_dashboard_options(source, appearance, link)
-        options = replace(
-            options,
-            greeting="" if link is FRONT_PAGE else replay_notice_text(link, simulator_hash),
-            tutorial=True,
-            lesson_list=lambda: self.menu,
-        )
+        options = replace(options, greeting="", tutorial=True, lesson_list=lambda: self.menu)
         super().__init__(
             begin, options, now=lambda view: max(source.now, view.at), clockwork=source
         )
@@ -127,6 +121,14 @@ class PageClusterApp(PageApp):
     def _playing_story(self) -> StoryPlayer | None:
         return self.story if self.story is not None and self.story.is_playing else None
 
+    def _playing_link(self) -> LinkReplay | None:
+        replay = self.simulation.replay
+        return replay if replay.is_playing and self.source.link is not FRONT_PAGE else None
+
+    def _offers_walk(self, scene: Scene) -> bool:
+        """Return whether the walk is a main action, as it is after the story of a failure."""
+        return self._story_has_stages and self.shows_diagram and can_walk(scene)
+
     def diagram(self, scene: Scene) -> ClusterDiagram:
         story = self._playing_story()
         if story is not None and story.request is not None:
@@ -143,6 +145,10 @@ class PageClusterApp(PageApp):
             return lesson_list_status(self.menu)
         status = super().status(scene, offers)
         status = replace(status, live=bool(status.verdict) and not self.source.rewinding_to)
+        if (replay := self._playing_link()) is not None:
+            status = replace(status, notice=f"{_replay_progress(replay)} {status.notice}".strip())
+        if self.shows_diagram and status.verdict and scene.stepping is None:
+            status = replace(status, verdict=_verdict_without_background(scene) or status.verdict)
         if (story := self._playing_story()) is not None:
             return _story_status(story, notice=status.notice)
         if scene.walk is not None and self.state.selection.screen == "home":
@@ -156,16 +162,16 @@ class PageClusterApp(PageApp):
             card, main = self._card(scene), [_RUN_COMPARISON]
         else:
             card, main = self._card(scene), _main_buttons(offers)
+            if self._offers_walk(scene):
+                main.insert(-1, _WALK)
         main_ids = {button.id for button in main}
         others = [offer for offer in offers if offer.id not in main_ids]
         place: Place = "more" if self.shows_diagram else "actions"
         groups = (
             *button_groups(others, PLACES | {"nodes": place}),
-            *control_groups(others, place, without=("split", "add")),
+            *control_groups(others, place, without={"split", "add"} | (main_ids & {_WALK.id})),
             main_buttons(*main),
         )
-        if self.shows_diagram and status.verdict:
-            status = replace(status, verdict=_verdict_without_background(scene) or status.verdict)
         picture = "diagram" if self.shows_diagram else "terminal"
         return replace(status, card=card, groups=groups, picture=picture)
 
@@ -174,6 +180,9 @@ class PageClusterApp(PageApp):
         if copies.writes and (loss := find_lost_write(self.simulation.session.simulation, scene)):
             card = plain_card(ANSWER, explain_loss(loss), caption=TITLE, story="loss")
             return highlight_data(card, copies)
+        if (replay := self._playing_link()) is not None:
+            where = copies.caption.text if self.shows_diagram else ""
+            return highlight_data(_replay_card(replay, where), copies)
         if not self.shows_diagram:
             return plain_card(TITLE, "Select a node to see what you can do to it.")
         where = copies.caption.text
@@ -182,6 +191,8 @@ class PageClusterApp(PageApp):
                 f"A client writes to servers, called nodes. {where}",
                 "The ring divides all keys into partitions, and shows which nodes store each.",
             )
+        elif self._offers_walk(scene):
+            texts = (where, "Replay the stages one by one, or select a node to break it.")
         else:
             texts = (where, "Select a node for more ways to break it.")
         return highlight_data(plain_card(TITLE, *texts, caption=CAPTION), copies)
@@ -236,6 +247,7 @@ class PageClusterApp(PageApp):
         self.state.selection = replace(self.state.selection, selected=None)
         self.state.show_notice("")
         self.story = StoryPlayer(self, self.source, self._arrivals, story.name)
+        self._story_has_stages = story.has_stages
         self.story.start(story.play)
 
     def _kill_a_node(self) -> None:
@@ -292,11 +304,11 @@ def _arrows(scene: Scene, diagram: ClusterDiagram, story: StoryPlayer | None) ->
 
 
 def _verdict_without_background(scene: Scene) -> str:
-    """Return the verdict without the counts of what the picture doesn't show."""
+    """Return the verdict without what the picture doesn't show: other keys, and a link's rooms."""
     line = brief_verdict(scene.view, scene.now, VERDICT_CHARACTERS, show_rates=False)
     sentences = []
     for start, end, finding in line.spans:
-        if finding.code in _BACKGROUND_CODES or entry_of(finding).rule.dashboard == "background":
+        if finding.code in _BACKGROUND_CODES or finding.code.startswith("rooms-"):
             continue
         # The detail of a recovery is its number of hints.
         is_recovery = finding.code == "node-recovered"
@@ -310,6 +322,22 @@ def _main_buttons(offers: list[Offer]) -> list[PageButton]:
     if "split" not in labels and "undo" in labels:
         split = PageButton("undo", labels["undo"])
     return [_KILL, split, replace(_ADD, disabled="add" not in labels), _TUTORIAL]
+
+
+def _replay_progress(replay: LinkReplay) -> str:
+    position = replay.total - len(replay.pending)
+    return f"{REPLAYING}: {position} of {replay.total}." if position > 0 else f"{REPLAYING}."
+
+
+def _replay_card(replay: LinkReplay, where: str) -> Card:
+    """Name the link's latest action and its next one. `where` describes the followed key."""
+    title, outlook = "A shared run", "This is the last action of the link."
+    if replay.latest:
+        title = capitalized(", ".join(map(describe_action, replay.latest)))
+    if replay.pending:
+        _, action = replay.pending[0]
+        outlook = f"Next: {describe_action(action)}. Any action of yours ends the replay."
+    return plain_card(title, where, outlook, caption=CAPTION)
 
 
 def _walk_status(scene: Scene, stop: WalkStop, status: PageStatus) -> PageStatus:

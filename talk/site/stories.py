@@ -218,12 +218,14 @@ async def join_story(player: StoryPlayer) -> None:
 class Story(NamedTuple):
     name: str
     play: Callable[[StoryPlayer], Awaitable[None]]
+    has_stages: bool = True
+    """Whether the story causes an incident, which the walk can replay."""
 
 
 STORIES: Final = {
     "kill": Story("A node fails", kill_story),
     "split": Story("The network splits", split_story),
-    "add": Story("A node joins", join_story),
+    "add": Story("A node joins", join_story, has_stages=False),
 }
 """The story of each main button."""
 

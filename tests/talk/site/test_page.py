@@ -60,6 +60,7 @@ class Visit:
 
     def __init__(self, fragment: str) -> None:
         self.status, self.history = PageStatus(), [fragment]
+        self.statuses: list[PageStatus] = []
         self.diagram = ""
         self.diagrams: list[str] = []
         settings = browser.PageSettings(fragment, "", SIZES[1], progress="", motion=False)
@@ -75,6 +76,7 @@ class Visit:
         message = json.loads(text)
         if message["type"] == "status":
             self.status = msgspec.convert(message["status"], PageStatus)
+            self.statuses.append(self.status)
         elif message["type"] == "diagram":
             self.diagram = message["text"]
             self.diagrams.append(self.diagram)
@@ -304,6 +306,33 @@ async def test_the_split_story_shows_two_values_and_then_siblings() -> None:
         assert [divided[name] for name in REPLICAS] == ["tea", "tea", "eggs"]
         assert healed == dict.fromkeys(REPLICAS, "eggs tea")
         assert merged == dict.fromkeys(REPLICAS, "tea+eggs")
+
+
+@pytest.mark.parametrize("story", ["kill", "split"])
+async def test_a_story_ends_with_the_offer_of_a_walk_without_rooms(story: str) -> None:
+    async with visiting() as visit:
+        await read_story(visit, story)
+        (dock,) = (group for group in visit.status.groups if group.place == "dock")
+        assert "replay" in [button.id for button in dock.buttons]
+        await visit.until(lambda: visit.status.tone == "good")
+        await visit.press("replay")
+        await visit.until(lambda: visit.offers("next stage"))
+        while visit.offers("next stage"):
+            assert not any(visit.shows(r"(?i)\broom", size) for size in SIZES)
+            title = visit.status.card.title
+            await visit.press("next stage")
+            await visit.until(lambda shown=title: visit.status.card.title != shown)
+        for status in visit.statuses:
+            assert "room" not in f"{status.verdict} {status.notice} {status.card}".lower()
+            assert cluster_app.REPLAYING not in status.notice
+
+
+async def test_a_link_says_that_it_is_replaying_until_its_last_action_was_shown() -> None:
+    async with visiting(f"{MILK}&do=5.5+kill+n5&do=5.6+start+n5") as visit:
+        await visit.until(lambda: cluster_app.REPLAYING not in visit.status.notice)
+        assert len(visit.cluster.simulation.session.simulation.done) == 3
+        titles = [s.card.title for s in visit.statuses if cluster_app.REPLAYING in s.notice]
+        assert list(dict.fromkeys(titles))[-2:] == ["Kill n5", "Start n5"]
 
 
 async def test_no_story_starts_while_the_run_is_replayed() -> None:
