@@ -40,6 +40,7 @@ from tests.talk.site.hosting import (
     PREFIX,
     SCREEN,
     TEXT,
+    centre_of,
     click,
     run_command,
     serve,
@@ -54,6 +55,7 @@ from tests.talk.site.phone import (
     tap,
     tap_and_read,
 )
+from tests.talk.site.shipped import omitted_imports, shipped_sources
 from tui.names import TAB_DIGITS
 from tui.sources.simulated import SESSION
 
@@ -79,6 +81,23 @@ GOAL_STAYS_VISIBLE = """[...document.querySelectorAll('#actions button, summary'
     });
 })"""
 """Whether the verdict, the goal and its claims stay uncovered while the actions scroll."""
+IS_UNCOVERED = """((selector) => {
+    const target = document.querySelector(selector), box = target.getBoundingClientRect();
+    const rows = Array.from({length: 19}, (_, row) => box.y + box.height * (row + 1) / 20);
+    return rows.every((y) => target.contains(document.elementFromPoint(box.x + box.width / 2, y)));
+})"""
+"""A function that returns whether an element is on the screen, with nothing in front of it."""
+SHARED_WITH_THE_TERMINAL = {
+    "cluster/api/http_client.py",
+    "cluster/lab/fork_server.py",
+    "talk/learn/cli.py",
+    "talk/stage/beam/processes.py",
+    "tui/app.py",
+    "tui/cli/argument_types.py",
+    "tui/cli/options.py",
+    "tui/sources/http_keys.py",
+}
+"""Files that import omitted modules only in functions for the command line or for real nodes."""
 OWN_LESSON = """\
 ---
 title: A lesson of our course
@@ -132,6 +151,11 @@ def assert_clean(page: Page, host: Host) -> None:
 def test_the_download_is_at_most_ten_megabytes(site: Path) -> None:
     files = (site / "index.html", *site.glob("assets/*/*"))
     assert sum(len(gzip.compress(path.read_bytes(), 6)) for path in files) <= 10_000_000
+
+
+def test_the_page_imports_no_omitted_module(site: Path) -> None:
+    found = omitted_imports(shipped_sources(site))
+    assert found.keys() == SHARED_WITH_THE_TERMINAL, found
 
 
 def test_a_shared_link_has_a_preview_image_outside_the_download(site: Path) -> None:
@@ -206,6 +230,35 @@ async def test_a_visitor_kills_a_node_and_shares_the_run(host: Host) -> None:
     await tap(page, "share")
     await wait_for(page, f"location.href === {json.dumps(url)}")
     assert_clean(page, host)
+
+
+async def touch(page: Page, selector: str) -> None:
+    x, y = await centre_of(page, selector)
+    await page.send("Input.dispatchTouchEvent", type="touchStart", touchPoints=[{"x": x, "y": y}])
+    await page.send("Input.dispatchTouchEvent", type="touchEnd", touchPoints=[])
+
+
+async def test_nothing_covers_the_picture_on_a_phone(host: Host) -> None:
+    page = await host.browser.open(host.url, size=PHONE, phone=True)
+    await wait_for(page, LIVE)
+    await touch(page, "#diagram [data-id=n5]")
+    await tap(page, "kill n5")
+    await wait_for(page, enabled_button("start n5"))
+    await tap(page, "write")
+    await wait_for(page, NOTICE)
+    assert await page.evaluate(f"{IS_UNCOVERED}('#stage')")
+    await page.viewport(360, 560, phone=True)
+    await page.evaluate("scrollTo(0, 0)")
+    assert await page.evaluate(f"{IS_UNCOVERED}('#stage')")
+    assert await page.evaluate(f"{IS_UNCOVERED}('a[href*=handout]')")
+
+
+async def test_more_actions_open_in_view_on_a_phone(host: Host) -> None:
+    page = await host.browser.open(host.url, size=PHONE, phone=True)
+    await wait_for(page, LIVE)
+    await page.evaluate("document.querySelector('summary').scrollIntoView({block: 'nearest'})")
+    await touch(page, "summary")
+    await page.until(f"['summary', '#more button', '[data-button=write]'].every({IS_UNCOVERED})")
 
 
 async def test_a_visitor_who_wipes_all_replicas_gets_an_answer(host: Host) -> None:
