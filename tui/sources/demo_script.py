@@ -136,7 +136,7 @@ class DemoScript:
                 target.show_notice(f"The cluster has not settled within {TIMEOUT_S} s.")
 
     async def _audit(self, target: ScriptTarget) -> None:
-        target.show_notice(f"Reading back every acknowledged write, for up to {TIMEOUT_S} s.")
+        target.show_notice(f"Reading back each key's latest write, for up to {TIMEOUT_S} s.")
         try:
             async with asyncio.timeout(TIMEOUT_S):
                 await target.demo.workload.pause()

@@ -18,7 +18,7 @@ FLOW_EPILOG: Final = """\
 For example, `flow 7500 start quiz --on n1 n2 n3` starts a pipeline with a producer of 1,000 items per second
 on n1, a stage that takes 5 ms per item on n2, and a fast consumer on n3. Each additional node adds an
 intermediate stage. To define any other pipeline, POST it to /flows as JSON. The exit status is 1 if a
-pipeline is stalled because one of its nodes is not responding.
+pipeline is stalled because one of its nodes is not responding or a link between its stages is broken.
 """
 
 
