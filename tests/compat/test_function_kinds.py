@@ -65,6 +65,7 @@ def kinds_of_current_names() -> dict[tuple[str, str], tuple[str, ...]]:
     return kinds
 
 
+@pytest.mark.slow
 def test_wrappers_of_all_tables_keep_the_kinds_of_a_process_without_old_names() -> None:
     expected = pickle.loads(bytes.fromhex(run_python("-c", PRINT_KINDS)))
     assert ("function", "iscoroutinefunction") in expected.values()

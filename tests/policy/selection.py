@@ -1,4 +1,4 @@
-"""A pytest plugin that applies the marks `smoke` and `long`, which keep `.ci/run` within its time.
+"""A pytest plugin that applies the marks that keep the quick tests and `.ci/run` within their times.
 
 Each mark has one list in this folder, so that the content of `.ci/run` can be reviewed in one place.
 An entry is the path of a test file, or `PATH::FUNCTION` for all cases of one test.
@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-LISTED_MARKS = ("smoke", "long")
+LISTED_MARKS = ("smoke", "long", "costly")
 MIX_TESTS = "tests/cli/mix/"
 
 
@@ -36,3 +36,18 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     for item in items:
         if item.nodeid.startswith(MIX_TESTS):
             item.add_marker("mix")
+    mark_further_cases(items)
+
+
+def mark_further_cases(items: list[pytest.Item]) -> None:
+    """Mark each costly test as `slow`, except for the first quick case of a parametrized test."""
+    with_quick_case: set[str] = set()
+    for item in items:
+        marks = {mark.name for mark in item.iter_markers()}
+        if "costly" not in marks or marks & {"slow", "sweep"}:
+            continue
+        test, _, parameters = item.nodeid.partition("[")
+        if parameters and test not in with_quick_case:
+            with_quick_case.add(test)
+        else:
+            item.add_marker("slow")

@@ -7,6 +7,7 @@ that those functions pass to the marks of all collected tests.
 import json
 import subprocess
 import sys
+from collections import Counter
 from pathlib import Path
 
 import pytest
@@ -74,3 +75,26 @@ def test_every_entry_selects_a_test(mark: str, marks_by_test: dict[str, list[str
         if "sweep" not in marks:
             selectable |= entries_matching(test)
     assert read_entries(mark) - selectable == set()
+
+
+def test_costly_test_does_not_leave_ci_run(marks_by_test: dict[str, list[str]]) -> None:
+    """The stage `slow` omits the real and the long tests."""
+    omitted = [
+        test
+        for test, marks in marks_by_test.items()
+        if "costly" in marks and ("real" in marks or "long" in marks)
+    ]
+    assert omitted == []
+
+
+def test_costly_test_leaves_one_quick_case_or_a_quick_test_in_its_file(
+    marks_by_test: dict[str, list[str]],
+) -> None:
+    quick_cases: Counter[str] = Counter()
+    for test, marks in marks_by_test.items():
+        if "slow" not in marks:
+            quick_cases.update(entries_matching(test))
+    for entry in read_entries("costly"):
+        has_parameters = entry not in marks_by_test
+        assert quick_cases[entry] == int(has_parameters), entry
+        assert quick_cases[entry.partition("::")[0]] > 0, entry
