@@ -84,7 +84,7 @@ class PageClusterApp(PageApp):
     ) -> None:
         self.simulation = LocalSimulation(link, is_seeking=lambda: bool(self.source.rewinding_to))
         self.story: StoryPlayer | None = None
-        self._story_has_stages = False
+        self._story_has_stages = link is not FRONT_PAGE and bool(link.actions)
         self._arrivals = ArrivalDelay()
         self.shows_diagram = link.setup.partitions > 0 and not link.tab
         """Whether the visitor has chosen the picture. Links without a small ring open the dashboard."""
@@ -126,7 +126,9 @@ class PageClusterApp(PageApp):
         return replay if replay.is_playing and self.source.link is not FRONT_PAGE else None
 
     def _offers_walk(self, scene: Scene) -> bool:
-        """Return whether the walk is a main action, as it is after the story of a failure."""
+        """Return whether the walk is a main action, as it is after a story or a link with a failure."""
+        if self._playing_link() is not None:
+            return False
         return self._story_has_stages and self.shows_diagram and can_walk(scene)
 
     def diagram(self, scene: Scene) -> ClusterDiagram:

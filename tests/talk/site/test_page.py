@@ -335,6 +335,12 @@ async def test_a_link_says_that_it_is_replaying_until_its_last_action_was_shown(
         assert list(dict.fromkeys(titles))[-2:] == ["Kill n5", "Start n5"]
 
 
+async def test_a_link_with_a_failure_ends_with_the_offer_of_a_walk() -> None:
+    async with visiting(f"{MILK}&at=5&do=5.5+kill+n5") as visit:
+        await visit.until(lambda: cluster_app.REPLAYING not in visit.status.notice)
+        assert "replay" in [button.id for button in visit.status.groups[-1].buttons]
+
+
 async def test_no_story_starts_while_the_run_is_replayed() -> None:
     async with visiting() as visit:
         app = visit.cluster
