@@ -171,7 +171,7 @@ _ETCD: Final = Section(
         ),
         Diagnosis(
             "quota-used",
-            ("filling-defragment", "filling-raise-quota"),
+            ("filling-compact", "filling-defragment", "filling-raise-quota"),
             "none",
             "A database has reached 80% of its quota. The suffix names the remedy.",
         ),

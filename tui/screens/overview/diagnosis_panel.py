@@ -157,12 +157,13 @@ def _shorten_alarms_to_fit(
 def paint_diagnosis_panel(frame: Frame, scene: Scene, box: Box) -> None:
     alarms = _problems(scene)
     glyphs = SETS[scene.glyphs]
+    needs_action = any(finding.next_step for finding in scene.view.adapter_findings)
     status, role = f"{glyphs.yes} no problems", "good"
     if alarms:
         status, role = f"{glyphs.no} {counted(len(alarms), 'problem')}", "bad"
     elif skipped := scene.view.observed.skipped_checks:
         status, role = f"{glyphs.silent} {counted(len(skipped), 'check')} skipped", "warn"
-    elif cluster_state(scene.view, scene.now) != "HEALTHY":
+    elif needs_action or cluster_state(scene.view, scene.now) != "HEALTHY":
         status, role = "no alarms", "muted"
     width = max(10, box.width - 4)
     advice = _advice(scene)

@@ -135,6 +135,7 @@ async def follower_hangs(session: Session) -> None:
     roomy=(790, 790, 9),
     filling=(870, 860, 9),
     filling_fragmented=(870, 300, 9),
+    filling_uncompacted=(870, 860, 5),
     nearly_full=(970, 500, 9),
     fragmented=(1100, 500, 9),
     uncompacted=(1100, 1050, 5),

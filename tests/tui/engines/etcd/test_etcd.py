@@ -143,7 +143,12 @@ async def test_advice_for_a_full_database_depends_on_its_content(
 
 
 @pytest.mark.parametrize(
-    ("variant", "remedy"), [("filling", "raise-quota"), ("filling_fragmented", "defragment")]
+    ("variant", "remedy"),
+    [
+        ("filling", "raise-quota"),
+        ("filling_fragmented", "defragment"),
+        ("filling_uncompacted", "compact"),
+    ],
 )
 async def test_database_that_approaches_its_quota_is_a_notice(variant: str, remedy: str) -> None:
     seen = await scenarios.database_fills.last(variant)

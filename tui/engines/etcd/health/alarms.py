@@ -98,6 +98,16 @@ def _advise_freeing_space(member: EtcdMember) -> SubcodeAndAdvice:
     return "compact", f"{_COMPACT}, or raise --quota-backend-bytes"
 
 
+def _advise_before_the_quota(member: EtcdMember) -> SubcodeAndAdvice:
+    """Recommend how to gain space while nothing fails yet. The first step discards no data."""
+    if 0 < member.status.db_size_in_use < member.status.db_size / 2:
+        return "defragment", "run etcdctl defrag on one member at a time, which pauses its clients"
+    step = "raise --quota-backend-bytes on one member at a time"
+    if member.is_fully_compacted:
+        return "raise-quota", step
+    return "compact", f"{step}, or compact (which discards history) and defragment"
+
+
 def check_quota(poll: PollResult) -> Iterator[CandidateFinding]:
     """Report a database that is close to its quota."""
     fullest = max(poll.answers.values(), key=_quota_used_fraction)
@@ -106,12 +116,10 @@ def check_quota(poll: PollResult) -> Iterator[CandidateFinding]:
         return
     usage = f"{name} stores {format_bytes(status.db_size)} of {format_bytes(fullest.quota_bytes)}"
     if used < NEARLY_FULL:
-        # Nothing fails yet, so the advice neither discards history nor deletes keys.
-        remedy, step = "raise-quota", "raise --quota-backend-bytes on one member at a time"
-        if 0 < status.db_size_in_use < status.db_size / 2:
-            remedy, step = "defragment", "defragment one member at a time, which pauses its clients"
+        remedy, step = _advise_before_the_quota(fullest)
         notice = Finding(
-            "quota-used", f"{name}'s database is approaching its quota", usage, (name,),
+            "quota-used", f"{name}'s database is approaching its quota",
+            f"{usage}, and a full database rejects writes", (name,),
             alarm=False, next_step=step, subcode=f"filling-{remedy}",
         )  # fmt: skip
         yield CandidateFinding(notice)
