@@ -240,5 +240,5 @@ def _how_nodes_decided(own: Sequence[Report], told: Sequence[Report]) -> str:
     if told:
         return "The news reached them by gossip."
     if len(own) > 1:
-        return "Their own timeouts expired before that gossip arrived."
+        return "Their timeouts expired before gossip brought the news."
     return "It decided by its own timeout, and not by gossip."
