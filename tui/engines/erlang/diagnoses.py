@@ -417,7 +417,7 @@ _RABBITMQ: Final = Section(
             "queries-refused",
             ("rabbitmq-tenant-limit",),
             "affected",
-            "Every virtual host or every user has reached `max-connections`, so no client can connect.",
+            "Virtual hosts or users have reached `max-connections`, and no other client can connect.",
         ),
         Diagnosis(
             "quota-used",

@@ -9,7 +9,8 @@ from __future__ import annotations
 
 import shlex
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+from typing import Final
 
 from cluster.client.routing import silence_causes
 from cluster.values.findings import Finding
@@ -18,11 +19,13 @@ from tui.engines.erlang.rabbitmq.cluster import BrokerCluster
 from tui.engines.erlang.rabbitmq.evidence import format_replica_sets
 from tui.engines.erlang.rabbitmq.match_specs import KHEPRI
 from tui.engines.erlang.rabbitmq.reader import FILE_ALARM
-from tui.engines.erlang.rabbitmq.state import ReplicaSet, TenantLimit
+from tui.engines.erlang.rabbitmq.state import Broker, ReplicaSet, TenantLimit
 from tui.engines.erlang.replies import NodeStates
 from tui.engines.findings import connected_components
 from tui.engines.grouping import group_pairs
 from tui.view.format import counted, join_spaced, joined, with_verb
+
+NAMED_TENANTS_MAX: Final = 10
 
 
 def find_broker_problems(cluster: BrokerCluster) -> Iterator[Finding]:
@@ -307,26 +310,40 @@ def _check_refused_connections(cluster: BrokerCluster) -> Iterator[Finding]:
         )
 
 
+def _rejects_every_client(broker: Broker, full: list[TenantLimit]) -> bool:
+    """Return whether the full quotas leave no user a virtual host to connect to."""
+    users = {tenant.name for tenant in full if tenant.kind == "user"}
+    vhosts = {tenant.name for tenant in full if tenant.kind == "vhost"}
+    if broker.permissions is None:
+        return bool(broker.virtual_hosts) and broker.virtual_hosts <= vhosts
+    return all(each.user in users or each.vhost in vhosts for each in broker.permissions)
+
+
+def _describe_tenants(kind: str, names: Sequence[str]) -> str:
+    *others, last = (f"`{name}`" for name in names[:NAMED_TENANTS_MAX])
+    if len(names) > NAMED_TENANTS_MAX:
+        others, last = [*others, last], f"{len(names) - NAMED_TENANTS_MAX:,} more"
+    return f"the {kind}s {', '.join(others)} and {last}" if others else f"the {kind} {last}"
+
+
 def _find_full_tenants(cluster: BrokerCluster) -> Iterator[Finding]:
     """Report a virtual host or a user that has as many connections as the cluster allows it.
 
     A quota can be sized to a connection pool, or block a tenant on purpose. It is therefore an alarm
-    only if every virtual host or every user is full, so that no client can connect.
+    only if no client can connect.
     """
     for group in cluster.groups:
         connections: Counter[TenantLimit] = Counter()
         for broker in group:
             connections.update(cluster.brokers[broker].tenant_connections)
         full = sorted(tenant for tenant, count in connections.items() if count >= tenant.limit)
-        full_counts = Counter(tenant.kind for tenant in full)
-        totals = cluster.brokers[min(group)].tenant_totals
+        is_outage = _rejects_every_client(cluster.brokers[min(group)], full)
         listing = cluster.format_command(
             "rabbitmqctl", min(group), "list_connections vhost user peer_host"
         )
         for (kind, limit), names in group_pairs(((t.kind, t.limit), t.name) for t in full).items():
-            more = f" and {len(names) - 1:,} more" if len(names) > 1 else ""
-            subject = f"the {kind} `{names[0]}`{more}"
-            if kind not in totals or full_counts[kind] < totals[kind]:
+            subject = _describe_tenants(kind, names)
+            if not is_outage:
                 yield Finding(
                     "quota-used",
                     f"The quota of {counted(limit, 'connection')} is fully used for {subject}",
@@ -341,7 +358,7 @@ def _find_full_tenants(cluster: BrokerCluster) -> Iterator[Finding]:
                 "queries-refused",
                 f"RabbitMQ accepts no new clients for {subject}",
                 f"the {kind} has reached its limit of {counted(limit, 'connection')}, "
-                f"and no other {kind} is available",
+                "and no other client can connect",
                 next_step=f"{condition} raise max-connections with set_{kind}_limits",
                 short_cause="the connection limit is reached",
                 short_step=f"{'close idle connections, or ' if limit else ''}raise max-connections",

@@ -123,3 +123,10 @@ TENANT_CONNECTIONS: Final[Term] = [
     ((_ANY, _ROW, _SECOND), [(Atom("is_integer"), _SECOND)], _BOTH),
 ]
 """A match specification that returns each name and count from a plain or a Mnesia table."""
+PERMISSIONS_MAX: Final = 1_000
+"""Number of permissions from which the users of each virtual host count as unknown."""
+PERMISSIONS: Final[tuple[Term, ...]] = (
+    [((Atom("user_permission"), (Atom("user_vhost"), _ROW, _SECOND), _ANY), [], _BOTH)],
+    PERMISSIONS_MAX,
+)
+"""The arguments, after the table, that select each user with each virtual host that it may use."""

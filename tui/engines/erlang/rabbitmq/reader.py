@@ -32,9 +32,8 @@ from tui.engines.erlang.rabbitmq.state import (
     MetadataStore,
     Phase,
     ReplicaSet,
-    TenantKind,
 )
-from tui.engines.erlang.rabbitmq.tenant_limits import count_users, read_tenant_connections
+from tui.engines.erlang.rabbitmq.tenant_limits import read_permissions, read_tenant_connections
 from tui.engines.erlang.readers.stopped_applications import CallSender
 from tui.engines.erlang.replies import (
     as_list,
@@ -288,9 +287,7 @@ class _BrokerReader:
             "RabbitMQ's connection limit", None not in (full_listeners, tenants)
         )
         is_running = self._parse_virtual_hosts(virtual_hosts)
-        totals: dict[TenantKind, int] = {"vhost": len(is_running)} if is_running else {}
-        if tenants and (users := await count_users(self._call, broker.store)):
-            totals["user"] = users
+        permissions = await read_permissions(self._call, broker.store) if tenants else None
         # Mnesia can keep the maintenance table on a single member, and then reads it from there.
         # Maintenance mode suspends all listeners, so open listeners make that call unnecessary.
         is_listening = broker.store == "mnesia" and bool(as_list(bound)) and not closed_ports
@@ -303,7 +300,8 @@ class _BrokerReader:
             closed_ports=closed_ports,
             full_listeners=full_listeners or (),
             tenant_connections=tenants or {},
-            tenant_totals=totals,
+            virtual_hosts=frozenset(is_running),
+            permissions=permissions,
             stopped_virtual_hosts=frozenset(name for name, runs in is_running.items() if not runs),
         )
 

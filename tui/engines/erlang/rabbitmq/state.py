@@ -50,6 +50,13 @@ class FullListener(NamedTuple):
 TenantKind = Literal["vhost", "user"]
 
 
+class Permission(NamedTuple):
+    """A user, and a virtual host to which that user may connect."""
+
+    user: str
+    vhost: str
+
+
 class TenantLimit(NamedTuple):
     """The number of connections that a virtual host or a user may have in the whole cluster."""
 
@@ -111,5 +118,6 @@ class Broker(NamedTuple):
     full_listeners: tuple[FullListener, ...] = ()
     tenant_connections: Mapping[TenantLimit, int] = {}
     """The number of this broker's connections that count towards each limit."""
-    tenant_totals: Mapping[TenantKind, int] = {}
-    """The number of virtual hosts and of users, with or without a limit, where it is known."""
+    virtual_hosts: frozenset[str] = frozenset()
+    permissions: frozenset[Permission] | None = None
+    """None if the permissions are unknown. They are read only if some tenant has a limit."""

@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 from cluster.values.members import NodeId
 from tui.engines.erlang.dist.terms import Atom, Term
 from tui.engines.erlang.rabbitmq import match_specs
-from tui.engines.erlang.rabbitmq.state import MetadataStore, TenantKind, TenantLimit
+from tui.engines.erlang.rabbitmq.state import MetadataStore, Permission, TenantKind, TenantLimit
 from tui.engines.erlang.readers.stopped_applications import CallSender
 from tui.engines.erlang.rpc.calls import RemoteCall
 
@@ -39,6 +39,8 @@ _TABLES: Final[dict[TenantKind, _Tables]] = {
         ("tracked_connection_table_per_user_on_node_{node}", "tracked_connection_per_user"),
     ),
 }
+_MNESIA_PERMISSIONS: Final = ("rabbit_user_permission",)
+_KHEPRI_PERMISSIONS: Final = ("rabbit_khepri_user_permission", "rabbit_khepri_user_permissions")
 
 
 async def read_tenant_connections(
@@ -72,15 +74,35 @@ async def read_tenant_connections(
     return connections
 
 
-async def count_users(send_calls: CallSender, store: MetadataStore | None) -> int | None:
-    """Return the number of users, or None if it is unknown, as with LDAP or OAuth."""
+async def read_permissions(
+    send_calls: CallSender, store: MetadataStore | None
+) -> frozenset[Permission] | None:
+    """Return which users may use which virtual hosts, or None if that is unknown, as with LDAP."""
     setting = RemoteCall("application", "get_env", (Atom("rabbit"), Atom("auth_backends")))
-    tables = _TABLES["user"].limits(store)
-    size_calls = [RemoteCall("ets", "info", (Atom(table), Atom("size"))) for table in tables]
-    backends, *sizes = await send_calls([setting, *size_calls])
+    tables = _KHEPRI_PERMISSIONS if store == "khepri" else _MNESIA_PERMISSIONS
+    selects = [RemoteCall("ets", "select", (Atom(t), *match_specs.PERMISSIONS)) for t in tables]
+    backends, *responses = await send_calls([setting, *selects])
     if backends != ("ok", ["rabbit_auth_backend_internal"]):
         return None
-    return next((size for size in sizes if isinstance(size, int)), None)
+    for response in responses:
+        match response:
+            case (list(rows), _) if len(rows) < match_specs.PERMISSIONS_MAX:
+                return _parse_permissions(rows)
+            case _:
+                continue
+    return None
+
+
+def _parse_permissions(rows: list[Term]) -> frozenset[Permission] | None:
+    permissions: set[Permission] = set()
+    for row in rows:
+        match row:
+            case (bytes(user), bytes(vhost)):
+                names = user.decode(errors="replace"), vhost.decode(errors="replace")
+                permissions.add(Permission(*names))
+            case _:
+                return None
+    return frozenset(permissions)
 
 
 def _parse_numbers_by_name(rows: list[Term]) -> dict[str, int] | None:

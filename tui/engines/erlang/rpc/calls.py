@@ -256,6 +256,7 @@ ALLOWED: Final[dict[tuple[str, str, int], tuple[Arguments, ...] | None]] = {
         rabbitmq.RAFT_METRICS,
         rabbitmq.MNESIA_STREAMS,
         rabbitmq.KHEPRI_STREAMS,
+        rabbitmq.PERMISSIONS,
     ),
     # These calls go only to a RabbitMQ broker, and only the maintenance check can contact a peer.
     ("rabbit", "is_running", 0): ANYTHING,

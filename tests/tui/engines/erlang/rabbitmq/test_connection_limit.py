@@ -114,11 +114,14 @@ async def test_limits_of_a_vhost_and_a_user_count_the_clients_of_all_brokers(
     try:
         with setting_up("two RabbitMQ brokers"):
             await brokers.start([MQ1, MQ2])
+        # No client can use these tenants until they get a permission.
+        for add_tenant in ("add_vhost spare", "add_user spare secret"):
+            assert await brokers.run_command(f"rabbitmqctl -n {MQ1} {add_tenant}") == 0
         assert await connect(brokers.client_ports[MQ1], writers)
         async with opened(brokers.address(MQ1)) as adapter:
-            for command, limit, others, add_tenant in (
-                ("set_vhost_limits -p /", 2, {"max-queues": 1}, "add_vhost spare"),
-                ("set_user_limits guest", 3, {"max-channels": 1}, "add_user spare secret"),
+            for command, limit, others, permission in (
+                ("set_vhost_limits -p /", 2, {"max-queues": 1}, "-p spare guest"),
+                ("set_user_limits guest", 3, {"max-channels": 1}, "-p / spare"),
             ):
                 await set_limit(command, limit, others)
                 await until(adapter, is_healthy)
@@ -126,7 +129,8 @@ async def test_limits_of_a_vhost_and_a_user_count_the_clients_of_all_brokers(
                 poll = await until(adapter, lambda poll: any(each.alarm for each in poll.findings))
                 assert alarms(poll) == ["rabbitmq-tenant-limit"]
                 assert not await connect(brokers.client_ports[MQ1], writers)
-                assert await brokers.run_command(f"rabbitmqctl -n {MQ1} {add_tenant}") == 0
+                grant = f"rabbitmqctl -n {MQ1} set_permissions {permission} '.*' '.*' '.*'"
+                assert await brokers.run_command(grant) == 0
                 assert has_notice(await until(adapter, is_healthy))
                 await set_limit(command, -1, others)
                 await until(adapter, lambda poll: is_healthy(poll) and not has_notice(poll))

@@ -18,8 +18,8 @@ from tui.engines.erlang.diagnoses import DIAGNOSES
 from tui.engines.erlang.dist.terms import Atom, Map, Pid, encode_term
 from tui.engines.erlang.health.versions import version_notices
 from tui.engines.erlang.node_details import NodeResponses
-from tui.engines.erlang.rabbitmq.state import LogPosition, ReplicaSet, TenantLimit
-from tui.engines.erlang.rabbitmq.tenant_limits import count_users
+from tui.engines.erlang.rabbitmq.state import LogPosition, Permission, ReplicaSet, TenantLimit
+from tui.engines.erlang.rabbitmq.tenant_limits import read_permissions
 from tui.engines.erlang.replies import UnreachableNodes
 from tui.engines.erlang.runtime_state import DistributionSettings, GlobalLock
 from tui.status.state.requirements import replicas_in_state, unmet_requirements
@@ -86,37 +86,59 @@ async def test_tenant_limit_counts_the_connections_of_all_brokers(limit, expecte
     assert summary(answers) == expected
 
 
-@pytest.mark.parametrize("kind", ["vhost", "user"])
-@pytest.mark.parametrize(("total", "is_alarm"), [(1, True), (2, False), (None, False)])
-async def test_full_quota_is_a_notice_unless_no_client_can_connect(kind, total, is_alarm):
+@pytest.mark.parametrize(
+    ("full", "permitted", "is_alarm"),
+    [
+        (["user:ada"], ["ada:shop"], True),
+        (["user:ada"], ["ada:shop", "bob:shop"], False),
+        (["user:ada", "user:bob"], None, False),
+        (["vhost:shop"], ["ada:shop"], True),
+        (["vhost:shop"], ["ada:shop", "ada:mail"], False),
+        (["vhost:shop"], None, False),
+        (["vhost:shop", "vhost:mail"], None, True),
+        (["vhost:shop", "user:bob"], ["ada:shop", "bob:mail"], True),
+    ],
+)
+async def test_full_quota_is_a_notice_unless_no_client_can_connect(full, permitted, is_alarm):
     answers = await replay("healthy")
+    connections = {TenantLimit(*tenant.split(":"), 1): 1 for tenant in full}
     answers[MQ1] = with_broker(
         answers[MQ1],
-        tenant_connections={TenantLimit(kind, "mails", 1): 1},
-        tenant_totals={kind: total} if total else {},
+        tenant_connections=connections,
+        virtual_hosts=frozenset({"shop", "mail"}),
+        permissions=permitted and frozenset(Permission(*pair.split(":")) for pair in permitted),
     )
-    (finding,) = findings_for(answers)
-    assert finding.alarm == is_alarm
-    assert DIAGNOSES.effect_of(finding) == ("affected" if is_alarm else "none")
-    assert "mails" in finding.impact
+    findings = findings_for(answers)
+    assert {finding.alarm for finding in findings} == {is_alarm}
+    assert set(map(DIAGNOSES.effect_of, findings)) == {"affected" if is_alarm else "none"}
+    for tenant in connections:
+        assert any(tenant.name in finding.impact for finding in findings)
 
 
-@pytest.mark.parametrize(("backends", "users"), [(["internal"], 2), (["internal", "ldap"], None)])
-async def test_users_are_counted_only_without_an_external_backend(backends, users):
+@pytest.mark.parametrize(
+    ("backends", "rows", "expected"),
+    [
+        (["internal"], 1, {("ada", "/")}),
+        (["internal"], 1_000, None),
+        (["internal", "ldap"], 1, None),
+    ],
+)
+async def test_permissions_are_known_only_if_the_table_has_all_of_them(backends, rows, expected):
     async def respond(_calls):
-        return [(Atom("ok"), [Atom(f"rabbit_auth_backend_{name}") for name in backends]), 2]
+        setting = Atom("ok"), [Atom(f"rabbit_auth_backend_{name}") for name in backends]
+        return [setting, ([(b"ada", b"/")] * rows, Atom("$end_of_table"))]
 
-    assert await count_users(respond, "mnesia") == users
+    assert await read_permissions(respond, "mnesia") == expected
 
 
 @pytest.mark.wording
 async def test_blocked_user_is_not_a_leak_and_does_not_hide_a_full_vhost():
-    connections = {TenantLimit("user", "ada", 0): 0, TenantLimit("vhost", "shop", 5): 5}
+    connections = {TenantLimit("user", "ada", 0): 0, TenantLimit("vhost", "/", 5): 5}
     answers = await replay("healthy")
     answers[MQ1] = with_broker(answers[MQ1], tenant_connections=connections)
-    vhost, user = map(describe_finding, findings_for(answers))
+    user, vhost = map(describe_finding, findings_for(answers))
     assert ("`ada`" in user, "leaks" in user) == (True, False)
-    assert ("`shop`" in vhost, "leaks" in vhost) == (True, True)
+    assert ("`/`" in vhost, "leaks" in vhost) == (True, True)
 
 
 def requirements(answers):
