@@ -14,6 +14,12 @@ PHONE: Final = (390, 844)
 AXE: Final = PinnedPackage(
     "npm", "axe-core", "4.14.1", "e6b0ce02b84d892e2e33e403485e7f3d6c29e2be6df65daf44d89ba564139745"
 )
+IS_UNCOVERED: Final = """((selector) => {
+    const target = document.querySelector(selector), box = target.getBoundingClientRect();
+    const rows = Array.from({length: 19}, (_, row) => box.y + box.height * (row + 1) / 20);
+    return rows.every((y) => target.contains(document.elementFromPoint(box.x + box.width / 2, y)));
+})"""
+"""A function that returns whether an element is on the screen, with nothing in front of it."""
 _DOUBLE_TAP_S: Final = 0.5
 _REACH: Final = """((button) => {
     if (!button) return null;

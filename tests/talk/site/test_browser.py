@@ -47,6 +47,7 @@ from tests.talk.site.hosting import (
     wait_for,
 )
 from tests.talk.site.phone import (
+    IS_UNCOVERED,
     PHONE,
     assert_accessible,
     assert_fits_a_phone,
@@ -81,12 +82,6 @@ GOAL_STAYS_VISIBLE = """[...document.querySelectorAll('#actions button, summary'
     });
 })"""
 """Whether the verdict, the goal and its claims stay uncovered while the actions scroll."""
-IS_UNCOVERED = """((selector) => {
-    const target = document.querySelector(selector), box = target.getBoundingClientRect();
-    const rows = Array.from({length: 19}, (_, row) => box.y + box.height * (row + 1) / 20);
-    return rows.every((y) => target.contains(document.elementFromPoint(box.x + box.width / 2, y)));
-})"""
-"""A function that returns whether an element is on the screen, with nothing in front of it."""
 SHARED_WITH_THE_TERMINAL = {
     "cluster/api/http_client.py",
     "cluster/lab/fork_server.py",

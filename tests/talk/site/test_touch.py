@@ -16,7 +16,7 @@ from talk.site.content import ButtonGroup, Card, PageButton, PageStatus, plain_c
 from talk.site.diagram import diagram_to_svg
 from tests.chromium import NEEDS_CHROMIUM, Page, chromium
 from tests.talk.site.hosting import PATIENCE_S, serve
-from tests.talk.site.phone import PHONE
+from tests.talk.site.phone import IS_UNCOVERED, PHONE
 from tui.draw.cluster_diagram import Arrow, ClusterDiagram
 from tui.draw.node_box import NodeBox
 
@@ -75,6 +75,31 @@ async def test_a_new_explanation_is_not_hidden_under_the_picture(page: Page) -> 
     is_moved = await is_revealed(plain_card("Writing…", caption="Step 1", story="1"))
     assert not is_moved, "the page moved although the visitor did nothing"
     assert await is_revealed(plain_card("Written", caption="Step 2", story="2"))
+
+
+async def test_the_picture_and_more_actions_fit_a_short_screen(page: Page) -> None:
+    buttons = tuple(PageButton(str(number), "A long label") for number in range(20))
+    groups = (
+        ButtonGroup("cluster", "Cluster", "more", buttons),
+        content.main_buttons(*buttons[:8]),
+    )
+    status = msgspec.json.encode(PageStatus(groups=groups, picture="diagram")).decode()
+    await page.evaluate(f"document.body.dataset.state = 'live'; showContent({status})")
+    await page.evaluate("var details = document.querySelector('details')")
+    for size in ((640, 360), (844, 390), (1024, 500)):
+        await page.viewport(*size, phone=True)
+        await page.evaluate("details.open = false; scrollTo(0, 0)")
+        assert await page.evaluate(f"{IS_UNCOVERED}('#diagram')"), size
+        await page.evaluate("""
+            details.scrollIntoView({block: 'nearest'});
+            details.open = true;
+            revealMoreActions();
+            var isDrawn = false;
+            requestAnimationFrame(() => (isDrawn = true));
+        """)
+        await page.until("isDrawn", PATIENCE_S)
+        for selector in ("#diagram", "summary", "#more button", "#more button:nth-child(6)"):
+            assert await page.evaluate(f"{IS_UNCOVERED}('{selector}')"), (size, selector)
 
 
 async def test_a_node_keeps_the_focus_and_works_by_keyboard(page: Page) -> None:
