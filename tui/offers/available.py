@@ -82,7 +82,7 @@ def _shortcut_offers(
         label = capitalized(footer_label(key, scene, screen))
         if action == "undo":
             heals = undo_fault_command(scene) == "reconnect"
-            label = "Heal the network" if heals else "Undo the last action"
+            label = "Heal the network" if heals else "Undo a fault or node change"
         elif action == "talk":
             label = "Present the talk"
         elif action == "freeze" and not scene.frozen and not controls_simulation(scene):
