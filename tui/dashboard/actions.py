@@ -160,7 +160,7 @@ class FaultQueue:
         order = fault.order
         inject = partial(injector.apply_fault, toggle_if_repeated(fault))
         if order in ("undo", "reconnect"):
-            notice = "Undoing the last action…" if order == "undo" else "Healing all links…"
+            notice = "Undoing a fault or node change…" if order == "undo" else "Healing all links…"
             self._start_injection(notice, inject)
         elif self._needs_confirmation and not (BY_ORDER[order].affects_network or order == "heal"):
             self._show_notice(NO_PROCESS)
