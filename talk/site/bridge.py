@@ -112,17 +112,22 @@ class LocalSimulation:
     Each request ends within a frame or two, and a second Pyodide would delay the first frame.
     """
 
-    def __init__(self, link: ReplayLink, is_seeking: Callable[[], bool]) -> None:
+    def __init__(
+        self, link: ReplayLink, is_seeking: Callable[[], bool], is_paused: Callable[[], bool]
+    ) -> None:
         self.session = WatchSession()
         self.replay = LinkReplay(self.session, link)
         self._is_seeking = is_seeking
+        self._is_paused = is_paused
 
     async def request_async(
         self,
         request: SimCommand,
         on_progress: ProgressCallback | None = None,  # noqa: ARG002
     ) -> SimResponse:
-        return self.replay.handle_command(request, is_seeking=self._is_seeking())
+        return self.replay.handle_command(
+            request, is_seeking=self._is_seeking(), is_paused=self._is_paused()
+        )
 
     async def end(self) -> None:
         """Do nothing, because the simulation runs only during a request."""

@@ -82,7 +82,9 @@ class PageClusterApp(PageApp):
         appearance: AppearanceOptions,
         fragment: str = "",
     ) -> None:
-        self.simulation = LocalSimulation(link, is_seeking=lambda: bool(self.source.rewinding_to))
+        self.simulation = LocalSimulation(
+            link, is_seeking=lambda: bool(self.source.rewinding_to), is_paused=self._is_link_paused
+        )
         self.story: StoryPlayer | None = None
         self._story_has_stages = link is not FRONT_PAGE and bool(link.actions)
         self._arrivals = ArrivalDelay()
@@ -125,6 +127,10 @@ class PageClusterApp(PageApp):
         replay = self.simulation.replay
         return replay if replay.is_playing and self.source.link is not FRONT_PAGE else None
 
+    def _is_link_paused(self) -> bool:
+        """Return whether the visitor has stopped the clock or views the past, as in the walk."""
+        return self.source.paused or not self.feed.playback.is_following_live
+
     def _offers_walk(self, scene: Scene) -> bool:
         """Return whether the walk is a main action, as it is after a story or a link with a failure."""
         if self._playing_link() is not None:
@@ -148,7 +154,8 @@ class PageClusterApp(PageApp):
         status = super().status(scene, offers)
         status = replace(status, live=bool(status.verdict) and not self.source.rewinding_to)
         if (replay := self._playing_link()) is not None:
-            status = replace(status, notice=f"{_replay_progress(replay)} {status.notice}".strip())
+            progress = _replay_progress(replay, is_paused=self._is_link_paused())
+            status = replace(status, notice=f"{progress} {status.notice}".strip())
         if self.shows_diagram and status.verdict and scene.stepping is None:
             status = replace(status, verdict=_verdict_without_background(scene) or status.verdict)
         if (story := self._playing_story()) is not None:
@@ -326,9 +333,10 @@ def _main_buttons(offers: list[Offer]) -> list[PageButton]:
     return [_KILL, split, replace(_ADD, disabled="add" not in labels), _TUTORIAL]
 
 
-def _replay_progress(replay: LinkReplay) -> str:
+def _replay_progress(replay: LinkReplay, *, is_paused: bool) -> str:
+    state = "The shared run is paused" if is_paused else REPLAYING
     position = replay.total - len(replay.pending)
-    return f"{REPLAYING}: {position} of {replay.total}." if position > 0 else f"{REPLAYING}."
+    return f"{state}: {position} of {replay.total}." if position > 0 else f"{state}."
 
 
 def _replay_card(replay: LinkReplay, where: str) -> Card:

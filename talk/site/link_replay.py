@@ -49,12 +49,17 @@ class LinkReplay:
     def is_playing(self) -> bool:
         return bool(self.pending) or self._hold_us > 0
 
-    def handle_command(self, command: SimCommand, *, is_seeking: bool) -> SimResponse:
-        """Run a command. `is_seeking` means that the run must advance as fast as possible."""
+    def handle_command(
+        self, command: SimCommand, *, is_seeking: bool, is_paused: bool = False
+    ) -> SimResponse:
+        """Run a command. `is_seeking` means that the run must advance as fast as possible.
+
+        While `is_paused` is true, the run advances only up to the next action.
+        """
         if not self.is_playing:
             return self._session.handle_command(command)
         if isinstance(command, AdvanceTime) and not is_seeking:
-            return self._advance(command)
+            return self._advance(command, is_paused=is_paused)
         response = self._session.handle_command(command)
         self._take_replayed_actions()
         is_takeover = isinstance(command, UserAction | StepOnce) and not self.pending
@@ -62,10 +67,13 @@ class LinkReplay:
             self.pending, self._hold_us = (), 0
         return response
 
-    def _advance(self, command: AdvanceTime) -> SimResponse:
+    def _advance(self, command: AdvanceTime, *, is_paused: bool) -> SimResponse:
         """Advance at most to the next action. `behind` keeps the caller from catching up later."""
         world, stepper = self._session.simulation.world, self._session.simulation.stepper
-        self._hold_us -= max(0, command.until - world.now)
+        if is_paused:
+            self._hold_us = ACTION_SHOWN_US
+        else:
+            self._hold_us -= max(0, command.until - world.now)
         is_held = self._hold_us > 0
         if is_held and stepper.active:  # In step mode, any advance would perform the next action.
             return SimResponse(

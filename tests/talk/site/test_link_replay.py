@@ -7,12 +7,13 @@ from itertools import pairwise
 import pytest
 
 from cluster.config import MS, SECOND
+from cluster.facts import Fact
 from cluster.sim.interactive.commands import AdvanceTime, Replay, Rewind, SimCommand
 from cluster.sim.interactive.links import parse_link
 from cluster.sim.interactive.session import WatchSession
 from cluster.sim.simulator import START
 from cluster.values.fault_actions import parse_fault
-from talk.site.link_replay import LinkReplay
+from talk.site.link_replay import ACTION_SHOWN_US, LinkReplay
 
 SETUP = "#nodes=3&partitions=4&rooms=0&answers_per_s=0&at=1"
 STORY = "do=2+kill+n3&do=2.01+put+n1+cart+tea&do=2.5+start+n3"
@@ -40,6 +41,24 @@ def test_each_action_is_shown_for_seconds_in_the_same_run(actions: str) -> None:
     for start, end in pairwise([*starts, len(done_by_frame)]):
         assert 3 * SECOND < (end - start) * FRAME_US < 5 * SECOND
 
+    assert_same_run(actions, session, facts)
+
+
+@pytest.mark.parametrize("actions", [STORY, STEPS], ids=["story", "steps"])
+def test_each_action_waits_while_the_replay_is_paused(actions: str) -> None:
+    session, replay = open_link(actions)
+    simulation, facts = session.simulation, []
+    while replay.is_playing:
+        done = len(simulation.done)
+        for is_paused in (True, True, False):
+            assert len(simulation.done) == done
+            command = AdvanceTime(simulation.world.now + ACTION_SHOWN_US, WITHIN_US)
+            facts += replay.handle_command(command, is_seeking=False, is_paused=is_paused).facts
+    assert_same_run(actions, session, facts)
+
+
+def assert_same_run(actions: str, session: WatchSession, facts: list[Fact]) -> None:
+    simulation = session.simulation
     unpaced, _ = open_link(actions)
     expected = []
     while unpaced.simulation.world.now < simulation.world.now:

@@ -15,6 +15,7 @@ import msgspec
 import pytest
 
 from cluster.config import SECOND
+from cluster.sim.interactive.commands import AdvanceTime
 from cluster.sim.interactive.manual_requests import ReplicaQuery, stored_versions
 from cluster.sim.simulator import START
 from cluster.values.fault_actions import FaultAction
@@ -339,6 +340,30 @@ async def test_a_link_with_a_failure_ends_with_the_offer_of_a_walk() -> None:
     async with visiting(f"{MILK}&at=5&do=5.5+kill+n5") as visit:
         await visit.until(lambda: cluster_app.REPLAYING not in visit.status.notice)
         assert "replay" in [button.id for button in visit.status.groups[-1].buttons]
+
+
+@pytest.mark.parametrize("button", ["freeze", "replay"])
+async def test_a_link_says_that_it_is_paused_until_the_visitor_returns(button: str) -> None:
+    async with visiting(f"{MILK}&do=5.1+kill+n5&do=7+start+n5") as visit:
+        app = visit.cluster
+        await visit.until(lambda: "1 of 2" in visit.status.notice)
+        await visit.press(button)
+        await visit.until(lambda: app.source.paused or app.displayed_scene().walk)
+        app.state.show_notice("")
+        assert app.status(app.displayed_scene(), []).notice == "The shared run is paused: 1 of 2."
+        if button == "replay":
+            for _ in range(3):
+                await app.source._request(AdvanceTime(START + 20 * SECOND, 60 * SECOND))
+        assert len(app.simulation.session.simulation.done) == 2
+        await visit.press("live" if button == "replay" else "freeze")
+        await visit.until(lambda: f"{cluster_app.REPLAYING}: 2 of 2" in visit.status.notice)
+
+
+async def test_the_undo_button_does_not_promise_to_undo_a_write() -> None:
+    async with visiting(f"{MILK}&do=4.5+kill+n3&do=4.7+put+n1+cart+tea") as visit:
+        await visit.until(lambda: visit.offers("undo"))
+        labels = {each.id: each.label for group in visit.status.groups for each in group.buttons}
+        assert labels["undo"] == "Undo a fault or node change"
 
 
 async def test_no_story_starts_while_the_run_is_replayed() -> None:
