@@ -59,6 +59,8 @@ def open_fault_of_every_link(
     if kind:
         began = max(fault.at for fault in cluster.faults if fault.kind == kind)
         explained = [i for i in incidents if not i.ended and i.fault in (kind, "")]
+    elif all(incident.fault for incident in incidents):
+        return incidents
     else:
         links = cluster.unreliable_links()
         if 2 * count_culprits(links) <= len(cluster.live_nodes.union(*links)):

@@ -35,7 +35,11 @@ ProgressSteps = tuple[Progress, ...]
 
 def with_step(steps: ProgressSteps, step: Progress) -> ProgressSteps:
     """Append a step, unless it changes only the amount of work that is left."""
-    if steps and _outline(steps[-1]) == _outline(step):
+    if (
+        steps
+        and steps[-1].reported_at == step.reported_at
+        and _outline(steps[-1]) == _outline(step)
+    ):
         return steps
     return (*steps, step)[-STEPS_MAX:]
 
@@ -43,7 +47,7 @@ def with_step(steps: ProgressSteps, step: Progress) -> ProgressSteps:
 def _outline(step: Progress) -> tuple[object, ...]:
     targets = [name for name, count in step.hints.items() if count]
     is_receiving = step.pending_partitions > 0
-    return step.reported_at, targets, is_receiving, step.ring, step.elected, step.is_merging
+    return targets, is_receiving, step.ring, step.elected, step.is_merging
 
 
 def missed_reports(started_at: TimeUs, first_at: TimeUs, interval_us: DurationUs) -> ProgressSteps:

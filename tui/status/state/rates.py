@@ -27,6 +27,7 @@ RequestKind = Literal["put", "get"]
 ALL_KINDS: Final[tuple[RequestKind, ...]] = ("put", "get")
 Rate = Callable[[Sample], float]
 _SERIES: Final = IdentityCache[Series](128)
+_TOTALS: Final = IdentityCache[list[Series]](128)
 _PERCENTILES: Final = IdentityCache[float | None](512)
 
 
@@ -63,11 +64,17 @@ def total_series(nodes: Iterable[NodeView], now: int, span: TimeSlots, rate: Rat
     A node adds nothing for the time in which it was down. If a running node's reports are missing,
     the slot is a gap, because the sum would count them as zero.
     """
+    return _total_series_of_each(nodes, now, span, (rate,))[0]
+
+
+def _total_series_of_each(
+    nodes: Iterable[NodeView], now: int, span: TimeSlots, rates: tuple[Rate, ...]
+) -> list[Series]:
     sampled = [node for node in nodes if node.samples]
     rows = [node_slots(node, span) for node in sampled]
     ends = tuple(span.end if is_live(node, now) else node.samples[-1].at for node in sampled)
 
-    def total_at(column: int, began: int) -> float | None:
+    def total_at(rate: Rate, column: int, began: int) -> float | None:
         parts: list[float] = []
         for node, row, ran_until in zip(sampled, rows, ends, strict=True):
             slot, is_polled = row[column], node.engine_info is not None
@@ -79,12 +86,19 @@ def total_series(nodes: Iterable[NodeView], now: int, span: TimeSlots, rate: Rat
                 return None
         return sum(parts) if parts else None
 
-    key = span, rate, ends
-    return _SERIES.get_for_all(rows, key, lambda: [total_at(*at) for at in enumerate(span.starts)])
+    def each_rate() -> list[Series]:
+        return [[total_at(rate, *at) for at in enumerate(span.starts)] for rate in rates]
+
+    return _TOTALS.get_for_all(rows, (span, rates, ends), each_rate)
 
 
 def current_rate(nodes: Iterable[NodeView], now: int, rate: Rate) -> float | None:
     return total_series(nodes, now, complete_slots(now), rate)[0]
+
+
+def current_rates(nodes: Iterable[NodeView], now: int, *rates: Rate) -> list[float | None]:
+    """Return the `current_rate` of several rates, which share the search for the nodes' reports."""
+    return [series[0] for series in _total_series_of_each(nodes, now, complete_slots(now), rates)]
 
 
 def qualify_total(view: ClusterView, total: str) -> str:

@@ -265,10 +265,8 @@ def unreported_message(index: TraceIndex, sent: Fact) -> Fact | None:
     """
     if not isinstance(sent.payload, MessageSent):
         return None
-    for fact in index.facts_between(sent.at, sent.at + LULL_US):
-        if isinstance(fact.payload, MessageReceived) and fact.payload.sender == sent.payload.to:
-            return None if index.causes(fact) else fact
-    return None
+    arrival = index.first_arrival_from(sent.payload.to, sent.at, sent.at + LULL_US)
+    return None if arrival is None or index.causes(arrival) else arrival
 
 
 _MESSAGE_FACTS: Final = (MessageSent, MessageReceived)

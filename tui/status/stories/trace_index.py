@@ -57,6 +57,7 @@ class _ChunkIndex(Struct, frozen=True):
     """Sent messages that have no traced cause, by message kind."""
     failed: list[MessageId] = []
     """The operations that didn't end with a normal response."""
+    arrivals_by_sender: dict[NodeId, list[Fact]] = {}
 
 
 _INDEXES: Final = IdentityCache[_ChunkIndex](CHUNKS_MAX + 8)
@@ -80,6 +81,7 @@ def _build_chunk_index(facts: tuple[Fact, ...]) -> _ChunkIndex:
                 index.openers.setdefault(payload.kind, []).append(fact)
         elif isinstance(payload, MessageReceived):
             index.arrivals[payload.sender, payload.sender_epoch, payload.number] = fact
+            index.arrivals_by_sender.setdefault(payload.sender, []).append(fact)
         elif isinstance(payload, OperationStarted):
             index.begins[fact.node, fact.epoch, payload.number] = fact
         elif isinstance(payload, _KEYED):
@@ -139,6 +141,15 @@ class TraceIndex:
         for part in self._parts:
             if part.since <= until_us and part.until >= since_us:
                 yield from (fact for fact in part.facts if since_us <= fact.at <= until_us)
+
+    def first_arrival_from(self, sender: NodeId, since_us: int, until_us: int) -> Fact | None:
+        """Return the first reported arrival of a node's message in a period, including both ends."""
+        for part in self._parts:
+            if part.since <= until_us and part.until >= since_us:
+                for fact in part.arrivals_by_sender.get(sender, ()):
+                    if since_us <= fact.at <= until_us:
+                        return fact
+        return None
 
     def operation_starts(self) -> Iterator[Fact]:
         """Yield the starts of operations, newest first."""
