@@ -316,6 +316,16 @@ def test_other_cluster_is_reported_and_stays_separate(release: Path, tmp_path: P
             assert not missing_keys(release, "?here=1", json_keys(replica))
 
 
+@each_release_with("problems.txt")
+def test_problem_gauge_keeps_its_codes(release: Path, tmp_path: Path) -> None:
+    data = unpack(release / "disks-other.tar.gz", tmp_path)
+    with ExitStack() as stack:
+        node = start_saved_node(stack, data, "n1")
+        wait_until(lambda: 'masterless_problem{code="other-cluster"} 1' in metrics([node]))
+        exported = re.findall(r'masterless_problem\{code="(.*?)"\}', metrics([node]))
+    assert set((release / "problems.txt").read_text("utf-8").split()) <= set(exported)
+
+
 @each_release_with("disks-commits.tar.gz")
 def test_commits_of_a_clone_that_ran_alone_stay_uncounted(release: Path, tmp_path: Path) -> None:
     """In the saved data, a clone of n3 has made more commits than n3, but no peer has admitted it."""

@@ -124,6 +124,29 @@ def test_program_reads_the_diagnoses_of_a_recording(release: Path) -> None:
     run_python(release / "program_diagnoses.py", release / "diagnoses.rec")
 
 
+@each_release_with("program_arrivals.py")
+def test_program_reads_the_arrivals_of_a_recording(release: Path) -> None:
+    run_python(release / "program_arrivals.py", release / "arrivals.rec")
+
+
+@each_release_with("program_findings.py")
+def test_program_reads_the_notices_of_two_recordings(release: Path) -> None:
+    run_python(release / "program_findings.py", release / "findings.rec", release / "etcd.rec")
+
+
+@each_release_with("program_streams.py")
+def test_program_gets_the_notices_of_topics_and_pipelines(release: Path) -> None:
+    run_python(release / "program_streams.py", ROOT)
+
+
+@each_release_with("alerts.yml")
+def test_manual_keeps_the_names_of_its_alerts(release: Path) -> None:
+    names = re.findall(r"alert: \w+\n", (release / "alerts.yml").read_text("utf-8"))
+    manual = (ROOT / "docs/operations/monitoring.md").read_text("utf-8")
+    assert names
+    assert [name for name in names if name not in manual] == []
+
+
 @each_release_with("scripts.json")
 def test_scripted_demos_keep_their_exit_statuses(release: Path, tmp_path: Path) -> None:
     env = {"HOME": str(tmp_path), "XDG_STATE_HOME": str(tmp_path / ".local/state")}

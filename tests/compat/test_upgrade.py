@@ -23,7 +23,7 @@ from tests.real.hosts import STARTED_WITHIN_S, Clients, until_whole
 
 ROOT = Path(__file__).parents[2]
 RELEASES = sorted(path.parent.name for path in Path(__file__).parent.glob("*/disks.tar.gz"))
-LATEST_RELEASE = "982cd0bb"
+LATEST_RELEASE = "c4ec328b"
 OLDER_RELEASES = [release for release in RELEASES if release != LATEST_RELEASE]
 NAMES = ("n1", "n2", "n3")
 WRITES_MIN = 100
@@ -147,6 +147,8 @@ async def incidents_of(name: str, address: str) -> list[dict[str, Any]]:
         pytest.param("b78dddbf", FAILOVER, marks=pytest.mark.sweep),
         pytest.param("3531f545", MAJORITY, marks=pytest.mark.sweep),
         pytest.param("3531f545", FAILOVER, marks=pytest.mark.sweep),
+        pytest.param("982cd0bb", MAJORITY, marks=pytest.mark.sweep),
+        pytest.param("982cd0bb", FAILOVER, marks=pytest.mark.sweep),
     ],
 )
 async def test_rolling_upgrade_and_partial_rollback_lose_no_writes(
