@@ -207,7 +207,8 @@ set_up() {
         fi
     fi
     : >"$install_marker"
-    "$python" -m compileall -q "$here/cluster" "$here/tui" "$here/talk" "$here/masterless.py" >/dev/null 2>&1 &
+    "$python" -m compileall -q "$here/cluster" "$here/tui" "$here/talk" "$here/masterless_addons" \
+        "$here/masterless.py" >/dev/null 2>&1 &
     install "$1"
     wait
     cp "$lock" "$stamp"

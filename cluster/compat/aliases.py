@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from typing import Any
 
 ROOT = __file__.rsplit("/", 3)[0] + "/"
-OWN_PACKAGES = ("cluster", "tui", "talk", "tests")
+OWN_PACKAGES = ("cluster", "tui", "talk", "masterless_addons", "tests")
 _KIND_FLAGS = 0x20 | 0x80 | 0x200
 """CO_GENERATOR, CO_COROUTINE and CO_ASYNC_GENERATOR. Every command loads this module, and most
 commands don't need `inspect`, which defines these flags.

@@ -1,4 +1,4 @@
-"""Warns when `cluster`, `tui` or `talk` takes the name of a program's own module.
+"""Warns when a package, such as `cluster`, takes the name of a program's own module.
 
 The packages keep these common names, because programs of earlier releases import them. A clash is
 a warning and not an error, because a program works as long as it doesn't import its own module.

@@ -17,10 +17,10 @@ import tempfile
 import time
 from pathlib import Path
 
+from tests.addons.systems.cassandra.cql import start_cluster
+from tests.addons.systems.cassandra.drill import Drill
+from tests.addons.systems.cassandra.servers import MISSING, MISSING_REASON, Servers
 from tests.bench.figures import figure
-from tests.tui.engines.cassandra.cql import start_cluster
-from tests.tui.engines.cassandra.drill import Drill
-from tests.tui.engines.cassandra.servers import MISSING, MISSING_REASON, Servers
 
 COMMAND = str(Path(__file__).parents[2] / "masterless.py")
 RATIO_MAX = 1 / 3

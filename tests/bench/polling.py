@@ -28,10 +28,10 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import NamedTuple
 
+from tests.addons.systems.redis.large import LargeCluster
+from tests.addons.systems.redis.servers import CLI, MISSING, Servers, polling_commands
 from tests.bench.dashboard import ROOT, drain, environment, processor_s, spawn
 from tests.bench.figures import figure
-from tests.tui.engines.redis.large import LargeCluster
-from tests.tui.engines.redis.servers import CLI, MISSING, Servers, polling_commands
 
 COMMAND = str(ROOT / "masterless.py")
 STATUS_RATIO_MAX = 1.5

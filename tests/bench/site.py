@@ -25,17 +25,17 @@ from tempfile import TemporaryDirectory
 from time import monotonic
 from typing import Any
 
-from talk.site.output import write_site
-from talk.site.vendor import fetch_package, read_pinned_packages
-from tests.bench.figures import figure
-from tests.chromium import Browser, Page, chromium
-from tests.talk.site.hosting import (
+from masterless_addons.site.output import write_site
+from masterless_addons.site.vendor import fetch_package, read_pinned_packages
+from tests.addons.site.hosting import (
     LIVE,
     click,
     run_command,
     serve,
     wait_for,
 )
+from tests.bench.figures import figure
+from tests.chromium import Browser, Page, chromium
 
 ALLOCATED_MB = """(() => {
     pyodide.runPython("import gc; gc.collect()");

@@ -15,6 +15,7 @@ import re
 import time
 from pathlib import Path
 
+from masterless import PACKAGES
 from tests.bench.table import Figure, Programs
 from tests.docs.markdown import table
 
@@ -115,7 +116,7 @@ def main() -> None:
     parser.add_argument("--rounds", type=int, default=7, help="Samples per figure (default: 7)")
     parser.add_argument("--write", action="store_true", help="Update the manual and the README")
     args = parser.parse_args()
-    for package in ("cluster", "tui", "talk"):
+    for package in PACKAGES:
         compileall.compile_dir(ROOT / package, quiet=1)  # An installation has bytecode too.
     blocks = {"machine": describe_machine()}
     print(blocks["machine"], end="\n\n", flush=True)

@@ -16,7 +16,8 @@ from pathlib import Path
 
 import pytest
 
-PACKAGES = ("cluster", "tui", "talk")
+from masterless import PACKAGES
+
 ROOT = Path(__file__).parents[2]
 TOOLS = [
     "sh",

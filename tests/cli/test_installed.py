@@ -18,8 +18,8 @@ from pathlib import Path
 
 import pytest
 
+from masterless import PACKAGES, parser
 from masterless import __all__ as public_names
-from masterless import parser
 from tests.client.support import examples, refusing_address
 from tests.setup_errors import setting_up
 from tui.cli.errors import EXIT_OK, EXIT_UNREACHABLE, EXIT_USAGE
@@ -34,7 +34,7 @@ OTHER_PYTHONS = [
     for python in ("python3.11", "python3.12", "python3.13", "python3.14")
     if python != THIS_PYTHON
 ]
-SOURCES = ("cluster", "tui", "talk", "docs", "masterless.py", "pyproject.toml", "README.md")
+SOURCES = (*PACKAGES, "docs", "masterless.py", "pyproject.toml", "README.md")
 
 
 def done(*words: str | Path, **options: object) -> subprocess.CompletedProcess[str]:
@@ -293,7 +293,7 @@ def test_a_type_checker_sees_the_types_of_an_installed_copy(
     installed: Path, tmp_path: Path
 ) -> None:
     bin_ = installed
-    for package in ("cluster", "tui", "talk"):
+    for package in PACKAGES:
         assert list(bin_.parent.glob(f"lib/*/site-packages/{package}/py.typed"))
     assert list(bin_.parent.glob("lib/*/site-packages/masterless-stubs/__init__.pyi"))
     project = tmp_path / "project"

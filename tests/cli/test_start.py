@@ -17,6 +17,8 @@ from threading import Event, Thread
 
 import pytest
 
+from masterless import PACKAGES
+
 pytestmark = [pytest.mark.real]
 
 ROOT = Path(__file__).parents[2]
@@ -31,7 +33,7 @@ HOLDS_BACK = subprocess.run(
 @pytest.fixture
 def checkout(tmp_path: Path) -> Path:
     """Return a checkout whose environment is already installed and uses the current interpreter."""
-    for name in ("cluster", "tui", "talk", "masterless.py"):
+    for name in (*PACKAGES, "masterless.py"):
         (tmp_path / name).symlink_to(ROOT / name)
     shutil.copy(ROOT / "demo.sh", tmp_path)
     shutil.copy(ROOT / "requirements.lock", tmp_path)
@@ -96,7 +98,7 @@ def test_package_with_the_same_name_on_the_path_is_ignored(tmp_path: Path) -> No
 
 @pytest.mark.slow
 def test_error_names_a_package_that_overwrote_masterless_files(tmp_path: Path) -> None:
-    for name in ("tui", "talk", "masterless.py"):
+    for name in ("tui", "talk", "masterless_addons", "masterless.py"):
         (tmp_path / name).symlink_to(ROOT / name)
     theirs = tmp_path / "other-1.0.dist-info"
     for folder in (theirs, tmp_path / "cluster"):

@@ -130,7 +130,9 @@ def test_every_option_of_a_long_help_is_in_a_group(command: str) -> None:
 def test_site_reports_a_missing_extra_before_any_work(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    monkeypatch.setattr("talk.site.manual.find_spec", lambda _: None)
-    monkeypatch.setattr("talk.site.build.load_site_lessons", lambda _: pytest.fail("work began"))
+    monkeypatch.setattr("masterless_addons.site.manual.find_spec", lambda _: None)
+    monkeypatch.setattr(
+        "masterless_addons.site.build.load_site_lessons", lambda _: pytest.fail("work began")
+    )
     assert masterless.main(["site", str(tmp_path / "site")]) == 1
     assert "zensical" in capsys.readouterr().err

@@ -26,7 +26,7 @@ def state():
 before, finders = state(), list(sys.meta_path)
 import masterless
 assert (state(), sys.meta_path) == (before, finders)
-assert not {"cluster", "tui", "talk"} & set(sys.modules)
+assert not set(masterless.PACKAGES) & set(sys.modules)
 masterless.Client
 assert state() == before
 assert not {"asyncio", "aiohttp", "msgspec"} & set(sys.modules)

@@ -13,6 +13,7 @@ USE_PACKAGE = {
     "cluster": "from masterless import Client",
     "tui": "from masterless import ClusterView",
     "talk": "import masterless; masterless.main(['talk', '--words'])",
+    "masterless_addons": "import masterless; masterless.main(['maelstrom', '--help'])",
 }
 
 

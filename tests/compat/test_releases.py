@@ -124,6 +124,11 @@ def test_program_reads_the_diagnoses_of_a_recording(release: Path) -> None:
     run_python(release / "program_diagnoses.py", release / "diagnoses.rec")
 
 
+@each_release_with("results.pickle.gz")
+def test_pickled_results_load(release: Path) -> None:
+    run_python(release / "program_pickles.py", release / "results.pickle.gz")
+
+
 @each_release_with("program_arrivals.py")
 def test_program_reads_the_arrivals_of_a_recording(release: Path) -> None:
     run_python(release / "program_arrivals.py", release / "arrivals.rec")

@@ -14,17 +14,17 @@ from typing import Final
 
 import pytest
 
+from tests.addons.systems.cassandra.recorded import Recorded
+from tests.addons.systems.couchdb.fake import C4, PASSWORD, fake_cluster
+from tests.addons.systems.couchdb.inspector import alarms, inspecting
+from tests.addons.systems.scenario import Observation
 from tests.docs.printed_commands import DOCS, shell_commands
-from tests.tui.engines.cassandra.recorded import Recorded
-from tests.tui.engines.couchdb.fake import C4, PASSWORD, fake_cluster
-from tests.tui.engines.couchdb.inspector import alarms, inspecting
-from tests.tui.engines.scenario import Observation
 from tui.recording.reader import Recording
 from tui.recording.rec_format import TimelineStatus
 from tui.scene import Scene
 
 ROOT: Final = Path(__file__).parents[2]
-MIX_PAGE: Final = "guide/test-an-elixir-app.md"
+MIX_PAGE: Final = "elixir/test-an-elixir-app.md"
 
 
 def mix_check_command() -> list[str]:

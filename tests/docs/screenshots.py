@@ -37,7 +37,7 @@ from cluster.values.fault_actions import parse_fault
 from cluster.values.faults import FaultCommand
 from cluster.values.members import NodeId
 from cluster.values.steps import StepState, parse_step
-from talk.site.manual import SCENARIO
+from masterless_addons.site.manual import SCENARIO
 from tests.docs.external_screenshots import cassandra_scene, couchdb_scene, final_scene, mix_scene
 from tests.docs.printed_commands import command_above, option_value, text_above, typed_commands
 from tests.docs.talk_screenshots import talk_frames

@@ -11,10 +11,10 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Final
 
-from talk.site.build import PREVIEW
+from masterless_addons.site.build import PREVIEW
+from tests.addons.site.hosting import LIVE, TEXT, click, serve, wait_for
+from tests.addons.site.phone import enabled_button
 from tests.chromium import chromium
-from tests.talk.site.hosting import LIVE, TEXT, click, serve, wait_for
-from tests.talk.site.phone import enabled_button
 
 SIZE: Final = (1200, 630)
 TITLE: Final = "The write succeeds anyway"

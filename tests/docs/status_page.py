@@ -13,8 +13,8 @@ import msgspec
 from msgspec import inspect as types
 
 from cluster.values.findings import Severity
+from tests.addons.systems.tables import TABLES
 from tests.docs.markdown import code_list, page, table
-from tests.tui.engines.tables import TABLES
 from tui.cli import errors
 from tui.cli.manual_pages import heading_anchor
 from tui.cli.text.status_report import UNANSWERED, Status

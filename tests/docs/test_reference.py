@@ -16,6 +16,7 @@ from cluster.api.server import HttpApi
 from cluster.facts import Fact
 from cluster.messages import ErrorCode
 from cluster.values.pipelines import FlowSpec, StageSpec
+from masterless import PACKAGES
 from tests.api.fake_node import FakeNode
 from tests.docs.configuration_page import (
     CLUSTER_SETTINGS,
@@ -102,9 +103,7 @@ def test_documented_object_has_the_fields_of_its_struct(schema: str, struct: typ
 
 
 def test_every_setting_and_environment_variable_is_documented() -> None:
-    text = "".join(
-        (*sources("cluster", "tui", "talk"), (ROOT / "masterless.py").read_text("utf-8"))
-    )
+    text = "".join((*sources(*PACKAGES), (ROOT / "masterless.py").read_text("utf-8")))
     used = set(re.findall(r'"(MASTERLESS_[A-Z_]+)"', text))
     assert "MASTERLESS_TOKEN" in used
     assert used - {*VARIABLES, *INTERNAL_VARIABLES} == set()

@@ -15,7 +15,7 @@ from cluster.sim.interactive.commands import AdvanceTime, Replay
 from cluster.sim.interactive.links import parse_link
 from cluster.sim.interactive.session import WatchSession
 from cluster.values.members import ALIVE, DEAD, SUSPECT
-from talk.site.manual import SCENARIO
+from masterless_addons.site.manual import SCENARIO
 from tui.names import TABS_BY_NAME
 
 pytestmark = pytest.mark.slow

@@ -29,7 +29,7 @@ from cluster.sim.interactive.session import InteractiveSim
 from cluster.sim.simulator import World
 from cluster.values.fault_actions import FaultAction, FaultRequest
 from cluster.values.faults import ORDERS
-from tests.cli.mix.projects import write_project
+from tests.addons.mix.projects import write_project
 from tui.api.simulation import Simulation
 
 NODES = 4

@@ -19,9 +19,9 @@ from cluster.lab.processes import LabNodes
 from cluster.lab.undo import UndoStack
 from cluster.runtime import clock
 from cluster.values.members import NodeId
+from masterless_addons.systems.erlang.tap.decoder import TrafficDecoder
+from tests.addons.systems.erlang.tap.wire import HANDSHAKE, send, until
 from tests.loopback import TcpServer
-from tests.tui.engines.erlang.tap.wire import HANDSHAKE, send, until
-from tui.engines.erlang.tap.decoder import TrafficDecoder
 
 A, B = NodeId("n1@host"), NodeId("n2@host")
 Stream = tuple[StreamReader, StreamWriter]

@@ -9,7 +9,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).parents[2]
 MIRRORS = {
-    "cluster/lab/beam": "tests/cli/mix",
+    "cluster/lab/beam": "tests/addons/mix",
     "cluster/compiled": "tests/cli/test_installed.py",
     "cluster": "tests",
     "tui/cli": "tests/cli",
@@ -17,6 +17,8 @@ MIRRORS = {
     "tui": "tests/tui",
     "talk/compat": "tests/compat",
     "talk": "tests/talk",
+    "masterless_addons": "tests/addons",
+    "tests/cli/mix/shop": "tests/addons/mix",
     "tests": "tests",
     "docs": "tests/docs",
     "README.md": "tests/docs",
@@ -30,12 +32,14 @@ REAL_NODES = Path("tests/real")
 """The tests of whole nodes, which any change in `cluster/` can affect."""
 PROCEDURES = Path("tests/procedures")
 """The tests of the manual's procedures, which depend on the admission of nodes."""
+ADAPTERS = Path("tests/addons/systems")
+"""The tests of the adapters, which depend on the code in `tui/engines/`."""
 OUTPUT_COMPARISON = Path("tests/tui/truth")
 """The tests that compare the screens, `status` and the report with each other and with the simulator."""
 COMPARED_SOURCES = (
     "cluster/analysis", "tui/api", "tui/cli/text", "tui/cli/cluster_queries.py", "tui/draw", "tui/engines",
     "tui/fold", "tui/offers", "tui/recording", "tui/screens", "tui/sources", "tui/status", "tui/view",
-    "tui/dashboard", "tui/cli/commands/record.py",
+    "tui/dashboard", "tui/cli/commands/record.py", "masterless_addons/systems", "masterless_addons/mix/source.py",
 )  # fmt: skip
 """The sources that `OUTPUT_COMPARISON` guards. A module at the top of `tui/` selects it anyway."""
 
@@ -60,6 +64,8 @@ def select_folders(changed_files: Iterable[Path]) -> list[Path]:
             folders.add(REAL_NODES)
         if changed.is_relative_to("cluster/membership"):
             folders.add(PROCEDURES)
+        if changed.is_relative_to("tui/engines"):
+            folders.add(ADAPTERS)
         if any(map(changed.is_relative_to, COMPARED_SOURCES)):
             folders.add(OUTPUT_COMPARISON)
     return sorted(folder for folder in folders if folders.isdisjoint(folder.parents))

@@ -12,7 +12,7 @@ from tests.setup_errors import SetupError
 ALLOWED_SKIPS = (
     # Many containers have no IPv6 address, and CI can't install one.
     "tests/real/test_addresses.py::test_cluster_runs_on_ipv6",
-    "tests/tui/engines/erlang/test_connecting.py::test_node_with_an_ipv6_name_is_read",
+    "tests/addons/systems/erlang/test_connecting.py::test_node_with_an_ipv6_name_is_read",
     "tests/tui/web/test_served.py::test_printed_ipv6_address_serves_the_page",
 )
 """The tests that may be skipped in CI, without their parameters."""

@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 LISTED_MARKS = ("smoke", "long", "costly")
-MIX_TESTS = "tests/cli/mix/"
+MIX_TESTS = "tests/addons/mix/"
 
 
 def read_entries(mark: str) -> set[str]:

@@ -8,7 +8,8 @@ from pathlib import Path
 
 from grimp import build_graph
 
-PACKAGES = ("cluster", "tui", "talk")
+from masterless import PACKAGES
+
 PROJECT = tomllib.loads((Path(__file__).parents[2] / "pyproject.toml").read_text())["project"]
 
 

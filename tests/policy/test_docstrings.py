@@ -6,13 +6,15 @@ import builtins
 import re
 from pathlib import Path
 
+from masterless import PACKAGES
+
 ROOT = Path(__file__).parents[2]
 DOCSTRING = re.compile(r'""".*?"""', re.DOTALL)
 EXCEPTION = re.compile(r"\b[A-Z]\w+(?:Error|Exception)\b")
 
 
 def test_docstrings_name_only_exceptions_that_the_code_has() -> None:
-    paths = [path for name in ("cluster", "tui", "talk") for path in (ROOT / name).rglob("*.py")]
+    paths = [path for name in PACKAGES for path in (ROOT / name).rglob("*.py")]
     known = set(dir(builtins))
     named: dict[str, Path] = {}
     for path in (*paths, ROOT / "masterless.py"):

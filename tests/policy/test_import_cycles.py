@@ -2,6 +2,8 @@
 
 from grimp import build_graph
 
+from masterless import PACKAGES
+
 FILES_PER_CYCLE_MAX = 3
 
 
@@ -28,6 +30,6 @@ def test_cycles_are_found():
 
 def test_no_import_cycle_spans_more_than_three_files():
     """The graph includes imports inside functions and imports for type checking."""
-    graph = build_graph("cluster", "tui", "talk", cache_dir=None)
+    graph = build_graph(*PACKAGES, cache_dir=None)
     imports = {module: graph.find_modules_directly_imported_by(module) for module in graph.modules}
     assert [cycle for cycle in find_cycles(imports) if len(cycle) > FILES_PER_CYCLE_MAX] == []

@@ -20,6 +20,7 @@ TOP_LEVEL = {
     "demo.sh",
     "docs",
     "masterless.py",
+    "masterless_addons",
     "pyproject.toml",
     "requirements.lock",
     "talk",

@@ -23,8 +23,10 @@ from pathlib import Path
 from random import Random
 from string import ascii_lowercase
 
+from masterless import PACKAGES
+
 ROOT = Path(__file__).parents[2]
-SOURCES = ("cluster", "tui", "talk", "masterless.py")
+SOURCES = (*PACKAGES, "masterless.py")
 VERBATIM = "# verbatim"
 PROTECTED = re.compile(r"`[^`]*`|\{[^}]*\}|%\(\w+\)\w|\S*(?:[\d_/=<>@%\\]|--|\w[.:]\w)\S*")
 WORD = re.compile(r"\b[A-Za-z][a-z]+\b")

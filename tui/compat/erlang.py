@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 from cluster.values.members import NodeId
-from tui.engines.erlang.dist.handshake import (
+from masterless_addons.systems.erlang.dist.handshake import (
     epmd_timeout_error,
     fetch_epmd_names,
     parse_names_response,
 )
-from tui.engines.erlang.dist.terms import Atom, Term
-from tui.engines.erlang.dist.transport import parse_node_ports
-from tui.engines.erlang.rpc.calls import HORDE_NAMES, RemoteCall
+from masterless_addons.systems.erlang.dist.terms import Atom, Term
+from masterless_addons.systems.erlang.dist.transport import parse_node_ports
+from masterless_addons.systems.erlang.rpc.calls import HORDE_NAMES, RemoteCall
 
 
 def read_node_names(rest: str) -> list[NodeId]:

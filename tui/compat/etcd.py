@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Final
 
 from cluster.values.members import Address
-from tui.engines.etcd.client import TERMS
-from tui.engines.http import classify_http_error
+from masterless_addons.systems.etcd.client import TERMS
+from masterless_addons.systems.http import classify_http_error
 
 RISKS: Final = ("copies-missing", "no-spare", "links-missing")
 """Codes of the findings that don't affect clients yet."""

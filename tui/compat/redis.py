@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from cluster.values.members import Address
-from tui.engines.redis.failures import classify_error
-from tui.engines.redis.health.queries import describe_down_nodes
-from tui.engines.redis.slots import (
+from masterless_addons.systems.redis.failures import classify_error
+from masterless_addons.systems.redis.health.queries import describe_down_nodes
+from masterless_addons.systems.redis.slots import (
     PollResult,
 )
 

@@ -73,7 +73,7 @@ class BeamNodes:
             options = BeamOptions(PROJECT, nodes=5, connect=False, environment=quiz_app_env_vars(5))
         # The site's download includes every module that a lesson imports, and this one needs the
         # whole Erlang adapter.
-        from tui.sources.beam import MessageTap
+        from masterless_addons.systems.erlang.tap.tap import MessageTap
 
         self._lab = BeamLab(options, LabFactEmitter(lambda _fact: None))
         self._tap = MessageTap(self._lab, self._on_traffic) if decodes_messages else None

@@ -27,7 +27,7 @@ from cluster.values.snapshot import EngineInfo
 from cluster.values.writes import NodeWrites, WriteSpan
 from talk.pictures.beam import BeamStatus, DetectionDelay
 from talk.stage.beam.conflict import apply_line, parse_message
-from tui.engines.erlang.mesh import ConnectedNodes, ErlangMesh
+from tui.engines.mesh import ConnectedNodes, ErlangMesh
 from tui.engines.poll import LoggedFact, Poll, PolledNode
 from tui.sources.poll_facts import PollDiffer
 from tui.view.model import LAB

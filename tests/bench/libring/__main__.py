@@ -27,8 +27,8 @@ from pathlib import Path
 from time import monotonic
 from typing import Final, NamedTuple
 
-from tests.tui.engines.erlang.beams import Beam, Beams, beams
-from tui.engines.erlang.boot import BOOT_WAIT_S
+from masterless_addons.systems.erlang.boot import BOOT_WAIT_S
+from tests.addons.systems.erlang.beams import Beam, Beams, beams
 
 COMMAND: Final = str(Path(__file__).parents[3] / "masterless.py")
 NODES: Final = ("depot@127.0.0.1", "depot2@127.0.0.1")

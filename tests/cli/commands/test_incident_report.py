@@ -11,10 +11,10 @@ from msgspec.structs import replace
 from cluster.values.findings import ROUTE_FAILED, Finding
 from cluster.values.members import MemberState, NodeId
 from masterless import main
+from masterless_addons.systems.etcd.adapter import EtcdAdapter
 from tui.cli.cluster_queries import FailureHistory
 from tui.cli.text.incident_report import incident_report
 from tui.cli.text.incidents import history_of_running_nodes
-from tui.engines.etcd.adapter import EtcdAdapter
 from tui.engines.poll import Poll, PolledNode, PolledState
 from tui.recording.history import read_history
 from tui.recording.reader import Recording

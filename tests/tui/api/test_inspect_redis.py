@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 import masterless
+from tests.addons.systems.redis.servers import MISSING, SERVER, WATCHER, Servers
 from tests.loopback import free_port
-from tests.tui.engines.redis.servers import MISSING, SERVER, WATCHER, Servers
 
 pytestmark = [
     pytest.mark.real,

@@ -16,7 +16,7 @@ from cluster.sim.interactive.session import InteractiveSim, config_for_cluster
 from cluster.sim.simulator import START
 from cluster.store.ring import partition_of
 from cluster.values.fault_actions import FaultRequest, parse_fault
-from talk.site.cluster_app import FRONT_PAGE
+from masterless_addons.site.cluster_app import FRONT_PAGE
 from tests.tui.headless import COLOUR, letters, see, see_notice
 from tui.commands import completions
 from tui.dashboard.actions import FaultInjector

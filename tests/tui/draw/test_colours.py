@@ -34,7 +34,7 @@ XTERM: Final = (
 """The default colours of xterm."""
 XTERM_MIN: Final = 3.9
 """Minimum contrast of text in xterm, whose only grey has a ratio of 4.0 on white."""
-TUI: Final = Path(__file__).parents[3] / "tui"
+ROOT: Final = Path(__file__).parents[3]
 
 
 def shown(theme: Theme, ink: CellStyle) -> tuple[str, str]:
@@ -178,12 +178,12 @@ def test_all_themes_define_the_same_roles() -> None:
 def test_only_themes_define_colours() -> None:
     named = re.compile(r"#[0-9a-fA-F]{6}\b|Style\(color|Color\.parse")
     found = [
-        path.relative_to(TUI).as_posix()
-        for path in sorted(TUI.rglob("*.py"))
-        if "draw/themes/" not in path.relative_to(TUI).as_posix()
-        and named.search(path.read_text(encoding="utf-8"))
+        path.relative_to(ROOT).as_posix()
+        for folder in ("tui", "masterless_addons/systems", "masterless_addons/mix")
+        for path in sorted((ROOT / folder).rglob("*.py"))
+        if "draw/themes/" not in path.as_posix() and named.search(path.read_text(encoding="utf-8"))
     ]
-    assert found in (["draw/themes.py"], ["draw/themes.py", "web/server.py"]), (
+    assert found in (["tui/draw/themes.py"], ["tui/draw/themes.py", "tui/web/server.py"]), (
         "a page's own frame is HTML; all else asks the theme"
     )
 

@@ -10,6 +10,7 @@ from cluster.facts import FaultHealed, FaultInjected, ProcessObserved, WritesAud
 from cluster.values.members import Address
 from cluster.values.process_messages import MessageOutcome
 from cluster.values.writes import FaultAudit, NodeAudit
+from masterless_addons.mix.data import fault_result
 from tests.tui.observed_application import (
     CART,
     CLIENT,
@@ -20,7 +21,6 @@ from tests.tui.observed_application import (
     STOCK,
     ObservedApplication,
 )
-from tui.cli.mix.data import fault_result
 from tui.fold.application import SHARE_MAX
 from tui.fold.fold import fold
 from tui.status.state.process_ends import ends_during_loss, ends_since

@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from masterless import LocalCluster
-from tests.cli.mix.projects import write_project
+from tests.addons.mix.projects import write_project
 from tests.tui.fullscreen.support import CTRL_Z, LEAVE_SCREEN, Terminal, open_terminal
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]

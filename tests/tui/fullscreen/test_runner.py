@@ -11,6 +11,7 @@ from collections.abc import Iterator
 
 import pytest
 
+from masterless import PACKAGES
 from tests.tui.fullscreen.program import CLEANED_UP
 from tests.tui.fullscreen.support import (
     CTRL_Z,
@@ -126,9 +127,9 @@ def test_crash_is_reported_on_the_restored_terminal(terminal: Terminal, key: byt
 
 def test_only_browser_views_bypass_the_runner() -> None:
     own_app = re.compile(r"^class \w+\(App\b|\.run_async\(|\bapp\.run\(", re.MULTILINE)
-    sources = [*(ROOT / "tui").rglob("*.py"), *(ROOT / "talk").rglob("*.py")]
+    sources = [path for package in PACKAGES for path in (ROOT / package).rglob("*.py")]
     found = {path for path in sources if own_app.search(path.read_text(encoding="utf-8"))}
     assert found - set((ROOT / "tui/fullscreen").iterdir()) == {
-        ROOT / "talk/site/browser.py",
+        ROOT / "masterless_addons/site/browser.py",
         ROOT / "tui/web/viewer.py",
     }

@@ -27,7 +27,9 @@ OTHER_WAYS = re.compile(
 
 
 def test_adapters_and_sources_have_no_other_way_to_connect() -> None:
-    paths = [*(ROOT / "tui/engines").rglob("*.py"), *(ROOT / "tui/sources").glob("*.py")]
+    folders = ("tui/engines", "tui/sources", "masterless_addons/systems")
+    paths = [path for folder in folders for path in (ROOT / folder).rglob("*.py")]
+    paths.append(ROOT / "masterless_addons/mix/source.py")
     found = [
         f"{path.relative_to(ROOT)}: {match[0].strip()}"
         for path in paths

@@ -9,8 +9,8 @@ import pytest
 
 from cluster.values.evidence import Evidence, Requirement
 from cluster.values.members import MemberState
+from masterless_addons.systems.etcd.adapter import EtcdAdapter
 from tui.cli.text.status_report import predict_outage
-from tui.engines.etcd.adapter import EtcdAdapter
 from tui.engines.poll import Poll, PolledNode, PolledState
 from tui.fold.fold import fold
 from tui.routes.kubernetes import KubernetesTunnel

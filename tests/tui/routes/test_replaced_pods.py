@@ -10,7 +10,7 @@ import pytest
 
 from cluster.runtime import clock
 from cluster.values.members import MemberState, NodeId
-from tui.engines.erlang.adapter import ErlangAdapter
+from masterless_addons.systems.erlang.adapter import ErlangAdapter
 from tui.engines.poll import Poll, PolledNode, PolledState
 from tui.fold.fold import fold
 from tui.routes.kubernetes import KubernetesTunnel

@@ -7,8 +7,8 @@ from unittest.mock import Mock
 import pytest
 
 from cluster.client.routing import use_route
-from tests.tui.engines.redis.recorded import Recorded, others_answer
-from tests.tui.engines.redis.scenarios.outages import FAILOVER
+from tests.addons.systems.redis.recorded import Recorded, others_answer
+from tests.addons.systems.redis.scenarios.outages import FAILOVER
 
 
 @pytest.mark.wording

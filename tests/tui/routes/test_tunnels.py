@@ -19,9 +19,9 @@ import pytest
 import masterless
 from cluster.client.routing import current_route
 from cluster.values.members import NodeId
+from tests.addons.systems.cassandra.large import LargeCluster
+from tests.addons.systems.erlang.fake import COOKIE, Fake, plain
 from tests.api.certificates import certificate
-from tests.tui.engines.cassandra.large import LargeCluster
-from tests.tui.engines.erlang.fake import COOKIE, Fake, plain
 from tui.cli import settings
 from tui.routes.diagnostics import SshLogParser
 from tui.routes.opening import open_route

@@ -13,6 +13,7 @@ from msgspec.structs import replace
 
 from cluster.facts import Fact, PulseReported
 from cluster.values.members import MemberState, NodeId
+from masterless_addons.systems.serf.replies import parse_log_fact
 from tests.tui.picture import assert_golden_body
 from tests.tui.sources.pictured import LOST, NAMES, TELLING, facts, row, scene_of
 from tests.tui.story import START
@@ -21,7 +22,6 @@ from tui.cli.text.status_report import build_status
 from tui.draw.frame import Frame
 from tui.engines.poll import Poll, PolledNode, PolledState
 from tui.engines.registry import with_secret_file, without_secrets
-from tui.engines.serf.replies import parse_log_fact
 from tui.fold.fold import fold
 from tui.scene import Scene
 from tui.screens.keys import screen as key

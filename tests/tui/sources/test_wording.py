@@ -6,13 +6,13 @@ from msgspec.structs import replace
 from cluster.sim.interactive.commands import Setup
 from cluster.values.findings import Finding
 from cluster.values.members import MemberState, NodeId
+from masterless_addons.systems.serf.adapter import SerfAdapter
 from tests.tui.sources import failover
 from tests.tui.sources.failover import AFTER, DEAD, S1
 from tests.tui.sources.judged.parting import HALVES, LONG_NAMES, PARTED, WHOLE, Parting, agreed
 from tests.tui.sources.judged.unheard import LOST, NAMES, PLACE, SUSPECTLESS, Watch, lone_node
 from tui.cli.text.status_report import build_status
 from tui.dashboard.options import DashboardOptions, startup_progress_text
-from tui.engines.serf.adapter import SerfAdapter
 from tui.scene import Scene
 from tui.screens.recovery import screen as recovery
 from tui.sources.simulated import SimSource

@@ -10,18 +10,18 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from cluster.values.members import MemberState
+from masterless_addons.systems.erlang.adapter import ErlangAdapter
+from masterless_addons.systems.erlang.replies import NodeStates, UnreachableNodes
+from tests.addons.systems.cassandra import scenarios as cassandra
+from tests.addons.systems.couchdb import scenarios as couchdb
+from tests.addons.systems.erlang import scenarios as erlang
+from tests.addons.systems.erlang.rabbitmq import recorded as rabbitmq
+from tests.addons.systems.etcd import scenarios as etcd
+from tests.addons.systems.redis.scenarios import access, losses, outages, writes
+from tests.addons.systems.scenario import Scenario
+from tests.addons.systems.serf import scenarios as serf
+from tests.addons.systems.tables import TABLES
 from tests.idle_clock import run_on_idle_clock
-from tests.tui.engines.cassandra import scenarios as cassandra
-from tests.tui.engines.couchdb import scenarios as couchdb
-from tests.tui.engines.erlang import scenarios as erlang
-from tests.tui.engines.erlang.rabbitmq import recorded as rabbitmq
-from tests.tui.engines.etcd import scenarios as etcd
-from tests.tui.engines.redis.scenarios import access, losses, outages, writes
-from tests.tui.engines.scenario import Scenario
-from tests.tui.engines.serf import scenarios as serf
-from tests.tui.engines.tables import TABLES
-from tui.engines.erlang.adapter import ErlangAdapter
-from tui.engines.erlang.replies import NodeStates, UnreachableNodes
 from tui.engines.poll import Poll, PolledNode, PolledState
 from tui.fold.fold import fold
 from tui.sources.poll_facts import PollDiffer

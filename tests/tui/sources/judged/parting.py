@@ -5,7 +5,7 @@ from __future__ import annotations
 from cluster.values.evidence import Evidence
 from cluster.values.members import MemberState, NodeId
 from cluster.values.snapshot import EngineInfo
-from tui.engines.erlang.adapter import RECOVERY_NOTES
+from masterless_addons.systems.erlang.adapter import RECOVERY_NOTES
 from tui.engines.poll import Poll, PolledNode, PolledState
 from tui.fold.fold import fold
 from tui.scene import Scene

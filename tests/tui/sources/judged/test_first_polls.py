@@ -14,7 +14,7 @@ from cluster.values.snapshot import EngineInfo
 from tests.tui.sources.diagnosis import reasons
 from tui.compat.sources import poll_forever, poll_once
 from tui.dashboard.options import DashboardOptions, startup_progress_text
-from tui.engines.erlang.mesh import ConnectedNodes, ErlangMesh
+from tui.engines.mesh import ConnectedNodes, ErlangMesh
 from tui.engines.poll import Poll, PolledNode
 from tui.engines.registry import ENGINES, Engine
 from tui.fold.fold import fold

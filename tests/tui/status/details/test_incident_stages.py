@@ -73,6 +73,7 @@ def test_no_screen_or_text_reads_a_record() -> None:
         "tui/status/stories",
         "tui/status/text",
         "talk",
+        "masterless_addons/site",
     ):
         for path in (root / folder).rglob("*.py"):
             source = path.read_text()

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.tui.engines.redis.scenarios import outages
+from tests.addons.systems.redis.scenarios import outages
 from tests.tui.truth.scenario_run import ScenarioRun
 from tests.tui.truth.scenarios import Scenario
 from tui.status.health.findings import assess_health

@@ -12,12 +12,12 @@ from msgspec.structs import replace
 from cluster.config import SECOND
 from cluster.values.findings import Finding
 from cluster.values.members import MemberState, NodeId
+from masterless_addons.systems.etcd.adapter import EtcdAdapter
 from tests.tui.screens.overview.simulated import SimulatedCluster
 from tests.tui.story import DEAD as DEAD_AT
 from tests.tui.story import scene_at
 from tui.cli.text.status import summary_lines
 from tui.draw.frame import ScreenLink
-from tui.engines.etcd.adapter import EtcdAdapter
 from tui.engines.poll import Poll, PolledNode, PolledState
 from tui.fold.fold import fold
 from tui.scene import Scene

@@ -1,0 +1,370 @@
+"""The simulated cluster inside the page, with its main buttons and its Share link."""
+
+from __future__ import annotations
+
+from functools import cached_property
+from time import monotonic
+from typing import TYPE_CHECKING, Final
+
+from msgspec.structs import replace
+
+from cluster.config import SECOND
+from cluster.sim.interactive.links import ReplayLink, ReplayLinkError, format_link, parse_link
+from masterless_addons.site.arrivals import ArrivalDelay, request_arrows
+from masterless_addons.site.bridge import LocalSimulation
+from masterless_addons.site.content import (
+    PLACES,
+    Card,
+    PageButton,
+    PageStatus,
+    Place,
+    button_groups,
+    highlight_data,
+    lesson_list_status,
+    main_buttons,
+    plain_card,
+)
+from masterless_addons.site.controls import control_groups
+from masterless_addons.site.data_loss import explain_loss, find_lost_write
+from masterless_addons.site.link_replay import LinkReplay, describe_action
+from masterless_addons.site.page_app import LESSON_LIST, VERDICT_CHARACTERS, PageApp
+from masterless_addons.site.stories import STORIES, Story, can_tell_story
+from masterless_addons.site.story_player import StoryPlayer
+from tui.app import attach_simulation, sim_dashboard_options
+from tui.dashboard.actions import FaultInjector
+from tui.dashboard.feed import FactSink, FactSource
+from tui.dashboard.heap import configure_gc
+from tui.draw.cluster_diagram import Arrow, ClusterDiagram
+from tui.draw.themes import AppearanceOptions
+from tui.names import TABS_BY_NAME, Action
+from tui.offers.model import Offer
+from tui.scene import Scene, WalkStop, can_walk
+from tui.screens.overview.pictured_story import pictured_story
+from tui.screens.panels.cluster_picture.summary import NAMED_PARTITIONS_MAX
+from tui.screens.panels.followed import followed_copies
+from tui.screens.recovery.walk_panel import stop_title
+from tui.sources.simulated import SimSource
+from tui.status.health.verdict import brief_verdict
+from tui.view.format import capitalized
+
+if TYPE_CHECKING:
+    from talk.learn.menu import LessonMenu
+
+FRONT_PAGE: Final = parse_link("#partitions=8&rooms=0&profile=interactive&do=4.2+put+n1+cart+milk")
+"""The run that the site opens on. Its ring is small enough to name every replica. No story
+lets time run until a dead node is removed, so the profile affects only the visitor's own faults.
+It has no rooms, because the page doesn't introduce them.
+"""
+LEAD_IN_US: Final = 2 * SECOND
+"""Simulated time for which a shared run plays before its first action."""
+CAPTION: Final = "masterless · a live, simulated database"
+TITLE: Final = "Can you make it lose data?"
+ANSWER: Final = "Yes: you made it lose data"
+REPLAYING: Final = "Replaying a shared run"
+_BACKGROUND_CODES: Final = ("hints-waiting", "recovery-progress")
+"""The findings that count the hints and the keys of the background workload."""
+_KILL: Final = PageButton("kill", "Kill a node", "bad")
+_SPLIT: Final = PageButton("split", "Split the network", "warn")
+_ADD: Final = PageButton("add", "Add a node")
+_RUN_COMPARISON: Final = PageButton("press run", "Run the comparison", "primary")
+_WALK: Final = PageButton("replay", "Replay stages", "primary")
+_WALK_ACTIONS: Final[dict[str, Action]] = {"previous stage": "left", "next stage": "right"}
+_TUTORIAL: Final = PageButton("tutorial", "Start the tutorial", "primary")
+
+
+class PageClusterApp(PageApp):
+    """The dashboard of `masterless sim`, with the page's buttons and its picture as SVG."""
+
+    def __init__(
+        self,
+        link: ReplayLink,
+        simulator_hash: str,
+        appearance: AppearanceOptions,
+        fragment: str = "",
+    ) -> None:
+        self.simulation = LocalSimulation(
+            link, is_seeking=lambda: bool(self.source.rewinding_to), is_paused=self._is_link_paused
+        )
+        self.story: StoryPlayer | None = None
+        self._story_has_stages = link is not FRONT_PAGE and bool(link.actions)
+        self._arrivals = ArrivalDelay()
+        self.shows_diagram = link.setup.partitions > 0 and not link.tab
+        """Whether the visitor has chosen the picture. Links without a small ring open the dashboard."""
+        self._fingerprint, self._fragment = simulator_hash, fragment
+        self.source = source = SimSource(link.setup, link=link)
+
+        async def begin(_sink: FactSink) -> tuple[FactSource, FaultInjector]:
+            configure_gc()
+            return source, source
+
+        options = sim_dashboard_options(source, appearance, link)
+        options = replace(options, greeting="", tutorial=True, lesson_list=lambda: self.menu)
+        super().__init__(
+            begin, options, now=lambda view: max(source.now, view.at), clockwork=source
+        )
+        attach_simulation(self, source)
+
+    @cached_property
+    def menu(self) -> LessonMenu:
+        """The list of lessons. Its modules are loaded only when the visitor first opens it."""
+        from masterless_addons.site.tutorial import create_lesson_list
+
+        return create_lesson_list(self.page)
+
+    # --- the page --------------------------------------------------------------------------------
+
+    def fragment(self) -> str:
+        return LESSON_LIST if self._lesson_list is not None else self._fragment
+
+    def try_navigate(self, fragment: str) -> bool:
+        self._lesson_list = self.menu if fragment == LESSON_LIST else None
+        return fragment in (LESSON_LIST, self._fragment)
+
+    def _playing_story(self) -> StoryPlayer | None:
+        return self.story if self.story is not None and self.story.is_playing else None
+
+    def _playing_link(self) -> LinkReplay | None:
+        replay = self.simulation.replay
+        return replay if replay.is_playing and self.source.link is not FRONT_PAGE else None
+
+    def _is_link_paused(self) -> bool:
+        """Return whether the visitor has stopped the clock or views the past, as in the walk."""
+        return self.source.paused or not self.feed.playback.is_following_live
+
+    def _offers_walk(self, scene: Scene) -> bool:
+        """Return whether the walk is a main action, as it is after a story or a link with a failure."""
+        if self._playing_link() is not None:
+            return False
+        return self._story_has_stages and self.shows_diagram and can_walk(scene)
+
+    def diagram(self, scene: Scene) -> ClusterDiagram:
+        story = self._playing_story()
+        if story is not None and story.request is not None:
+            scene = replace(scene, operation=story.request)
+        diagram = super().diagram(scene)
+        diagram = diagram._replace(arrows=_arrows(scene, diagram, story))
+        if self.source.rewinding_to or scene.frozen:
+            self._arrivals.reset()
+            return diagram
+        return self._arrivals.apply(diagram, followed_copies(scene), monotonic())
+
+    def status(self, scene: Scene, offers: list[Offer]) -> PageStatus:
+        if self._lesson_list is not None:
+            return lesson_list_status(self.menu)
+        status = super().status(scene, offers)
+        status = replace(status, live=bool(status.verdict) and not self.source.rewinding_to)
+        if (replay := self._playing_link()) is not None:
+            progress = _replay_progress(replay, is_paused=self._is_link_paused())
+            status = replace(status, notice=f"{progress} {status.notice}".strip())
+        if self.shows_diagram and status.verdict and scene.stepping is None:
+            status = replace(status, verdict=_verdict_without_background(scene) or status.verdict)
+        if (story := self._playing_story()) is not None:
+            return _story_status(story, notice=status.notice)
+        if scene.walk is not None and self.state.selection.screen == "home":
+            return _walk_status(scene, scene.walk, status)
+        if scene.stepping is not None:
+            self.shows_diagram = False  # Only the dashboard draws the waiting messages.
+            card = plain_card("Step mode", scene.stepping.state.sentence, story="steps")
+            docked = ("run",) if scene.stepping.state.messages else ("write", "run")
+            main = [PageButton(offer.id, offer.label) for offer in offers if offer.id in docked]
+        elif any(offer.id == _RUN_COMPARISON.id for offer in offers):
+            card, main = self._card(scene), [_RUN_COMPARISON]
+        else:
+            card, main = self._card(scene), _main_buttons(offers)
+            if self._offers_walk(scene):
+                main.insert(-1, _WALK)
+        main_ids = {button.id for button in main}
+        others = [offer for offer in offers if offer.id not in main_ids]
+        place: Place = "more" if self.shows_diagram else "actions"
+        groups = (
+            *button_groups(others, PLACES | {"nodes": place}),
+            *control_groups(others, place, without={"split", "add"} | (main_ids & {_WALK.id})),
+            main_buttons(*main),
+        )
+        picture = "diagram" if self.shows_diagram else "terminal"
+        return replace(status, card=card, groups=groups, picture=picture)
+
+    def _card(self, scene: Scene) -> Card:
+        copies = followed_copies(scene)
+        if copies.writes and (loss := find_lost_write(self.simulation.session.simulation, scene)):
+            card = plain_card(ANSWER, explain_loss(loss), caption=TITLE, story="loss")
+            return highlight_data(card, copies)
+        if (replay := self._playing_link()) is not None:
+            where = copies.caption.text if self.shows_diagram else ""
+            return highlight_data(_replay_card(replay, where), copies)
+        if not self.shows_diagram:
+            return plain_card(TITLE, "Select a node to see what you can do to it.")
+        where = copies.caption.text
+        if self.story is None and not scene.view.incidents:
+            texts = (
+                f"A client writes to servers, called nodes. {where}",
+                "The ring divides all keys into partitions, and shows which nodes store each.",
+            )
+        elif self._offers_walk(scene):
+            texts = (where, "Replay the stages one by one, or select a node to break it.")
+        else:
+            texts = (where, "Select a node for more ways to break it.")
+        return highlight_data(plain_card(TITLE, *texts, caption=CAPTION), copies)
+
+    def press_button(self, name: str) -> None:
+        if name == "share":
+            self._send_share_link()
+        elif (story := self._playing_story()) is not None and name == "continue":
+            story.advance()
+        elif story is not None and name in ("skip", "dashboard", "list"):
+            story.stop()
+            self.press_button(name)
+        elif story is not None:
+            pass  # Any other action would contradict the story's next caption.
+        elif name in STORIES and (self.source.rewinding_to or not self.source.began):
+            pass  # The page is still loading, and the simulation would refuse the story's fault.
+        elif name in STORIES and self._can_play_story():
+            self._play(STORIES[name])
+        elif name in _WALK_ACTIONS:
+            self.walk.try_handle_action(_WALK_ACTIONS[name])
+        elif name == "kill":
+            self._kill_a_node()
+        elif name in ("dashboard", "picture"):
+            self._show_diagram(is_shown=name == "picture")
+        elif name == "tutorial":
+            self.leave()
+        elif name == "cluster":
+            self._lesson_list = None
+        else:
+            super().press_button(name)
+
+    def _show_diagram(self, *, is_shown: bool) -> None:
+        self.perform_offer("cancel")
+        if is_shown:
+            self.walk.try_handle_action("live")
+        if is_shown and self.source.stepping is not None:
+            self.state.show_notice("Step mode needs the dashboard. Press Run to leave it.")
+        if is_shown != self.shows_diagram:
+            self._arrivals.reset()
+        self.shows_diagram = is_shown
+
+    def _can_play_story(self) -> bool:
+        self.feed.apply_all_facts()
+        scene = self.displayed_scene()
+        is_idle = not (self.faults.is_injecting or self.keys.operations.busy or scene.frozen)
+        setup = self.source.setup
+        is_usual = (setup.architecture, setup.replicas, setup.faults) == ("masterless", 3, "calm")
+        is_usual &= 0 < setup.partitions <= NAMED_PARTITIONS_MAX and not setup.background_writes
+        return self.shows_diagram and is_usual and is_idle and can_tell_story(scene)
+
+    def _play(self, story: Story) -> None:
+        self.state.selection = replace(self.state.selection, selected=None)
+        self.state.show_notice("")
+        self.story = StoryPlayer(self, self.source, self._arrivals, story.name)
+        self._story_has_stages = story.has_stages
+        self.story.start(story.play)
+
+    def _kill_a_node(self) -> None:
+        """Kill the selected node, or else a replica of the followed key, or else any node."""
+        scene = self.displayed_scene()
+        running = [name for name, node in scene.view.nodes.items() if node.process == "running"]
+        replicas = [name for name, copy in followed_copies(scene).nodes.items() if copy.is_replica]
+        if len(running) < 2:
+            self.state.show_notice("Too few nodes are running. Restart a node first.")
+            return
+        candidates = (scene.selected, *reversed(replicas), running[len(running) // 2])
+        self._run_live(f"kill {next(name for name in candidates if name in running)}")
+
+    def leave(self) -> None:
+        if self.story is not None:
+            self.story.stop()
+        super().leave()
+
+    def _run_live(self, command: str) -> None:
+        self.feed.playback.apply_command("live", self.feed.live_time())
+        self.command_line.run_command(command)
+
+    def _send_share_link(self) -> None:
+        """Send the page a link. It opens where time stands still, or else before the first action."""
+        source, actions = self.source, self.simulation.session.timed_actions
+        ready = ReplayLink().shown_from
+        first_action = next((at for at, _ in actions if at >= ready), ready)
+        is_frozen = source.state().paused and self._playing_story() is None
+        shown_from = source.now if is_frozen else max(ready, first_action - LEAD_IN_US)
+        screen = self.state.selection.screen
+        tab = next((name for name in TABS_BY_NAME if TABS_BY_NAME[name] == screen), "")
+        if self.shows_diagram:
+            tab = ""
+        try:
+            fragment = format_link(
+                ReplayLink(source.setup, actions, shown_from, self._fingerprint, tab)
+            )
+        except ReplayLinkError as error:
+            self.page.send("warning", text=f"This run cannot be shared, because {error}.")
+        else:
+            self._fragment = self.page.fragment = fragment
+            self.page.send("share", text=fragment)
+
+
+def _arrows(scene: Scene, diagram: ClusterDiagram, story: StoryPlayer | None) -> tuple[Arrow, ...]:
+    """Return the story's messages, or else those of the latest request, or else the replayed ones."""
+    if story is not None and story.request is not None:
+        return request_arrows(scene, since=story.request.at)
+    if story is not None:
+        return story.arrows
+    if diagram.client is None or not (messages := request_arrows(scene)):
+        return diagram.arrows
+    return (*(arrow for arrow in diagram.arrows if arrow.is_cut_link), *messages)
+
+
+def _verdict_without_background(scene: Scene) -> str:
+    """Return the verdict without what the picture doesn't show: other keys, and a link's rooms."""
+    line = brief_verdict(scene.view, scene.now, VERDICT_CHARACTERS, show_rates=False)
+    sentences = []
+    for start, end, finding in line.spans:
+        if finding.code in _BACKGROUND_CODES or finding.code.startswith("rooms-"):
+            continue
+        # The detail of a recovery is its number of hints.
+        is_recovery = finding.code == "node-recovered"
+        sentences.append(f"{finding.short}." if is_recovery else line.text[start:end])
+    return " ".join(sentences)
+
+
+def _main_buttons(offers: list[Offer]) -> list[PageButton]:
+    labels = {offer.id: offer.label for offer in offers}
+    split = replace(_SPLIT, disabled="split" not in labels)
+    if "split" not in labels and "undo" in labels:
+        split = PageButton("undo", labels["undo"])
+    return [_KILL, split, replace(_ADD, disabled="add" not in labels), _TUTORIAL]
+
+
+def _replay_progress(replay: LinkReplay, *, is_paused: bool) -> str:
+    state = "The shared run is paused" if is_paused else REPLAYING
+    position = replay.total - len(replay.pending)
+    return f"{state}: {position} of {replay.total}." if position > 0 else f"{state}."
+
+
+def _replay_card(replay: LinkReplay, where: str) -> Card:
+    """Name the link's latest action and its next one. `where` describes the followed key."""
+    title, outlook = "A shared run", "This is the last action of the link."
+    if replay.latest:
+        title = capitalized(", ".join(map(describe_action, replay.latest)))
+    if replay.pending:
+        _, action = replay.pending[0]
+        outlook = f"Next: {describe_action(action)}. Any action of yours ends the replay."
+    return plain_card(title, where, outlook, caption=CAPTION)
+
+
+def _walk_status(scene: Scene, stop: WalkStop, status: PageStatus) -> PageStatus:
+    """Describe a stop of the walk. The card repeats the caption, for screen readers."""
+    caption = pictured_story(scene, followed_copies(scene)).caption
+    text = " ".join(caption.wordings[0]) if caption is not None else ""
+    main = main_buttons(
+        PageButton("previous stage", "Previous", disabled=not stop.index),
+        PageButton("next stage", "Next" if stop.index + 1 < stop.count else "Finish", "primary"),
+        PageButton("live", "Back to live"),
+    )
+    card, verdict = plain_card(stop_title(scene, stop), text), f"In the past: {status.verdict}"
+    return replace(status, verdict=verdict, card=card, groups=(main,), picture="terminal")
+
+
+def _story_status(story: StoryPlayer, notice: str) -> PageStatus:
+    label = story.next_label or "Running…"
+    advance = PageButton("continue", label, "primary", disabled=not story.next_label)
+    main = main_buttons(advance, PageButton("skip", "Explore on your own"))
+    return PageStatus(live=True, notice=notice, card=story.card, groups=(main,), picture="diagram")

@@ -1,0 +1,153 @@
+"""What the dashboard and the tutorial do differently inside a web page."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import Any, Final
+
+from msgspec.structs import replace
+
+from masterless_addons.site.bridge import Page, PageDriver
+from masterless_addons.site.content import PageStatus, button_groups
+from masterless_addons.site.controls import explain_disabled
+from masterless_addons.site.diagram import diagram_to_svg
+from tui.dashboard.app import MasterlessApp
+from tui.draw.cluster_diagram import ClusterDiagram
+from tui.draw.frame import Frame
+from tui.keys import PROGRAM
+from tui.names import Action
+from tui.offers.model import Offer
+from tui.recording.timeline import has_state_to_draw
+from tui.scene import Scene
+from tui.screens.panels.cluster_picture.client import client_box
+from tui.screens.panels.cluster_picture.description import describe_cluster
+from tui.status.health.verdict import brief_verdict
+
+NEEDS_A_TERMINAL: Final[dict[Action, str]] = {
+    "save": f"Saving a recording needs the terminal version ({PROGRAM} sim). Use Share here.",
+    "picture": f"Saving a screenshot needs the terminal version ({PROGRAM} sim).",
+    "page": f"Serving a cluster needs real processes. Run {PROGRAM} demo --serve PORT.",
+    "suspend": "Suspending needs a real process. Press space to pause the simulation.",
+    "quit": "To quit, close this tab. Shift+Tab moves the focus out of the dashboard.",
+}
+UNSUPPORTED: Final = frozenset(NEEDS_A_TERMINAL)
+LESSON_LIST: Final = "lessons"
+"""The fragment of the list of lessons."""
+DISABLED: Final = "disabled "
+"""The prefix with which the page reports a press of a disabled button."""
+VERDICT_CHARACTERS: Final = 120
+"""Length of a verdict that fits in three lines on a phone."""
+
+
+def page_diagram(scene: Scene) -> ClusterDiagram:
+    """Return the cluster picture with the client's latest request."""
+    return describe_cluster(scene)._replace(client=client_box(scene))
+
+
+class PageApp(MasterlessApp):
+    """A dashboard that draws into the page, and reports its state to the page after each frame."""
+
+    is_replaced = False
+    """Whether the browser has navigated to something that another app must show."""
+
+    def attach(self, page: Page) -> None:
+        """Connect the app to the page, before it runs."""
+        self.page, self._status = page, PageStatus()
+        self._regions: tuple[list[tuple[int, int, int, int]], bool] = ([], False)
+        self._diagram: ClusterDiagram | None = None
+        self.draws_controls = False
+        driver: Any = partial(PageDriver, page)
+        self.driver_class = driver
+
+    def scene(self, now: int) -> Scene:
+        return replace(super().scene(now), unsupported=UNSUPPORTED)
+
+    def perform_action(self, action: Action) -> None:
+        if action in NEEDS_A_TERMINAL:
+            self.state.show_notice(NEEDS_A_TERMINAL[action])
+        else:
+            super().perform_action(action)
+
+    def leave(self) -> None:
+        """Stop the cluster, after which the page starts the other app."""
+        if not self.state.closing:
+            super().leave()
+
+    def copy_to_clipboard(self, text: str) -> None:
+        self.page.send("copy", text=text)
+
+    def tick(self) -> None:
+        if self.is_replaced:
+            self.leave()
+        super().tick()
+
+    def frame(self, scene: Scene, width: int, height: int) -> Frame:
+        if not (self.state.closing or self.is_replaced):
+            self.page.show_fragment(self.fragment())
+            self._send_status(scene)
+        if self._status.picture in ("diagram", "panel", "strip"):
+            self._send_diagram(scene)
+        if self._status.picture == "diagram":
+            return Frame(width, height)  # The page hides the terminal.
+        frame = super().frame(replace(scene, notice=""), width, height)
+        self._send_regions(frame)
+        return frame
+
+    def diagram(self, scene: Scene) -> ClusterDiagram:
+        """Return the picture that the page shows in place of the terminal."""
+        return page_diagram(scene)
+
+    def _send_diagram(self, scene: Scene) -> None:
+        if has_state_to_draw(scene.view) and (diagram := self.diagram(scene)) != self._diagram:
+            self._diagram = diagram
+            self.page.send("diagram", text=diagram_to_svg(diagram))
+
+    def _send_status(self, scene: Scene) -> None:
+        offers = self.offers(scene)
+        status = self.status(scene, offers)
+        if any(offer.group == "prompt" for offer in offers):
+            # The other buttons stay, so that the page doesn't jump. Each of them cancels the prompt.
+            kept = (group for group in self._status.groups if group.place != "dock")
+            status = replace(status, groups=(*kept, *button_groups(offers)))
+        if status != self._status:
+            self._status = status
+            self.page.send("status", status=status)
+
+    def _send_regions(self, frame: Frame) -> None:
+        """Report which cells accept a click, and whether a swipe scrolls the picture."""
+        boxes = [(hit.x, hit.y, hit.width, hit.height) for hit in frame.hits]
+        scrolls = bool(frame.scroll_max)
+        if (boxes, scrolls) != self._regions:
+            self._regions = boxes, scrolls
+            self.page.send("regions", boxes=boxes, scrolls=scrolls)
+
+    def status(self, scene: Scene, offers: list[Offer]) -> PageStatus:  # noqa: ARG002
+        """Return the verdict and the notice. A subclass adds its card and its buttons."""
+        if not has_state_to_draw(scene.view):
+            return PageStatus()
+        status = PageStatus(notice=scene.notice, is_typing=scene.typing is not None)
+        if scene.stepping is not None:
+            state = scene.stepping.state
+            progress = f"{state.operation} {state.progress}. " if state.operation else ""
+            return replace(status, verdict=f"{progress}Time stands still.", tone="warn")
+        line = brief_verdict(scene.view, scene.now, VERDICT_CHARACTERS, show_rates=False)
+        return replace(status, verdict=line.text, tone=line.tone)
+
+    def fragment(self) -> str:
+        """Return the URL fragment that opens what the app shows."""
+        raise NotImplementedError
+
+    def try_navigate(self, fragment: str) -> bool:
+        """Show what a URL fragment names. Return False if that needs another app."""
+        raise NotImplementedError
+
+    def press_button(self, name: str) -> None:
+        """Handle a button of the page."""
+        if name == "list":
+            self.perform_offer("cancel")
+            self.try_navigate(LESSON_LIST)
+        elif name.startswith(DISABLED):
+            if reason := explain_disabled(name.removeprefix(DISABLED), self.displayed_scene()):
+                self.state.show_notice(reason)
+        elif not self.perform_offer(name) and self.perform_offer("cancel"):
+            self.perform_offer(name)

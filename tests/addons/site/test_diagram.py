@@ -1,0 +1,53 @@
+"""Tests of the cluster picture as SVG."""
+
+from __future__ import annotations
+
+from itertools import combinations
+from math import hypot
+from xml.etree.ElementTree import fromstring
+
+import pytest
+
+from masterless_addons.site import diagram
+from masterless_addons.site.diagram import diagram_to_svg
+from tests.addons.site.drawing import drawn_client, drawn_values
+from tui.draw.cluster_diagram import Arrow, ClientBox, ClusterDiagram, RingMarker
+from tui.draw.node_box import NodeBox, StoredValue
+from tui.draw.ring_band import Arc
+
+
+def cluster_with(text: str) -> ClusterDiagram:
+    return ClusterDiagram(
+        sides=((NodeBox("n1", "n1", stored=StoredValue("current", (text,))), NodeBox("n2", "n2")),),
+        arcs=(Arc("band"),) * 8,
+        pin=RingMarker(0.3, (text,)),
+        arrows=(Arrow("n1", "n2", text, "accent"),),
+        client=ClientBox("n1", text, text, "good"),
+    )
+
+
+@pytest.mark.parametrize("text", ["<b>x</b>", '"/><a x="', "&lt;", "'\\", "漢字"])
+def test_keys_and_values_stay_text(text: str) -> None:
+    svg, plain = diagram_to_svg(cluster_with(text)), diagram_to_svg(cluster_with("milk"))
+    assert drawn_values(svg) == {"n1": text}
+    assert drawn_client(svg) == (text, text)
+    elements, expected = ([(e.tag, *e.keys()) for e in fromstring(s).iter()] for s in (svg, plain))
+    assert elements == expected
+
+
+def test_a_long_value_is_shortened_but_a_screen_reader_gets_all_of_it() -> None:
+    value = "a rather long shopping list"
+    svg = diagram_to_svg(cluster_with(value))
+    assert drawn_values(svg)["n1"].endswith("…")
+    assert f"<title>n1, {value}</title>" in svg
+
+
+@pytest.mark.parametrize("count", range(1, 13))
+def test_nodes_fit_inside_the_ring_without_overlapping(count: int) -> None:
+    layout = diagram._place_nodes([[NodeBox(f"n{n}", f"n{n}") for n in range(count)]])
+    width, height = diagram.CARD_WIDTH * layout.scale, diagram.CARD_HEIGHT * layout.scale
+    for at in layout.centres.values():
+        corner = hypot(abs(at.x) + width / 2, abs(at.y) + height / 2)
+        assert corner < diagram.BAND_RADIUS - diagram.BAND_WIDTH / 2
+    for one, other in combinations(layout.centres.values(), 2):
+        assert abs(one.x - other.x) > width or abs(one.y - other.y) > height

@@ -1,0 +1,31 @@
+"""The wording of the Cassandra adapter's messages.
+
+After changing a message, rewrite `wording.txt` with
+
+    python -m tests.addons.systems.cassandra.test_wording
+"""
+
+from __future__ import annotations
+
+import asyncio
+from pathlib import Path
+
+import pytest
+
+pytest.importorskip("cassandra")
+
+from tests.addons.systems.cassandra import scenarios
+from tests.addons.systems.wording import GoldenMessages
+
+pytestmark = pytest.mark.wording
+GOLDEN = GoldenMessages(Path(__file__).with_name("wording.txt"), scenarios, random_ports=True)
+
+
+@pytest.mark.parametrize("section", GOLDEN.sections)
+async def test_messages_match_the_golden_file(section: str) -> None:
+    assert await GOLDEN.render(section) == GOLDEN.expected(section)
+    assert not await GOLDEN.lines_that_repeat_nodes(section)
+
+
+if __name__ == "__main__":
+    asyncio.run(GOLDEN.rewrite())

@@ -1,0 +1,140 @@
+"""Fills the client port of a real broker, and compares the finding with what a new client gets."""
+
+import asyncio
+import json
+import struct
+
+import pytest
+
+from tests.addons.systems.erlang.beams import HOST
+from tests.addons.systems.erlang.connecting import opened
+from tests.addons.systems.erlang.polling import until
+from tests.addons.systems.erlang.rabbitmq.brokers import (
+    HAS_RABBITMQ,
+    HAS_RABBITMQ_4,
+    MQ1,
+    MQ2,
+    Brokers,
+)
+from tests.setup_errors import setting_up
+
+pytestmark = [pytest.mark.real, pytest.mark.slow]
+DEBIAN = [pytest.mark.skipif(not HAS_RABBITMQ, reason="Debian's rabbitmq-server is not installed")]
+CONDA = [
+    pytest.mark.sweep,
+    pytest.mark.skipif(not HAS_RABBITMQ_4, reason="RABBITMQ_4 names no conda environment"),
+]
+LIMIT = 3
+
+
+def connection_method(number, arguments):
+    payload = struct.pack(">HH", 10, number) + arguments
+    return struct.pack(">BHI", 1, 0, len(payload)) + payload + b"\xce"
+
+
+HANDSHAKE = (
+    b"AMQP\0\0\x09\x01",
+    connection_method(11, b"\0\0\0\0\x05PLAIN\0\0\0\x0c\0guest\0guest\x05en_US"),
+    connection_method(31, struct.pack(">HIH", 100, 131_072, 0))
+    + connection_method(40, b"\x01/\0\0"),
+)
+OPEN_OK = struct.pack(">HH", 10, 41)
+
+
+async def connect(port, writers, timeout_s=60):
+    """Open an AMQP connection, and return whether the broker has accepted it."""
+    reader, writer = await asyncio.open_connection(HOST, port)
+    writers.append(writer)
+    try:
+        async with asyncio.timeout(timeout_s):
+            for message in HANDSHAKE:
+                writer.write(message)
+                _, _, size = struct.unpack(">BHI", await reader.readexactly(7))
+                response = await reader.readexactly(size + 1)
+    except TimeoutError:
+        return False
+    return response.startswith(OPEN_OK)
+
+
+def alarms(poll):
+    return [finding.subcode for finding in (*poll.findings, *poll.pending) if finding.alarm]
+
+
+@pytest.mark.parametrize(
+    ("is_release_4", "setting"),
+    [
+        pytest.param(False, "connection_max", marks=DEBIAN),
+        pytest.param(True, "connection_max", marks=CONDA),
+        pytest.param(True, "ranch_connection_max", marks=CONDA),
+    ],
+)
+async def test_broker_at_its_connection_limit_is_an_alarm(tmp_path, is_release_4, setting):
+    brokers, writers = Brokers(tmp_path, is_release_4), []
+    try:
+        with setting_up("a RabbitMQ broker"):
+            # Each further acceptor would take one client more than the limit.
+            await brokers.start([MQ1], f"{setting} = {LIMIT}\nnum_acceptors.tcp = 1\n")
+        port = brokers.client_ports[MQ1]
+        for _ in range(LIMIT - 1):
+            assert await connect(port, writers)
+        async with opened(brokers.address(MQ1)) as adapter:
+            poll = await until(adapter, lambda poll: poll.evidence and not poll.unsettled)
+            assert not alarms(poll)
+            assert await connect(port, writers)
+            poll = await until(adapter, lambda poll: any(each.alarm for each in poll.findings))
+            assert alarms(poll) == ["rabbitmq-connection-limit"]
+            assert f" {setting}" in poll.findings[0].next_step
+            assert not await connect(port, writers, timeout_s=1)
+            for writer in writers:
+                writer.close()
+            await until(adapter, lambda poll: not alarms(poll) and not poll.skipped_checks)
+    finally:
+        for writer in writers:
+            writer.close()
+        await brokers.end()
+
+
+@pytest.mark.parametrize(
+    "is_release_4", [pytest.param(False, marks=DEBIAN), pytest.param(True, marks=CONDA)]
+)
+async def test_limits_of_a_vhost_and_a_user_count_the_clients_of_all_brokers(
+    tmp_path, is_release_4
+):
+    async def set_limit(command, limit, others):
+        limits = json.dumps({"max-connections": limit, **others})
+        assert await brokers.run_command(f"rabbitmqctl -n {MQ1} {command} '{limits}'") == 0
+
+    def has_notice(poll):
+        return any(each.subcode == "rabbitmq-tenant-full" for each in poll.findings)
+
+    def is_healthy(poll):
+        return poll.evidence and not (poll.unsettled or alarms(poll) or poll.skipped_checks)
+
+    brokers, writers = Brokers(tmp_path, is_release_4), []
+    try:
+        with setting_up("two RabbitMQ brokers"):
+            await brokers.start([MQ1, MQ2])
+        # No client can use these tenants until they get a permission.
+        for add_tenant in ("add_vhost spare", "add_user spare secret"):
+            assert await brokers.run_command(f"rabbitmqctl -n {MQ1} {add_tenant}") == 0
+        assert await connect(brokers.client_ports[MQ1], writers)
+        async with opened(brokers.address(MQ1)) as adapter:
+            for command, limit, others, permission in (
+                ("set_vhost_limits -p /", 2, {"max-queues": 1}, "-p spare guest"),
+                ("set_user_limits guest", 3, {"max-channels": 1}, "-p / spare"),
+            ):
+                await set_limit(command, limit, others)
+                await until(adapter, is_healthy)
+                assert await connect(brokers.client_ports[MQ2], writers)
+                poll = await until(adapter, lambda poll: any(each.alarm for each in poll.findings))
+                assert alarms(poll) == ["rabbitmq-tenant-limit"]
+                assert not await connect(brokers.client_ports[MQ1], writers)
+                grant = f"rabbitmqctl -n {MQ1} set_permissions {permission} '.*' '.*' '.*'"
+                assert await brokers.run_command(grant) == 0
+                assert has_notice(await until(adapter, is_healthy))
+                await set_limit(command, -1, others)
+                await until(adapter, lambda poll: is_healthy(poll) and not has_notice(poll))
+    finally:
+        for writer in writers:
+            writer.close()
+        await brokers.end()
