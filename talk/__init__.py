@@ -1,4 +1,24 @@
-"""The talk: slides in Markdown, a real cluster beside them, and claims that are checked on stage."""
+"""The talk: slides in Markdown, a real cluster beside them, and claims that are checked on stage.
+
+Layers
+------
+
+Each item imports only the items below it. pyproject.toml has the exact order. `slides` and
+`lessons` contain decks, and `elixir` has the Elixir code that the slides show and run.
+
+- `compat` and `teaching`: the code that only earlier releases call, and the entry through which the
+  demo opens the talk and the tutorial.
+- `cli`, `outline` and `learn`: the `talk` command, the list of its parts, and the tutorial, which
+  runs decks inside the dashboard.
+- `export`, `notebook`, `handout` and `elixir_project`: the files that the command writes.
+- `presenter`, `report` and `transcript`: the speaker's view and the audience page, the output of
+  `--check`, and the piped talk.
+- `check`, `rehearsal` and `picture_check`: run a talk without a display, record it, and find steps
+  that end without their picture.
+- `stage`: a running talk, with its cues, claims, clusters and layout.
+- `pictures`: the live pictures on slides.
+- `deck`: the `Deck` and its Markdown format.
+"""
 
 from cluster.compat.name_clash import warn_if_hiding
 from cluster.compat.shim import install

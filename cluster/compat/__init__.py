@@ -18,4 +18,10 @@ The tables in this package list what has changed. Current modules contain no com
 `shim` is the import hook. At start-up, it loads only `tables` and `aliases`. The other modules,
 including the adapters here, in `tui.compat` and in `talk.compat`, are loaded when a program first
 uses an old name. `name_clash` warns if a package hides a module of the program.
+
+Invariants
+----------
+
+- An alias never replaces a current name. A collision fails the import or
+  tests/compat/test_collisions.py.
 """

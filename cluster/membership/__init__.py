@@ -33,4 +33,22 @@ directories, `moves` keeps a copy of a directory from replacing its running node
 tracks the disks that might have each partition.
 
 docs/guide/read-the-code.md follows one probe through this package.
+
+Invariants
+----------
+
+- A node drops the packets of another cluster, even if they come from the address of a member.
+- Only the suspected node raises its own incarnation number. A refused connection shortens a
+  suspicion, but never declares a node dead.
+- A node that has formed a separate cluster returns to its former one automatically only while
+  neither it nor its peers have ever stored a key. Otherwise, an operator must request the return.
+- A new process with a known data directory might be a copy of a running node. A peer admits it only
+  after `moves` has checked for the original, or after the old process has refused a connection at
+  the same address.
+- A process can advertise a member's address without having bound it. A peer admits such a process
+  only after it has responded at that address.
+- A rejection names the process that it concerns, so a late rejection can't stop a later process.
+  Only a rejection from an earlier release applies to any process that receives it.
+- A *founder*, which is a voter of `failover` or `majority`, is never forgotten. A forgotten
+  `failover` node stops at the first notice, even if it is a master that sees a majority.
 """

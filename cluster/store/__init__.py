@@ -32,4 +32,16 @@ has to start empty, the cluster records the loss (`losses`).
 `policy` and `conditions` connect the store to the architectures that have a master.
 
 docs/guide/read-the-code.md follows a write, a read and a hint through this package.
+
+Invariants
+----------
+
+- A read never reports that a key doesn't exist while a write quorum of its replicas might have the
+  key. In that case, the read reports that the outcome is unknown.
+- A ring change alone never deletes a replica. A node deletes its replica only when all current
+  owners have persisted the same data, and those owners are enough for a write quorum.
+- A tombstone never expires by time. It is removed when every member that was ever known has
+  confirmed it or has been forgotten by an operator. `failover` and `majority` keep every tombstone.
+- A node never forwards an update of a typed value, such as a counter, to a second coordinator,
+  because both might apply it. Clients repeat only the updates of sets.
 """

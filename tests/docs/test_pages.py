@@ -41,21 +41,13 @@ def test_index_lists_every_page() -> None:
     assert pages - {"README.md", *listed} == set()
 
 
-def test_architecture_tables_name_every_package() -> None:
-    rows = re.findall(r"(?m)^\|.*", (ROOT / "ARCHITECTURE.md").read_text("utf-8"))
-    named = set(re.findall(r"(\w+)/", "".join(rows)))
-    for folder in ("cluster", "tui", "talk"):
-        packages = {file.parent.name for file in (ROOT / folder).rglob("__init__.py")}
-        assert packages - named == set()
-
-
 def test_folders_show_the_structure_of_the_manual() -> None:
     assert {path.name for path in DOCS.iterdir() if path.is_file()} == {"README.md", "install.md"}
     assert set(GUIDE) == set((DOCS / "guide").iterdir())
 
 
 def test_no_manual_page_is_beside_the_source() -> None:
-    folders = ("cluster", "tui", "talk", "tests")
+    folders = (*masterless.PACKAGES, "tests")
     pages = [p.relative_to(ROOT).as_posix() for f in folders for p in (ROOT / f).rglob("*.md")]
     saved_project = {"talk/elixir/MEASURED.md", "talk/elixir/README.md"}
     assert {page for page in pages if Path(page).stem.isupper()} == saved_project

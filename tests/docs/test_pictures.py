@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import re
+import shlex
 
 import pytest
 
 from tests.docs.external_screenshots import MIX_PAGE, mix_check_command
-from tests.docs.printed_commands import DOCS, command_above, shell_commands
+from tests.docs.printed_commands import DOCS, command_above
 
 
 def text_of(picture: str) -> str:
@@ -20,7 +21,7 @@ def test_readme_prints_the_same_commands_as_the_guide() -> None:
         "guide/give-the-talk.md", "slide"
     )
     readme = (DOCS.parent / "README.md").read_text("utf-8")
-    assert command_above(MIX_PAGE, "mix") in shell_commands(readme)
+    assert f"`./demo.sh {shlex.join(command_above(MIX_PAGE, 'mix'))}`" in readme
 
 
 def test_picture_of_mix_runs_the_project_and_workload_that_are_printed_above_it() -> None:

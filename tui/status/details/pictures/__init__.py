@@ -4,6 +4,15 @@ A picture is derived from an incident's episode (`tui.view.episodes`), and has o
 reported. It follows one example, which is the followed key wherever a message carried that key,
 and it counts the rest. It has no size, so the Overview, the Recovery tab, lessons and the story list
 can all draw it.
+
+Invariants
+----------
+
+- `key_repairs` alone decides which message brought the followed key to a node. It reads the
+  receiver's own log (`cluster.store.arrivals`). Nodes before version 0.11 have no such log, so only
+  for them is the sender inferred from the copies.
+- The walk and the Recovery tab take the copies at the end of a stage from the same snapshot. Polls
+  that arrive late correct that snapshot.
 """
 
 from __future__ import annotations
