@@ -40,11 +40,13 @@ def make_type_stub(module_source: str) -> str:
 
 class BuildFiles(_build_py):
     def run(self) -> None:
+        # An earlier build might have left modules and pages that have since moved.
+        for package in self.packages:
+            shutil.rmtree(Path(self.build_lib, *package.split(".")), ignore_errors=True)
         super().run()
         stubs = Path(self.build_lib, "masterless-stubs")
         manual = Path(self.build_lib, "tui", "cli", "manual")
         stubs.mkdir(parents=True, exist_ok=True)
-        shutil.rmtree(manual, ignore_errors=True)  # An earlier build might have left deleted pages.
         source = Path("masterless.py").read_text(encoding="utf-8")
         (stubs / "__init__.pyi").write_text(make_type_stub(source), encoding="utf-8")
         for page in _manual_page_paths():

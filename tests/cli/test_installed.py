@@ -34,6 +34,7 @@ OTHER_PYTHONS = [
     for python in ("python3.11", "python3.12", "python3.13", "python3.14")
     if python != THIS_PYTHON
 ]
+DELETED_MODULE = "tui/engines/redis/adapter.py"
 SOURCES = (*PACKAGES, "docs", "masterless.py", "pyproject.toml", "README.md")
 
 
@@ -78,6 +79,9 @@ def build(folder: Path, *options: str) -> Path:
             shutil.copytree(source, copy / name, ignore=shutil.ignore_patterns("__pycache__"))
         else:
             shutil.copy(source, copy)
+    stale = copy / "build/lib" / DELETED_MODULE  # An earlier release's build leaves such files.
+    stale.parent.mkdir(parents=True)
+    stale.touch()
     builder = folder / "builder"
     done(sys.executable, "-m", "venv", builder)  # The project's environment has no pip.
     with setting_up("the wheel, whose build downloads its tools"):
@@ -183,6 +187,11 @@ def test_every_installed_command_runs(command: str, installed: Path, tmp_path: P
     expected = EXIT_UNREACHABLE if "HOST:PORT" in line else EXIT_OK
     lacks_its_input = command in ("overlay", "mix", "site")
     assert ran.returncode == (EXIT_USAGE if lacks_its_input else expected), ran.stderr
+
+
+def test_wheel_has_no_file_of_an_earlier_build(wheel: Path) -> None:
+    with zipfile.ZipFile(wheel) as archive:
+        assert DELETED_MODULE not in archive.namelist()
 
 
 def test_every_import_in_the_wheel_works(wheel: Path, installed: Path, tmp_path: Path) -> None:
