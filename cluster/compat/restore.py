@@ -230,6 +230,8 @@ def look_up(module: str, name: str) -> Any:
     if row is not None and row.kind == "removed":
         raise RemovedNameError(place, row.argument)
     value = _current(module, name)
+    if value is _MISSING and f"{module}.{name}" in MOVED:
+        return import_module(f"{module}.{name}")  # An import of another module used to load it.
     if value is _MISSING:
         raise AttributeError(f"module {module!r} has no attribute {name!r}")
     _add_missing_members()

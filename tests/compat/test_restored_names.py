@@ -314,6 +314,19 @@ def test_star_import_includes_the_old_names(module: str, names: set[str]) -> Non
 
 
 @pytest.mark.real
+@pytest.mark.parametrize(
+    ("imported", "sibling"),
+    [
+        ("tui.engines.redis.adapter", "tui.engines.redis.slots.PollResult"),
+        ("tui.engines.erlang.adapter", "tui.engines.erlang.mesh.ErlangMesh"),
+        ("tui.engines.etcd.client", "tui.engines.http.HttpClient"),
+    ],
+)
+def test_old_package_has_the_submodules_that_an_import_loaded(imported: str, sibling: str) -> None:
+    run_python("-c", f"import {imported}; {sibling}")
+
+
+@pytest.mark.real
 def test_old_module_can_be_run() -> None:
     assert run_python("-m", "cluster.model.values.counter") == ""
     run_python("-m", "cluster.lab.guard")
