@@ -193,10 +193,12 @@ async def _run_until_signal(work: Coroutine[None, None, int | None]) -> ExitStat
     """Return the exit status of `work`, or cancel it on Ctrl-C, SIGTERM or SIGHUP."""
     with listen_for_stop_signals() as stopping:
         working, stopped = asyncio.create_task(work), asyncio.create_task(stopping.wait())
-        await asyncio.wait([working, stopped], return_when=asyncio.FIRST_COMPLETED)
-        working.cancel()
-        stopped.cancel()
-        await asyncio.wait([working, stopped])
+        try:
+            await asyncio.wait([working, stopped], return_when=asyncio.FIRST_COMPLETED)
+        finally:  # An earlier Ctrl-C cancels this function instead.
+            working.cancel()
+            stopped.cancel()
+            await asyncio.wait([working, stopped])
     return INTERRUPTED if working.cancelled() else working.result() or 0
 
 
