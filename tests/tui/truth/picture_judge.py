@@ -403,7 +403,7 @@ class Judge:
 
     def replicas_started(self, meaning: Meaning) -> bool:
         finished = [self._finished_receiving(name) for name in meaning.nodes]
-        return all(finished) and 0 < meaning.count <= sum(finished)
+        return bool(finished) and all(finished) and meaning.count <= sum(finished)
 
     def replicas_copied(self, meaning: Meaning) -> bool:
         pages = (m for pair in product(self.hosts, meaning.nodes) for m in self.delivered(*pair, FetchPage))  # fmt: skip

@@ -67,6 +67,8 @@ _FORMATION_US: Final = 3 * SECOND
 """Time after its start during which a node's new peers are forming the cluster, and not joining it."""
 _JOIN_QUIET_US: Final = SECOND
 """Time without a report after which a join has ended, unless its node is receiving partitions."""
+_CONNECT_US: Final = 5 * SECOND
+"""Longest time for which a join waits for the first report of its node."""
 _FAILOVER: Final = ("lost master", "vote", "chosen", "term began", "follows")
 
 
@@ -397,7 +399,8 @@ def _with_end_of_change(episode: Episode, state: DraftState, scope: Scope, now: 
     node = state.node(scope.id.subject)
     reported_at = max((each.last_at for each in episode.reports), default=scope.id.began)
     is_draining = node.drain is not None and not node.drain.done
-    is_working = (node.filling or is_draining) and node.process != "gone"
+    is_awaited = not node.told_from and now - scope.id.began < _CONNECT_US
+    is_working = (node.filling or is_draining or is_awaited) and node.process != "gone"
     if (is_working and not episode.ended) or now - reported_at < _JOIN_QUIET_US:
         return episode
     return _with_snapshots(replace(episode, ended=reported_at), state, scope, [END])

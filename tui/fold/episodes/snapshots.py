@@ -55,6 +55,7 @@ def take_snapshot(view: ClusterView, scope: Scope) -> ClusterSnapshot:
             is_replica=name in owners,
             sees=_count_opinions(node, scope) if is_reporting else (),
             hints=node.hint_count if is_reporting else 0,
+            streamed_since=node.told_from,
         )
         nodes.append(_with_accused(snapshot, node, scope))
     nodes.sort(key=lambda node: natural_sort_key(node.name))  # A view is unsorted during a fold.

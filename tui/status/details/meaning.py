@@ -52,8 +52,8 @@ MarkKind = Literal[
     "concurrent",  # The nodes have had several versions of the followed key.
     "value changed",  # The node's copy of the followed key changed from `before` to `values`.
     "receiving",  # The nodes are copying partitions.
-    "replicas copied",  # The nodes received `count` partition replicas.
-    "replicas started",  # The nodes began to serve `count` replicas without any transfer.
+    "replicas copied",  # The nodes received `count` partition replicas, if that is stated.
+    "replicas started",  # The nodes began to serve `count` replicas, and reported no transfer.
     "replicas missing",  # No reachable node had the data of `count` partitions.
     "followed copy",  # One partition transfer, likewise.
     "partitions owned",  # The node owned `count` partitions, and `part` before the stage.

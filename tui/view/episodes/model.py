@@ -172,6 +172,10 @@ class NodeSnapshot(Struct, frozen=True, array_like=True, gc=False):
     """The peers that this node had in `worst_state`, unless they are alive or too many to name."""
     hints: int = 0
     """Number of hints that the node reported. Always 0 in recordings of earlier releases."""
+    streamed_since: int | None = None
+    """The time since which the observer had received all the node's facts. It is 0 in a history,
+    which has only some kinds of facts, and None in recordings of earlier releases.
+    """
 
     @property
     def worst_state(self) -> MemberState | None:

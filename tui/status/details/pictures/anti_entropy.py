@@ -42,6 +42,8 @@ def anti_entropy(stage: Stage) -> StagePicture:
     pairs = {(each.node, each.peer): each for each in (*repairs, *stage.reports("compared"))}
     comparisons = [each for each in pairs.values() if each.peer]
     nodes = sorted_nodes(name for each in pairs.values() for name in (each.node, each.peer) if name)
+    if not _has_every_repair(stage):
+        repairs = []
     repaired = Meaning("keys repaired", nodes, count=total(repairs))
     result = [_result_row(stage, repaired, max(e.at for e in pairs.values()))] if pairs else []
     if followed.example is not None:
@@ -54,6 +56,10 @@ def anti_entropy(stage: Stage) -> StagePicture:
     text = _comparison_caption(stage, repaired.count, followed.unexplained)
     text = text.stating(repaired, *map(arrival_meaning, followed.unexplained[-1:]))
     return picture([*changes, *steps, *result], [*changes, *result], text)
+
+
+def _has_every_repair(stage: Stage) -> bool:
+    return stage.was_streamed(stage.record.began)
 
 
 def _without_comparison(stage: Stage) -> StagePicture:
@@ -136,6 +142,8 @@ def _result_row(stage: Stage, repaired: Meaning, latest_at: int) -> Step:
     keys = counted(repaired.count, "key") if repaired.count else "no key"
     # An episode keeps only some pairs of a large cluster, so their nodes can't be counted.
     nodes = who(repaired.nodes) if len(repaired.nodes) <= 3 else "the replicas"
+    if not _has_every_repair(stage):
+        return note(repaired, f"{nodes} compared their data", "data compared", at=latest_at)
     if not stage.is_complete:
         result = f"{keys} repaired so far"
         texts = f"{nodes} compare their data: {result}", result, f"{keys} repaired"
@@ -152,7 +160,7 @@ def _comparison_caption(stage: Stage, repaired: int, arrivals: Sequence[KeyArriv
         short = f"The replicas repaired {keys}."
     elif stage.is_running:
         first = short = "The replicas are comparing their data."
-    elif stage.is_complete:
+    elif stage.is_complete and _has_every_repair(stage):
         first = "The replicas compared their data, and found nothing to repair."
     if arrivals:
         first = (

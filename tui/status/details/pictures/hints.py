@@ -24,6 +24,7 @@ from tui.status.details.pictures.key_repairs import (
 )
 from tui.status.details.pictures.model import Cell, Figure, Stage, StagePicture
 from tui.status.details.pictures.partitions import (
+    received_replicas,
     receiver_rows,
     replicas,
     transfer_example,
@@ -36,6 +37,7 @@ from tui.status.details.pictures.parts import (
     arrival_meaning,
     arrival_rows,
     arrows,
+    bounded,
     marks,
     no_report,
     nodes_of,
@@ -53,7 +55,6 @@ from tui.status.details.short_values import shortened
 from tui.status.details.write_steps import Step, steps_of
 from tui.status.health.statements import sorted_nodes
 from tui.status.state.agreement import is_live
-from tui.status.state.rates import qualify_total
 from tui.status.stories.message_wording import KnownValues
 from tui.status.stories.sequence import sequence_diagram_of
 from tui.status.stories.story import LATE_US, CausalTrace, build_trace, operation_result
@@ -236,7 +237,7 @@ def _hints_total(stage: Stage, delivered: Sequence[Report]) -> list[Step]:
         counted(meaning.count, "other hint" if is_for_others else "hint"),
         who(meaning.nodes),
     )
-    count = qualify_total(stage.view, count)
+    count = bounded(stage, count)
     if not stage.is_complete:
         return [note(meaning, f"{count} so far, from {senders}", f"{count} so far", count, at=at)]
     variants = f"✓ {count} in all, from {senders}", f"✓ {count} in all", f"✓ {count}"
@@ -249,7 +250,7 @@ def _delivered_meaning(delivered: Sequence[Report]) -> Meaning:
 
 
 def _nothing_delivered(stage: Stage, arrivals: Sequence[KeyArrival]) -> StagePicture:
-    if not stage.is_running and stage.record.count:
+    if not stage.is_running and (stage.record.count or not stage.has_all_reports):
         return unobserved("hints delivered", "a delivered hint")
     label = "no hint has arrived yet" if stage.is_running else "no hint was delivered"
     steps = [*arrival_rows(arrivals), no_report("hints delivered", label, "no hints")]
@@ -286,7 +287,7 @@ def _catch_up_caption(stage: Stage, delivered: Sequence[Report], repairs: KeyRep
     if example is not None or not delivered:
         return _transfer_caption(stage, example)
     hints = _delivered_meaning(delivered)
-    count = qualify_total(stage.view, counted(hints.count, "hint"))
+    count = bounded(stage, counted(hints.count, "hint"))
     first = f"{who(hints.nodes)} delivered {count} to {stage.subject or 'the other side'}."
     other, cards = (
         key_repairs(stage.other("trees clean")).example,
@@ -322,8 +323,12 @@ def _followed_hint_caption(hint: KeyRepair) -> Caption:
 def _transfer_caption(stage: Stage, example: KeyRepair | None) -> Caption:
     term = "rebalancing" if stage.incident and stage.incident.removed else "re-replication"
     if example is None:
-        meaning = total_meaning("replicas copied", stage.reports("filled"))
-        first = f"{who(meaning.nodes)} copied {replicas(meaning.count)} from other nodes."
+        meaning = received_replicas(stage)
+        assert meaning is not None
+        nodes, count = who(meaning.nodes), replicas(meaning.count)
+        first = f"{nodes} copied {count} from other nodes."
+        if meaning.kind == "replicas started":
+            first = f"{nodes} began to serve {count}."
     else:
         meaning, value = example.meaning, values_text(example.values) or key_name(stage)
         first = f"{example.target} copied the partition with {value} from {example.source}."

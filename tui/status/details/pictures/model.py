@@ -12,9 +12,11 @@ from cluster.values.members import NodeId
 from tui.status.details.caption.moment import Caption
 from tui.status.details.meaning import Meaning
 from tui.status.details.write_steps import Step
+from tui.status.state.agreement import is_live
 from tui.status.state.incident_accounts import IncidentAccount
 from tui.status.state.masters import architecture_of
 from tui.view.episodes.model import (
+    END,
     OBSERVATION_US,
     ClusterSnapshot,
     Episode,
@@ -102,13 +104,27 @@ class Stage(NamedTuple):
         return self.record.name in ("back", "returned", "trees clean", "one view")
 
     @property
+    def snapshot(self) -> ClusterSnapshot | None:
+        return self.episode.snapshots.get(self.record.name if self.incident else END)
+
+    @property
     def has_all_reports(self) -> bool:
         """Whether every running node was observed, so that a node without a report did nothing."""
         if self.view.sample is not None or (self.incident and self.incident.lacks_witnesses):
             return False
-        snapshot = self.episode.snapshots.get(self.record.name)
-        peers = (node for node in snapshot.nodes if node.name != self.subject) if snapshot else ()
-        return not any(node.word == "silent" for node in peers)
+        nodes = self.snapshot.nodes if self.snapshot else ()
+        return not any(node.word == "silent" and node.name != self.subject for node in nodes)
+
+    def was_streamed(self, since: int) -> bool:
+        """Return whether every fact since a time has arrived, so that a sum of reports is complete.
+        A stream lacks the facts before its connection, and a history lacks transfers and repairs.
+        """
+        if self.snapshot is not None and not self.is_running:
+            starts = [node.streamed_since for node in self.snapshot.nodes if node.sees]
+        else:
+            starts = [n.told_from for n in self.view.nodes.values() if is_live(n, self.view.at)]
+        is_complete = all(start is None or 0 < start <= since for start in starts)
+        return bool(starts) and is_complete and self.has_all_reports
 
     @property
     def lost_hint(self) -> KeyHint | None:

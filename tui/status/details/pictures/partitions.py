@@ -29,8 +29,47 @@ from tui.view.format import counted
 
 
 def replicas(count: int) -> str:
-    """Return a number of copied partitions. They are replicas, which can outnumber the partitions."""
-    return counted(count, "replica")
+    """Return a number of copied partitions. They are replicas, which can outnumber the partitions.
+    A count of 0 stands for an unknown number.
+    """
+    return counted(count, "replica") if count else "replicas"
+
+
+def received_replicas(stage: Stage) -> Meaning | None:
+    """Return the replicas that the nodes received in a stage, or None if none is known. Without all
+    reports, the count is 0 unless the ring shows it.
+    """
+    received = total_meaning("replicas copied", stage.reports("filled"))
+    is_counted = _has_every_transfer(stage)
+    if share := _share_of_empty_node(stage):
+        received = received._replace(nodes=(stage.subject,), count=share)
+    elif not is_counted:
+        received = received._replace(count=0)
+    # A node can skip a transfer only if it finds no replica, and it then reports the loss.
+    might_start_empty = is_counted or any(n.lost_partitions for n in stage.view.nodes.values())
+    if might_start_empty and not stage.reports("transferred"):
+        received = received._replace(kind="replicas started")
+    return received if received.nodes else None
+
+
+def _has_every_transfer(stage: Stage) -> bool:
+    return stage.was_streamed(
+        (stage.other("back") if stage.is_after_return else stage).record.began
+    )
+
+
+def _share_of_empty_node(stage: Stage) -> int:
+    """Return the number of replicas that the ring has given to a node that began without any, or 0.
+    Such a node copies them at its start, before an observer can connect to it.
+    """
+    incident = stage.incident
+    began_empty = stage.episode.id.kind == "join"
+    if incident is not None and stage.is_after_return:
+        began_empty = incident.removed or incident.wiped or incident.returned_empty
+    if not (began_empty and stage.is_complete and stage.architecture == "masterless"):
+        return 0
+    nodes = stage.snapshot.nodes if stage.snapshot else ()
+    return sum(node.partitions for node in nodes if node.name == stage.subject and node.sees)
 
 
 def missing_replicas(stage: Stage) -> list[Meaning]:
@@ -52,7 +91,7 @@ def transfer_example(stage: Stage) -> list[Step]:
 def receiver_rows(stage: Stage) -> list[Step]:
     """Return a row with the number of replicas that each node copied, if several nodes did."""
     filled = [each for each in stage.reports("filled") if each.node]
-    if len(filled) < 2 or not stage.reports("transferred"):
+    if len(filled) < 2 or not stage.reports("transferred") or not _has_every_transfer(stage):
         return []
 
     def labels(report: Report) -> tuple[str, ...]:
@@ -63,19 +102,18 @@ def receiver_rows(stage: Stage) -> list[Step]:
 
 def transfer_total(stage: Stage) -> list[Step]:
     """Return a note about all the replicas that a stage moved, or no row if it moved none."""
-    filled = stage.reports("filled")
-    if not filled:
+    if (copied := received_replicas(stage)) is None:
         return []
-    copied, at = total_meaning("replicas copied", filled), max(each.last_at for each in filled)
+    at = max((each.last_at for each in stage.reports("filled")), default=stage.record.began)
     count = replicas(copied.count)
     if missing := missing_replicas(stage):
         lost = counted(missing[0].count, "partition")
         return [
             note(missing[0], f"✕ {lost} had no reachable replica", f"✕ {lost}", role="bad", at=at)
         ]
-    if not stage.reports("transferred"):
-        started = copied._replace(kind="replicas started")
-        return [note(started, f"{count} started without a transfer", count, role="warn", at=at)]
+    if copied.kind == "replicas started":
+        reason = " without a transfer" if _has_every_transfer(stage) else ""
+        return [note(copied, f"{count} started{reason}", count, role="warn", at=at)]
     text = f"{copied.nodes[0]} copied {count}" if len(copied.nodes) == 1 else f"{count} copied"
     if not stage.is_complete:
         return [note(copied, f"{text} so far", count, at=at)]
@@ -98,10 +136,10 @@ def _figure(stage: Stage, end: str) -> Figure | None:
     return partitions_figure(stage.episode.snapshots.get(START), stage.episode.snapshots.get(end))
 
 
-def _copies_in_words(stage: Stage) -> tuple[str, list[Meaning]]:
+def _copies_in_words(stage: Stage, copied: Meaning) -> tuple[str, list[Meaning]]:
     """Return a clause such as "the nodes copied 41 replicas, and n3 got jam", and its meanings."""
-    copied = total_meaning("replicas copied", stage.reports("filled"))
-    nodes = who(copied.nodes) if len(copied.nodes) <= 3 else "the nodes"
+    is_named = len(copied.nodes) <= 3 and copied.count
+    nodes = who(copied.nodes) if is_named else "the nodes"
     clause = f"{nodes} copied {replicas(copied.count)}"
     example = key_repairs(stage).example
     if example is None or not example.values:
@@ -152,13 +190,14 @@ def _rebuild_caption(stage: Stage, absent: str) -> Caption:
         lost = counted(missing[0].count, "partition")
         second = f"Re-replication found no reachable replica of {lost}."
         return caption("Re-replication", "bad", (first, second), (short, second)).stating(*missing)
-    if not stage.reports("filled") or not stage.reports("transferred"):
-        second = "No node has finished any re-replication yet."
-        if not stage.is_running:
+    copied = received_replicas(stage)
+    if copied is None or copied.kind != "replicas copied":
+        second = "No node has reported any re-replication."
+        if not stage.is_running and _has_every_transfer(stage):
             second = "No node copied data, so there was no re-replication."
         return caption("re-replication", "warn", (short, second)).without_report("replicas copied")
-    clause, meanings = _copies_in_words(stage)
-    count = replicas(meanings[0].count)
+    clause, meanings = _copies_in_words(stage, copied)
+    count = replicas(copied.count)
     return caption(
         "re-replication",
         "warn" if stage.is_running else "good",
@@ -180,13 +219,12 @@ def join(stage: Stage) -> StagePicture:
 
 
 def _join_caption(stage: Stage, has_copied_master: bool) -> Caption:
-    name, filled = stage.subject, stage.reports("filled")
+    name, copied = stage.subject, received_replicas(stage)
     joined = f"{name} joined the cluster."
     if has_copied_master:
         return caption("master", "plain", (joined, "It copies the data of the master."))
-    if not filled:
+    if copied is None or copied.kind != "replicas copied":
         return caption("gossip", "plain", (joined, "The nodes pass the news on by gossip."))
-    copied = total_meaning("replicas copied", filled)
     return caption(
         "rebalancing",
         "plain",
@@ -210,8 +248,8 @@ def drain(stage: Stage) -> StagePicture:
         first = f"{name} is running, but it owns no partitions any more."
     second = "After a drain, a node can stop safely."
     text = caption("drain", "plain", (first, second))
-    if stage.reports("filled"):
-        clause, meanings = _copies_in_words(stage)
+    if (copied := received_replicas(stage)) is not None and copied.kind == "replicas copied":
+        clause, meanings = _copies_in_words(stage, copied)
         during = f"During its drain, {clause}."
         text = caption("drain", "plain", (first, during), (first, second)).stating(*meanings)
     text = text.about("absent" if departures else "drain", [name])

@@ -42,7 +42,12 @@ def who(nodes: Sequence[NodeId]) -> str:
 
 def reporters(stage: Stage, nodes: Sequence[NodeId]) -> str:
     """Return the nodes that did some work, which further nodes might have done without a report."""
-    return who(nodes) if stage.has_all_reports else f"at least {who(nodes)}"
+    return bounded(stage, who(nodes))
+
+
+def bounded(stage: Stage, amount: str) -> str:
+    """Return an amount such as "40 hints", to which further nodes might have added without a report."""
+    return amount if stage.has_all_reports else f"at least {amount}"
 
 
 def total(reports: Iterable[Report]) -> int:

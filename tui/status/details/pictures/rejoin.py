@@ -99,11 +99,13 @@ def converged(stage: Stage) -> StagePicture:
 
 
 def _agreement_caption(stage: Stage, count: int, topic: str) -> Caption:
-    which = "running" if stage.view.sample is None else "sampled"
+    which = "running" if stage.has_all_reports else "reporting"
+    if stage.view.sample is not None:
+        which = "sampled"
     nodes = f"Both {which} nodes" if count == 2 else f"All {count} {which} nodes"
     first, short = f"{nodes} agree on the members and {topic}.", f"{nodes} agree."
     if count == 1:
-        first = short = "The only running node has a settled view."
+        first = short = f"The only {which} node has a settled view."
     second = "The cluster has converged, so the recovery is over."
     if stage.record.missing:
         missing = counted(stage.record.missing, "partition")
