@@ -232,14 +232,14 @@ class BeamCluster:
 
     def _start_replay(self) -> None:
         try:
-            self._queue_recorded_output("")
+            self._queue_recorded_output("", self.now)
         except BeamError as error:
             self.error_message = str(error)
             self._reader.result = BeamStatus("absent")
 
-    def _queue_recorded_output(self, command: str) -> list[TimedLine]:
+    def _queue_recorded_output(self, command: str, sent_at: TimeUs) -> list[TimedLine]:
         """Queue the recorded output of a command, and return it. Raise `BeamError` if it's
-        unavailable.
+        unavailable. Each line follows `sent_at` by exactly its recorded delay.
         """
         if self._recording is None:
             try:
@@ -253,11 +253,10 @@ class BeamCluster:
         lines = self._recording.output_of(command, time)
         if not command:  # The start-up output must precede the output of the first command.
             lines = [(0, line) for _, line in lines]
-        now = self.now
         # The players' totals of an earlier command would make the counters run backwards.
         pending = (each for each in self._inbox if not each[1].startswith(("load ", "writes ")))
-        ahead = sorted((*pending, *((now + at, line) for at, line in lines)), key=itemgetter(0))
-        self._inbox = deque(ahead)
+        replayed = ((sent_at + delay_us, line) for delay_us, line in lines)
+        self._inbox = deque(sorted((*pending, *replayed), key=itemgetter(0)))
         return lines
 
     def _on_output(self, line: str) -> None:
@@ -306,9 +305,10 @@ class BeamCluster:
             self._modified = True
             command = " ".join(argv)
             self._process_pending_output()  # Process earlier output before the command takes effect.
-            self._apply_facts(self._reader.on_command(argv, self.now))
+            sent_at = self.now
+            self._apply_facts(self._reader.on_command(argv, sent_at))
             if self._nodes is None:
-                await self._wait_recorded_duration(self._queue_recorded_output(command))
+                await self._wait_recorded_duration(self._queue_recorded_output(command, sent_at))
                 return f"{command}, as recorded"
             response = (
                 ENDED if self._exited else await self._send_and_await_reply(self._nodes, argv)
