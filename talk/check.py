@@ -14,13 +14,16 @@ from collections.abc import Callable, Sequence
 from typing import Final
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from cluster.config import MS, SECOND
 from cluster.errors import ErrorText
 from talk.deck.model import Deck, Slide
 from talk.pacing import NO_PAUSES, Pace
 from talk.picture_check import MissingPicture, capture_slide_scene, describe_missing_picture
+from talk.pictures.beam import BeamStatus
 from talk.stage.backend import TalkBackend
+from talk.stage.beam.slides import shows_detection_times
 from talk.stage.claims import ClaimResult
 from talk.stage.director import CueProgress
 from talk.stage.performance import LOOK_US, RunningTalk, TalkListener
@@ -53,6 +56,8 @@ class SlideReport(Struct, frozen=True):
     """Description of what the slide was waiting for when it timed out. Empty if the slide finished.
     """
     missing_pictures: tuple[MissingPicture, ...] = ()
+    beam: BeamStatus = BeamStatus()
+    """The detection times, if the slide's diagram shows them."""
 
     @property
     def failed_claims(self) -> tuple[ClaimResult, ...]:
@@ -157,6 +162,8 @@ async def check_deck(
             report = SlideReport(
                 deck.slides[index], results, runs, duration_us, stuck, missing_pictures
             )
+            if shows_detection_times(report.slide):
+                report = replace(report, beam=performance.beam.cluster.status)
             reports.append(report)
             on_slide(report)
     finally:

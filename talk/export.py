@@ -20,11 +20,10 @@ from typing import TYPE_CHECKING, Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from cluster.experiments.pairs.model import BOUNDS
 from talk import cli_files
 from talk.check import DeckReport, SlideReport
 from talk.deck.lint import strip_stage_directions
-from talk.deck.model import ALL, Act, Diagram, Slide
+from talk.deck.model import Act, Diagram, Slide
 from talk.deck.titles import deck_title, slide_title, with_heading_as_title
 from talk.deck.vocabulary import MESH, WAVES
 from talk.handout.text import footnotes_html, notes_html, slide_text_html, table_html
@@ -43,14 +42,14 @@ from talk.pictures.appendix import SLOW_MOTION_FACTOR
 from talk.pictures.overlay import DRAWN_US, PAUSE_US, playback_length_us
 from talk.pictures.slide import shows_claim_values
 from talk.report import summary_line
-from talk.stage.claims import PREDICTED, RELATIONS, ClaimResult, format_measurement, status_symbol
+from talk.results import WrittenResult, result_caption, written_results
+from talk.stage.claims import PREDICTED, status_symbol
 from talk.stage.painting import SlideScene, paint_slide
 from talk.stage.performance import RunningTalk
 from tui.cli.output import say
 from tui.draw.frame import Frame
 from tui.draw.svg import frame_to_svg
 from tui.draw.themes import Palette
-from tui.view.format import number
 
 if TYPE_CHECKING:
     from talk.deck.model import Deck
@@ -309,12 +308,13 @@ def _slide_section_html(
 def _slide_body_html(report: SlideReport, shots: Sequence[Screenshot], *, with_notes: bool) -> str:
     slide = report.slide
     spoken = strip_stage_directions(slide.notes) if with_notes else ""
+    shots = [shot for shot in shots if shot.slide_index == slide.number - 1]
     return "".join(
         (
             _subtitle_html(slide.subtitle),
             slide_text_html(slide),
-            *(_figure_html(shot) for shot in shots if shot.slide_index == slide.number - 1),
-            _claims_html(report),
+            *map(_figure_html, shots),
+            _results_html(report, shots),
             footnotes_html(slide),
             f'<aside aria-label="Speaker notes">{notes_html(spoken)}</aside>\n' if spoken else "",
         )
@@ -336,27 +336,27 @@ def _figure_html(shot: Screenshot) -> str:
     return f"<figure{kind}>{region}{caption}</figure>\n"
 
 
-def _describe_expected_value(result: ClaimResult) -> str:
-    """Return the value that a claim requires, such as "at least 2". The claim's text names it."""
-    if (pair := result.pair) is not None:
-        return f"{BOUNDS[pair.relation]} {number(pair.bound)} {pair.unit}".strip()
-    condition = result.claim.predicate
-    if condition is None:
-        return ""
-    value = "all" if condition.bound == ALL else f"{number(condition.bound)} {result.unit}"
-    return f"{RELATIONS[condition.relation]}{value}".rstrip()
+def _results_html(report: SlideReport, shots: Sequence[Screenshot]) -> str:
+    """Return the slide's results. If a caption states the result, list only the failed claims."""
+    results, caption = written_results(report), result_caption(report.slide)
+    html = ""
+    if caption:
+        results = [result for result in results if result.has_failed]
+        if all(shot.caption != caption for shot in shots):  # The last step shows no diagram.
+            html = f"<p>{escape(caption)}</p>\n"
+    for source, group in groupby(results, lambda result: result.source):
+        head = f"<tr><th></th><th>Results ({escape(source)})</th></tr>"
+        html += table_html(head, map(_result_row_html, group), "claims")
+    return html
 
 
-def _claims_html(report: SlideReport) -> str:
-    if not report.results:
-        return ""
-    rows = [
-        f'<tr class="{"predicted" if j.is_predicted_failure else j.state}"><td title="{STATES[j.state]}">{status_symbol(j)}</td>'
-        f"<td>{escape(j.text)}</td><td>{escape(format_measurement(j))}</td><td>{escape(_describe_expected_value(j))}</td></tr>"
-        for j in report.results
-    ]
-    head = "<tr><th></th><th>Claim</th><th>Measured</th><th>Expected</th></tr>"
-    return table_html(head, rows, "claims")
+def _result_row_html(result: WrittenResult) -> str:
+    claim, text = result.claim, f"<td>{escape(result.text)}</td>"
+    if claim is None:
+        return f"<tr><td></td>{text}</tr>"
+    css_class = "predicted" if claim.is_predicted_failure else claim.state
+    mark = f'<td title="{STATES[claim.state]}">{status_symbol(claim)}</td>'
+    return f'<tr class="{css_class}">{mark}{text}</tr>'
 
 
 # --- the --export option ---------------------------------------------------------------------------

@@ -25,7 +25,8 @@ from talk.deck.markdown import join_lines
 from talk.deck.model import Block, Slide, Style, StyledRun
 from talk.deck.titles import deck_title, with_heading_as_title
 from talk.report import summary_line
-from talk.stage.claims import format_condition, format_measurement, status_symbol
+from talk.results import texts_by_source, written_results
+from talk.transcript import demonstration_sections
 
 ELIXIR: Final = ("elixir", "ex", "exs")
 FORCE_MARKDOWN: Final = '<!-- livebook:{"force_markdown":true} -->'
@@ -127,7 +128,10 @@ def _slide_markdown_parts(
     if slide.shows_agenda:
         numbered = enumerate(map(_escape_markdown, agenda), start=1)
         yield "\n".join(f"{number}. {part}" for number, part in numbered)
-    yield _claims_table(report)
+    for section in demonstration_sections(slide, texts_by_source(written_results(report))):
+        escaped = section._replace(items=[_escape_markdown(item) for item in section.items])
+        yield f"**{_escape_markdown(section.title)}**"
+        yield "\n".join(escaped.marked_items("*"))
     yield strip_stage_directions(slide.notes) if with_notes else ""
 
 
@@ -179,13 +183,3 @@ def _format_table(rows: Sequence[Sequence[str]]) -> str:
     cells = [[_escape_markdown(cell).replace("\\|", BAR) or " " for cell in row] for row in rows]
     head, *body = [f"| {' | '.join(row)} |" for row in cells]
     return "\n".join([head, "|" + " --- |" * len(rows[0]), *body])
-
-
-def _claims_table(report: SlideReport) -> str:
-    if not report.results:
-        return ""
-    rows = [
-        (status_symbol(j), j.text, format_measurement(j), format_condition(j))
-        for j in report.results
-    ]
-    return _format_table([("", "claim", "measured", "expected"), *rows])

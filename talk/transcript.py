@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
-from typing import Final
+from typing import Final, NamedTuple
 
 import msgspec
 from msgspec.structs import replace
@@ -27,6 +27,19 @@ SlideResults = dict[str, list[str]]
 """The recorded results of one slide, by the kind of nodes on which they were measured."""
 BUNDLED_RESULTS: Final = Path(__file__).resolve().parent / "slides" / "road.results.json"
 _MARGIN: Final = " " * LEFT
+
+
+class Section(NamedTuple):
+    """A list that stands in for a slide's pictures."""
+
+    title: str
+    items: Sequence[str]
+    is_numbered: bool = False
+
+    def marked_items(self, bullet: str) -> list[str]:
+        if self.is_numbered:
+            return [f"{number}. {item}" for number, item in enumerate(self.items, start=1)]
+        return [f"{bullet} {item}" for item in self.items]
 
 
 def load_bundled_results() -> dict[str, SlideResults]:
@@ -51,8 +64,12 @@ def transcript_lines(
             lines += ["═" * width, *wrap_lines([heading], width), "═" * width, ""]
             printed_heading = heading
         lines += _title_and_text(slide, width)
-        for title, items in _sections(deck, slide, results.get(name, {})):
-            lines += wrap_lines([_MARGIN + line for line in (f"{title}:", *items)], width)
+        sections = list(demonstration_sections(slide, results.get(name, {})))
+        if slide.shows_agenda and deck.parts:
+            sections.insert(0, Section("Parts", deck.parts, is_numbered=True))
+        for section in sections:
+            texts = (f"{section.title}:", *section.marked_items("·"))
+            lines += wrap_lines([_MARGIN + text for text in texts], width)
             lines.append("")
     return lines
 
@@ -69,22 +86,20 @@ def _title_and_text(slide: Slide, width: int) -> list[str]:
     return [*lines, rule, "", *slide_as_text(replace(slide, title="", claims=()), width)]
 
 
-def _sections(deck: Deck, slide: Slide, results: SlideResults) -> Iterator[tuple[str, list[str]]]:
-    """Yield the title and the items of each list that stands in for a slide's pictures."""
-    if slide.shows_agenda and deck.parts:
-        yield "Parts", _numbered(deck.parts)
+def demonstration_sections(slide: Slide, results: SlideResults) -> Iterator[Section]:
+    """Yield a slide's captions, results and figures, for a reader who can't see its pictures."""
     captions = [step.text for step in slide.cue_steps(Say) if step.text]
     if captions:
-        yield "Demonstration", _numbered(captions)
+        yield Section("Demonstration", captions, is_numbered=True)
     for source, measurements in results.items():
-        yield f"Recorded results ({source})", _bulleted(measurements)
+        yield Section(f"Recorded results ({source})", measurements)
     claims = [claim.text for claim in slide.claims if claim.text]
     if claims and not captions and not results:
-        yield "Claims (not checked)", _bulleted(claims)
+        yield Section("Claims (not checked)", claims)
     for diagram in diagrams_of(slide):
         if figures := _stated_figures(diagram):
             source = diagram.options["source"].replace("_", " ")
-            yield f"Recorded figures ({source})", _bulleted(figures)
+            yield Section(f"Recorded figures ({source})", figures)
 
 
 def _stated_figures(diagram: Diagram) -> list[str]:
@@ -102,11 +117,3 @@ def _stated_figures(diagram: Diagram) -> list[str]:
         figure = f"{bar.value:,.15g}{space}{unit}".rstrip()
         figures.append(f"{bar.label}: {figure}" if bar.label else figure)
     return figures
-
-
-def _numbered(items: Sequence[str]) -> list[str]:
-    return [f"{number}. {item}" for number, item in enumerate(items, start=1)]
-
-
-def _bulleted(items: Sequence[str]) -> list[str]:
-    return [f"· {item}" for item in items]

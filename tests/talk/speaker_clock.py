@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Callable
 from pathlib import Path
 
 from cluster.config import MS
 from talk.check import DeckReport, check_deck
 from talk.deck.model import Deck
 from talk.pacing import Pace
+from talk.stage.performance import RunningTalk
 from talk.stage.recorded import RecordedBackend, load_experiment_results
 from talk.stage.rehearsal_format import experiment_results_path
 from tui.recording.reader import Recording
@@ -42,13 +44,19 @@ class SpeakerPlayback(RecordedBackend):
         await asyncio.sleep(0)
 
 
-async def play_as_speaker(path: Path, deck: Deck, slide_index: int | None = None) -> DeckReport:
+async def play_as_speaker(
+    path: Path,
+    deck: Deck,
+    slide_index: int | None = None,
+    on_step: Callable[[RunningTalk], None] | None = None,
+) -> DeckReport:
     """Play the whole recording at speaking pace, or enter only the slide at `slide_index`."""
     return await check_deck(
         deck,
         SpeakerPlayback(path, deck),
         lambda _slide: None,
         only_slide_index=slide_index,
+        on_step=on_step,
         pace=Pace(speaks=True),
         requires_pictures=True,
     )

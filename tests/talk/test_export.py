@@ -58,7 +58,7 @@ def test_svg_text_keeps_its_cell_positions() -> None:
     assert len(rects) == 2, "the backgrounds of the frame and of the second text"
 
 
-def test_export_has_every_slide_and_every_measured_claim(html: str) -> None:
+def test_export_has_every_slide_and_the_claims_that_no_caption_states(html: str) -> None:
     report, shots = checked_deck()
     assert re.findall(r'<section id="slide-(\d)"', html) == ["2", "3", "4"]
     assert re.findall(r'<li value="\d"><a href="#slide-(\d)"', html) == ["2", "3", "4"]
@@ -66,9 +66,8 @@ def test_export_has_every_slide_and_every_measured_claim(html: str) -> None:
         "only slides with a diagram have a figure"
     )
     assert html.count("<figure") == len(shots)
-    for result in report.claims:
-        assert result.text in html
-    assert html.count('<tr class="held">') == 4
+    assert [result.text for result in report.claims if result.text in html] == ["all are one again"]
+    assert html.count('<tr class="held">') == 1
     assert summary_line(report) in html
     assert "Say nothing." in html
     assert "A &lt;short&gt; &amp; narrow road" in html

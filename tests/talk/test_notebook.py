@@ -40,7 +40,8 @@ def test_notebook_has_the_text_and_the_measured_claims() -> None:
     text = render_notebook(report, seed=1, with_notes=True)
     assert text.startswith("# A <short> *road* | x\n"), "Livebook shows titles verbatim"
     assert summary_line(report) in text
-    assert text.count("| ✓ |") == 4
+    assert all(f"* {result.text}: " in text for result in report.claims)
+    assert "1. Somebody noticed." in text
     assert all(slide.notes in text for slide in deck.slides)
 
 

@@ -79,7 +79,7 @@ class BeamSlideController:
             place for place, each in enumerate(commands) if not each.isdisjoint(BEAM_MERGE_ACTS)
         }
         self._has_claims = [bool(slide.claims) for slide in deck.slides]
-        self._comparing = [_shows_detection_times(slide) for slide in deck.slides]
+        self._comparing = [shows_detection_times(slide) for slide in deck.slides]
         self._timing = [c and not a for c, a in zip(self._comparing, self._acting, strict=True)]
         """For each slide, whether it shows the comparison without injecting its own faults."""
         self._used = [
@@ -228,5 +228,5 @@ class BeamSlideController:
         await asyncio.gather(*(cluster.stop() for cluster in clusters))
 
 
-def _shows_detection_times(slide: Slide) -> bool:
+def shows_detection_times(slide: Slide) -> bool:
     return any(live.kind == BEAM and not live.subject for live in diagrams_of(slide))
