@@ -67,9 +67,10 @@ def stage_moment(
 ) -> TimelinePosition:
     """Return the position that shows a stage of `view`. A running stage is shown at the time `now`."""
     at = stage.ended
-    if not at or is_shown_in_progress(incident, stage.name):
-        at = _time_in_progress(view, incident, stage) if at else now
-        return TimelinePosition(timeline.seq_at_time(at), at)
+    if not at:
+        return TimelinePosition(timeline.seq_at_time(now), now)
+    if is_shown_in_progress(incident, stage.name):
+        return _before_return(timeline, incident, _time_in_progress(view, incident, stage))
     seq = _position_of_end(timeline, incident, stage)
     if stage.name in _WAITS or stage.overtaken:
         seq -= 1
@@ -117,6 +118,23 @@ def _time_in_progress(view: ClusterView, incident: IncidentAccount, stage: Incid
     if incident.sides:
         at = max(at, incident.stage("rebuilt").ended)
     return max(stage.began, min(at, last))
+
+
+def _before_return(timeline: FactTimeline, incident: IncidentAccount, at: int) -> TimelinePosition:
+    """Return the position of a time, or else the last one before any news of the return. The nodes
+    date the return, but the command that causes it is reported earlier.
+    """
+
+    def has_returned(seq: int) -> bool:
+        view = timeline.view(seq)
+        account = find_account(view, view.at, incident)
+        return account is not None and bool(account.stage("back").began)
+
+    first, last = timeline.seq_at_time(at - _REPORT_DELAY_US), timeline.seq_at_time(at)
+    if not has_returned(last):
+        return TimelinePosition(last, at)
+    seq = first + bisect_left(range(first + 1, last), True, key=has_returned)
+    return TimelinePosition(seq, min(at, timeline.view(seq).at))
 
 
 def _position_of_end(

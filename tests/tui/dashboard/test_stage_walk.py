@@ -6,8 +6,9 @@ from typing import Any
 
 import pytest
 
-from cluster.config import SECOND
+from cluster.config import MS, SECOND
 from cluster.facts import Fact, FaultInjected, ProcessObserved
+from cluster.inputs import FaultChanged
 from cluster.runtime import clock
 from cluster.sim.interactive.commands import SimCommand
 from tests.tui.headless import COLOUR
@@ -24,6 +25,7 @@ from tui.scene import Scene
 from tui.screens.overview.pictured_story import pictured_story
 from tui.screens.panels.followed import followed_copies
 from tui.screens.recovery.stage_selection import STAGE_TARGET
+from tui.status.health.cluster_state import cluster_state
 
 DETECTION = ["silent", "suspected", "dead"]
 RETURN = ["back", "returned", "trees clean", "one view"]
@@ -127,6 +129,21 @@ def test_each_stop_has_the_opinions_and_the_cards_of_its_moment() -> None:
     viewer.run("kill n2", 1)
     assert viewer.press("left") == "back"
     assert viewer.scene.walk.incident.subject == "n4"
+
+
+def test_hinted_handoff_shows_a_split_whose_nodes_heal_after_the_command() -> None:
+    viewer = Viewer(rotate_writes=True).run("split n1,n2", 6)
+    written_at = viewer.scene.view.followed.written_at
+    while viewer.scene.view.followed.written_at == written_at:
+        viewer.advance(100 * MS)
+    viewer.run("heal").advance(10 * MS)
+    world = viewer.session.simulation.world
+    for host in world.hosts.values():  # A real node reports when it has removed its cuts.
+        peers = tuple(name for name in world.hosts if name != host.name)
+        world._deliver_input(host, FaultChanged("cut", peers, "", healed=True, active_faults=()))
+    assert viewer.run(4).click("hints") == "hints"
+    assert cluster_state(viewer.scene.view, viewer.scene.now) == "NETWORK SPLIT"
+    assert not viewer.scene.walk.incident.stage("back").began
 
 
 def test_arrows_select_nodes_only_outside_the_walk() -> None:
