@@ -20,6 +20,7 @@ from tui.screens.panels.cluster_picture.summary import summarise_cluster
 from tui.screens.registry import PAINTERS, paint_screen
 from tui.status.health.findings import assess_health
 from tui.status.state.observed import ROUTE_FAILED
+from tui.view.format import duration
 from tui.view.model import OBSERVER
 
 
@@ -62,6 +63,17 @@ def test_no_screen_is_green_or_confirms_health(architecture, cause):
             assert not green_roles(paint_screen(screen, scene, *size)), (screen, size)
     assert summarise_cluster(scene).status_role == "muted"
     assert all(claim.mark != "yes" for claim in check_guarantees(scene))
+
+
+@pytest.mark.parametrize("screen", ["home", "recovery"])
+def test_running_stage_lasts_only_until_the_last_report(screen):
+    observer = LateObserver(Schedule([("pause", "n3"), 0.7]))
+    view = observer.dashboard()
+    (running,) = [each for each in view.incidents[-1].stages if each.open]
+    known = duration(max(node.reported_at for node in view.nodes.values()) - running.began)
+    for silent_s in (20, 40):
+        lines = paint_screen(screen, Scene(view, observer.now + silent_s * SECOND), 120, 36).lines()
+        assert any(f" {known} " in line for line in lines), "\n".join(lines)
 
 
 @pytest.mark.parametrize("cause", ["silence", "closed"])

@@ -15,6 +15,7 @@ from tui.screens.observed.table import Column, paint_paragraphs, paint_table
 from tui.screens.panels.parts import matches_filter
 from tui.screens.panels.stages import RECENT_US, is_total_outage
 from tui.screens.panels.wrapping import wrap
+from tui.status.state.connection import observed_until
 from tui.status.state.incident_accounts import IncidentAccount
 from tui.status.state.observed import stage_progress_text
 from tui.status.state.system import poll_interval_us
@@ -73,7 +74,7 @@ def format_stage_duration(scene: Scene, stage: RecoveryStage) -> str:
     """Format how long a stage has taken, or return an empty string if it hasn't started."""
     if stage.state not in ("running", "done"):
         return ""
-    length = (stage.ended_at or scene.now) - stage.started_at
+    length = max(0, (stage.ended_at or observed_until(scene.view, scene.now)) - stage.started_at)
     interval_us = poll_interval_us(scene.view, stage.ended_at)
     if interval_us and stage.ended_at and not length:
         return f"< {duration(interval_us)}"

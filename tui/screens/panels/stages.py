@@ -22,6 +22,7 @@ from tui.status.details.incident_stages import is_end_time_unknown
 from tui.status.health.statements import SHORT_NAMES_MAX, sorted_nodes
 from tui.status.state.agreement import member_agreement
 from tui.status.state.client_writes import read_back_result
+from tui.status.state.connection import observed_until
 from tui.status.state.incident_accounts import (
     IncidentAccount,
     incident_accounts,
@@ -183,7 +184,7 @@ def format_stage_duration(scene: Scene, stage: IncidentStage) -> str:
     """Format how long a stage took. A polled system's times are no finer than its polling interval."""
     if is_end_time_unknown(stage):
         return ""
-    length = (stage.ended or scene.now) - stage.began
+    length = max(0, (stage.ended or observed_until(scene.view, scene.now)) - stage.began)
     interval_us = poll_interval_us(scene.view, stage.ended)
     if interval_us and stage.ended and length < interval_us:
         return f"< {duration(interval_us)}"

@@ -43,6 +43,7 @@ from tui.screens.recovery.figures import (
     incident_time_axis,
 )
 from tui.screens.recovery.stage_selection import stage_click_target
+from tui.status.state.connection import observed_until
 from tui.status.state.incident_accounts import IncidentAccount
 from tui.status.state.observed import stage_progress_text
 from tui.status.text.incident_summary import qualify_duration
@@ -130,7 +131,8 @@ def paint_chart(
     rows = max(0, box.height - 1 - len(measured))
     if incident is not None:
         covered = extend_incident_end(incident, measured)
-        axis = incident_time_axis(covered, scene.now, columns.axis, columns.figures - columns.axis)
+        until = observed_until(scene.view, scene.now)
+        axis = incident_time_axis(covered, until, columns.axis, columns.figures - columns.axis)
         costs = _metrics_that_fit(scene, impact_metrics(scene, axis, incident), len(stages), rows)
         if axis.width >= TICK_SPACING - 1:
             paint_ticks(frame, box.y, axis)
@@ -241,7 +243,8 @@ def _paint_stage_bar(
         frame.text(axis.x + column, y, "·", "rule")
     if not stage.began or stage.skipped:
         return
-    first, last = axis.column(stage.began), axis.column(stage.ended or scene.now)
+    end = stage.ended or max(stage.began, observed_until(scene.view, scene.now))
+    first, last = axis.column(stage.began), axis.column(end)
     solid, growing = "#+" if scene.glyphs == "ascii" else "▇▒" if rows == 1 else "█▒"
     cell, role = (solid, "muted") if stage.ended else (growing, "warn")
     if stage.ended and 2 * (stage.ended - stage.began) * axis.width < axis.span_us:

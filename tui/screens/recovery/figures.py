@@ -12,6 +12,7 @@ from cluster.config import SECOND
 from cluster.values.observed import RecoveryStage
 from tui.draw.axis import TimeAxis
 from tui.scene import Scene
+from tui.status.state.connection import observed_until
 from tui.status.state.coverage import most_common_ring
 from tui.status.state.incident_accounts import IncidentAccount
 from tui.status.state.masters import architecture_of
@@ -162,7 +163,7 @@ def graph_count(scene: Scene, incident: IncidentAccount | None) -> int:
     """Return the number of graphs that the chart of an incident has."""
     if incident is None:
         return 0
-    axis = incident_time_axis(incident, scene.now, 0, 1)
+    axis = incident_time_axis(incident, observed_until(scene.view, scene.now), 0, 1)
     key = axis, incident.sides
     return _GRAPH_COUNTS.get(
         scene.view.history, key, lambda: len(impact_metrics(scene, axis, incident))

@@ -19,3 +19,10 @@ def is_disconnected(view: ClusterView, now: int) -> bool:
     if engine_info(view) is None and not is_inspected(view):
         return False
     return any(node.reported_at for node in view.nodes.values())
+
+
+def observed_until(view: ClusterView, now: int) -> int:
+    """Return the time until which a running stage is known to have lasted."""
+    if not is_disconnected(view, now):
+        return now
+    return max((node.reported_at for node in view.nodes.values()), default=now)
