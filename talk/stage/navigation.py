@@ -3,7 +3,7 @@
 One slide is live: the director runs its cues on the cluster. Going back only covers that slide with
 the picture of an earlier step or slide, so no cluster is restarted and no result is discarded. Going
 forward passes through the stored pictures until it uncovers the live slide. An earlier slide
-becomes live again when the speaker restarts it.
+becomes live again when the speaker restarts it, or goes forward on a demonstration that was skipped.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from talk.deck.model import Diagram, is_in_main_sequence
+from talk.deck.model import Diagram, Slide, is_in_main_sequence
 from talk.deck.versions import has_same_demo, matching_slide_index
 from talk.pictures.slide import SCHEMATIC_LABEL, data_source_label
 from talk.stage.director import AT_FIRST_SLIDE, AT_LAST_SLIDE, DeckRunner
@@ -23,8 +23,8 @@ from talk.stage.layout.scene import SlideScene
 from talk.stage.performance import ForwardMove, PastSlide, RunningTalk
 
 SHOWN_EARLIER: Final = "as shown earlier"
-UNFINISHED: Final = "this slide was interrupted; Space restarts it"
-NOT_RUN: Final = "not run yet; press N to run it"
+UNFINISHED: Final = "interrupted; Space restarts it, F5 skips it"
+NOT_RUN: Final = "not run yet; Space runs it, F5 skips it"
 
 
 class _Picture(Struct, frozen=True):
@@ -68,6 +68,8 @@ class Navigator:
                 self._look_back(place, steps_back=self._steps_back - 1)
             case "next picture":
                 self._look_back(next_place, steps_back=len(self._earlier_steps(next_place)))
+            case "run again" if _has_demo(past.director.slide):
+                self.restart()
             case "run again":
                 self._open(place)
             case "open next":
@@ -206,10 +208,10 @@ class Navigator:
         if not picture.is_complete:
             director.step = min(scene.step, director.step)
         notice, forward_move = "", self._forward_move(director, picture)
-        if forward_move == "run again" and slide_index in self._pictures:
-            notice = UNFINISHED
-        elif director.slide.cues or not all(map(_is_drawing, director.slide.diagrams)):
-            notice = SHOWN_EARLIER if steps_back or slide_index in self._pictures else NOT_RUN
+        if forward_move == "run again":
+            notice = UNFINISHED if slide_index in self._pictures else NOT_RUN
+        elif _has_demo(director.slide):
+            notice = SHOWN_EARLIER
         scene = replace(
             scene,
             slide=director.slide,
@@ -228,7 +230,8 @@ class Navigator:
         if self._steps_back:
             is_last_picture = past.place == live_index and self._steps_back == 1
             return "live slide" if is_last_picture else "next step"
-        if following is not None and self._leads_to_live_slide(past):
+        was_skipped = not picture.is_complete and _has_demo(past.slide)
+        if following is not None and self._leads_to_live_slide(past) and not was_skipped:
             index = following.number - 1
             is_live = index == live_index and not self._earlier_steps(index)
             return "live slide" if is_live else "next picture"
@@ -242,12 +245,16 @@ class Navigator:
         scene = SlideScene(slide, slide.steps, live.total, live.scene, parts=live.parts)
         if director.live is not None and _is_drawing(director.live):
             scene = replace(scene, live=director.live, label=data_source_label(director.live, ""))
-        return _Picture(scene, is_complete=not slide.cues)
+        return _Picture(scene, is_complete=not _has_demo(slide))
 
 
 def _position(director: DeckRunner) -> tuple[object, ...]:
     """Return a value that changes when a key press advances the slide."""
     return director.step, *((run.at, run.state) for run in director.runs)
+
+
+def _has_demo(slide: Slide) -> bool:
+    return bool(slide.cues) or not all(map(_is_drawing, slide.diagrams))
 
 
 def _is_drawing(diagram: Diagram) -> bool:

@@ -82,7 +82,6 @@ def listed_results(section: str, heading: str, bullet: str) -> list[str]:
 
 
 @pytest.mark.slow
-@pytest.mark.long
 def test_all_four_versions_state_the_same_results(tmp_path: Path) -> None:
     report, _screens = given_talk()
     piped = re.split(r"(?m)^Slide (?=\d+\b)", run_talk())
@@ -106,7 +105,6 @@ def test_all_four_versions_state_the_same_results(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.long
 def test_each_written_figure_of_the_main_talk_is_on_its_slide() -> None:
     report, screens = given_talk()
     compared = 0

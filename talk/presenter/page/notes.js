@@ -258,7 +258,8 @@ function showOverview() {
 const KEYS = {
   " ": "next", ArrowRight: "next", Enter: "next", PageDown: "next", ArrowLeft: "back",
   Backspace: "back", PageUp: "back", R: "recording", N: "again", S: "still", B: "black",
-  b: "black", ".": "black", F5: "skip", // Clickers send these keys. Tab must keep moving the focus.
+  // Clickers send these keys. Tab must keep moving the focus.
+  b: "black", ".": "black", F5: "skip", Escape: "skip",
 };
 
 function changeTextSize(delta) {

@@ -27,7 +27,7 @@ TYPED_MAX: Final = 4
 KEY_COMMANDS: Final[dict[str, PresenterCommand]] = {
     "space,right,enter,pagedown,l,n": "next",
     "left,backspace,pageup,h,p": "back",
-    "tab,f5": "skip",
+    "tab,f5,escape": "skip",
     "N": "again",
     "R": "recording",
     "S": "still",

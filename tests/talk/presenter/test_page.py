@@ -91,10 +91,10 @@ async def test_irreversible_action_needs_a_second_click(tmp_path: Path) -> None:
         assert hand.pressed == [("next", 0), ("again", 0), ("black", 0)]
         await press(5)
         await press(5)
-        for key in ("F5", "b"):
+        for key in ("F5", "Escape", "b"):
             await page.evaluate(f"dispatchEvent(new KeyboardEvent('keydown', {{key: '{key}'}}))")
         await page.until(f"{text('states')} === ''")
-        assert hand.pressed[3:] == [("skip", 0), ("skip", 0), ("black", 0)]
+        assert hand.pressed[3:] == [*[("skip", 0)] * 3, ("black", 0)]
 
 
 @pytest.mark.slow

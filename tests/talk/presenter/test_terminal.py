@@ -147,7 +147,7 @@ async def test_terminal_view_shows_and_controls_the_talk() -> None:
             await shown(app, lambda text: "Thank you." in text and "4 / 4" in text)
             await pilot.press("g", "9", "escape", "left")
             await shown(app, lambda text: " 3 / 4" in text)
-            await pilot.press("f5", "tab", "b")
+            await pilot.press("f5", "escape", "b")
             await shown(app, lambda text: "black, " in text or "black" in text.partition("NEXT")[0])
             assert hand.pressed == [
                 ("next", 0),

@@ -164,12 +164,48 @@ async def test_last_slide_leads_to_the_questions_again_and_again(speaker: Speake
     assert speaker.app.slide_scene().questions
 
 
-async def test_slide_that_never_ran_waits_for_a_restart(speaker: Speaker) -> None:
-    assert await speaker.press("4 forward backward backward space") == 3
-    scene = speaker.app.slide_scene()
-    assert (scene.notice, scene.live, speaker.talk.renewed) == (NOT_RUN, None, 1)
-    assert await speaker.press("again") == 3
-    assert (speaker.talk.past_slide, speaker.talk.renewed) == (None, 2)
+@pytest.mark.parametrize(
+    ("keys", "notice"), [("4 forward", NOT_RUN), ("3 forward skip", UNFINISHED)]
+)
+async def test_clicker_runs_a_skipped_demonstration(
+    speaker: Speaker, keys: str, notice: str
+) -> None:
+    assert await speaker.press(f"{keys} backward") == 3
+    assert speaker.app.slide_scene().notice == notice
+    assert await speaker.press("forward forward") == 3
+    assert speaker.talk.past_slide is None
+    assert [result.state for result in speaker.talk.claim_results] == ["held"]
+    assert await speaker.press("forward") == 4
+
+
+async def test_clicker_runs_a_skipped_diagram_that_has_no_cues(speaker: Speaker) -> None:
+    diagram = "Three\n===\n```live\nnodes\n```\n<!-- end_slide -->\n"
+    speaker.talk.replace_deck(read(TEXT.replace(f"Three{DEMO}", diagram)), 0)
+    assert await speaker.press("before 4 forward backward forward") == 3
+    assert speaker.talk.past_slide is None
+
+
+async def test_skipped_demonstration_does_not_inherit_the_faults_of_the_next_slide(
+    speaker: Speaker,
+) -> None:
+    inheriting = DEMO.replace("start nodes=2 answers=1 fresh\n", "")
+    speaker.talk.replace_deck(read(TEXT.replace(f"Three{DEMO}", f"Three{inheriting}")), 0)
+    await speaker.press("before 3 forward skip forward backward backward forward forward")
+    assert speaker.talk.director.slide.number == 3
+    assert [run.state for run in speaker.talk.director.runs] == ["done"]
+
+
+async def test_skipping_a_demonstration_again_keeps_the_live_slide(speaker: Speaker) -> None:
+    await speaker.press("3 forward skip")
+    visit = speaker.talk.director.visit
+    assert await speaker.press("backward skip") == 4
+    assert (speaker.talk.past_slide, speaker.talk.director.visit) == (None, visit)
+
+
+async def test_escape_skips_unless_it_cancels_an_entry(speaker: Speaker) -> None:
+    assert await speaker.press("4 close ask close") == 1
+    assert not speaker.app.slide_scene().questions
+    assert [await speaker.press(key) for key in ("close", "skip", "close")] == [2, 3, 4]
 
 
 @pytest.mark.parametrize("way_back", ["backward", "space space"])
@@ -186,14 +222,14 @@ async def test_talk_continues_after_a_question_without_skipping_a_demonstration(
 async def test_slide_does_not_inherit_the_faults_of_a_question(speaker: Speaker) -> None:
     inheriting = DEMO.replace("start nodes=2 answers=1 fresh\n", "")
     speaker.talk.replace_deck(read(TEXT.replace(f"Three{DEMO}", f"Three{inheriting}")), 0)
-    assert await speaker.press("close space space ask 1 forward space space space space") == 3
+    assert await speaker.press("before space space ask 1 forward space space space space") == 3
     assert [run.state for run in speaker.talk.director.runs] == ["done"]
 
 
 async def test_edited_deck_keeps_the_displayed_picture(speaker: Speaker) -> None:
     await speaker.press("space space space backward")
     speaker.talk.replace_deck(read(f"New\n<!-- end_slide -->\n{TEXT}"), 3)
-    assert await speaker.press("close") == 3
+    assert await speaker.press("before") == 3
     assert [result.state for result in speaker.app.slide_scene().results] == ["held"]
 
 
@@ -212,7 +248,7 @@ async def test_new_talk_keeps_its_own_timer_and_ends_the_offer(speaker: Speaker)
     second = Speaker()
     await second.press("space space space")
     second.now_s += 31
-    assert (await second.press("close resume"), second.app.elapsed_s) == (3, 31)
+    assert (await second.press("before resume"), second.app.elapsed_s) == (3, 31)
     assert not second.app.slide_scene().notice
     await second.talk.stop()
 
@@ -232,10 +268,20 @@ async def test_talk_offers_to_resume_after_a_crash(speaker: Speaker, keys: str) 
     speaker.now_s += 75
     await speaker.press("space")
     second = Speaker()
-    await second.press("close")
+    await second.press("before")
     assert "1:15" in second.app.slide_scene().notice
     assert (await second.press(keys), second.app.elapsed_s) == (3, 75)
     assert not second.app.slide_scene().notice
+    await second.talk.stop()
+
+
+@pytest.mark.wording
+async def test_offer_names_a_question_as_a_question(speaker: Speaker) -> None:
+    await speaker.press("ask 1 forward")
+    second = Speaker()
+    await second.press("before")
+    assert second.app.slide_scene().notice == "press y to resume at question 1, 0:00"
+    assert await second.press("resume") == 5
     await second.talk.stop()
 
 
@@ -244,7 +290,7 @@ async def test_notice_disappears_but_the_talk_can_still_be_resumed(speaker: Spea
     second = Speaker()
     for seconds, has_notice in ((0, True), (29, True), (1, False), (600, False)):
         second.now_s += seconds
-        await second.press("close")
+        await second.press("before")
         assert bool(second.app.slide_scene().notice) == has_notice
     assert await second.press("resume") == 3
     await second.talk.stop()

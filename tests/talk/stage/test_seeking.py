@@ -120,7 +120,7 @@ async def test_seeking_in_the_recording_changes_no_claim_or_measured_time(number
         assert result.measured.value == expected.measured.value
 
 
-@pytest.mark.parametrize("key", ["tab", "f5", "presenter view"])
+@pytest.mark.parametrize("key", ["tab", "f5", "escape", "presenter view"])
 async def test_stuck_slide_ignores_space_and_can_be_skipped(key: str) -> None:
     async with on_stage(deck_with(STUCK)) as app:
         director = app.performance.director
