@@ -74,6 +74,7 @@ class NodeRequestCounts(Struct, frozen=True):
     ok: int
     written: int
     """Number of writes that the node acknowledged."""
+    failed_reads: int = 0
 
 
 class ArchitectureResult(Struct, frozen=True):

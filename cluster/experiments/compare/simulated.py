@@ -332,6 +332,7 @@ def evaluate_run(architecture: ArchitectureName, run: RunObservations) -> Archit
             tried=len(node_operations),
             ok=sum(op.outcome == "ok" for op in node_operations),
             written=sum(op.outcome == "ok" and op.is_mutation for op in node_operations),
+            failed_reads=sum(op.outcome != "ok" and not op.is_mutation for op in node_operations),
         )
         for node in sorted({op.node for op in during if op.node})
         if (node_operations := [op for op in during if op.node == node])

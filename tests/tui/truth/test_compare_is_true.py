@@ -10,7 +10,7 @@ import pytest
 from cluster.config import MS, SECOND
 from cluster.experiments.compare.schedules import CLIENT_TIMEOUT_US, ScheduledClients
 from cluster.experiments.compare.simulated import compare_architectures
-from cluster.messages import PutRequest, ReadResponse
+from cluster.messages import GetRequest, PutRequest, ReadResponse
 from cluster.store.ring import partition_of
 from cluster.values.versions import EMPTY, Versions
 from tests.tui.truth.number_checks import is_rounded, panels
@@ -32,10 +32,11 @@ class Witness:
     def __init__(self, clients: ScheduledClients) -> None:
         self.world, self.planned = clients.nodes, clients._plan
         self.served: list[Call] = []
+        self.failed_reads: list[Call] = []
         self.master_counts: list[tuple[int, int]] = []
         self.moved = 0
         self._began, self._ask = self.world.now, self.world.ask
-        self._ring = self.world.hosts["n5"].node.placement.ring
+        self._ring = self.first_ring = self.world.hosts["n5"].node.placement.ring
         self.world.ask = self._on_ask
         self.world.watchers.append(self._look_at_nodes)
 
@@ -48,6 +49,8 @@ class Witness:
             is_client = call.at < DURATION_US + CLIENT_TIMEOUT_US
             if is_ok and is_client and call.answered_at - call.at < CLIENT_TIMEOUT_US:
                 self.served.append(call)
+            elif is_client and isinstance(request, GetRequest):
+                self.failed_reads.append(call)
             then(response)
 
         self._ask(name, request, on_response)
@@ -85,6 +88,11 @@ class Witness:
             for write in self.saved
             if write.request.key == read.request.key
         )
+
+    def replicas_on_side(self, read: Call) -> int:
+        """Return the number of a key's first replicas on the reader's side of `split-2-3`."""
+        owners = self.first_ring.owners[partition_of(read.request.key, len(self.first_ring.owners))]
+        return sum((name in ("n1", "n2")) == (read.node in ("n1", "n2")) for name in owners)
 
     def served_share(self, began: int, ended: int) -> float:
         load = sum(2 - each.reads_only for each in self.planned if began <= each.at < ended)
@@ -150,5 +158,12 @@ def test_results_are_true(schedule, architecture, monkeypatch: pytest.MonkeyPatc
         percents = re.findall(r"([\d.]+)%", text)
         assert percents or not int(row["lost"])
         assert all(float(percent) / 100 == share for percent in percents)
+        is_explained = schedule == "split-2-3" and architecture == "masterless"
+        assert (
+            "too few of its key's replicas" in text or "lacked a quorum" in text
+        ) == is_explained
+    if is_explained:
+        assert witness.failed_reads
+        assert all(witness.replicas_on_side(read) < 2 for read in witness.failed_reads)
     whole_run = pytest.approx(witness.served_share(0, DURATION_US), abs=0.02)
     assert comparison.rows[0].measures.total.success_rate == whole_run
