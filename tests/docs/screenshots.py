@@ -43,6 +43,8 @@ from tests.docs.printed_commands import command_above, option_value, text_above,
 from tests.docs.talk_screenshots import talk_frames
 from tests.tui.export.readme_animation import PICTURE, readme_animation
 from tui.dashboard.key_operations import choose_coordinator
+from tui.dashboard.path.model import Progress
+from tui.dashboard.path.steps import next_step, path_line
 from tui.draw.frame import Frame
 from tui.export.files import render_animated_svg
 from tui.fold.fold import fold
@@ -195,6 +197,13 @@ class InspectedCluster(Tutorial):
         super().__init__(replace(DEMO, rooms=0, background_writes=False, rotate_writes=False))
 
 
+def with_path(scene: Scene, *seen: str) -> Scene:
+    """Add the line of the demo's path, for a user who has seen some pictures."""
+    progress = Progress(may_wipe=True, seen={"failure", *seen})
+    step = next_step(scene, "home", progress, (WIDTH, HEIGHT))
+    return replace(scene, path=path_line(scene, step, progress))
+
+
 def with_stage(scene: Scene, name: StageName) -> Scene:
     return replace(scene, stage=selection_of(scene.view.incidents[-1], name))
 
@@ -228,7 +237,7 @@ def split_scenes() -> Iterator[tuple[str, ScreenName, Scene]]:
     cluster.run(16 * SECOND)
     cluster.enter(split)
     cluster.run(10 * SECOND)  # The demo has written its key on both sides.
-    yield "split", "home", cluster.scene()
+    yield "split", "home", with_path(cluster.scene())
 
     cluster.enter(first_put, first_node)
     cluster.enter(second_put, second_node)
@@ -287,12 +296,12 @@ def scenes() -> Iterator[tuple[str, ScreenName, Scene]]:
     """Yield the file name, the screen name and the dashboard state of each screenshot."""
     cluster = Tutorial()
     cluster.run(11 * SECOND)  # The demo's second write has just been acknowledged.
-    yield "start", "home", cluster.scene()
+    yield "start", "home", with_path(cluster.scene())
 
     cluster.run(5 * SECOND)
     cluster.inject("kill", VICTIM)
     cluster.run(6 * SECOND)
-    yield "kill", "home", cluster.scene(VICTIM)
+    yield "kill", "home", with_path(cluster.scene(VICTIM))
     yield "members", "matrix", gossip_scene()
     yield "rooms", "rooms", cluster.scene()
 
@@ -306,7 +315,7 @@ def scenes() -> Iterator[tuple[str, ScreenName, Scene]]:
 
     notice = cluster.put(KEY, "hello")
     cluster.run(2 * SECOND)
-    yield "write", "home", replace(cluster.scene(), notice=notice)
+    yield "write", "home", with_path(replace(cluster.scene(), notice=notice), "hint")
     yield "ring", "ring", cluster.scene()
     yield "messages", "flow", cluster.scene()
     yield "keys", "key", stored_key_scene()

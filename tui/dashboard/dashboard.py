@@ -33,6 +33,7 @@ from tui.dashboard.options import (
     startup_progress_text,
 )
 from tui.dashboard.pacing import TICK_US, FramePacer, precompute_charts
+from tui.dashboard.path.guide import Guide
 from tui.dashboard.pointer import LinkNavigator
 from tui.dashboard.saving import CaptureSaver
 from tui.dashboard.selection import Selection
@@ -50,11 +51,11 @@ from tui.keys import BOUND, PROGRAM, resolve_action
 from tui.line_editor import ENTERS
 from tui.names import Action, Activity
 from tui.offers.available import available_offers
-from tui.offers.experiments import experiments_in
 from tui.offers.model import CANCEL, OFFER_TARGET, LessonCommand, Offer
 from tui.recording.timeline import has_state_to_draw
-from tui.scene import ExperimentName, Scene
+from tui.scene import Scene
 from tui.screens.overview.diagnosis_panel import paint_diagnosis_sheet
+from tui.screens.panels.path_line import PATH_TABS
 from tui.screens.panels.wrapping import wrap
 from tui.screens.recovery.stage_selection import STAGE_TARGET
 from tui.screens.registry import paint_screen
@@ -97,8 +98,8 @@ class Dashboard:
         self.lost_hint = LostHintExperiment(state, feed, keys, faults)
         faults.on_user_fault = lambda: self.lost_hint.try_stop("you took over")
         self._first_click_target = ""
-        self._done_experiments: frozenset[ExperimentName] = frozenset()
         self.action_menu = ActionMenu(self)
+        self.guide = Guide(state, feed, faults, self.lost_hint, self.action_menu.run)
         self._widget = widget
         self._saver = CaptureSaver(state.show_notice)
         self.shortcuts = Shortcuts(
@@ -147,7 +148,6 @@ class Dashboard:
         self._pacer.mark_frame_painted()
         if width and height:
             self.frames += 1
-            self._done_experiments = self._done_experiments.union(experiments_in(self.feed.view))
             self.keys.save_message_traces(now)
             scene = self.scene(now)
             self.keys.inspector.update_polling(scene, tab_open=self.state.selection.screen == "key")
@@ -221,7 +221,6 @@ class Dashboard:
             draws_controls=self.draws_controls,
             offers_talk=self.options.talk_outline is not None,
             own_address=self.options.own_address(),
-            done_experiments=self._done_experiments | self.lost_hint.tried,
             can_lose_hint=self.lost_hint.is_available,
             experiment_step=self.lost_hint.progress,
         )
@@ -250,7 +249,12 @@ class Dashboard:
             stage = startup_progress_text(self.options, scene.view)
             return paint_startup_screen(scene, width, height, stage, self.options.starting_nodes)
         screen = self.state.selection.screen
+        scene = self.guide.lead(scene, (width, height - 1))
+        if screen not in PATH_TABS:
+            scene = replace(scene, path=None)
         frame = paint_screen(screen, scene, width, height)
+        is_covered = self.has_open_sheet or self._lesson_list is not None
+        self.guide.count_pictures(scene, set() if is_covered else frame.pictures)
         if self._lesson_list is not None and not self.state.closing:
             return self._lesson_list.paint_over_demo(frame, scene)
         if self.state.selection.help:
@@ -320,6 +324,7 @@ class Dashboard:
         elif self._lesson_list is None or self.state.closing or action in ("quit", "suspend"):
             if self.state.closing or not (
                 self._try_walk(action)
+                or self.guide.try_perform(action)
                 or self._try_stop_experiment(action)
                 or self.steps.try_handle_action(action)
             ):
@@ -353,6 +358,7 @@ class Dashboard:
     ) -> None:
         """Clear the timeline when the source restarts, either from the beginning or from `view`."""
         self.lost_hint.try_stop("the simulation was rewound")
+        self.guide.forget_attempt()
         self.keys.operations.cancel()
         self.state.selection = replace(self.state.selection, look=EMPTY_SELECTION)
         self.feed.reset(view or ClusterView(), keep_marks_until)

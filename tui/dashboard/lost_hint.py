@@ -31,9 +31,9 @@ from tui.offers.lost_hint import (
     replicas_of,
 )
 from tui.offers.model import LoseHint
-from tui.scene import ExperimentName
 from tui.status.details.key_copies import NodeCopy, key_copies
 from tui.status.details.pictures.key_repairs import MECHANISMS
+from tui.status.state.assessment import assess
 from tui.view.key_operation import KeyOperation
 
 _POLL_S: Final = 0.01
@@ -64,7 +64,10 @@ class LostHintExperiment:
         """Set only for a cluster whose data is temporary."""
         self.progress = ""
         """The line that says which step is running, or an empty string."""
-        self.tried: frozenset[ExperimentName] = frozenset()
+        self.problem = ""
+        """The reason why the latest experiment didn't end with its repair, or an empty string."""
+        self.read_failure_cause = ""
+        """The reason why reads can fail during the latest experiment, once it has wiped a node."""
         self._state, self._feed, self._keys, self._faults = state, feed, keys, faults
         self._tasks = TaskSet()
         self._key = self._stop_reason = ""
@@ -75,11 +78,16 @@ class LostHintExperiment:
     def is_available(self) -> bool:
         return self.writer is not None and not self._tasks and not self._faults.is_injecting
 
+    @property
+    def is_preparing(self) -> bool:
+        """Whether an experiment has been started, and hasn't reached its first step yet."""
+        return bool(self._tasks) and not (self._affected or self.problem)
+
     def start(self, command: LoseHint) -> None:
         if self.writer is None or not self.is_available:
             return
         self._stop_reason, self._affected = "", set()
-        self.tried |= {command.name}
+        self.problem = self.read_failure_cause = ""
         self._keys.follow_demo_key()
         self._state.selection = open_screen(self._state.selection, "home")
         if (simulation := self._feed.simulation) is not None:
@@ -103,9 +111,11 @@ class LostHintExperiment:
             await self._lose_hint(writer, victim)
             await self._repair(victim, reads=command.reads)
         except _StoppedError as error:
-            self._state.show_notice(f"The experiment has ended, because {error}.")
+            self.problem = f"The experiment has ended, because {error}."
+            self._state.show_notice(self.problem)
         except LabError as error:
-            self._state.show_notice(f"The experiment has ended: {error}")
+            self.problem = f"The experiment has ended: {error}"
+            self._state.show_notice(self.problem)
         self.progress, self._state.dirty = "", True
         with suppress(LabError):  # The writer's pause also expires.
             await writer.order_writer(WriterOrder("resume"))
@@ -142,6 +152,10 @@ class LostHintExperiment:
         holder = holders[0]
         self._begin_step(f"Step 3 of 4: wipe {holder}, which has that hint.")
         await self._inject(FaultAction("wipe", (holder,)))
+        quorum = assess(self._feed.view, self._feed.live_time()).read_quorum
+        self.read_failure_cause = (
+            f"Reads need {quorum} replicas, but {victim} was killed and {holder} was wiped."
+        )
         await self._inject(FaultAction("start", (holder,)))
         await self._finish_step(_WIPE_US)
 
@@ -155,9 +169,8 @@ class LostHintExperiment:
         intended = MECHANISMS["read repair" if reads else "anti-entropy"]
         for arrival in self._copy_on(victim).arrivals[-1:]:
             if (actual := MECHANISMS[arrival.kind]) is not intended:
-                self._begin_step(
-                    f"{actual.name} reached {victim} before {intended.name.lower()} did."
-                )
+                self.problem = f"{actual.name} reached {victim} before {intended.name.lower()} did."
+                self._begin_step(self.problem)
         await self._finish_step(_RESULT_US)
 
     async def _read_all_replicas(self, victim: NodeId) -> None:

@@ -33,7 +33,6 @@ from tui.keys import (
     undo_fault_command,
 )
 from tui.names import SCREEN_TITLES, Action
-from tui.offers.experiments import next_experiment
 from tui.recording.playback import PlaybackCommand
 from tui.status.state.system import engine_info
 
@@ -86,11 +85,7 @@ class Shortcuts:
         selected = self.state.selection.selected
         if selected not in self.feed.view.nodes:
             selected = None
-        experiment = next_experiment(self.host.displayed_scene(), self.state.selection.screen)
-        if experiment is not None and experiment.name == action and experiment.node:
-            selected = experiment.node
-            self.state.selection = replace(self.state.selection, selected=selected)
-        elif action == "start":
+        if action == "start":
             selected = self.faults.next_node_to_start(self.feed.view, selected) or selected
         elif (
             selected is None

@@ -66,7 +66,7 @@ def _typed_fault_offers(scene: Scene, node: NodeId) -> Iterator[Offer]:
     else:
         yield Offer(f"slow {node}", f"Slow {node} by {SLOW_MS} ms", "node", slow)
     yield wipe
-    if "leave" not in active and len(_members(view)) > 1:
+    if "leave" not in active and len(members_of(view)) > 1:
         yield from _drain_offers(view, node)
         yield Offer(f"leave {node}", f"Make {node} leave", "node", FaultAction("leave", (node,)))
 
@@ -76,7 +76,7 @@ def _drain_offers(view: ClusterView, node: NodeId) -> Iterator[Offer]:
     if engine_info(view) is not None:
         return
     drain, offer_id = view.nodes[node].drain, f"drain {node}"
-    has_other_owner = any(name != node and not view.nodes[name].drain for name in _members(view))
+    has_other_owner = any(name != node and not view.nodes[name].drain for name in members_of(view))
     if drain is not None and not drain.leaving:
         yield Offer(offer_id, f"Undo the drain of {node}", "node", FaultAction("undrain", (node,)))
     elif drain is None and has_other_owner and view.nodes[node].architecture == "masterless":
@@ -94,7 +94,7 @@ def cut_offers(scene: Scene) -> list[Offer]:
         if fault.kind == "cut" and fault.direction == "both"
     ]
     offers = []
-    for peer in _members(scene.view):
+    for peer in members_of(scene.view):
         if peer != node and {node, peer} not in cut_pairs:
             fault = FaultAction("cut", (node, peer))
             offers.append(Offer(fault.text, f"Cut the link of {node} to {peer}", "prompt", fault))
@@ -110,7 +110,7 @@ def split_offers(scene: Scene) -> Iterator[Offer]:
 
 def _smaller_half(scene: Scene) -> tuple[NodeId, ...]:
     """Return the first half of adjacent nodes that separates the replicas of the followed key."""
-    view, members = scene.view, _members(scene.view)
+    view, members = scene.view, members_of(scene.view)
     size = len(members) // 2
     halves = [members[start : start + size] for start in range(len(members) - size + 1)]
     if key := scene.followed_key or view.followed.key:
@@ -123,10 +123,11 @@ def _smaller_half(scene: Scene) -> tuple[NodeId, ...]:
 
 def _can_split(scene: Scene) -> bool:
     # Like adding a node, rearranging the network is offered only in the dashboard's own cluster.
-    return is_available(BY_ACTION["add"], scene) and len(_members(scene.view)) > 1
+    return is_available(BY_ACTION["add"], scene) and len(members_of(scene.view)) > 1
 
 
-def _members(view: ClusterView) -> tuple[NodeId, ...]:
+def members_of(view: ClusterView) -> tuple[NodeId, ...]:
+    """Return the nodes that haven't left the cluster, including those that are down."""
     return tuple(name for name in view.nodes if not has_left(view, name))
 
 
@@ -146,7 +147,7 @@ def _move_offer(view: ClusterView, node: NodeId) -> Offer:
     if not splits:
         fault = FaultAction("partition", (node,))
         return Offer(offer_id, f"Move {node} behind a split", "node", fault)
-    split, members = splits[-1], _members(view)
+    split, members = splits[-1], members_of(view)
     far_side = {*split.peers} ^ {node}
     near_side = tuple(name for name in members if name not in far_side)
     faults = [_to_action(view, fault) for fault in cuts if fault is not split]
@@ -164,5 +165,5 @@ def _to_action(view: ClusterView, fault: ActiveFault) -> FaultAction:
         return FaultAction("isolate", (fault.subject,))
     if fault.kind == "cut":
         return FaultAction("cut", (fault.subject, *fault.peers), one_way=fault.direction != "both")
-    side = tuple(name for name in _members(view) if name not in fault.peers)
+    side = tuple(name for name in members_of(view) if name not in fault.peers)
     return FaultAction("partition", side)

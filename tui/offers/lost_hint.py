@@ -40,14 +40,21 @@ def lost_hint_offers(scene: Scene) -> Iterator[Offer]:
             yield Offer(command.name, label, "cluster", command)
 
 
+def can_survive_lost_hint(view: ClusterView, now: int) -> bool:
+    """Return whether a cluster has the replicas and the settings that the experiments need."""
+    assessment = assess(view, now)
+    if assessment.architecture != "masterless" or assessment.ring is None:
+        return False
+    if assessment.ring.replicas < _REPLICAS_MIN or assessment.write_quorum < 2:
+        return False
+    profiles = {node.profile for node in view.nodes.values() if node.profile}
+    return view.sample is None and profiles <= _PATIENT_PROFILES
+
+
 def is_safe_to_lose_hint(view: ClusterView, now: int) -> bool:
     """Return whether a cluster is healthy, and has enough replicas and a node to keep a hint."""
-    assessment, ring = assess(view, now), most_common_ring(view.nodes, now)
-    if assessment.architecture != "masterless" or ring is None or view.sample is not None:
-        return False
-    if not _REPLICAS_MIN <= len(ring.owners[0]) < len(ring.members) or assessment.write_quorum < 2:
-        return False
-    if any(node.profile not in _PATIENT_PROFILES for node in view.nodes.values()):
+    ring = most_common_ring(view.nodes, now)
+    if ring is None or len(ring.members) <= ring.replicas or not can_survive_lost_hint(view, now):
         return False
     wiped = {name for node in view.nodes.values() for name in node.new_disks}
     if any(node.unproven and node.name in wiped for node in view.nodes.values()):
@@ -74,7 +81,8 @@ def choose_victim(view: ClusterView, replicas: Sequence[NodeId]) -> NodeId:
 
     def rank(name: NodeId) -> tuple[int, int]:
         failures = sum(each.is_failure_of(name) for each in view.incidents)
-        nearest = min(_columns_between(view, name, other) for other in replicas if other != name)
+        others = [other for other in replicas if other != name]
+        nearest = min((_columns_between(view, name, other) for other in others), default=0)
         return failures, -nearest
 
     return min(replicas, key=rank)

@@ -15,42 +15,15 @@ from cluster.sim.interactive.links import ReplayLink, ReplayLinkError, format_li
 from cluster.sim.interactive.manual_requests import ManualRequest
 from cluster.sim.interactive.session import WatchSession
 from cluster.values.fault_actions import parse_fault
+from tests.tui.truth.controlled_run import ControlledRun
 from tests.tui.truth.picture_checks import marks_of
-from tests.tui.truth.scenarios import Scenario
-from tests.tui.truth.schedules import Schedule
-from tests.tui.truth.walk_checks import DashboardRun, Stop, drawn_stop
-from tui.offers.experiments import next_experiment
-from tui.screens.registry import paint_screen
-from tui.sources.simulated_keys import to_request
+from tests.tui.truth.walk_checks import Stop, drawn_stop
 
 STEP_US = 100 * MS
 EXPERIMENTS = ["anti-entropy", "read repair"]
 
 
-class Run(DashboardRun):
-    """Connects the dashboard's controls to the simulation, as `SimSource` does."""
-
-    def __init__(self, **options) -> None:
-        options = {"partitions": 8, "operations_per_s": 0, "seed": 1} | options
-        super().__init__(Schedule(Scenario((), **options)))
-        dashboard = self.dashboard
-        dashboard.faults.injector = dashboard.lost_hint.writer = dashboard.keys.operations.store = (
-            self
-        )
-        self.read_delay_s = 0
-
-    async def apply_fault(self, request) -> str:
-        self.send(request)
-        return ""
-
-    async def order_writer(self, order) -> str:
-        self.send(order)
-        return self.session.simulation.background.writer.key
-
-    async def perform(self, operation, _view):
-        self.run(self.read_delay_s).send(to_request(1, operation))
-        return replace(operation, outcome="ok")
-
+class Run(ControlledRun):
     @property
     def offered(self) -> list[str]:
         return [each.id for each in self.dashboard.offers(self.scene) if each.id in EXPERIMENTS]
@@ -167,13 +140,6 @@ def test_experiments_are_not_offered_where_they_are_unsafe(options, steps) -> No
     assert not Run(**options).run(*steps).offered
 
 
-def test_suggestions_lead_from_the_split_to_both_repairs_and_end_at_the_tutorial() -> None:
-    scene, names = Run().scene, ["kill"]
-    while experiment := next_experiment(replace(scene, done_experiments=frozenset(names))):
-        names.append(experiment.name)
-    assert names == ["kill", "split", *EXPERIMENTS, "pause", "add", "compare", "learn"]
-
-
 @pytest.mark.parametrize("coordinator", ["n1", "n2"])
 def test_any_read_marks_the_reply_of_an_outdated_replica(coordinator) -> None:
     run = Run().run("kill n2", 5, "wipe n4", "start n4", 1, "start n2")
@@ -205,8 +171,11 @@ def test_count_of_stored_hints_includes_those_that_a_wipe_erased() -> None:
 
 
 @pytest.mark.parametrize(
-    ("screen", "size"), [("home", (60, 14)), ("home", (40, 13)), ("ring", (80, 24))]
+    ("screen", "size"),
+    [("home", (60, 14)), ("home", (40, 13)), ("ring", (80, 24)), ("events", (80, 24))],
 )
 def test_running_step_is_on_the_screen_once(screen, size) -> None:
-    scene = replace(Run().scene, experiment_step="Step 1 of 4: kill n5.")
-    assert "".join(paint_screen(screen, scene, *size).lines()).count("Step 1") == 1
+    run = Run()
+    run.dashboard.state.selection = replace(run.dashboard.state.selection, screen=screen)
+    scene = replace(run.scene, experiment_step="Step 1 of 4: kill n5.")
+    assert "".join(run.dashboard.frame(scene, *size).lines()).count("Step 1") == 1

@@ -21,7 +21,6 @@ from tui.draw.frame import ClickRegion, Frame
 from tui.names import Action, Submenu
 from tui.offers.available import submenu_offers
 from tui.offers.data import suggested_key, write_offer
-from tui.offers.experiments import next_experiment
 from tui.offers.model import (
     CANCEL,
     Cancel,
@@ -141,19 +140,11 @@ class ActionMenu:
         ids = [row.id for row in self._rows(self.host.displayed_scene())]
         self.highlighted = next((each for each in ids if each in _DEFAULTS), ids[0])
 
-    def _take_keyboard(self) -> None:
-        """Open the menu for the keyboard. While the screen suggests an offer, Enter performs it."""
-        experiment = next_experiment(self.host.displayed_scene(), self.host.state.selection.screen)
-        if experiment is not None and experiment.is_in_menu and self.submenu is None:
-            self.groups, self.highlighted = ALL_GROUPS, experiment.name
-        else:
-            self.groups = self.groups or ALL_GROUPS
-            self._highlight_default()
-
     def try_handle_action(self, action: Action) -> bool:
         """Handle a shortcut. One that the menu doesn't use closes it, and False is returned."""
         if action == "menu" and self.highlighted is None:
-            self._take_keyboard()
+            self.groups = self.groups or ALL_GROUPS
+            self._highlight_default()
             return True
         if not self.is_open:
             return False

@@ -29,8 +29,6 @@ FooterPart = tuple[str, str, Action | None]
 _GAP: Final = 2
 _NARROW: Final = 60
 """Width below which a notice may use the whole row."""
-_RECOVERY_PANEL_FROM: Final = 14
-"""Height from which the Overview has room for the step of an experiment."""
 _ESSENTIAL_WIDTH: Final = 29
 """Columns that an event's text leaves free for the shortcuts that return to the live view, open the
 help and quit.
@@ -127,8 +125,7 @@ def paint_footer(
     actions = tuple(
         a for a in footer_actions(scene, screen) if not only_actions or a.actions[0] in only_actions
     )
-    has_recovery_panel = screen == "home" and frame.height >= _RECOVERY_PANEL_FROM
-    if scene.experiment_step and not (scene.notice or has_recovery_panel):
+    if scene.experiment_step and scene.path is None and not (scene.notice or scene.frozen):
         scene = replace(scene, notice=scene.experiment_step)
     message = _footer_message(frame, scene)
     notice, width = f"{SETS[scene.glyphs].here} {message}", frame.width - 2

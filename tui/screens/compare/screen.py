@@ -120,6 +120,8 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
             _paint_metric_definitions(frame, scene, measures)
         _paint_architectures(frame, scene, body, show_hint=True)
         return frame
+    if len(comparison.rows) == _COUNT:
+        frame.pictures.add("compare")
     row_height = 1 if body.height < 23 else 2 if body.height < 36 else 3
     result_rows = 2 + (row_height > 1) + _COUNT * row_height if body.height >= 16 else 0
     strips, results = body.split_bottom(result_rows)

@@ -89,6 +89,8 @@ class EventForecast(Struct, frozen=True):
     nodes: tuple[NodeId, ...] = ()
     is_early: bool = False
     """Whether the event follows from a failure that the peers are still about to detect."""
+    due_at: int = 0
+    """The time at which `nodes` leave the ring, or 0 for any other event."""
 
     @property
     def descriptions(self) -> TextVariants:
@@ -502,4 +504,4 @@ def _removal_forecast(
         side = assessment.side_of(node_group[0])
     event, short = _removal_texts(scene, side, names)
     due = _countdown_forecast(scene.now, min(item.since for item in removals), at, event)
-    return at, replace(due, short=short, stage="rebuilt", nodes=tuple(names))
+    return at, replace(due, short=short, stage="rebuilt", nodes=tuple(names), due_at=at)

@@ -24,13 +24,13 @@ from tui.draw.panel import (
 from tui.glyphs import SETS
 from tui.keys import BY_ACTION, is_available, node_to_restart
 from tui.names import ScreenName
-from tui.offers.experiments import next_experiment, return_suggestion
 from tui.scene import Scene
 from tui.screens.observed.recovery import (
     find_recovery,
 )
 from tui.screens.panels.forecast import EventForecast, upcoming_events
 from tui.screens.panels.links import find_text_links
+from tui.screens.panels.path_line import fits_with_note, paint_path_line
 from tui.screens.panels.stages import (
     concurrent_failures,
     current_stage_index,
@@ -68,11 +68,16 @@ from tui.view.text_width import text_width
 
 COUNTDOWN_COLUMNS: Final = 8
 _STEP_ROWS_MAX: Final = 5
+_TITLE_COLUMNS: Final = 20
+"""Columns of the top border that are neither the path's progress nor the status."""
+_STATUS_MIN: Final = 20
+"""Columns of the status below which the path's progress gives way."""
 
 
 def recovery_panel_height(scene: Scene, width: int, usual_height: int) -> int:
     """Return the height of the panel, which grows if the next step needs more rows."""
-    return max(usual_height, len(next_step_lines(scene, width - 4)) + 2)
+    rows = len(next_step_lines(scene, width - 4)) + (scene.path is not None)
+    return max(usual_height, rows + 2)
 
 
 def paint_recovery_panel(
@@ -104,12 +109,15 @@ def paint_incident_panel(
     strip_rows = 2 if box.height >= 5 else 1 if box.height >= 4 else 0
     if step is None:
         step = next_step_lines(scene, box.width - 4)
+    path = scene.path
     split = ""
-    if (tab or drawn is not None) and not (step or _has_countdown(scene) or next_experiment(scene)):
+    if (tab or drawn is not None) and not (step or path or _has_countdown(scene)):
         split = netsplit_summary_line(scene, incident, box.width - 4)
-    strip_rows = max(0, min(strip_rows, box.height - 2 - len(step)))
-    forecast_rows = 0 if split else max(1, box.height - 2 - strip_rows) - len(step)
+    strip_rows = max(0, min(strip_rows, box.height - 2 - len(step) - bool(path)))
+    forecast_rows = 0 if split or path else max(1, box.height - 2 - strip_rows) - len(step)
     later = _sort_countdowns_first(due)[max(0, forecast_rows) :]
+    if path is not None:  # The path's line takes the row, so a countdown moves to the border.
+        later = [each for each in later if each.left >= 0 and not scene.experiment_step]
     legend = _summarize_hidden_forecasts(later[:1] if tab else later, box.width - 6)
     if step and not legend:
         outlook = outlook_text(scene.view)
@@ -117,34 +125,36 @@ def paint_incident_panel(
         notes += missing_history_texts(scene.view, scene.now)
         legend = first_fitting(notes, box.width - 6)
     recovery = find_recovery(scene, incident, recent_only=True)
-    status, role = _panel_status_label(scene, incident)
     running = [s for s in recovery.stages if s.state == "running"] if recovery is not None else []
-    if recovery is not None and running and role != "warn":
-        status, role = [f"{recovery.subject} is recovering", "recovering"], "warn"
-    if incident is None and not running and (upcoming_events(scene) or step):
-        status = []
-    if role == "good" and (read_back := read_back_result(scene.view)):
-        if read_back.state == "failed":
-            status, role = ["the nodes recovered, but the data did not", "audit failed"], "bad"
-        elif read_back.state == "unverified":
-            status, role = ["the data is unverified", "unverified"], "muted"
+    recovering = recovery.subject if recovery is not None and running else None
+    status, role = _panel_status(scene, incident, recovering, has_step=bool(step))
     is_quiet = bool(tab) and not step and is_between_waits(scene, incident)
     legends = [*walk_offer(scene, incident if tab else None), *dim_legend_entries(legend)]
     legends += join_result_offer(scene, frame.width, frame.height) if tab else []
+    if is_quiet or scene.experiment_step:
+        legends = []
+    if path is not None and path.note and not fits_with_note(path, box.width - 4):
+        legends.insert(0, [(path.note, "")])
+    progress = path.progress if path is not None else ""
+    room = box.width - _TITLE_COLUMNS - len(progress)
     inner = paint_panel(
         frame,
         box,
         "Recovery",
         tab=tab,
-        status=status,
+        subtitle=progress,
+        status=[first_fitting(status, room)] if progress and room > _STATUS_MIN else status,
         status_role=role,
-        legend=() if is_quiet or scene.experiment_step else legends,
+        legend=legends,
         border="warn" if role == "warn" else "border",
     )
     if inner.width and inner.height:
         strip, rest = inner.split_top(strip_rows)
         paint_strip(frame, scene, strip, incident, stages, drawn)
-        if split or is_quiet:
+        if path is not None:
+            frame.write_lines(rest.x, rest.y, step[: rest.height - 1], "warn")
+            paint_path_line(frame, rest.split_bottom(1)[1], path)
+        elif split or is_quiet:
             frame.text(rest.x, rest.y, "" if is_quiet else split)
         elif running and running[0].detail and not due and not _diagnosed_step_texts(scene):
             frame.text(rest.x, rest.y, fit(running[0].detail, rest.width))
@@ -181,8 +191,7 @@ def next_step_lines(scene: Scene, width: int) -> list[str]:
     precedence over a countdown.
     """
     if scene.experiment_step and not scene.frozen:
-        line = scene.experiment_step
-        return [first_fitting([f"{line} Esc stops.", line], width) or fit(line, width)]
+        return []  # The experiment ends its own faults.
     texts = _diagnosed_step_texts(scene)
     if not texts and not _has_countdown(scene):
         texts = required_action_texts(scene.view, scene.now)
@@ -224,6 +233,25 @@ def _summarize_hidden_forecasts(forecasts: list[EventForecast], width: int) -> s
         ]
     texts = [f"{capitalized(forecasts[0].when)}: {text}{more}" for text in descriptions]
     return first_fitting([*texts, more.strip(" ()")], width)
+
+
+def _panel_status(
+    scene: Scene, incident: IncidentAccount | None, recovering: str | None, *, has_step: bool
+) -> StyledVariants:
+    """Return the status in the top border. `recovering` is the subject of an external system's
+    running recovery.
+    """
+    status, role = _panel_status_label(scene, incident)
+    if recovering is not None and role != "warn":
+        status, role = [f"{recovering} is recovering", "recovering"], "warn"
+    if incident is None and recovering is None and (upcoming_events(scene) or has_step):
+        status = []
+    if role == "good" and (read_back := read_back_result(scene.view)):
+        if read_back.state == "failed":
+            status, role = ["the nodes recovered, but the data did not", "audit failed"], "bad"
+        elif read_back.state == "unverified":
+            status, role = ["the data is unverified", "unverified"], "muted"
+    return status, role
 
 
 def _panel_status_label(scene: Scene, incident: IncidentAccount | None) -> StyledVariants:
@@ -337,8 +365,6 @@ def _paint_next_step_advice(
         offer = f"Press |{action.key}| to {action.command}."
         is_electing = any(stage.name == "promoted" and stage.open for stage in stages)
         variants = [f"A failover is running. {offer}", offer] if is_electing else [offer]
-        if incident.removed and not is_electing:
-            variants = return_suggestion(scene, action.key, action.command) + variants
     elif scene.view.is_stopped:
         state = "No node is running."
         offers = _suggest_action_when_idle(scene)
@@ -354,8 +380,6 @@ def _paint_next_step_advice(
         variants = ["Waiting for the audit, which reads the writes back.", "Waiting for the audit."]
     elif older := missing_history_texts(scene.view, scene.now):
         variants = older
-    elif experiment := next_experiment(scene):
-        variants = [experiment.text, "No recovery is running."]
     else:
         state = "No recovery is running." if scene.view.incidents else "Nothing has failed."
         unresolved = unresolved_incidents(scene.view, scene.now)

@@ -62,10 +62,17 @@ def scores_offer(
     return _key_legend(scene, "Press ", "→", first_fitting(texts, room))
 
 
-def join_result_offer(scene: Scene, width: int, height: int) -> list[StyledText]:
-    """Return the legend that points to the result of a join, if a screen of this size can show it."""
+def fits_join_result(scene: Scene, width: int, height: int) -> bool:
+    """Return whether there is a result of a join, and a screen of this size can show it."""
     join = last_join_result(scene.view, scene.now)
-    if join is None or not _box_for_join(scene, ring_layout(scene, body_box(width, height)), join):
+    if join is None:
+        return False
+    return _box_for_join(scene, ring_layout(scene, body_box(width, height)), join) is not None
+
+
+def join_result_offer(scene: Scene, width: int, height: int) -> list[StyledText]:
+    """Return the legend that points to the result of a join, unless the demo's path does so."""
+    if scene.path is not None or not fits_join_result(scene, width, height):
         return []
     return _key_legend(scene, "Press ", TAB_DIGITS["ring"], "to see how much the join moved.")
 

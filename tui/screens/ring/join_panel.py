@@ -62,6 +62,7 @@ def paint_join_result(
     lines = _fit_lines(box, result)
     if lines is None:
         return box
+    frame.pictures |= {"join", "join result"}
     frame.write_lines(box.x, box.y, lines.moves, "")
     _, rest = box.split_top(len(lines.moves) + (has_gap and box.height > lines.height))
     bars, rest = rest.split_top(_BAR_ROWS)

@@ -51,6 +51,14 @@ def last_join_result(view: ClusterView, now: int) -> JoinResult | None:
     return _RESULTS.get(view, now, lambda: _find_result(view, now))
 
 
+def is_latest_change_a_join(view: ClusterView, now: int) -> bool:
+    """Return whether a node has joined, and no fault or drain has followed."""
+    latest = next((each for each in view.episodes.ids if each.kind in ("join", "drain")), None)
+    if latest is None or latest.kind != "join":
+        return False
+    return not _has_fault_since(view, now, latest.began)
+
+
 def modulo_moved_share(nodes_before: int, nodes_after: int, replicas: int) -> float:
     """Return the fraction of the replicas that a join moves under hash modulo, over all key hashes.
 

@@ -306,11 +306,3 @@ def test_a_narrow_chart_shows_the_running_stage_and_counts_the_others() -> None:
     assert re.search(r"Hinted handoff .*▸.* [\d.]+ s │", row(frame, 4))
     assert "5 stages not in view" in text(frame)
     assert "n4 leaves the ring" in text(frame)
-
-
-@pytest.mark.wording
-@pytest.mark.parametrize("size", SIZES)
-def test_after_a_recovery_a_split_is_suggested(size: tuple[int, int]) -> None:
-    suggestion = "o  and  Enter  to split the network"
-    assert suggestion in text(paint(scene_at(RECOVERED), *size))
-    assert suggestion not in text(paint(scene_at(RECOVERED, can_inject_faults=False), *size))

@@ -28,6 +28,11 @@ _CHARACTERS_PER_SECOND: Final = 17
 Sentences = tuple[str, str]
 
 
+def reading_us(*sentences: str) -> int:
+    """Return the time that a reader needs for some sentences, in microseconds."""
+    return sum(map(len, sentences)) * SECOND // _CHARACTERS_PER_SECOND
+
+
 class Caption(NamedTuple):
     term: str
     """The term that the caption introduces. Every wording contains it, and `:explain` defines it."""
@@ -39,7 +44,7 @@ class Caption(NamedTuple):
 
     @property
     def reading_us(self) -> int:
-        return sum(map(len, self.wordings[0])) * SECOND // _CHARACTERS_PER_SECOND
+        return reading_us(*self.wordings[0])
 
     def stating(self, *meanings: Meaning) -> Caption:
         return self._replace(meanings=meanings)

@@ -1,0 +1,124 @@
+"""A reader who presses only the key that the path's line names, some seconds after it appears."""
+
+from __future__ import annotations
+
+import asyncio
+import re
+from collections.abc import Callable
+from functools import cache
+from random import Random
+
+import pytest
+from msgspec.structs import replace
+
+from cluster.config import MS, SECOND
+from cluster.experiments.compare.simulated import compare_architectures
+from cluster.store.ring import partition_of
+from tests.tui.truth.controlled_run import ControlledRun
+from tui.dashboard import compare_player, lost_hint
+from tui.keys import BOUND
+
+FRAME_US = 500 * MS
+QUICK_S, SLOW_S = (0.5, 8), (8, 25)
+_NAMED_KEY = re.compile(r"(?:Next, press|^Press)  (\w+)  ")
+
+
+@cache
+def short_comparison():
+    return compare_architectures("split-2-3", 1, duration_us=14 * SECOND)
+
+
+def speed_up(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Run the experiments on the simulator's clock alone, and a short comparison in this process."""
+
+    async def run_comparison(_schedule, _seed, on_progress) -> None:
+        on_progress(short_comparison())
+
+    monkeypatch.setattr(compare_player, "run_comparison", run_comparison)
+    monkeypatch.setattr(lost_hint, "_POLL_S", 0)
+
+
+def path_line(lines: list[str]) -> str:
+    """Return the last row of the Recovery panel, or the row below a tab's panels."""
+    bottom = max(y for y, line in enumerate(lines) if "╰" in line)
+    if lines[bottom + 1].startswith("  "):
+        return lines[bottom + 1].strip()
+    return lines[bottom - 1].strip("│ ")
+
+
+def named_key(line: str) -> str | None:
+    match = _NAMED_KEY.search(line)
+    return match[1].lower() if match else None
+
+
+class ReaderRun(ControlledRun):
+    def __init__(self, size: tuple[int, int] = (80, 24), **options) -> None:
+        super().__init__(**{"operations_per_s": 4} | options)
+        self.size, self.lines = size, []
+        self.dice = Random(self.schedule.scenario.seed)
+        self.pressed: list[str] = []
+        self.pressed_at = 0
+        self.on_frame: Callable[[], None] = lambda: None
+
+    @property
+    def line(self) -> str:
+        return path_line(self.lines)
+
+    @property
+    def text(self) -> str:
+        return "\n".join(self.lines)
+
+    @property
+    def progress(self):
+        return self.dashboard.guide.progress
+
+    def stored(self, node: str, key: str = "cart") -> list[str]:
+        """Return the values of a key on a node's disk."""
+        partition = partition_of(key.encode(), self.world.config.ring.partitions)
+        record = self.world.hosts[node].disk.record(partition, key.encode())
+        return [each.value.decode() for each in record.versions.siblings] if record else []
+
+    def press(self, key: str) -> None:
+        self.pressed.append(key)
+        self.pressed_at = self.now
+        self.dashboard.action_do(BOUND[key])
+
+    async def next_frame(self) -> None:
+        end = self.now + FRAME_US
+        while self.now < end:
+            for _ in range(4):
+                await asyncio.sleep(0)
+            # A read repair races anti-entropy, so its experiment must act between two frames.
+            is_racing = self.dashboard.lost_hint.progress.startswith("Step 4")
+            self.advance(min(end - self.now, 33 * MS if is_racing else FRAME_US))
+        self.dashboard.state.notice = ""
+        self.frame = self.dashboard.frame(replace(self.scene, tutorial=True), *self.size)
+        self.lines = self.frame.lines()
+        self.on_frame()
+
+    async def wait(self, seconds: float) -> None:
+        for _ in range(round(seconds * SECOND / FRAME_US)):
+            await self.next_frame()
+
+    async def wait_for(self, text: str, seconds: int = 20) -> None:
+        deadline = self.now + seconds * SECOND
+        await self.next_frame()
+        while text not in self.line:
+            assert self.now < deadline, self.text
+            await self.next_frame()
+
+    async def obey(self, delays_s: tuple[float, float] = QUICK_S, until: str = "Done.") -> None:
+        """Follow the line until it contains `until`. Fail if it names no key for a minute."""
+        planned, due = None, 0
+        self.pressed_at = self.now
+        await self.next_frame()
+        while until not in self.line:
+            assert self.now < self.pressed_at + 60 * SECOND, self.text
+            assert len(self.pressed) < 40, self.pressed
+            key = named_key(self.line)
+            if key != planned:
+                planned, due = key, self.now + self.dice.uniform(*delays_s) * SECOND
+            elif key is not None and self.now >= due:
+                self.press(key)
+                planned = None
+            await self.next_frame()
