@@ -244,7 +244,10 @@ def _effect_without_outage(
         )
     # Only a workload shows that failures continue, because the nodes' counts cover a longer time.
     if failures and (is_impaired or failures.span_us == SPAN_US):
-        return ClientEffect("some-fail", "Some reads or writes fail", shortest=_WRITES_CAN_FAIL)
+        short = _failures_of_split(assessment)
+        return ClientEffect(
+            "some-fail", "Some reads or writes fail", short, shortest=_WRITES_CAN_FAIL
+        )
     if failures:
         text = f"Some reads or writes failed in the last {failures.span_us // SECOND} s"
         return ClientEffect("some-failed", text, "Some requests failed", shortest="Requests failed")
@@ -258,6 +261,20 @@ def _effect_without_outage(
     others = singular_or_plural(assessment.membership.observers, "node serves", "nodes serve")
     shortest = f"The other {others} clients" if scope else ""
     return ClientEffect("served", f"Clients can read and write{scope}", shortest=shortest)
+
+
+def _failures_of_split(assessment: Assessment) -> str:
+    """Say which requests fail although both sides accept writes, if only a split can explain that."""
+    view, now = assessment.view, assessment.now
+    if len(assessment.sides) != 2 or assessment.architecture != "masterless":
+        return ""
+    if any(assessment.side_of(name) is None for name in assessment.down):
+        return ""
+    can_writes_fail = any(
+        side.is_impaired or any(has_failing_writes(view, now, name) for name in side.nodes)
+        for side in assessment.sides
+    )
+    return f"{'Requests' if can_writes_fail else 'Reads'} that need both sides fail"
 
 
 def _writes_succeed_but(assessment: Assessment, problem: str, scope: str) -> str:

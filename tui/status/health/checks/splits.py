@@ -145,7 +145,7 @@ def split_service_findings(assessment: Assessment) -> Iterator[Finding]:
         yield info_finding("split-service", text, effect.short, subcode=subcode, nodes=nodes)
     if assessment.architecture == "masterless":
         if effect.writing and len(effect.writing) == len(effect.outcomes):
-            yield info_finding("split-service", effect.text, subcode="all-write")
+            yield info_finding("split-service", effect.text, effect.short, subcode="all-write")
         yield from _partial_read_findings(assessment)
         yield info_finding("no-arbiter", "No side takes precedence over another")
     for side in assessment.sides:
