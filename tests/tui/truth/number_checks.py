@@ -215,7 +215,7 @@ class NumberJudge:
             r"all (\d+) views agree": lambda n: [n] == list(views.values()),
             r"(\d+) nodes? per column, (\d+) views? per row": self._is_grouping,
             r"(\d+) sides": lambda n: n == len(set(map(self._side, running))),
-            r"dead ×(\d+)": lambda n: len(hosts) - n in map(len, map(self._side, running)),
+            r"dead: ?(\d+)": lambda n: len(hosts) - n in map(len, map(self._side, running)),
             r"(\d+) nodes dead": lambda n: len(hosts) - n in map(len, map(self._side, running)),
             # test_figures_are_true.py judges the hints, the latency and the rate in this row.
             r"^.(n\d+) +\S \w+ +(\d+) +\S+ +(\d+|–) .*": self._is_row_of_node,

@@ -20,7 +20,7 @@ ENTRIES: Final = (
     E(("Membership",),
       "The nodes of the cluster and their states. Every node probes the other nodes, and no node is in charge.",
       describe_alive_nodes, external_definition="The nodes of the {} cluster, and the state that each reports for the other members."),
-    E(("sees", "all alive", " up"), "The peers that this node doesn't consider alive. A dash means that the node isn't reporting.",
+    E(("sees", "all alive", " up"), "The peers that this node doesn't consider alive. ✕ marks dead peers, and ◐ suspects. A dash means that the node isn't reporting.",
       describe_membership_agreement, screens=_COLUMNS,
       external_definition="What the row's node believes about the node of each narrow column."),
     E(("value of", "= saved"),

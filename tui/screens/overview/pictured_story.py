@@ -7,6 +7,7 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
+from cluster.analysis.incidents.model import unhealed_split_incident
 from cluster.values.members import NodeId
 from tui.recording.stage_moments import is_shown_in_progress
 from tui.scene import Scene, WalkStop
@@ -20,7 +21,7 @@ from tui.screens.overview.chapters import (
     shown_chapters,
 )
 from tui.screens.overview.columns import ColumnLayout
-from tui.screens.overview.step_rows import condensed, evenly_spaced
+from tui.screens.overview.step_rows import condensed, fitted, spread
 from tui.screens.panels.followed import (
     diagram_with_values,
     find_stale_read,
@@ -34,8 +35,10 @@ from tui.screens.panels.ring_state import ring_state
 from tui.status.details.caption.drawn import DrawnOperation, drawn_operation
 from tui.status.details.caption.moment import Caption
 from tui.status.details.key_copies import KeyCopies
+from tui.status.details.pictures.hints import traced_writes, write_rows
+from tui.status.details.pictures.model import stage_of
 from tui.status.details.write_steps import Step, has_client, most_important, steps_of
-from tui.status.state.incident_accounts import IncidentAccount, unresolved_incidents
+from tui.status.state.incident_accounts import IncidentAccount, account_of, unresolved_incidents
 from tui.status.state.placement import PartitionLocation, locate_partition
 from tui.status.stories.sequence import CLIENT
 from tui.status.stories.story import CausalTrace, operation_kind, operation_result
@@ -55,9 +58,12 @@ _REPORTED_US: Final = 400_000
 """Time that the nodes need to report a whole write, whose caption could change until then."""
 ROWS_MIN: Final = 5
 """Rows that the steps of a usual write need when they are condensed."""
+_REQUEST_ROWS_MIN: Final = 3
+"""Rows of a request, its counted copies and its response, in a picture of several requests."""
 _UNCOUNTED_MAX: Final = 2
 """Largest number of an operation's uncounted nodes that need columns. A master writes to all nodes."""
 _STEPS: Final = IdentityCache[tuple[Step, ...]](8)
+_BOTH_SIDES: Final = IdentityCache[tuple[tuple[Step, ...], DrawnOperation | None]](2)
 _ROWS: Final = IdentityCache[tuple[Step, ...]](8)
 
 
@@ -94,6 +100,8 @@ class PicturedStory(NamedTuple):
         """Return the number of rows in which the story loses nothing essential."""
         if self.sections:
             return max(ROWS_MIN, sum(section.slot.rows_min for section in self.sections))
+        if (requests := sum(map(_is_request, self.steps))) > 1:
+            return requests * _REQUEST_ROWS_MIN
         shortest = _ROWS.get(
             self.steps, layout[:3], lambda: condensed(layout, self.steps, ROWS_MIN)
         )
@@ -105,9 +113,13 @@ class PicturedStory(NamedTuple):
         def arrange() -> tuple[Step, ...]:
             if self.sections:
                 return section_rows(layout, self.sections, rows)
-            return evenly_spaced(layout, self.steps, rows)
+            return spread(fitted(layout, self.steps, rows), rows)
 
         return _ROWS.get(self.sections or self.steps, (layout[:3], rows), arrange)
+
+
+def _is_request(step: Step) -> bool:
+    return step.meaning is not None and step.meaning.kind == "request"
 
 
 def _nodes_of_operation(steps: tuple[Step, ...]) -> list[NodeId]:
@@ -170,7 +182,7 @@ def earlier_nodes(scene: Scene, since: int) -> list[NodeId]:
 
 def pictured_story(scene: Scene, copies: KeyCopies) -> PicturedStory:
     """Return the current chapter of an incident, or else the latest operation on the followed key,
-    or else an example of the other traffic.
+    or else an example of the other traffic. In a split, two sides can each show a write.
     """
     if scene.walk is not None:
         return _walked_story(scene, scene.walk)
@@ -184,11 +196,40 @@ def pictured_story(scene: Scene, copies: KeyCopies) -> PicturedStory:
     chapter = current_chapter(scene, own[-1].began if own else 0)
     if chapter is not None and not _is_replaced(scene, chapter, candidates):
         return _chapter_story(scene, chapter) or _trace_story(scene, trace, since, copies)
+    if (both_sides := _writes_of_two_sides(scene, copies, own[-1].began if own else 0)) is not None:
+        return both_sides
     if trace is None and candidates:
         outdated = _trace_story(scene, *candidates[0], copies)
         titles = ("waiting for the next request", "waiting")
         return PicturedStory(titles=titles, kept_nodes=tuple(outdated.nodes))
     return _trace_story(scene, trace, since, copies)
+
+
+def _writes_of_two_sides(
+    scene: Scene, copies: KeyCopies, operation_at: int
+) -> PicturedStory | None:
+    """Return the latest writes of two sides of a split, unless the user's operation is newer."""
+    view = scene.view
+    split = unhealed_split_incident(view.incidents)
+    if split is None:
+        return None
+    stage = stage_of(view, account_of(view, scene.now, split), "hints")._replace(key=copies.key)
+    writes = traced_writes(stage)[-2:]
+    if len(writes) < 2 or precedes_fault_or_repair(writes[0].trace, view, scene.now):
+        return None
+    latest = writes[-1]
+    if latest.trace.began < operation_at:
+        return None
+    steps, drawn = _BOTH_SIDES.get_for_all(
+        [each.example for each in writes],
+        None,
+        lambda: (
+            write_rows(view, writes),
+            drawn_operation(latest.trace, write_rows(view, [latest])),
+        ),
+    )
+    title = "one write on each side" if len(split.sides) == 2 else "writes on two sides"
+    return PicturedStory(steps, (title,), latest.trace.began, drawn=drawn)
 
 
 def request_story(scene: Scene, copies: KeyCopies) -> PicturedStory:

@@ -81,15 +81,6 @@ def spread(steps: Sequence[Step], rows: int) -> tuple[Step, ...]:
     return (BLANK, *spaced) if len(spaced) < rows else tuple(spaced)
 
 
-def evenly_spaced(layout: ColumnLayout, steps: tuple[Step, ...], rows: int) -> tuple[Step, ...]:
-    """Return at most `rows` rows, with a spacing that is the same for every operation."""
-    spacing, top = max(1, rows // OPERATION_ROWS), int(rows > OPERATION_ROWS)
-    drawn = [BLANK] * top
-    for step in fitted(layout, steps, (rows - top + spacing - 1) // spacing):
-        drawn += [step, *[BLANK] * (spacing - 1)]
-    return tuple(drawn[:rows])
-
-
 def _with_column_labels(layout: ColumnLayout, step: Step) -> Step:
     """Return a step that names the nodes as their columns do. A client's arrow names a key instead."""
     labels = {each.nodes[0]: each.label for each in layout.columns if not each.counts_others}

@@ -121,8 +121,9 @@ def _arrow_step(row: SequenceRow, diagram: SequenceDiagram) -> Step:
 
 
 def _labels_of(row: SequenceRow) -> tuple[str, ...]:
-    """Return a row's labels. Each label of a counted copy has the copy's number and a noun."""
-    if not row.copy_number or row.is_outdated:
+    """Return a row's labels. Each label of a peer's counted copy has its number and a noun."""
+    is_own = not row.is_arrow and (row.copy_holder or row.source) == row.fact.node
+    if not row.copy_number or row.is_outdated or is_own:
         return row.labels
     numbered = (label for label in row.labels if label.startswith(f"{ordinal(row.copy_number)} "))
     arrival = row.fact.payload

@@ -52,6 +52,8 @@ class CopyRows:
 
     def _counted(self, row: SequenceRow) -> SequenceRow:
         if number := self._count.numbers.get(row.fact.id):
+            if not row.is_arrow:
+                return self._numbered_as_own(row, number)
             return self._numbered(row, number, *self._details_of(row))
         coordinator = row.fact.node
         if row.fact.id in self._count.late:
@@ -71,20 +73,26 @@ class CopyRows:
         """Yield the copies that the coordinator counted before a fact, but that have no fact."""
         for node, number in self._count.unreported.get(next_fact.id, ()):
             if node == next_fact.node:
-                row = self.own_copy(next_fact)
-                details = self._details_of(row)
+                row = self._numbered_as_own(self.own_copy(next_fact), number)
             else:
                 text = f"{node} confirmed the operation in a message that was not traced."
                 row = annotation_row(next_fact, "note", (), "good", "Untraced messages", text)
-                details = (f": {node}, not traced", f": {node}")
-            row = self._marked_if_outdated(self._numbered(row, number, *details), node)
-            yield replace(row, is_timed=False, copy_holder=node)
+                row = self._numbered(row, number, f": {node}, not traced", f": {node}")
+            yield replace(self._marked_if_outdated(row, node), is_timed=False, copy_holder=node)
 
     def _details_of(self, row: SequenceRow) -> tuple[str, ...]:
         if not self._is_read:
             return (": stored",)
         is_plain = row.labels == labels_for_message_kind("replicavalue").labels
         return () if is_plain else (f": {row.labels[0]}",)
+
+    def _numbered_as_own(self, row: SequenceRow, number: int) -> SequenceRow:
+        """Label the coordinator's own copy. Every label explains why it has no arrow."""
+        place = ordinal(number)
+        labels = f"{place} ack: its own", f"{place}: own ack", "own ack", "own"
+        if self._is_read:
+            labels = f"{place} reply: own replica", f"{place}: own read", "own read", "own"
+        return replace(self._numbered(row, number), labels=labels)
 
     def _numbered(self, row: SequenceRow, number: int, *details: str) -> SequenceRow:
         """Label a row with its place in the count. `details` continue the longer labels."""

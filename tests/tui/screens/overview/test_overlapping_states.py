@@ -30,7 +30,7 @@ def test_sees_row_does_not_count_a_suspect_as_dead() -> None:
     cluster = after("kill n4", "wipe n1", "wipe n5", 5, "start n4", 1, "pause n4", 1.5)
     assert node_states(cluster.view, cluster.now)["n4"].word == "suspect"
     row = figures(paint(cluster.scene, 80, 30), "sees")
-    assert row["n2"] == row["n3"] == "dead ×2"
+    assert row["n2"] == row["n3"] == "✕ n1,n5"
 
 
 def test_title_counts_the_running_nodes_that_are_suspected() -> None:

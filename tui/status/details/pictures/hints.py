@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Final
+from typing import Final, NamedTuple
 
 from cluster.facts import HintStored
 from cluster.values.key_names import escape_key
@@ -69,18 +69,33 @@ from tui.view.trace import Trace
 _TRACES: Final = IdentityCache[CausalTrace | None](8)
 
 
+class ExampleTrace(NamedTuple):
+    example: WriteExample
+    trace: CausalTrace
+
+
 def hinted_handoff(stage: Stage) -> StagePicture:
     """Draw the followed key's latest write that left a hint, or one write for each side of a split."""
-    examples = [each for each in stage.episode.writes if each.key == stage.key]
-    writes = [(each, trace) for each in examples if (trace := _trace_of(each)) is not None]
+    writes = traced_writes(stage)
     if not writes:
         return _hint_counts(stage)
+    steps = write_rows(stage.view, writes)
+    return picture(steps, steps, _write_caption(writes), _hints_figure(stage))
+
+
+def traced_writes(stage: Stage) -> list[ExampleTrace]:
+    """Return the episode's writes of the followed key, oldest first."""
+    examples = (each for each in stage.episode.writes if each.key == stage.key)
+    return [ExampleTrace(each, trace) for each in examples if (trace := _trace_of(each))]
+
+
+def write_rows(view: ClusterView, writes: Sequence[ExampleTrace]) -> tuple[Step, ...]:
     steps: list[Step] = []
     for example, trace in writes:
-        diagram = sequence_diagram_of(trace, stage.view, KnownValues(example.value))
+        diagram = sequence_diagram_of(trace, view, KnownValues(example.value))
         first, *rest = steps_of(trace, diagram, can_respond=True)
         steps += [first._replace(at=example.began), *rest]
-    return picture(steps, steps, _write_caption(writes), _hints_figure(stage))
+    return tuple(steps)
 
 
 def _hints_figure(stage: Stage) -> Figure:
@@ -123,7 +138,7 @@ def _trace_of(example: WriteExample) -> CausalTrace | None:
     return _TRACES.get(example, None, unpack)
 
 
-def _write_caption(writes: Sequence[tuple[WriteExample, CausalTrace]]) -> Caption:
+def _write_caption(writes: Sequence[ExampleTrace]) -> Caption:
     example, trace = writes[-1]
     requests = [_request_meaning(each) for each, _ in writes[-2:]]
     on_a_side = "A side keeps hints for the replicas that it can't reach."
