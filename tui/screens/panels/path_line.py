@@ -8,21 +8,14 @@ from tui.draw.frame import Button, Frame
 from tui.draw.panel import Box, first_fitting, fit, paint_badge
 from tui.names import ScreenName
 from tui.scene import PathLine
-from tui.view.text_width import text_width
 
 PATH_TABS: Final[tuple[ScreenName, ...]] = ("home", "key", "ring", "compare")
 """The tabs that have the line."""
 
 
-def fits_with_note(line: PathLine, width: int) -> bool:
-    return text_width(f"{line.note} {line.texts[0]}") <= width
-
-
 def paint_path_line(frame: Frame, box: Box, line: PathLine) -> None:
-    """Draw the step, after its note if both fit. A click performs the step."""
+    """Draw the step. A click performs it."""
     x = box.x
-    if line.note and fits_with_note(line, box.width):
-        x = frame.text(x, box.y, f"{line.note} ")
     text = first_fitting(line.texts, box.width) or fit(line.texts[-1], box.width)
     # Only the keys' own bars count, because a user's value can have some too.
     for index, part in enumerate(text.split("|", 2 * line.key_count)):

@@ -30,7 +30,7 @@ from tui.screens.observed.recovery import (
 )
 from tui.screens.panels.forecast import EventForecast, upcoming_events
 from tui.screens.panels.links import find_text_links
-from tui.screens.panels.path_line import fits_with_note, paint_path_line
+from tui.screens.panels.path_line import paint_path_line
 from tui.screens.panels.stages import (
     concurrent_failures,
     current_stage_index,
@@ -133,8 +133,8 @@ def paint_incident_panel(
     legends += join_result_offer(scene, frame.width, frame.height) if tab else []
     if is_quiet or scene.experiment_step:
         legends = []
-    if path is not None and path.note and not fits_with_note(path, box.width - 4):
-        legends.insert(0, [(path.note, "")])
+    if path is not None and path.note:
+        legends.insert(0, [(fit(path.note, box.width - 6), "notice")])
     progress = path.progress if path is not None else ""
     room = box.width - _TITLE_COLUMNS - len(progress)
     inner = paint_panel(
