@@ -9,6 +9,8 @@ import re
 from functools import partial
 from typing import Final
 
+from msgspec.structs import replace
+
 from tui.draw.frame import ColourRole, Frame
 from tui.draw.panel import paint_badge
 from tui.glyphs import SETS, Glyphs
@@ -18,9 +20,13 @@ from tui.screens.panels.links import status_line_links
 from tui.screens.panels.wrapping import wrap
 from tui.screens.recovery.lasting import has_begun_rebalancing
 from tui.status.health.cluster_state import cluster_state
+from tui.status.health.rooms import is_merging_after_heal
 from tui.status.health.rule import ClusterState
 from tui.status.health.verdict import brief_verdict, shortest_texts_with_cause
 from tui.view.format import StatusLine
+from tui.view.memo import IdentityCache
+from tui.view.model import ClusterView
+from tui.view.rooms import RoomsView
 from tui.view.text_width import text_width
 
 ROW: Final = 1
@@ -32,6 +38,7 @@ _HEIGHT_PER_ROW: Final = 8
 _WRAP_COLUMNS: Final = 10
 """Columns that a line break usually leaves empty."""
 _FIRST_SENTENCE: Final = re.compile(r".*?[.:;](?= )")
+_VIEWS: Final = IdentityCache[ClusterView](2)
 
 
 def _symbol_with_badge_and_bar_colours(
@@ -90,6 +97,7 @@ def paint_health_summary(
     """Draw the status row. `line` replaces the cluster's health summary, and `detail` is shown if
     there is room.
     """
+    scene = _without_merging_rooms(scene, screen)
     state = cluster_state(scene.view, scene.now)
     symbol, role, bar = _symbol_with_badge_and_bar_colours(state, SETS[scene.glyphs])
     for y in range(ROW, ROW + rows):
@@ -116,6 +124,17 @@ def paint_health_summary(
         begin += len(row)
     if detail and end + text_width(detail) + 4 <= frame.width:
         frame.text_right(frame.width - 1, ROW, detail, "muted", bg=bar)
+
+
+def _without_merging_rooms(scene: Scene, screen: ScreenName) -> Scene:
+    """Omit the normal merge of rooms that the user hasn't looked at. The badge and the verdict both
+    lose it, so that the badge keeps its reason.
+    """
+    view = scene.view
+    is_background = scene.is_own_demo and screen != "rooms" and not scene.room
+    if not (is_background and is_merging_after_heal(view, scene.now)):
+        return scene
+    return replace(scene, view=_VIEWS.get(view, None, lambda: replace(view, rooms=RoomsView())))
 
 
 def _verdict_in_rows(scene: Scene, screen: ScreenName, width: int, rows: int) -> StatusLine:

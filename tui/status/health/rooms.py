@@ -11,6 +11,7 @@ from typing import Final
 
 from msgspec import Struct
 
+from cluster.analysis.incidents.model import latest_split_incident
 from cluster.config import TimeUs
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
@@ -67,6 +68,8 @@ GIVEN_UP_US: Final = 60_000_000
 """Microseconds after which the verdict stops tracking an unfinished recovery, and reports the rooms
 that are still down instead.
 """
+MERGE_US: Final = 10_000_000
+"""Microseconds after a heal within which duplicate rooms normally merge."""
 NAMED_MAX: Final = 2
 
 
@@ -128,6 +131,18 @@ def _check_all_rooms(view: ClusterView, now: int, membership: MemberViews) -> Ro
     return RoomsHealth(
         len(rooms.by_name), running, tuple(twice), tuple(failed), tuple(waiting), longest
     )
+
+
+def is_merging_after_heal(view: ClusterView, now: int) -> bool:
+    """Return whether the rooms' only problem is the duplicates of a split that has just healed."""
+    split = latest_split_incident(view.incidents)
+    if (
+        split is None
+        or not 0 < split.stage("back").began > now - MERGE_US
+        or split_sides(view, now)
+    ):
+        return False
+    return [each.code for each in room_health_findings(view, now)] == ["rooms-run-twice"]
 
 
 def _has_restarted(view: ClusterView, name: NodeId) -> bool:
