@@ -312,8 +312,15 @@ class Judge:
         reported = {
             (pair, write.key) for pair, at, write in acks if at < self.until - 2 * REPORT_US
         }
+        if meaning.code and not self._are_mostly_other_keys([write.key for *_, write in acks]):
+            return False
         is_one_receiver = len(meaning.targets) == 1  # Otherwise, hints within a side are included.
         return len(reported) * is_one_receiver <= meaning.count <= len(acks)
+
+    def _are_mostly_other_keys(self, keys: Sequence[bytes]) -> bool:
+        """Return whether clients wrote most of these keys, other than the followed one."""
+        others = {call.request.key for call in self.wiretap.calls} - {self.wiretap.key}
+        return 2 * sum(key in others for key in keys) > len(keys)
 
     def followed_hint(self, meaning: Meaning) -> bool:
         if meaning.values:
@@ -464,9 +471,10 @@ class Judge:
         pairs = list(permutations(meaning.nodes, 2))
         compared = {name for pair in pairs if self.delivered(*pair, TreeRoots) for name in pair}
         pages = (m.body for pair in pairs for m in self.delivered(*pair, LeafRecords | LeafPush))
-        return compared == set(meaning.nodes) and meaning.count <= sum(
-            len(p.records) for p in pages
-        )
+        keys = [key for page in pages for key, *_ in page.records]
+        if meaning.code and not self._are_mostly_other_keys(keys):
+            return False
+        return compared == set(meaning.nodes) and meaning.count <= len(keys)
 
     def replicas(self, meaning: Meaning) -> bool:
         partition = partition_of(meaning.code.encode(), self.wiretap.world.config.ring.partitions)

@@ -81,6 +81,7 @@ class ScheduleRun(StreamedCluster):
             replicas=scenario.replicas,
             partitions=scenario.partitions,
             answers_per_s=scenario.operations_per_s,
+            rooms=scenario.rooms,
             profile="interactive",
         )
         self.world = self.session.simulation.world

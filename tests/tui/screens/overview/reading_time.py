@@ -85,11 +85,12 @@ def paragraphs(rows: Sequence[str]) -> Iterator[list[str]]:
 
 
 def parts_of(lines: Sequence[str]) -> dict[str, list[str]]:
-    """Return the rows of the Overview's three places for sentences."""
+    """Return the rows of the Overview's four places for sentences."""
     top = next(y for y, line in enumerate(lines) if line.startswith("╭"))
     return {
         "banner": list(lines[1:top]),
         "caption": _panel(lines, "├ 4 Messages")[:-1],
+        "border": _panel(lines, "├ 4 Messages")[-1:],
         "Recovery": _panel(lines, "╭ 5 Recovery"),
     }
 

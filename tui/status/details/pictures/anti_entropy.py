@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from tui.status.details.background import OTHER_CLIENTS
 from tui.status.details.caption.moment import Caption, caption
 from tui.status.details.meaning import Meaning
 from tui.status.details.pictures.key_repairs import (
@@ -29,6 +30,7 @@ from tui.status.details.pictures.parts import (
     unobserved,
     values_text,
     who,
+    with_cause,
 )
 from tui.status.details.write_steps import Remark, Step
 from tui.status.health.statements import sorted_nodes
@@ -44,7 +46,7 @@ def anti_entropy(stage: Stage) -> StagePicture:
     nodes = sorted_nodes(name for each in pairs.values() for name in (each.node, each.peer) if name)
     if not _has_every_repair(stage):
         repairs = []
-    repaired = Meaning("keys repaired", nodes, count=total(repairs))
+    repaired = with_cause(stage, Meaning("keys repaired", nodes, count=total(repairs)))
     result = [_result_row(stage, repaired, max(e.at for e in pairs.values()))] if pairs else []
     if followed.example is not None:
         return _followed_repair(stage, followed.example, result)
@@ -149,6 +151,11 @@ def _result_row(stage: Stage, repaired: Meaning, latest_at: int) -> Step:
         texts = f"{nodes} compare their data: {result}", result, f"{keys} repaired"
         return note(repaired, *texts, at=latest_at)
     variants = f"✓ {nodes} compared their data: {keys} needed a repair", f"✓ {keys} needed a repair"
+    if repaired.code == OTHER_CLIENTS:
+        variants = (
+            f"✓ {keys} repaired in all, mostly other clients' keys",
+            f"✓ {keys} repaired, most of other clients",
+        )
     return note(repaired, *variants, f"✓ {keys} repaired", role="good", at=stage.record.ended)
 
 
@@ -163,8 +170,7 @@ def _comparison_caption(stage: Stage, repaired: int, arrivals: Sequence[KeyArriv
     elif stage.is_complete and _has_every_repair(stage):
         first = "The replicas compared their data, and found nothing to repair."
     if arrivals:
-        first = (
-            f"{short[:-1]}, and {arrivals[-1].node} now stores {values_text(arrivals[-1].after)}."
-        )
+        result = f"{arrivals[-1].node} now stores {values_text(arrivals[-1].after)}"
+        first, short = f"{result}, and {short[0].lower()}{short[1:]}", f"{result}."
     second = "Such anti-entropy finds the writes that no hint has delivered."
     return caption("anti-entropy", "good", (first, second), (short, "That is called anti-entropy."))

@@ -8,6 +8,7 @@ from typing import Final, NamedTuple
 from cluster.facts import HintStored
 from cluster.values.key_names import escape_key
 from cluster.values.members import NodeId
+from tui.status.details.background import OTHER_CLIENTS
 from tui.status.details.caption.moment import Caption, caption
 from tui.status.details.caption.values import CRDT_RULE, HINTED_HANDOFF_RULE
 from tui.status.details.key_detail import is_mergeable
@@ -50,6 +51,7 @@ from tui.status.details.pictures.parts import (
     unobserved,
     values_text,
     who,
+    with_cause,
 )
 from tui.status.details.short_values import shortened
 from tui.status.details.write_steps import Step, steps_of
@@ -215,7 +217,7 @@ def catch_up(stage: Stage) -> StagePicture:
     pairs = list({(each.node, each.peer): each for each in delivered if each.peer}.values())
     counts = list(map(_hint_count_row, pairs)) if len(pairs) <= ROWS_MAX else []
     example = example_rows(repairs)
-    if not example and not _lacked_followed_key(stage):
+    if not example and not lacked_followed_key(stage):
         example = list(map(_other_hint_row, pairs[:1])) or transfer_example(stage)
     totals = [*_hints_total(stage, delivered), *copied]
     details = [*repair_rows(repairs, ROWS_MAX - 1), *counts] or example
@@ -227,7 +229,7 @@ def catch_up(stage: Stage) -> StagePicture:
     return picture(steps, [*example, *totals[:1]], text, figure)
 
 
-def _lacked_followed_key(stage: Stage) -> bool:
+def lacked_followed_key(stage: Stage) -> bool:
     """Return whether the key needed a repair, for which the arrow of another key could be mistaken."""
     return any(each.key == stage.key for each in (*stage.episode.hints, *stage.episode.writes))
 
@@ -246,17 +248,20 @@ def _hint_count_row(delivered: Report) -> Step:
 def _hints_total(stage: Stage, delivered: Sequence[Report]) -> list[Step]:
     if not delivered:
         return []
-    meaning, at = _delivered_meaning(delivered), max(each.last_at for each in delivered)
+    meaning = with_cause(stage, _delivered_meaning(delivered))
     is_for_others = stage.lost_hint is not None and not key_repairs(stage).known
-    count, senders = (
-        counted(meaning.count, "other hint" if is_for_others else "hint"),
-        who(meaning.nodes),
-    )
-    count = bounded(stage, count)
+    count = bounded(stage, counted(meaning.count, "other hint" if is_for_others else "hint"))
+    amount = f"{count} in all" if stage.is_complete else f"{count} so far"
+    variants = [f"{amount}, from {who(meaning.nodes)}", amount, count]
+    if meaning.code == OTHER_CLIENTS:
+        variants[:1] = (
+            f"{amount}, mostly for other clients' writes",
+            f"{count}, mostly for other clients",
+        )
+    at = max(each.last_at for each in delivered)
     if not stage.is_complete:
-        return [note(meaning, f"{count} so far, from {senders}", f"{count} so far", count, at=at)]
-    variants = f"✓ {count} in all, from {senders}", f"✓ {count} in all", f"✓ {count}"
-    return [note(meaning, *variants, role="good", at=at)]
+        return [note(meaning, *variants, at=at)]
+    return [note(meaning, *(f"✓ {each}" for each in variants), role="good", at=at)]
 
 
 def _delivered_meaning(delivered: Sequence[Report]) -> Meaning:
@@ -303,20 +308,20 @@ def _catch_up_caption(stage: Stage, delivered: Sequence[Report], repairs: KeyRep
         return _transfer_caption(stage, example)
     hints = _delivered_meaning(delivered)
     count = bounded(stage, counted(hints.count, "hint"))
-    first = f"{who(hints.nodes)} delivered {count} to {stage.subject or 'the other side'}."
+    in_all = f"{who(hints.nodes)} delivered {count} to {stage.subject or 'the other side'}."
     other, cards = (
         key_repairs(stage.other("trees clean")).example,
         stage.episode.snapshots.get("returned"),
     )
     if other is not None and (cards is None or other.at <= cards.at):
-        second = (
+        first = (
             f"{MECHANISMS[other.kind].name} brought {values_text(other.values)}, and no hint did."
         )
-        return caption("hint", "good", (first, second)).stating(hints, other.meaning)
+        return caption("hint", "good", (first, in_all)).stating(other.meaning, hints)
     if (lost := stage.lost_hint) is not None:
-        second = f"The hint of {key_name(stage)} was lost with the disk of {lost.holder}."
-        return caption("hint", "warn", (first, second)).stating(hints, loss_meaning(lost))
-    return _handoff_caption(first, first).stating(hints)
+        first = f"The hint of {key_name(stage)} was lost with the disk of {lost.holder}."
+        return caption("hint", "warn", (first, in_all)).stating(loss_meaning(lost), hints)
+    return _handoff_caption(in_all, in_all).stating(hints)
 
 
 def _handoff_caption(first: str, short: str) -> Caption:

@@ -137,15 +137,15 @@ def _figure(stage: Stage, end: str) -> Figure | None:
 
 
 def _copies_in_words(stage: Stage, copied: Meaning) -> tuple[str, list[Meaning]]:
-    """Return a clause such as "the nodes copied 41 replicas, and n3 got jam", and its meanings."""
+    """Return a clause such as "n3 got jam, and the nodes copied 41 replicas", and its meanings."""
     is_named = len(copied.nodes) <= 3 and copied.count
     nodes = who(copied.nodes) if is_named else "the nodes"
     clause = f"{nodes} copied {replicas(copied.count)}"
     example = key_repairs(stage).example
     if example is None or not example.values:
         return clause, [copied]
-    clause += f", and {example.target} got {values_text(example.values)}"
-    return clause, [copied, example.meaning]
+    result = f"{example.target} got {values_text(example.values)}"
+    return f"{result}, and {clause}", [copied, example.meaning]
 
 
 def re_replicate(stage: Stage) -> StagePicture:

@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import Final
 
 from cluster.values.members import NOBODY, MemberState, NodeId
+from tui.status.details.background import OTHER_CLIENTS, is_mostly_background
 from tui.status.details.caption.moment import Caption, caption, names
 from tui.status.details.meaning import MarkKind, Meaning
 from tui.status.details.pictures.model import Cell, Figure, Stage, StagePicture
@@ -57,6 +58,14 @@ def total(reports: Iterable[Report]) -> int:
 def total_meaning(kind: MarkKind, reports: Sequence[Report]) -> Meaning:
     """Return the meaning of the sum of some reports, whose nodes acted."""
     return Meaning(kind, nodes_of(reports), count=total(reports))
+
+
+def with_cause(stage: Stage, meaning: Meaning) -> Meaning:
+    """Mark a total of hints or of repaired keys if other clients' writes account for most of it."""
+    entries = stage.episode.arrivals if meaning.kind == "keys repaired" else stage.episode.hints
+    own = sum(each.key == stage.key for each in entries)
+    is_background = is_mostly_background(stage.view, meaning.count, own)
+    return meaning._replace(code=OTHER_CLIENTS) if is_background else meaning
 
 
 def opinion_meaning(reports: Sequence[Report], subject: NodeId) -> Meaning:
