@@ -22,16 +22,17 @@ def test_project_is_saved_with_its_tests_and_never_overwritten(tmp_path: Path) -
     assert (folder / "mix.exs").read_text() == "edited"
 
 
-def test_readme_and_slide_name_the_kernel_settings_of_the_release() -> None:
+def test_readme_and_slides_name_the_kernel_settings_of_the_release() -> None:
     lines = (PROJECT / "rel" / "vm.args.eex").read_text().splitlines()
     flags = [line for line in lines if line.startswith("-kernel ")]
     assert len(flags) == 2
     readme = (PROJECT / "README.md").read_text().splitlines()
     (command,) = (line for line in readme if line.startswith("iex "))
-    *_, caption = open_deck(str(BUNDLED_DECK)).slides[25].cue_steps(Say)
+    slides = open_deck(str(BUNDLED_DECK)).slides
+    shown = f"{slides[13].cue_steps(Say)[-1].text} {slides[25].subtitle}"
     for flag in flags:
         assert flag in command
-        assert flag.removeprefix("-kernel ") in caption.text
+        assert flag.removeprefix("-kernel ") in shown
 
 
 def test_package_data_includes_every_project_file() -> None:

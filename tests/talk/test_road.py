@@ -33,7 +33,7 @@ SEED = 7
 CLAIMS_MIN = 45
 SLOT_S = 45 * 60
 PLAN_MAX_S = 35 * 60
-MAIN_SLIDES_MAX = 32
+MAIN_SLIDES_MAX = 31
 KEY_PRESSES_MAX = 6
 MAIN_TERMS = (
     *("quorum", "netsplit", "split brain", "hinted handoff", "Consistent hashing", "CRDT", "SWIM"),
@@ -101,9 +101,18 @@ def test_final_design_is_drawn_only_on_slides_without_a_demonstration() -> None:
         slide.number: [each.subject for each in diagrams_of(slide) if each.kind == "architecture"]
         for slide in main_slides()
     }
-    assert drawn[18] == drawn[20] == drawn[24] == []
-    assert drawn[19] == ["home", "join"]
+    assert drawn[17] == drawn[19] == drawn[23] == []
+    assert drawn[16] == ["home", "join"]
     assert drawn[30] == ["masterless"]
+
+
+def test_each_step_of_the_argument_precedes_the_slide_that_relies_on_it() -> None:
+    ideas = ("Consistent hashing", "CRDT", "two of three", "sloppy quorum", "consensus")
+    first_uses = [
+        next(slide.number for slide in main_slides() if idea in visible_text(slide))
+        for idea in ideas
+    ]
+    assert first_uses == [16, 17, 18, 19, 20]
 
 
 def test_summary_starts_with_the_design_and_ends_on_its_six_points() -> None:

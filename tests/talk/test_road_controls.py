@@ -169,7 +169,7 @@ async def test_space_restarts_an_interrupted_slide_instead_of_turning_its_notes(
 
 
 async def test_ring_keeps_its_heading_in_a_small_terminal() -> None:
-    async with open_slide(23) as app:
+    async with open_slide(22) as app:
         await finish_step(app)
         await press(app, "e")
         assert "8 partitions" in " ".join(paint_slide(app.slide_scene(), 60, 18).lines())

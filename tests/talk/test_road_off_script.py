@@ -85,7 +85,7 @@ def assert_slide_is_true(talk: RunningTalk) -> None:
 
 def test_slides_about_beam_nodes_or_drawings_have_no_dashboard() -> None:
     main = [number for number in WITH_CLUSTER if is_in_main_sequence(DECK.slides[number - 1])]
-    assert main == [2, 5, 7, 8, 10, 11, 14, 15, 18, 21, 22, 23, 24, 31]
+    assert main == [2, 5, 7, 8, 9, 10, 13, 18, 19, 20, 21, 22, 23, 31]
 
 
 @pytest.mark.wording

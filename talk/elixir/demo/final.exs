@@ -2,11 +2,14 @@
 # `talk.stage.beam.processes` starts the nodes, and runs this script on a hidden node.
 #
 #   final                     open twelve rooms, and let players answer through all nodes
+#   idle                      open twelve rooms that only a message from :pg can move: there are no
+#                             players, and no periodic check
 #   kill NODE, restart NODE, pause NODE, resume NODE
 #   split NODE,NODE           drop all packets between these nodes and the other nodes
 #   mend                      end the split
 #   diverge                   split off n4 and n5, and give room-7 4 and 10 answers on the two sides
-#   merge                     end that split, and report how the duplicate exits and what is left
+#   merge                     empty the replicas, end that split, and report how the duplicate exits
+#                             and what is left
 #   audit                     read every acknowledged answer back; fails if a room doesn't respond
 #
 # A command is done when the cluster has settled. The script prints the events of `stage.exs`.
@@ -53,6 +56,17 @@ defmodule Final do
     end
   end
 
+  defp execute(["idle"]) do
+    for name <- @names do
+      :ok = on(name, Application, :put_env, [:quiz, :check_ms, :timer.hours(24)])
+      :ok = on(name, Supervisor, :terminate_child, [Quiz.Supervisor, Quiz.Failover])
+      {:ok, _} = on(name, Supervisor, :restart_child, [Quiz.Supervisor, Quiz.Failover])
+    end
+
+    for room <- @rooms, do: answer(@names, room, [1])
+    settle(fn -> serves?(@names) end)
+  end
+
   defp execute([fault, name]) when fault in ["kill", "pause"] do
     update(:down, &[name | &1])
     launch("#{fault} #{name}")
@@ -88,8 +102,8 @@ defmodule Final do
     settle(fn -> connected?(@large_side) and connected?(@small_side) end) ||
       raise "the nodes have not detected the split"
 
-    answer(@large_side, 1..4)
-    answer(@small_side, 5..14)
+    answer(@large_side, @duplicated, 1..4)
+    answer(@small_side, @duplicated, 5..14)
 
     for side <- [@large_side, @small_side],
         do: say("holds #{home(side)} #{@duplicated} #{count_answers(side)}")
@@ -98,6 +112,7 @@ defmodule Final do
   defp execute(["merge"]) do
     given = count_answers(@large_side) + count_answers(@small_side)
     monitor = Process.monitor(room_process(@small_side))
+    Enum.each(@names, &disable_replica/1)
     launch("heal")
 
     receive do
@@ -112,11 +127,19 @@ defmodule Final do
 
   defp execute(_), do: raise("unknown command")
 
-  defp answer(side, players) do
+  defp answer(side, room, players) do
     for player <- players do
-      settle(fn -> on(home(side), MergingRoom, :answer, [@duplicated, player, :b]) == :got_it end) ||
+      settle(fn -> on(hd(side), MergingRoom, :answer, [room, player, :b]) == :got_it end) ||
         raise "an answer was not acknowledged"
     end
+  end
+
+  # The home also reads the replicas after a heal, which would hide a broken merge.
+  defp disable_replica(name) do
+    %{} = on(name, Quiz.Replica, :close, [])
+
+    {%{}, _} =
+      on(name, Code, :eval_string, [":sys.replace_state(Quiz.Replica, &%{&1 | sets: %{}})"])
   end
 
   defp launch(request) do

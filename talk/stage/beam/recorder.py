@@ -52,14 +52,16 @@ FINAL_COMMANDS: Final = (  # verbatim
 )
 SPLIT_SIDES: Final = ("n4,n5", "n1,n2")
 """The small sides that a deck can split off without Elixir. Each has its own recorded run."""
+IDLE_COMMANDS: Final = ((1.0, "idle"), (1.0, "kill n3"), (1.0, "restart n3"))  # verbatim
 MERGE_COMMANDS: Final = ((1.0, "diverge"), (2.0, "merge"))  # verbatim
 
 
 async def record_final_design() -> None:
-    """Record one run with players for each split, and then the merge of one room."""
+    """Record one run with players for each split, one without players, and the merge of one room."""
     for side in SPLIT_SIDES:
         commands = [(seconds, text.format(side=side)) for seconds, text in FINAL_COMMANDS]
         await record_erlang_session(commands, final_design=True, decodes_messages=False)
+    await record_erlang_session(IDLE_COMMANDS, final_design=True, decodes_messages=False)
     await record_erlang_session(MERGE_COMMANDS, final_design=True)
 
 

@@ -8,7 +8,7 @@ from functools import partial
 from typing import Final
 
 from talk.deck.model import Deck, Slide, diagrams_of, is_in_main_sequence, slide_actions
-from talk.deck.vocabulary import BEAM, BEAM_FINAL_ACTS, BEAM_MERGE_ACTS
+from talk.deck.vocabulary import BEAM, BEAM_FINAL_ACTS, BEAM_MERGE_ACTS, BEAM_STARTING_ACTS
 from talk.pictures.beam import STARTING, STARTING_TEXT
 from talk.stage.beam.cluster import RECORDED_FINAL, BeamCluster, BeamError
 
@@ -70,7 +70,7 @@ class BeamSlideController:
         ]
         self._acting = [bool(each) for each in commands]
         self._final_slides = {
-            place: "final" in each
+            place: not each.isdisjoint(BEAM_STARTING_ACTS)
             for place, each in enumerate(commands)
             if not each.isdisjoint(BEAM_FINAL_ACTS)
         }

@@ -26,7 +26,7 @@ Size = tuple[int, int]
 
 
 def stories(title: str) -> list[SlideScene]:
-    return [step for step in steps_of(title) if step.live.kind == "story"]
+    return [step for step in steps_of(title) if step.live and step.live.kind == "story"]
 
 
 def nodes_with_large_b(step: SlideScene, size: Size) -> list[str]:
@@ -53,7 +53,7 @@ def test_every_split_of_five_nodes_has_the_same_small_side() -> None:
         for act in slide_actions(slide)
         if act.verb == "partition" or act.args[:1] == ("split",)
     }
-    assert sides == dict.fromkeys((11, 15, 18, 26), ",".join(SMALL_SIDE))
+    assert sides == dict.fromkeys((10, 13, 19, 20, 26), ",".join(SMALL_SIDE))
 
 
 @BOTH_SIZES

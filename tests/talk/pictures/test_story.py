@@ -145,7 +145,7 @@ def test_check_notices_a_write_without_arrows() -> None:
     ("title", "labels"),
     [
         (SPLIT, ["", "", "answer B", "B is lost", ""]),
-        (KEPT, ["1 of 3 replicas", "sloppy quorum", "hint B"]),
+        (KEPT, ["1 of 3 replicas", "sloppy quorum", "hint B", "Placement.reachable"]),
         (RECOVERY, ["", "4 nodes declared n2", "✕n2", "answer B", "hint B", "needed a repair"]),
     ],
 )

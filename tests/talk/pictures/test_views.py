@@ -244,7 +244,7 @@ def test_broken_link_slide_holds_whichever_link_n3_keeps(
         return recorded_output(recording, command, occurrence)
 
     monkeypatch.setattr(BeamRecording, "output_of", output_of)
-    question, answer = steps_of.__wrapped__("One link breaks")
+    question, answer, _advice = steps_of.__wrapped__("One link breaks")
     assert body_text(question).count(" connected ") == 3 + 1
     assert "broken" not in body_text(question)
     assert body_text(answer).count("the broken link") == 1

@@ -103,7 +103,7 @@ async def test_step_with_real_beam_nodes_keeps_its_pace() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("number", [17, 23])
+@pytest.mark.parametrize("number", [15, 22])
 async def test_seeking_in_the_recording_changes_no_claim_or_measured_time(number: int) -> None:
     played = open_recording(RECORDING, ROAD, real_time=False)
     report = await check_deck(ROAD, played, lambda _slide: None, only_slide_index=number - 1)

@@ -10,7 +10,7 @@ defmodule Quiz.Failover do
 
   The check is repeated every second, because nodes learn of a change
   at different times, and because a handoff or a start can fail. It
-  sends one request per room, so use a longer period for many rooms.
+  sends one request per room, so raise `:check_ms` for many rooms.
   """
   use GenServer
   alias Quiz.{Groups, Placement, Replica, Rooms, Stray}
@@ -33,14 +33,14 @@ defmodule Quiz.Failover do
   @impl true
   def init(nil) do
     :pg.monitor(Groups, Replica)
-    Process.send_after(self(), :check, @period_ms)
+    schedule_check()
     {:ok, nil}
   end
 
   @impl true
   def handle_info(:check, state) do
     place_rooms()
-    Process.send_after(self(), :check, @period_ms)
+    schedule_check()
     {:noreply, state}
   end
 
@@ -58,6 +58,11 @@ defmodule Quiz.Failover do
   @impl true
   def handle_call(request, _from, state) do
     Stray.reject(request, state)
+  end
+
+  defp schedule_check do
+    period_ms = Application.get_env(:quiz, :check_ms, @period_ms)
+    Process.send_after(self(), :check, period_ms)
   end
 
   defp place_rooms do

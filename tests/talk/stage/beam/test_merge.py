@@ -32,13 +32,13 @@ async def test_nodes_never_run_during_the_claims_of_another_slide() -> None:
     deck = deck_at(Path(BUNDLED_DECK))
     controller = BeamSlideController(deck, use_real_nodes=False, real_time=False)
     running: list[int] = []
-    for number in (17, 18, 19, 18, 19, 20, 21):
+    for number in (14, 15, 16, 15, 16, 17, 18):
         controller.enter_slide(number - 1)
         await asyncio.gather(*controller._tasks.values())
         if controller._merging._starting is not None:
             running.append(number)
     await controller.stop()
-    assert running == [19, 19, 20]
+    assert running == [16, 16, 17]
 
 
 def test_every_recorded_run_has_the_versions_of_its_label() -> None:
