@@ -189,4 +189,4 @@ def test_client_stands_on_the_side_of_the_node_that_it_calls() -> None:
         (names,) = [
             line for line in lines if (" client" in line and "┃" in line) or "┃client" in line
         ]
-        assert names.index("n3") < names.index("┃") < names.index("client") < names.rindex("n4")
+        assert names.index("n3") < names.index("┃") < names.rindex("client") < names.rindex("n4")
