@@ -20,6 +20,9 @@ def is_mostly_background(view: ClusterView, total: int, own: int) -> bool:
 
 
 def has_mostly_background_hints(view: ClusterView, now: int) -> bool:
+    """Return whether hints are piling up for a failure. Other hints come and go too quickly."""
+    if not any(incident.stage("hints").open for incident in view.incidents):
+        return False
     total = sum(node.hint_count for node in view.nodes.values() if is_live(node, now))
     held = (copy.held for copy in view.followed.copies.values() if copy.held is not None)
     return is_mostly_background(view, total, own=sum(len(each.hints_for) for each in held))

@@ -89,9 +89,9 @@ class CopyRows:
     def _numbered_as_own(self, row: SequenceRow, number: int) -> SequenceRow:
         """Label the coordinator's own copy. Every label explains why it has no arrow."""
         place = ordinal(number)
-        labels = f"{place} ack: its own", f"{place}: own ack", "own ack", "own"
+        labels = f"{place} ack: its own", f"{place}: own ack", "own ack"
         if self._is_read:
-            labels = f"{place} reply: own replica", f"{place}: own read", "own read", "own"
+            labels = f"{place} reply: own replica", f"{place}: own read", "own read"
         return replace(self._numbered(row, number), labels=labels)
 
     def _numbered(self, row: SequenceRow, number: int, *details: str) -> SequenceRow:

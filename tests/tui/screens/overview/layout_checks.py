@@ -166,7 +166,7 @@ def uncounted_copies(drawing: Drawing, steps: Sequence[Step]) -> Iterator[str]:
     places = "|".join(ordinal(number) for number in range(1, 10))
     texts = [label.text for label in drawing.labels if not COUNT.fullmatch(label.text)]
     shown = sum(
-        bool(re.match(rf"({places}):? \w|(ack|reply|read) \d|own |stored$|read$", text))
+        bool(re.match(rf"({places}):? \w|(ack|reply|read) \d|own \w|stored$|read$", text))
         for text in texts
     )
     for label in drawing.labels:
