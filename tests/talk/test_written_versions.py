@@ -17,7 +17,7 @@ import pytest
 import masterless
 from talk.check import DeckReport, check_deck
 from talk.cli import BUNDLED_DECK, bundled_outline
-from talk.deck.model import is_in_main_sequence
+from talk.deck.model import Say, is_in_main_sequence
 from talk.export import ScreenshotCollector, page
 from talk.notebook import render_notebook
 from talk.picture_check import capture_slide_scene
@@ -46,6 +46,9 @@ all keep running: running = 3 at end
 ```
 """
 FIGURE = re.compile(r"\d+(?:[.,]\d+)*")
+PICTURE_WORD = re.compile(
+    r"\b(arrow|card|column|diagram|lane|picture|row|tile|blue|green|orange|red|yellow)s?\b"
+)
 
 
 @cache
@@ -115,6 +118,16 @@ def test_each_written_figure_of_the_main_talk_is_on_its_slide() -> None:
                 assert figure in FIGURE.findall(screens[each.slide.number]), result.text
                 compared += 1
     assert compared > 5
+
+
+@pytest.mark.wording
+def test_no_caption_needs_its_picture() -> None:
+    """The piped talk and the notebook print the captions without the pictures."""
+    captions = [
+        step.text for slide in bundled_outline().deck.slides for step in slide.cue_steps(Say)
+    ]
+    assert captions
+    assert [text for text in captions if PICTURE_WORD.search(text.lower())] == []
 
 
 def export_both(steps: str) -> tuple[str, str]:
