@@ -9,6 +9,7 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.config import SECOND
+from cluster.demo_key.writer import WriterOrder
 from cluster.sim.interactive.commands import ObserveKey
 from cluster.sim.interactive.manual_requests import ManualRequest
 from tests.tui.dashboard.obedient_reader import (
@@ -183,7 +184,6 @@ async def test_repeated_c_adds_no_second_fault() -> None:
     await run.wait_for("add a node")
     for _ in range(3):
         run.press("c")
-        run.dashboard.frame(run.scene, *run.size)
     await run.wait(1)
     assert len(run.world.hosts) == 6
 
@@ -218,7 +218,14 @@ async def test_line_asks_for_a_write_of_the_users_own_key() -> None:
     await run.obey((0, 0), until="misses a write")
     assert named_key(run.line) == "w"
     assert "a|b" in run.line
-    await run.wait_for("to start", seconds=32)
+
+
+@pytest.mark.slow
+async def test_wait_for_a_write_that_never_comes_has_a_limit() -> None:
+    run = ReaderRun()
+    run.send(WriterOrder("pause"))
+    await run.obey((0, 0), until="Wait for the next write")
+    await run.wait_for("to start n1.", seconds=16)
 
 
 @pytest.mark.slow
