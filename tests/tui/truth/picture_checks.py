@@ -108,8 +108,9 @@ class PictureCheck:
         if story.caption is not None:
             yield from self._chapter_faults(scene, story.caption)
             return
-        forms = shorter_forms(story.steps)
-        marks = list(dict.fromkeys(mark for steps in forms for mark in marks_of(steps)))
+        # A mark is judged against the request before it, so each form keeps its requests.
+        forms = dict.fromkeys(shorter_forms(story.steps))
+        marks = [mark for steps in forms for mark in marks_of(steps)]
         since = scene.now - _DRAWN_US
         if marks != self._drawn:
             self._drawn = marks
