@@ -519,6 +519,15 @@ defmodule FiveNodesTest do
       eventually(fn -> count(n, :n3, @merging) == 4 end)
     end
 
+    test "a deploy during a netsplit loses the answers of a whole side", %{n: n} do
+      cut(n, @minority)
+      assert answer(n, :n1, @merging, 4) == 4
+      n = kill(n, :n1, "TERM")
+      {peer, _node, _pid} = n[:n2]
+      until(fn -> not Process.alive?(peer) end, signal(n, :n2, "TERM"), 30_000)
+      assert on(n, :n3, MergingRoom, :answers, [@room]) == MapSet.new()
+    end
+
     test "during a netsplit, rooms move within their side", %{n: n} do
       answer_on_both_sides(n)
       victim = home(Map.take(n, @minority), @room)
