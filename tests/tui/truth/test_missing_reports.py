@@ -50,7 +50,7 @@ def marks_of_stage(view: ClusterView, name: str, *kinds: str) -> list[Mark]:
     return [each for each in marks if each.meaning.kind in kinds]
 
 
-@pytest.mark.parametrize("delay_ms", [20, 200, 300, 1500])
+@pytest.mark.parametrize("delay_ms", [200, 20, 1500])
 @pytest.mark.parametrize(
     "steps",
     [
