@@ -158,10 +158,10 @@ def test_results_are_true(schedule, architecture, monkeypatch: pytest.MonkeyPatc
         percents = re.findall(r"([\d.]+)%", text)
         assert percents or not int(row["lost"])
         assert all(float(percent) / 100 == share for percent in percents)
-        is_explained = schedule == "split-2-3" and architecture == "masterless"
-        assert (
-            "too few of its key's replicas" in text or "lacked a quorum" in text
-        ) == is_explained
+    is_explained = schedule == "split-2-3" and architecture == "masterless"
+    for size in ((80, 24), (120, 36)):
+        screen = "".join(paint_screen("compare", scene, *size).lines())
+        assert ("too few of its key's replicas" in screen) == is_explained
     if is_explained:
         assert witness.failed_reads
         assert all(witness.replicas_on_side(read) < 2 for read in witness.failed_reads)

@@ -12,6 +12,7 @@ from cluster.analysis.percentages import format_percent
 from cluster.experiments.compare.results import (
     HANDOVER_OVERLAP_US,
     ArchitectureResult,
+    Comparison,
     ScheduleName,
     format_duration,
 )
@@ -22,10 +23,6 @@ from tui.view.format import counted, joined
 _ALMOST_ALL: Final = 0.99
 """The share of successful requests from which an architecture counts as available."""
 _EVENTS: Final[dict[ScheduleName, str]] = {"grow-5-to-6": "join", "churn": "faults"}
-_READ_REASONS: Final = (
-    "A read fails on a side with too few of its key's replicas.",
-    "Reads lacked a quorum on their side.",
-)
 
 
 def outage_text(result: ArchitectureResult) -> str:
@@ -55,17 +52,16 @@ def conclusion_of(result: ArchitectureResult, schedule: ScheduleName) -> StyledV
             f"; no write lost, but {counted(measures.stale_count, 'stale read')}.",
         )
     texts = [start + ending for start in _availability_texts(result, event) for ending in endings]
-    if not is_available and share is not None and _lacked_read_quorums(result, schedule):
-        brief = f"Served {format_percent(share, 0)}{endings[-1]}"
-        explained = [f"{text} {reason}" for reason in _READ_REASONS for text in (*texts, brief)]
-        texts = explained + texts
     return texts, "good" if is_available and not measures.stale_count else "warn"
 
 
-def _lacked_read_quorums(result: ArchitectureResult, schedule: ScheduleName) -> bool:
-    """Return whether reads failed because a split kept a key's replicas apart."""
-    is_split = schedule == "split-2-3" and result.architecture == "masterless"
-    return is_split and any(counts.failed_reads for counts in result.asked)
+def failed_reads_text(comparison: Comparison) -> str:
+    """Return the reason why the masterless cluster failed reads in a split, if it did."""
+    rows = (row for row in comparison.rows if row.architecture == "masterless")
+    has_failed = any(counts.failed_reads for row in rows for counts in row.asked)
+    if comparison.schedule != "split-2-3" or not has_failed:
+        return ""
+    return "A masterless read fails on a side with too few of its key's replicas."
 
 
 def _loss_texts(result: ArchitectureResult, event: str) -> list[str]:

@@ -45,7 +45,7 @@ from tui.glyphs import SETS
 from tui.scene import ON_STAGE, CompareState, Scene
 from tui.screens.chrome.layout import body_box
 from tui.screens.chrome.painter import paint_chrome
-from tui.screens.compare.conclusion import conclusion_of, outage_text
+from tui.screens.compare.conclusion import conclusion_of, failed_reads_text, outage_text
 from tui.screens.glossary import find_glossary_terms
 from tui.screens.glossary.entry import definition_text
 from tui.screens.panels.wrapping import wrap
@@ -394,6 +394,8 @@ def _paint_results(
         status = f"{SETS[scene.glyphs].no} {', '.join(losing)} lost writes"
     notes = ["outage: the longest one", "moved: partition replicas"]
     legend = dim_legend_entries("clients don't retry", *notes * (row_height > 1))
+    if reason := failed_reads_text(comparison):  # The other entries remain if they fit.
+        legend.insert(0, [(reason, "")])
     role = "bad" if losing else "good"
     inner = paint_panel(frame, box, "Results", status=(status,), status_role=role, legend=legend)
     if not inner.height:
