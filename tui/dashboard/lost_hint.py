@@ -40,7 +40,8 @@ _POLL_S: Final = 0.01
 _DETECTION_US: Final = 4_300 * MS
 _HINT_US: Final = 5_500 * MS
 _WIPE_US: Final = 4_200 * MS
-_RESULT_US: Final = 6 * SECOND
+_RESTART_US: Final = 4 * SECOND
+_RESULT_US: Final = 4 * SECOND
 """Reading times of the steps. The first three must end before the killed node leaves the ring."""
 _PATIENCE_US: Final = 15 * SECOND
 """Longest wait for the effect of a step."""
@@ -166,11 +167,12 @@ class LostHintExperiment:
         if reads:
             await self._read_all_replicas(victim)
         await self._wait_for(lambda: self._copy_on(victim).is_newest, f"{victim} wasn't repaired")
+        await self._finish_step(_RESTART_US)
         intended = MECHANISMS["read repair" if reads else "anti-entropy"]
         for arrival in self._copy_on(victim).arrivals[-1:]:
             if (actual := MECHANISMS[arrival.kind]) is not intended:
                 self.problem = f"{actual.name} reached {victim} before {intended.name.lower()} did."
-                self._begin_step(self.problem)
+        self._begin_step(self.problem or f"Look at how {victim} was repaired.")
         await self._finish_step(_RESULT_US)
 
     async def _read_all_replicas(self, victim: NodeId) -> None:
