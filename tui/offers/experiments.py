@@ -31,11 +31,12 @@ def possible_experiments(scene: Scene, *, may_wipe: bool) -> list[ExperimentName
     the dashboard may erase a disk.
     """
     view, assessment = scene.view, assess(scene.view, scene.now)
-    nodes = len(members_of(view))
+    members = members_of(view)
+    nodes, owners = len(members), sum(view.nodes[name].drain is None for name in members)
     is_masterless = assessment.architecture == "masterless"
     has_key = is_masterless and bool(view.followed.key)
     replicas = assessment.ring.replicas if assessment.ring is not None else nodes
-    can_keep_hint = has_key and 1 < replicas < nodes
+    can_keep_hint = has_key and 1 < replicas < owners
     can_lose_hint = can_keep_hint and may_wipe and can_survive_lost_hint(view, scene.now)
     is_possible: dict[ExperimentName, bool] = {
         "failure": nodes > 1 and not can_keep_hint,  # The hint's experiment has a failure too.

@@ -178,6 +178,20 @@ async def test_kill_acts_on_the_node_that_the_user_has_just_selected() -> None:
     assert [name for name, host in run.world.hosts.items() if host.node is None] == ["n2"]
 
 
+async def test_frozen_display_leads_back_to_the_live_demo() -> None:
+    run = ReaderRun()
+    run.dashboard.feed.playback.apply_command("freeze", run.now)
+    await run.wait_for("press  L  to return")
+    run.press("c")
+    await run.wait_for("kill n1")
+
+
+@pytest.mark.slow
+def test_drained_nodes_cannot_keep_a_hint() -> None:
+    run = ReaderRun().run("drain n4", 3, "drain n5", 3)
+    assert "hint" not in possible_experiments(run.scene, may_wipe=True)
+
+
 async def test_repeated_c_adds_no_second_fault() -> None:
     run = ReaderRun()
     run.progress.seen |= {"hint", "fork", "anti-entropy", "read repair"}

@@ -35,7 +35,7 @@ _FRAME_US_MAX: Final = SECOND
 _EFFECT_US: Final = 3 * SECOND
 """Time in which the nodes' reports show the effect of a performed step."""
 _WHY_BOTH: Final = "Read repair acts at once, but only anti-entropy repairs unread keys."
-_NO_PATH: Final = "Only the live demo suggests steps."
+_NO_PATH: Final = "No step is offered here."
 _NOTHING_TO_DO: Final = "There is no step to perform yet."
 
 
@@ -65,9 +65,12 @@ class Guide:
 
     def lead(self, scene: Scene, size: tuple[int, int]) -> Scene:
         """Choose the step for the next frame, and return the scene with its line."""
-        if not scene.is_own_demo or scene.frozen or scene.stepping is not None:
+        if not scene.is_own_demo or scene.stepping is not None or scene.walk is not None:
             self.step = None
             return scene
+        if scene.frozen:  # The past must not change the progress.
+            self.step = next_step(scene, self._state.selection.screen, self.progress, size)
+            return replace(scene, path=path_line(scene, self.step, self.progress))
         scene = self._end_selection_after_recovery(scene)
         self.progress.may_wipe = self._lost_hint.writer is not None
         step = self._choose_step(scene, size)

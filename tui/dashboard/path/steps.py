@@ -9,7 +9,7 @@ from cluster.values.fault_actions import FaultAction
 from tui.commands import PressKey
 from tui.dashboard.path.fault_steps import fault_step, key_label
 from tui.dashboard.path.model import Progress, Step, press
-from tui.keys import PROGRAM
+from tui.keys import PROGRAM, STARTING_US
 from tui.names import SCREEN_TITLES, Action, ScreenName
 from tui.offers.experiments import EXPERIMENTS, ExperimentName, possible_experiments
 from tui.offers.faults import split_offers
@@ -30,6 +30,8 @@ _REPAIR_PICTURES: Final = frozenset(("hint", "anti-entropy", "read repair"))
 
 def next_step(scene: Scene, screen: ScreenName, progress: Progress, size: tuple[int, int]) -> Step:
     """Return the step to offer on a screen. `size` is that of a tab without the step's line."""
+    if scene.frozen:
+        return press("live", PressKey("live"), "to return to the live demo", "to return")
     if scene.simulated is not None and scene.simulated.paused:
         return press("freeze", PressKey("freeze"), "to run the simulation")
     if scene.experiment_step:
@@ -101,7 +103,10 @@ def _step_of_tab(scene: Scene, screen: ScreenName, progress: Progress) -> Step |
 def _wait_for_start(scene: Scene, progress: Progress) -> Step | None:
     view = scene.view
     awaits_value = bool(view.followed.key) and not (view.followed.was_stored or scene.followed_key)
-    if view.marks or not (awaits_value or is_forming(view, scene.now)):
+    # A node that is added at once belongs to the initial cluster, so no join would be drawn.
+    is_young = all(scene.now < node.started_at + STARTING_US for node in view.nodes.values())
+    is_starting = awaits_value or is_young or is_forming(view, scene.now)
+    if view.marks or view.episodes.ids or not is_starting:
         return None
     return progress.wait_for("start", "Wait for the cluster to form.")
 
@@ -165,7 +170,7 @@ def _first_step(scene: Scene, progress: Progress, name: ExperimentName) -> Step 
             step = _open("compare", "to compare this design with four others", "to compare designs")
             return step._replace(is_between=progress.attempt != name)
     if step is None:
-        wait = progress.wait_for("health", "Wait until the cluster is healthy.")
+        wait = progress.wait_for("health", "Wait until the next experiment is safe.")
         return wait._replace(is_between=True) if wait is not None else None
     return step._replace(experiment=name, is_between=True)
 

@@ -125,7 +125,7 @@ def paint_footer(
     actions = tuple(
         a for a in footer_actions(scene, screen) if not only_actions or a.actions[0] in only_actions
     )
-    if scene.experiment_step and scene.path is None and not (scene.notice or scene.frozen):
+    if scene.experiment_step and scene.path is None and not scene.notice:
         scene = replace(scene, notice=scene.experiment_step)
     message = _footer_message(frame, scene)
     notice, width = f"{SETS[scene.glyphs].here} {message}", frame.width - 2

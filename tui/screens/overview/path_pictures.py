@@ -11,6 +11,7 @@ from tui.status.details.write_steps import Step
 from tui.status.stories.last_join import is_latest_change_a_join
 from tui.view.model import ClusterView
 
+_COPIES: Final[tuple[MarkKind, ...]] = ("followed copy", "replicas copied")
 _DETECTION: Final[tuple[MarkKind, ...]] = ("unanswered ping", "opinion", "no master")
 
 
@@ -25,7 +26,7 @@ def path_pictures(view: ClusterView, now: int, steps: Iterable[Step]) -> set[str
                 pictures.add("anti-entropy")
             elif meaning.kind == "followed repair" and meaning.code in READ_REPAIRS:
                 pictures.add("read repair")
-            elif meaning.kind == "followed copy" and is_latest_change_a_join(view, now):
+            elif meaning.kind in _COPIES and is_latest_change_a_join(view, now):
                 pictures.add("join")
             elif meaning.kind in _DETECTION:
                 pictures.add("failure")
