@@ -24,7 +24,12 @@ REMEMBERED_PINGS: Final = 30
 duration wouldn't suit every cluster, because the probe interval depends on the profile and on the
 node's health.
 """
-REMEMBERED_US: Final = 90_000_000
+GAP_US: Final = 90_000_000
+"""Longest calm within one unstable period, in microseconds."""
+REMEMBERED_US: Final = 480_000_000
+"""Microseconds for which a lost probe or a stall is kept. `status` mentions an unstable period for
+five minutes, and needs the entries of the period's last two gaps to recognize it.
+"""
 ENTRIES_MAX: Final = 128
 """Maximum number of lost probes, and of stalls."""
 
@@ -104,7 +109,7 @@ class LinkEvidence(Struct, frozen=True):
                 is_soon = heard_at <= self.unanswered.get(peer, -CONTACT_US) + CONTACT_US
                 pings = REMEMBERED_PINGS if is_soon else 0
                 evidence = evidence._with_lost(LostProbe(peer, missed_at, pings, since, heard_at))
-            elif missed_at < at - REMEMBERED_US:
+            elif missed_at < at - GAP_US:
                 evidence = evidence._without_silence_of(peer)
         if report.lag_us < STALL_US:
             return evidence
