@@ -18,6 +18,7 @@ from tests.api.fake_node import FakeNode, exchange, http, parse, window
 from tests.world import World
 
 N1, N3 = NodeId("n1"), NodeId("n3")
+PAGE = (Path(__file__).parents[2] / "docs/operations/monitoring.md").read_text("utf-8")
 
 
 def watched() -> tuple[World, FakeNode]:
@@ -91,9 +92,17 @@ async def test_manual_lists_exactly_the_exported_metrics() -> None:
     async with window(node) as address:
         body = parse(await exchange(address, http("GET", "/metrics")))[2].decode()
     exported = set(re.findall(r"^# TYPE (masterless_\w+)", body, re.MULTILINE))
-    page = (Path(__file__).parents[2] / "docs/operations/monitoring.md").read_text("utf-8")
-    listed = set(re.findall(r"^\| `(masterless_\w+)", page, re.MULTILINE))
+    listed = set(re.findall(r"^\| `(masterless_\w+)", PAGE, re.MULTILINE))
     assert exported == listed
+
+
+def test_no_alert_advises_a_destructive_step() -> None:
+    """A rule can't distinguish a network split from a loss, so it leaves such steps to `status`."""
+    actions = dict(re.findall(r"alert: (\w+).*?action: ([^\n]+)", PAGE, re.DOTALL))
+    assert len(actions) == PAGE.count("- alert:")
+    destructive = re.compile(r"restore|forget|accept|replace|wipe|empty|delete", re.IGNORECASE)
+    assert not list(filter(destructive.search, actions.values()))
+    assert re.match(r"Start or reconnect .* status", actions["MasterlessDataLost"])
 
 
 async def test_node_that_receives_partitions_is_alive_but_not_ready() -> None:

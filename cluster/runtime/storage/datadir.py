@@ -245,8 +245,8 @@ def _check_identity(path: Path, expected: NodeIdentity, stored: NodeIdentity) ->
     if stored.format != expected.format:
         raise StoreError(
             f"{path} uses storage format {stored.format}, but this version requires format "
-            f"{expected.format}. Choose an empty --data directory, and the other nodes will "
-            "restore the data.",
+            f"{expected.format}. Use the version that wrote it. If other running nodes have the "
+            "data, you can choose an empty --data directory instead.",
             kind="other-format",
         )
     if stored.partitions != expected.partitions:

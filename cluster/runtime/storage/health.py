@@ -100,9 +100,12 @@ class DiskHealth:
             exists = False
         except OSError:
             exists = True  # The state is unknown. The next write reports any disk error.
-        self._missing_file_error = "" if exists else (
-            f"{DIRECTORY_GONE}: {self._path} was deleted, moved or unmounted " "while the node was running. Restore the directory, or restart the node so " "that the other nodes restore its data (one node at a time)"
-        )  # fmt: skip
+        message = (
+            f"{DIRECTORY_GONE}: {self._path} was deleted, moved or unmounted while the node was "
+            "running. Put the directory back. If it is lost and other nodes have the data, restart "
+            "the node so that they restore it (one node at a time)"
+        )
+        self._missing_file_error = "" if exists else message
         return self._missing_file_error
 
     @property
