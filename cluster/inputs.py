@@ -20,7 +20,7 @@ from cluster.values.members import Address, NodeId
 from cluster.values.pipelines import FlowSpec
 from cluster.values.request_errors import RequestService
 from cluster.values.room_jobs import WorkerReport
-from cluster.values.snapshot import PathProblem
+from cluster.values.snapshot import DiskUsage, PathProblem
 
 RequestId = NewType("RequestId", int)
 """Identifier of a request. The driver chooses it, and it is unique among the pending requests."""
@@ -391,6 +391,8 @@ class ProcessMeasured(Struct, frozen=True):
     """The short cause of `disk_error`, without advice."""
     commit_us: int = 0
     """Duration of the latest disk commit, or 0 if the disk was idle since the previous measurement."""
+    disk_usage: DiskUsage | None = None
+    """The latest measurement of the disk, or None if the driver has none."""
 
 
 Input = (

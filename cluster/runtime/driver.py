@@ -356,6 +356,7 @@ class Driver:
                 disk_full=self._store.health.is_full,
                 disk_cause=self._store.health.last_error_cause,
                 commit_us=self._store.commit_timer.take_sample_us(),
+                disk_usage=self._store.usage.latest,
             )
         )
         self._lag_us = 0

@@ -259,6 +259,14 @@ class RecentOperations(Struct, frozen=True, array_like=True, gc=False):
 
 NO_OPERATIONS: Final = RecentOperations()
 
+
+class DiskUsage(Struct, frozen=True, array_like=True, gc=False):
+    """The size of a node's data file, and the space on its disk that the node may still use."""
+
+    data_bytes: int
+    free_bytes: int
+
+
 TransferState = Literal["queued", "running", "waiting", "cancelled"]
 
 

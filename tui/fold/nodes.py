@@ -101,6 +101,7 @@ def _with_reported_state(
         refusal=report.disk_error or node.refusal,
         disk_full=report.disk_full if report.disk_error else node.disk_full,
         disk_cause=report.disk_cause if report.disk_error else node.disk_cause,
+        disk_usage=report.disk_usage,
         new_disks=report.new_disks,
         unproven=report.unproven,
         lost_partitions=report.lost_partitions,

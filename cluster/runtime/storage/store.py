@@ -63,6 +63,7 @@ from cluster.runtime.storage.layout import (
     record_key,
     strip_checksum,
 )
+from cluster.runtime.storage.usage import UsageMeter
 from cluster.values.members import NodeId
 from cluster.values.versions import EMPTY, POSITION_BYTES, Record, merkle_leaf_range
 
@@ -155,6 +156,7 @@ class Store:
             self._cleanup = cleanup.pop_all()
         self.epoch = self.identity.epoch
         self.health = DiskHealth(path, self._call_in_loop)
+        self.usage = UsageMeter(path)
         self._count = CommitCount(path, self.identity, self._env.info()["last_txnid"])
         self._commits = 0
         self.commit_timer = CommitTimer()
@@ -215,6 +217,7 @@ class Store:
         if on_corruption is not None:
             self._on_corruption = on_corruption
         self._thread.start()
+        self.usage.start()
         if self._queued.tokens:
             self._commit_scheduled = True
             call_soon(self._commit)
@@ -244,6 +247,7 @@ class Store:
 
     def close(self) -> None:
         """Commit the queued writes, close the database and unlock the data directory."""
+        self.usage.stop()
         if self._thread.is_alive():
             batch, self._queued = self._queued, WriteBatch()
             self._work.put(batch)

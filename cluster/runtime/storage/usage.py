@@ -1,0 +1,41 @@
+"""Measures the size of a node's data and the free space on its disk."""
+
+from __future__ import annotations
+
+import os
+import threading
+from pathlib import Path
+from typing import Final
+
+from cluster.runtime.storage.datadir import DATA_FILE
+from cluster.values.snapshot import DiskUsage
+
+INTERVAL_S: Final = 1.0
+
+
+class UsageMeter:
+    """A thread that measures a data directory, because a hung file system would block the event loop."""
+
+    def __init__(self, path: Path) -> None:
+        self.latest: DiskUsage | None = None
+        """The latest measurement, or None if there is none yet or it failed."""
+        self._file = path / DATA_FILE
+        self._stopped = threading.Event()
+
+    def start(self) -> None:
+        threading.Thread(target=self._measure_until_stopped, name="usage", daemon=True).start()
+
+    def stop(self) -> None:
+        self._stopped.set()
+
+    def _measure_until_stopped(self) -> None:
+        while not self._stopped.is_set():
+            self.latest = self._measure()
+            self._stopped.wait(INTERVAL_S)
+
+    def _measure(self) -> DiskUsage | None:
+        try:
+            file, disk = os.stat(self._file), os.statvfs(self._file)
+        except OSError:
+            return None  # `DiskHealth` reports a missing file.
+        return DiskUsage(data_bytes=file.st_size, free_bytes=disk.f_bavail * disk.f_frsize)
