@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from cluster.config import DEMO, ArchitectureConfig, ArchitectureName
+from cluster.config import DEMO, LAN, ArchitectureConfig, ArchitectureName
 from cluster.inputs import ForgetCommand
 from cluster.membership import membership, probe
 from cluster.messages import (
@@ -13,6 +13,7 @@ from cluster.messages import (
     DeleteRequest,
     GetRequest,
     Gossip,
+    PushPull,
     PutRequest,
     ReadResponse,
     Refusal,
@@ -172,6 +173,54 @@ def test_minority_that_forgets_the_majority_affects_only_itself() -> None:
     assert {node.name for node in world.live()} >= {"n2", "n3", "n4", "n5"}
     assert read(world, "n3", b"key") == {b"v"}
     assert world.node("n1").replica.read(partition_of(b"key", 64), b"key") == EMPTY
+
+
+@pytest.mark.parametrize("is_restart", [False, True])
+def test_new_process_drops_a_forgotten_member_as_soon_as_its_peers(is_restart: bool) -> None:
+    world = World(4, config=LAN)
+    world.until(world.agreed, 10, "a ring")
+    world.kill("n3")
+    world.until(lambda: world.all_see("n3", MemberState.DEAD), 40)
+    name = "n4" if is_restart else "n5"
+    if is_restart:
+        world.kill(name)
+    world.start(name, ("n1",))
+    world.run(1)
+    assert forget(world, "n1", "n3") is None
+    world.run(2)
+    assert all("n3" not in node.placement.ring.members for node in world.live())
+
+
+@pytest.mark.parametrize("has_heard", [False, True])
+@pytest.mark.parametrize("reported", [MemberState.SUSPECT, MemberState.DEAD])
+def test_only_an_unheard_suspect_that_a_peer_calls_dead_can_be_forgotten(
+    reported: MemberState, has_heard: bool
+) -> None:
+    one = Lone("n2", "n3")
+    if has_heard:
+        one.hear(packet("n3", Gossip()))
+    members = PushPull((claim("n2"), claim("n3", reported)), answer=True, partitions=64)
+    one.hear(packet("n2", members))
+    assert one.belief("n3").state is MemberState.SUSPECT
+    one.hear(packet("n2", Gossip(), claim("n3", MemberState.LEFT, accuser=NodeId("n2"))))
+    is_accepted = reported is MemberState.DEAD and not has_heard
+    assert one.belief("n3").is_forcibly_removed == is_accepted
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", range(1, 7))
+def test_restarted_node_does_not_adopt_a_minoritys_forget_of_a_live_member(seed: int) -> None:
+    world = World(5, seed=seed)
+    world.until(world.agreed, 10, "a ring")
+    world.partition(("n1",), ("n2", "n3", "n4", "n5"))
+    world.until(lambda: world.sees("n1", "n3") is MemberState.DEAD, 20)
+    assert forget(world, "n1", "n3") is None
+    world.kill("n4")
+    world.heal()
+    world.start("n4", ("n1",))
+    world.run(10)
+    for name in ("n2", "n3", "n4", "n5"):
+        assert "n3" in world.node(name).placement.ring.members
 
 
 def test_number_of_forgotten_members_is_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
