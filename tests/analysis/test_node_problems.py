@@ -94,6 +94,12 @@ def test_harmless_report_is_neither_a_problem_nor_an_alarm(fields):
     assert not assess_health(view, view.at).alarms
 
 
+def test_node_that_is_no_founder_needs_no_vote():
+    *founders, other = snapshots_with({"voting": VOTER})
+    voting = VotingState((N1, N2), "non-voter", established=True)
+    assert not exported([*founders, replace(other, payload=replace(other.payload, voting=voting))])
+
+
 def test_discarded_write_is_exported_across_a_restart_until_it_is_accepted():
     cluster = LateObserver(Schedule([], nodes=3, architecture="failover"))
     cluster.simulation.client("n1").put("cart", b"tea")
