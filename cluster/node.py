@@ -547,17 +547,13 @@ class Node:
     # --- requests -----------------------------------------------------------------------------
 
     def _on_request(self, event: RequestReceived) -> None:
+        if self.members.options.is_contested and self._try_reject_as_misconfigured(event):
+            return
         match event.request:
             case GetRequest() | PutRequest() | DeleteRequest() | UpdateRequest() as request:
                 self.coordinator.handle_request(ReplyTo(event.id), request)
-            case JoinCommand(address):
-                self._handle_join_request(event.id, address)
-            case LeaveCommand():
-                self.departure.leave(event.id, drain=self.policy.merges)
-            case DrainCommand(on):
-                self._handle_drain_request(event.id, draining=on)
-            case ForgetCommand(names):
-                self._forget_members(event.id, names)
+            case JoinCommand() | LeaveCommand() | DrainCommand() | ForgetCommand() as command:
+                self._change_membership(event.id, command)
             case AcceptLossCommand(partitions):
                 self._accept_loss(event.id, partitions)
             case TransferCommand() as command:
@@ -573,6 +569,37 @@ class Node:
             case request:
                 self.topics.handle_request(event.id, request)
                 self.rooms.on_subscribers_changed()
+
+    def _change_membership(
+        self,
+        request_id: RequestId,
+        command: JoinCommand | LeaveCommand | DrainCommand | ForgetCommand,
+    ) -> None:
+        match command:
+            case JoinCommand(address):
+                self._handle_join_request(request_id, address)
+            case LeaveCommand():
+                self.departure.leave(request_id, drain=self.policy.merges)
+            case DrainCommand(on):
+                self._handle_drain_request(request_id, draining=on)
+            case ForgetCommand(names):
+                self._forget_members(request_id, names)
+
+    def _try_reject_as_misconfigured(self, event: RequestReceived) -> bool:
+        """Reject a request for a key or a room if this node has the wrong architecture. An operator
+        can still read the node's own copy of a key.
+        """
+        request, refusal = event.request, self.members.options.refusal()
+        if refusal is None or (isinstance(request, GetRequest) and request.here):
+            return False
+        if isinstance(request, GetRequest | PutRequest | DeleteRequest | UpdateRequest):
+            self._out.count_error("keys", refusal.error, request.key)
+        elif isinstance(request, RoomRequest):
+            self._out.count_error("rooms", refusal.error, request.room.encode())
+        elif not isinstance(request, RoomsQuery):
+            return False
+        self._out.reply(event.id, refusal)
+        return True
 
     def _handle_join_request(self, request_id: RequestId, address: Address) -> None:
         if len(self.placement.ring.members) == 1:

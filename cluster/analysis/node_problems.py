@@ -34,6 +34,7 @@ def problems_by_code(state: SnapshotTaken) -> dict[str, bool]:
         "disk-error": bool(state.disk_error),
         "disk-hung": is_disk_hung(state.recent),
         "founders-differ": bool(voting and voting.conflicts),
+        "ring-options-differ": state.options_differ,
         "founder-without-vote": bool(
             voting and state.name in voting.founders and not voting.can_vote
         ),

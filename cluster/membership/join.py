@@ -32,7 +32,7 @@ from cluster.messages import NOWHERE, Gossip, Packet, PushPull
 from cluster.outbox import Outbox
 from cluster.values.losses import Loss, awaited_members
 from cluster.values.members import NOBODY, Address, Claim, MemberState, NodeId
-from cluster.values.ring_options import differing_options, ring_options
+from cluster.values.ring_options import differing_options
 from cluster.values.snapshot import OtherClusterRelation
 
 NOTICE_INTERVAL_US = 200_000
@@ -64,8 +64,7 @@ class MemberListSync:
         """Seeds that responded as a member that is known under another address."""
         self._refused_at = -NOTICE_INTERVAL_US
         self._partitions = out.config.ring.partitions
-        architecture, replicas = out.config.architecture, out.config.ring.replicas
-        self._ring_options = ring_options(architecture.kind, replicas, architecture.founders)
+        self._ring_options = members.options.own_options
         self._notified_at: dict[NodeId, int] = {}
         self._refuted_at: dict[NodeId, int] = {}
         self._reconnector = Reconnector(out, config, members.roster, rng, self._try_reconnect)
@@ -283,6 +282,8 @@ class MemberListSync:
             self._members.apply_peer_update(
                 claim, "gossip" if claim.name == sender else "pushpull", sender, evidence
             )
+        if sender_claim is not None and sender != self._members.me:
+            self._record_ring_options(sender_claim, body.ring_options)
         is_join_request = body.joins and not body.answer
         # A node that asks to join has only the data of its own cluster.
         if body.whole and not is_join_request:
@@ -290,6 +291,15 @@ class MemberListSync:
             awaited = awaited_members((*self.losses(), *(body.losses or ())))
             if self._members.replaced.mark_recovered(sender, awaited):
                 self.on_all_whole()
+
+    def _record_ring_options(self, sender: Claim, options: str) -> None:
+        """Count a peer's options. If they differ, ask the other peers for theirs at once."""
+        votes = self._members.options
+        votes.record(sender.name, sender.epoch, options)
+        if votes.differs_from(sender.name):
+            for name in self._members.peers(MemberState.ALIVE):
+                if votes.options_of(name) is None:
+                    self._push_pull_rate_limited(name)
 
     def _is_unadmitted(self, sender: Claim, evidence: SenderEvidence) -> bool:
         """Return whether the sender might be a copy of a running node, so that its commit count and

@@ -90,6 +90,8 @@ class Suspicions:
         self._active: dict[NodeId, _Suspicion] = {}
         self.refused_at: dict[NodeId, int] = {}
         """Time at which each member last refused a connection."""
+        self.reported_dead: dict[NodeId, tuple[int, int, int]] = {}
+        """For each member, the precedence of the suspect record that stands for a peer's "dead"."""
 
     def start_suspecting(self, claim: Claim) -> None:
         """Start suspecting a member of having failed, and set the timer for declaring it dead.

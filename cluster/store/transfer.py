@@ -478,6 +478,8 @@ class Transfers:
         transfer.number = page.number
         transfer.requests.clear()
         if page.refused:
+            if self._members.options.differs_from(sender):
+                transfer.unresponsive.add(sender)  # Its ring won't match, so try other sources.
             self._stop_fetching_from_source(transfer)
             self._set_waiting(transfer, page.refused)
             return  # The retry timer repeats the request.

@@ -1,7 +1,8 @@
 """The options from which a node computes its ring, and which must therefore match on all nodes.
 
 A node with other options still joins, so that existing data directories keep starting. Nodes and
-`status` report the difference. Another number of partitions or other voters prevent the join instead.
+`status` report the difference, and a node with the wrong architecture serves no clients. Another
+number of partitions or other voters prevent the join instead.
 """
 
 from __future__ import annotations
@@ -20,6 +21,11 @@ def ring_options(architecture: ArchitectureName, replicas: int, founders: Sequen
             return f"--architecture {architecture} --founders (starting with {founders[0]})"
         case "failover" | "majority":
             return f"--architecture {architecture}"
+
+
+def without_replicas(options: str) -> str:
+    """Return the options that name the architecture and a fixed master."""
+    return options.partition(" --replicas")[0]
 
 
 def differing_options(options: str, other: str) -> str:

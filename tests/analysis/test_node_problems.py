@@ -115,10 +115,11 @@ def test_discarded_write_is_exported_across_a_restart_until_it_is_accepted():
 
 
 def test_every_code_is_documented_and_has_one_alert():
-    assert problems_by_code(healthy_snapshots("masterless")[0].payload).keys() == REPORTS.keys()
+    codes = {*REPORTS, "ring-options-differ"}  # test_ring_options.py compares it with `status`.
+    assert problems_by_code(healthy_snapshots("masterless")[0].payload).keys() == codes
     patterns = re.findall(r'masterless_problem\{code=~?"(.*?)"\}', PAGE)
     patterns.append("disk-error")  # Its rule uses `masterless_disk_refusing`, which old nodes have.
-    for code in REPORTS:
+    for code in codes:
         assert f"`{code}`" in PAGE
         assert sum(bool(re.fullmatch(pattern, code)) for pattern in patterns) == 1, code
 

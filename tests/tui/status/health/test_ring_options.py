@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
+from cluster.analysis.node_problems import problems_by_code
 from cluster.config import DEMO, ArchitectureConfig, apply_architecture_quorums
 from cluster.facts import PulseReported
 from cluster.inputs import SnapshotQuery
@@ -14,6 +15,13 @@ from tests.world import World
 from tui.fold.fold import fold
 from tui.status.health.findings import assess_health
 from tui.view.model import ClusterView
+
+
+def _exporting_nodes(cluster: DrillCluster) -> set[str]:
+    snapshots = cluster._snapshots()
+    return {
+        each.node for each in snapshots if problems_by_code(each.payload)["ring-options-differ"]
+    }
 
 
 @pytest.mark.parametrize(
@@ -35,6 +43,7 @@ def test_status_and_log_name_the_option_until_the_node_is_restarted(changes, opt
     assert option in alarm.cause
     assert "--replicas 3" in alarm.next_step
     assert not report.effect.outcomes
+    assert _exporting_nodes(cluster) == {"n1", "n2", "n3", "n4"}
     reports = [each for each in cluster._facts if isinstance(each.payload, PulseReported)]
     assert {each.node for each in reports if option in each.payload.options_warning} > {"n4"}
 
@@ -42,6 +51,7 @@ def test_status_and_log_name_the_option_until_the_node_is_restarted(changes, opt
     cluster.play([("kill", "n4"), ("start", "n4"), 4])
     assert not assess_health(cluster.view_from(Vantage("all")), cluster.now).alarms
     assert set(cluster.probe().values()) == {SERVED}
+    assert not _exporting_nodes(cluster)
 
 
 @pytest.mark.parametrize("reported", [3, 0])
