@@ -47,6 +47,10 @@ _SUBCOMMAND_HELP: Final = {
     "delete": "Delete a key",
     "update": "Update a CRDT value, such as a counter, set or map",
 }
+_CONTEXT_HELP: Final = {
+    "put": "Causal context printed by an earlier get. The write replaces only the versions that this get returned (default: keep all existing versions)",
+    "delete": "Causal context printed by an earlier get, whose versions are deleted (default: read the key first)",
+}
 
 
 def add_kv_command(commands: Commands) -> None:
@@ -82,12 +86,12 @@ def add_kv_command(commands: Commands) -> None:
             metavar=letter.upper(),
             help=f"Number of nodes that must {role} (default: a majority of the replicas)",
         )
-        if verb in ("put", "delete"):
+        if verb in _CONTEXT_HELP:
             sub.add_argument(
                 "--context",
                 type=parse_header_value,
-                default="",
-                help="Causal context printed by an earlier get. The write replaces only the versions that this get returned (default: keep all existing versions)",
+                default="" if verb == "put" else None,
+                help=_CONTEXT_HELP[verb],
             )
         sub.add_flag("--json", "Print the response as JSON, including the replicas that responded")
         sub.set_defaults(run=kv_command, verb=verb)
@@ -189,8 +193,8 @@ def _is_valid_causal_context(text: str) -> bool:
 
 
 def _send_kv_request(args: argparse.Namespace) -> KeyResult:
-    """Send the request. A write without `--context` uses an empty causal context, so it replaces no
-    existing version.
+    """Send the request. Without `--context`, a put replaces no existing version, and a delete removes
+    the versions that the client reads first.
     """
     from cluster.client.errors import ClientError
 
@@ -212,7 +216,7 @@ def _send_kv_request(args: argparse.Namespace) -> KeyResult:
             if args.verb == "delete":
                 return client.delete(key, context=args.context, w=args.quorum)
         except ClientError as error:
-            if error.code != "bad header" or _is_valid_causal_context(args.context):
+            if error.code != "bad header" or _is_valid_causal_context(args.context or ""):
                 raise
             message = (
                 f"invalid --context {args.context!r}. Pass the context that `{args.prog} kv get` "

@@ -90,13 +90,12 @@ def kv_stderr_lines(
         remaining = parse_json(response.body).get("siblings", 0) - (response.verb == "put")
         if remaining > 0:
             outcome = (
-                "The new value was stored as a sibling of the existing value"
+                "The new value was stored as a sibling of the existing value, because a write "
+                "replaces only the versions in its --context"
                 if response.verb == "put"
-                else "The existing value was not deleted"
+                else "A value was not deleted, because a deletion removes only the versions that "
+                "were read before it"
             )
-            notes.append(
-                f"{outcome}, because a write replaces only the versions in its --context. To "
-                "see the current values, run:"
-            )
+            notes.append(f"{outcome}. To see the current values, run:")
             notes.append(command_line("get", quote(key), f"--at {address}"))
     return notes
