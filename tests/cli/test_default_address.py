@@ -62,7 +62,7 @@ def test_the_list_has_only_running_nodes_and_is_private(listing: ClusterListing)
 
 
 @pytest.mark.usefixtures("no_requests")
-@pytest.mark.parametrize("command", READERS)
+@pytest.mark.parametrize("command", [*READERS, "kv get a", "rooms", "flow"])
 def test_a_stale_file_is_deleted_and_its_address_is_not_used(
     listing: ClusterListing, capsys: pytest.CaptureFixture[str], command: str
 ) -> None:
@@ -71,7 +71,7 @@ def test_a_stale_file_is_deleted_and_its_address_is_not_used(
     content = file.read_bytes()
     listing.close()
     file.write_bytes(content)
-    assert masterless.main([command]) == 2
+    assert masterless.main(command.split()) == 2
     output = capsys.readouterr()
     assert (output.out, "masterless demo" in output.err) == ("", True)
     assert not file.exists()
@@ -197,6 +197,29 @@ def test_commands_that_change_a_cluster_need_an_address(listing: ClusterListing,
     assert raised.value.code == 2
 
 
+@pytest.mark.usefixtures("no_requests")
+@pytest.mark.parametrize(
+    ("line", "lacks_only_an_address"),
+    [
+        ("kv put a b", True),
+        ("kv put -- -a b", True),
+        ("room friday close", True),
+        ("flow stop quiz", True),
+        ("kv put a", False),
+        ("kv put a b --at nowhere", False),
+        ("room 7500", False),
+        ("drain", False),
+    ],
+)
+def test_a_write_names_the_missing_option_even_without_a_cluster(
+    capsys: pytest.CaptureFixture[str], line: str, lacks_only_an_address: bool
+) -> None:
+    with pytest.raises(SystemExit) as raised:
+        masterless.main(line.split())
+    assert raised.value.code == 2
+    assert ("--at HOST:PORT" in capsys.readouterr().err) == lacks_only_an_address
+
+
 @pytest.mark.parametrize("prog", ["./demo.sh", "masterless"])
 def test_the_examples_of_the_help_need_no_argument(prog: str) -> None:
     help_text = masterless.parser(["--help"], prog).format_help()
@@ -243,6 +266,9 @@ def test_several_clusters_are_listed_and_a_reused_port_is_not_followed(
         _, *choices = capsys.readouterr().err.splitlines()
         commands = [shlex.split(choice, comments=True) for choice in choices]
         assert sorted(commands) == sorted(["masterless", "ring", each] for each in (first, second))
+
+        assert masterless.main(["kv", "get", "a b"]) == 2
+        assert f"masterless kv get 'a b' --at {first} " in capsys.readouterr().err
 
         killed.kill()
         killed.wait()

@@ -4,13 +4,15 @@ from __future__ import annotations
 
 import argparse
 import os
-from collections.abc import Collection, Generator
+from collections.abc import Callable, Collection, Generator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Final
 
 from cluster.errors import ExitStatus
+from tui.cli.argument_types import address as parse_address
 from tui.cli.errors import EXIT_USAGE, CommandError, OptionError
 from tui.cli.http_requests import RETRY_TIMEOUT_S, send_request
+from tui.cli.options import ADDRESS_HELP, add_address_alias
 from tui.cli.output import warn
 from tui.cli.parser import CommandHandler, Parser
 
@@ -32,18 +34,36 @@ _OPTIONS_THAT_NEED_ADDRESS: Final = {
 """The name of each such option and the reason, by the option's attribute in the parsed arguments."""
 
 
-def default_to_own_cluster(parser: Parser) -> None:
-    """Make a command use the user's own cluster if its ADDRESS argument is omitted."""
+def add_optional_address(
+    command: Parser, help_text: str = ADDRESS_HELP, parse: Callable[[str], object] = parse_address
+) -> None:
+    """Add an ADDRESS argument that defaults to the user's own cluster."""
+    help_text = f"{help_text} {DEFAULT_ADDRESS_HELP}"
+    command.add_argument("address", type=parse, nargs="?", metavar="ADDRESS", help=help_text)
+    add_address_alias(command)
+    default_to_own_cluster(command)
+
+
+def default_to_own_cluster(
+    parser: Parser,
+    dest: str = "address",
+    words_before_address: Callable[[argparse.Namespace], list[str]] = lambda _args: [],
+) -> None:
+    """Make a command use the user's own cluster if its argument `dest` is omitted. An error repeats
+    the command with `words_before_address` and an address.
+    """
     run: CommandHandler = parser.get_default("run")
 
     def run_on_own_cluster(args: argparse.Namespace) -> ExitStatus:
-        if args.address is not None:
+        if getattr(args, dest) is not None:
             return run(args)
         for attribute, (option, reason) in _OPTIONS_THAT_NEED_ADDRESS.items():
             if getattr(args, attribute, None) not in (None, False):
                 raise OptionError(f"{option} requires an ADDRESS, because {reason}")
+        command = " ".join([args.command_prog, *words_before_address(args)])
         with _without_credentials():
-            args.own_cluster, args.address = _find_own_cluster(args.prog, args.command_prog)
+            args.own_cluster, address = _find_own_cluster(args.prog, command)
+            setattr(args, dest, address)
             return run(args)
 
     parser.set_defaults(run=run_on_own_cluster)
@@ -108,6 +128,18 @@ def _find_own_cluster(prog: str, command: str) -> tuple[OwnCluster, str]:
         )
     warn(f"Using {_describe(cluster)} at {address}.")
     return cluster, address
+
+
+def address_option_advice() -> str:
+    """Return the `--at` option for each of the user's clusters, for a command that never defaults."""
+    from tui.sources.own_clusters import running_clusters
+
+    choices = [
+        f"For {_describe(cluster)}, add: --at {cluster.nodes[0].http_address}"
+        for cluster in running_clusters()
+        if cluster.nodes
+    ]
+    return "\n  ".join(choices) or "Add the HTTP address of any node: --at HOST:PORT"
 
 
 def _describe(cluster: OwnCluster) -> str:

@@ -1,4 +1,4 @@
-"""Finds the command that the user meant when an address is in the wrong place.
+"""Finds the command that the user meant when an address is missing or in the wrong place.
 
 Some commands take the address as their first argument, and others take it with `--at`. A correction
 is offered only if the parser accepts it.
@@ -10,12 +10,32 @@ import argparse
 import re
 import shlex
 from collections.abc import Callable
+from typing import Final
 
 from tui.cli.argument_types import address
+from tui.cli.default_address import address_option_advice
 from tui.cli.errors import CommandError
 from tui.cli.parser import Parser, UsageError
 
 ParserFactory = Callable[[list[str]], Parser]
+_WRITING_COMMANDS: Final = ("kv", "room", "flow")
+"""The commands whose writes can go to any node, so that any address of a cluster can be suggested."""
+_SAMPLE_ADDRESS: Final = "127.0.0.1:7500"
+
+
+def missing_address_error(arguments: list[str], create_parser: ParserFactory) -> UsageError | None:
+    """Return an error with the option to add, or None unless a write lacks only its address."""
+    if len(arguments) < 2 or arguments[0] not in _WRITING_COMMANDS:
+        return None
+    if _looks_like_address(arguments[1]):
+        return None
+    end = arguments.index("--") if "--" in arguments else len(arguments)
+    completed = [*arguments[:end], "--at", _SAMPLE_ADDRESS, *arguments[end:]]
+    prog = _command_that_takes_address(_SAMPLE_ADDRESS, completed, create_parser(completed))
+    if prog is None:
+        return None
+    reason = "an address is required, because the command can change a cluster"
+    return UsageError(prog, f"{reason}. {address_option_advice()}")
 
 
 def misplaced_address_error(

@@ -7,10 +7,11 @@ from typing import Any, Final
 
 from cluster.errors import ExitStatus
 from cluster.input_limits import parse_json
+from tui.cli.default_address import add_optional_address
 from tui.cli.errors import EXIT_FAILURE, EXIT_OK, CommandError, NotANodeError, OptionError
 from tui.cli.http_requests import FailoverAddresses, make_request_sender, send_command, send_request
-from tui.cli.options import add_address_argument
-from tui.cli.output import print_result, print_streaming_line, say, warn
+from tui.cli.options import JSON_HELP
+from tui.cli.output import print_result, print_streaming_line, warn
 from tui.cli.parser import Commands, wait_a_second
 
 MODES: Final = ("unbounded", "shed", "demand")
@@ -25,12 +26,13 @@ pipeline is stalled because one of its nodes is not responding or a link between
 def add_flow_command(commands: Commands) -> None:
     command = commands.add("flow", flow_command, "Show, start or stop stream-processing pipelines")
     command.epilog = FLOW_EPILOG
-    add_address_argument(command, json=True)
+    add_optional_address(command)
+    command.add_flag("--json", JSON_HELP)
     command.add_argument(
         "act",
         nargs="?",
         choices=("start", "stop"),
-        help="Start or stop a pipeline (default: show all pipelines)",
+        help="Start or stop a pipeline, which requires an ADDRESS (default: show all pipelines)",
     )
     command.add_argument(
         "name", nargs="?", metavar="NAME", help="Name of the pipeline to start or stop"
@@ -128,15 +130,20 @@ def _start_or_stop_pipeline(args: argparse.Namespace) -> ExitStatus:
         queued = count_queued_items(_fetch_pipelines(args.address), args.name)
         send_command(args.address, "DELETE", "/flows/" + quote(args.name, safe=""))
         discarded = f" and discarded about {counted(queued, 'queued item')}"
-        say(f"Stopped pipeline {args.name}{discarded if queued else ''}.")
-        return EXIT_OK
+        message = f"Stopped pipeline {args.name}{discarded if queued else ''}."
+        return _print_outcome(args, message, discarded=queued)
     if not args.on or len(args.on) < 2:
         raise OptionError("starting a pipeline requires at least two nodes, for example --on n1 n2")
     send_command(args.address, "POST", "/flows", build_pipeline_request(args))
-    say(
-        f"Started pipeline {args.name}. To monitor it, run: {args.prog} flow {args.address} --watch"
-    )
-    return EXIT_OK
+    watch = f"{args.prog} flow {args.address} --watch"
+    return _print_outcome(args, f"Started pipeline {args.name}. To monitor it, run: {watch}")
+
+
+def _print_outcome(args: argparse.Namespace, message: str, **counts: int) -> ExitStatus:
+    from tui.cli.text.json_text import to_json
+
+    document = {"name": args.name, "action": args.act, **counts}
+    return print_result(to_json(document) if args.json else [message])
 
 
 def build_pipeline_request(args: argparse.Namespace) -> dict[str, object]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import argparse
 import os
-from collections.abc import Callable, Generator, Sequence
+from collections.abc import Generator, Sequence
 from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Final
 from cluster.errors import ExitStatus
 from tui.cli.argument_types import address, parse_seconds
 from tui.cli.commands.export import add_export_options, check_export_options, export_recording
-from tui.cli.default_address import DEFAULT_ADDRESS_HELP, default_to_own_cluster
+from tui.cli.default_address import add_optional_address
 from tui.cli.errors import (
     EXIT_FAILURE,
     EXIT_OK,
@@ -47,7 +47,7 @@ from tui.cli.options import (
     serve_errors_as_command_errors,
 )
 from tui.cli.output import print_result, warn
-from tui.cli.parser import Commands, Parser, run_async, wait_a_second
+from tui.cli.parser import Commands, run_async, wait_a_second
 from tui.cli.text.layout import output_width
 from tui.terminal import is_ansi_terminal
 
@@ -71,7 +71,7 @@ INCIDENTS_END: Final = "The exit status is 1 if any incident is still open."
 
 def add_inspection_commands(commands: Commands) -> None:
     command = commands.add("inspect", inspect_command, "Open the dashboard for a running cluster")
-    _add_optional_address(command, WHERE)
+    add_optional_address(command, WHERE)
     add_credential_options(command)
     command.add_argument(
         "--allow-faults",
@@ -88,7 +88,7 @@ def add_inspection_commands(commands: Commands) -> None:
     command = commands.add(
         "status", status_command, "Show the health of a cluster and the state of each node"
     )
-    _add_optional_address(command, WHERE)
+    add_optional_address(command, WHERE)
     command.add_flag("--json", JSON_HELP)
     add_credential_options(command)
     polling = command.add_mutually_exclusive_group()
@@ -116,7 +116,7 @@ def add_inspection_commands(commands: Commands) -> None:
     command = commands.add(
         "members", members_command, "Show each node's view of the cluster membership"
     )
-    _add_optional_address(command, WHERE)
+    add_optional_address(command, WHERE)
     command.add_flag("--json", JSON_HELP)
     add_credential_options(command)
     command.add_flag(
@@ -125,7 +125,7 @@ def add_inspection_commands(commands: Commands) -> None:
     command = commands.add(
         "ring", ring_command, "Show which nodes own each partition of the hash ring"
     )
-    _add_optional_address(command, WHERE)
+    add_optional_address(command, WHERE)
     command.add_flag("--json", JSON_HELP)
     add_credential_options(command)
     command.add_argument(
@@ -142,7 +142,7 @@ def add_inspection_commands(commands: Commands) -> None:
         "incidents", incidents_command, "List node failures and the stages of their recovery"
     )
     help_text = f"{ADDRESS_HELP}. It can also be FILE.rec, a recording of any system"
-    _add_optional_address(command, help_text, _parse_address_or_recording)
+    add_optional_address(command, help_text, _parse_address_or_recording)
     formats = command.add_mutually_exclusive_group()
     formats.add_argument("--json", action="store_true", help=JSON_HELP)
     formats.add_argument(
@@ -151,15 +151,6 @@ def add_inspection_commands(commands: Commands) -> None:
         help="Print a report for a ticket, with the impact, the observed cause, the stages, their diagrams and a timeline",
     )
     command.epilog = INCIDENTS_END
-
-
-def _add_optional_address(
-    command: Parser, help_text: str, parse: Callable[[str], str | Path] = address
-) -> None:
-    help_text = f"{help_text} {DEFAULT_ADDRESS_HELP}"
-    command.add_argument("address", type=parse, nargs="?", metavar="ADDRESS", help=help_text)
-    add_address_alias(command)
-    default_to_own_cluster(command)
 
 
 def _parse_address_or_recording(text: str) -> str | Path:

@@ -6,6 +6,7 @@ import argparse
 import json
 import os
 import re
+import shlex
 import sys
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final
@@ -13,10 +14,12 @@ from typing import TYPE_CHECKING, Final
 from cluster.errors import ExitStatus
 from cluster.input_limits import parse_json
 from tui.cli.argument_types import (
+    address,
     parse_header_value,
     parse_replica_count,
     read_standard_input,
 )
+from tui.cli.default_address import DEFAULT_ADDRESS_HELP, default_to_own_cluster
 from tui.cli.errors import (
     EXIT_FAILURE,
     EXIT_OK,
@@ -26,7 +29,7 @@ from tui.cli.errors import (
     OptionError,
 )
 from tui.cli.http_requests import connect
-from tui.cli.options import add_node_address_option
+from tui.cli.options import ADDRESS_HELP, add_node_address_option
 from tui.cli.output import ignore_broken_pipe, print_result, warn
 from tui.cli.parser import Commands, Parser
 from tui.cli.text.kv import KvResponse, kv_json, kv_stderr_lines, kv_stdout_bytes
@@ -74,7 +77,13 @@ def add_kv_command(commands: Commands) -> None:
         # The CRDT types are slow to import.
         if verb == "update" and commands.called[:2] == ["kv", "update"]:
             _add_crdt_update_options(sub)
-        add_node_address_option(sub)
+        sub.set_defaults(run=kv_command, verb=verb)
+        if verb == "get":
+            help_text = f"{ADDRESS_HELP} {DEFAULT_ADDRESS_HELP}"
+            sub.add_argument("--at", type=address, metavar="ADDRESS", help=help_text)
+            default_to_own_cluster(sub, "at", lambda args: [shlex.quote(args.key), "--at"])
+        else:
+            add_node_address_option(sub)
         letter, kind, role = (
             ("r", "read", "respond") if verb == "get" else ("w", "write", "store the write")
         )
@@ -94,7 +103,6 @@ def add_kv_command(commands: Commands) -> None:
                 help=_CONTEXT_HELP[verb],
             )
         sub.add_flag("--json", "Print the response as JSON, including the replicas that responded")
-        sub.set_defaults(run=kv_command, verb=verb)
 
 
 def _add_crdt_update_options(parser: argparse.ArgumentParser) -> None:

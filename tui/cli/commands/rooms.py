@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from cluster.errors import ExitStatus
 from tui.cli.argument_types import parse_room_name, read_standard_input
+from tui.cli.default_address import add_optional_address
 from tui.cli.errors import (
     EXIT_FAILURE,
     EXIT_OK,
@@ -18,7 +19,7 @@ from tui.cli.errors import (
     OptionError,
 )
 from tui.cli.http_requests import connect, send_request
-from tui.cli.options import add_address_argument
+from tui.cli.options import JSON_HELP, add_address_argument
 from tui.cli.output import ignore_broken_pipe, print_result, warn
 from tui.cli.parser import Commands
 from tui.terminal import strip_control_bytes
@@ -71,7 +72,8 @@ def add_room_commands(commands: Commands) -> None:
         rooms_command,
         "List the rooms (named, stateful actors) and the nodes that run them",
     )
-    add_address_argument(command, json=True)
+    add_optional_address(command)
+    command.add_flag("--json", JSON_HELP)
     command.add_argument(
         "--node", default="", metavar="NODE", help="List only the rooms that run on NODE"
     )
