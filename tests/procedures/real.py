@@ -50,7 +50,7 @@ class RealDeployment(Deployment):
         assert not self.is_running(host)
         command = [sys.executable, "-m", "cluster", *words, "--json-errors"]
         command += [f"--data={self.data(host)}", f"--secret-file={self._path / 'secret'}"]
-        command += [f"--token-file={self._path / 'tokens'}"]
+        command += [f"--token-file={self._path / 'tokens'}", f"--log={self._path / 'events'}"]
         namespace, log = self._hosts.names[HOSTS.index(host)], self._path / f"{host}.log"
         process = self._processes[host] = self._hosts.start(namespace, *command, log=log)
         self.until(lambda: f'"pid":{process.pid},' in self._log(host) or process.poll())

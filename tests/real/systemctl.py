@@ -31,6 +31,7 @@ def service(name: str) -> tuple[list[str], dict[str, str]]:
     unit = ConfigParser(interpolation=None)
     unit.read_string("\n".join(lines))
     Path("/var/lib", unit["Service"]["StateDirectory"]).mkdir(exist_ok=True)
+    Path("/var/log", unit["Service"]["LogsDirectory"]).mkdir(exist_ok=True)
     return shlex.split(unit["Service"]["ExecStart"]), environment
 
 

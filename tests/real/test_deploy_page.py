@@ -34,7 +34,7 @@ ON_HOST = """\
 host=$1; shift
 exec ip netns exec {prefix}${{host#n}} unshare --uts sh -c '
     hostname "$0"
-    for each in etc srv var/lib; do mount --bind "{files}/$0/$each" "/$each"; done
+    for each in etc srv var/lib var/log; do mount --bind "{files}/$0/$each" "/$each"; done
     exec sh -ec "$1"' "$host" "$*"
 """
 
@@ -72,7 +72,7 @@ class PageHosts:
         known = zip(hosts.addresses, self.names, strict=True)
         everybody = "".join(f"{address} {name}\n" for address, name in known)
         for name in self.names:
-            for each in ("srv/masterless/bin", "var/lib"):
+            for each in ("srv/masterless/bin", "var/lib", "var/log"):
                 (self._files / name / each).mkdir(parents=True)
             subprocess.run(("cp", "-a", "/etc", self._files / name), check=True)
             # Debian's /etc/hosts maps the host's own name to 127.0.1.1.
@@ -149,6 +149,8 @@ def test_documented_deployment_survives_a_crash_and_a_partition(
             await on("n5", "sudo systemctl restart masterless")
             await until_whole(clients, STARTED_WITHIN_S)
 
+            assert "n5 is alive" in await on("n1", "cat /var/log/masterless/node.log")
+
             hosts.partition((0, 1), (2, 3, 4))
             await asyncio.sleep(CUT_S)
             hosts.heal()
@@ -191,6 +193,7 @@ def test_compose_and_kubernetes_commands_are_valid() -> None:
         command = service["command"][-1].removeprefix("exec ").replace("$$HOSTNAME", name)
         parsed = options(command)
         assert (parsed.name, parsed.advertise, parsed.keep_places) == (name, f"{name}:7400", True)
+        assert parsed.log == "/dev/stderr"
         assert f"{parsed.data}" in service["volumes"][0]
 
     _, pods, _ = yaml.safe_load_all(block("apiVersion: v1", "yaml"))
@@ -199,6 +202,7 @@ def test_compose_and_kubernetes_commands_are_valid() -> None:
     parsed = options(" ".join(node["command"]).replace("$(POD_NAME)", "masterless-0"))
     assert parsed.advertise == "masterless-0.masterless:7400"
     assert not parsed.keep_places
+    assert parsed.log == "/dev/stderr"
     from cluster.config import PROFILES
 
     profile = next(each for each in PROFILES.values() if each.profile == parsed.profile)
