@@ -13,10 +13,12 @@ from typing import Final
 from cluster.config import DEMO
 from cluster.facts import SnapshotTaken
 from cluster.values.members import NodeId
-from cluster.values.snapshot import RecentOperations, RoomCode
+from cluster.values.snapshot import DiskUsage, RecentOperations, RoomCode
 
 OVERDUE_US: Final = DEMO.data.operation_timeout_us
 """Duration from which a commit is too late for the request that waits for it."""
+LOW_DISK_BYTES: Final = 100_000_000
+LOW_DISK_SHARE_OF_DATA: Final = 0.1
 
 
 def problems_by_code(state: SnapshotTaken) -> dict[str, bool]:
@@ -32,6 +34,7 @@ def problems_by_code(state: SnapshotTaken) -> dict[str, bool]:
         "corrupt-records": bool(voting and voting.blocked_keys),
         "other-cluster": any(other.has_same_members for other in state.other_clusters),
         "disk-error": bool(state.disk_error),
+        "disk-low": state.disk_usage is not None and is_disk_low(state.disk_usage),
         "disk-hung": is_disk_hung(state.recent),
         "founders-differ": bool(voting and voting.conflicts),
         "ring-options-differ": state.options_differ,
@@ -54,6 +57,13 @@ def might_have_lost_writes(
     `unproven` has the nodes whose transfers might have been incomplete.
     """
     return len(new_disks) >= write_quorum and any(name in new_disks for name in unproven)
+
+
+def is_disk_low(usage: DiskUsage) -> bool:
+    """Return whether the data has little room to grow. The disk's size doesn't count, because a
+    nearly full laptop still has ample space for a demo.
+    """
+    return usage.free_bytes < max(LOW_DISK_BYTES, LOW_DISK_SHARE_OF_DATA * usage.data_bytes)
 
 
 def is_disk_hung(recent: RecentOperations) -> bool:

@@ -11,9 +11,10 @@ from prometheus_client.openmetrics.parser import text_string_to_metric_families 
 from prometheus_client.parser import text_string_to_metric_families as text_metrics
 
 from cluster.facts import Fact, SnapshotTaken
-from cluster.inputs import ForgetCommand, RequestRefused, SnapshotQuery
+from cluster.inputs import ForgetCommand, ProcessMeasured, RequestRefused, SnapshotQuery
 from cluster.messages import GetRequest, PutRequest
 from cluster.values.members import MemberState, NodeId
+from cluster.values.snapshot import DiskUsage
 from tests.api.fake_node import FakeNode, exchange, http, parse, window
 from tests.world import World
 
@@ -88,7 +89,8 @@ async def test_request_errors_are_exported_by_service_and_class() -> None:
 
 
 async def test_manual_lists_exactly_the_exported_metrics() -> None:
-    _, node = watched()
+    world, node = watched()
+    world.give(world.hosts[N1], ProcessMeasured(0, 0, disk_usage=DiskUsage(1, 1)))
     async with window(node) as address:
         body = parse(await exchange(address, http("GET", "/metrics")))[2].decode()
     exported = set(re.findall(r"^# TYPE (masterless_\w+)", body, re.MULTILINE))

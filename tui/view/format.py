@@ -149,7 +149,9 @@ def format_bytes(count: float) -> str:
         return f"{count:.0f} B"
     if count < 999_500:
         return f"{count / 1e3:.1f} kB" if count < 9_950 else f"{count / 1e3:.0f} kB"
-    return f"{count / 1e6:,.1f} MB"
+    if count < 999_950_000:
+        return f"{count / 1e6:.1f} MB"
+    return f"{count / 1e9:,.1f} GB"
 
 
 def counted(count: int, singular: str, plural: str = "") -> str:

@@ -63,6 +63,7 @@ def test_short_number_fits_its_column() -> None:
 
 
 def test_sizes_and_elapsed_times_are_formatted() -> None:
+    assert [format_bytes(n) for n in (999_900_000, 999_960_000)] == ["999.9 MB", "1.0 GB"]
     assert [format_bytes(n) for n in (0, 412, 4_100, 12_345, 1_234_567)] == [
         "0 B",
         "412 B",

@@ -74,6 +74,7 @@ ENTRIES: Final = (
       screens=_NODE),
     E(("owns", "replicas"), "The partitions of which this node owns a replica. The Ring tab lists them.",
       screens=_NODE),
+    E(("disk space",), "The size of the node's data file, and the free space on its disk.", screens=_NODE),
     E(("hints stored",), "Writes that this node keeps for an unreachable replica (hinted handoff).",
       describe_hints, screens=_NODE),
     E(("hints waiting",), "Writes that other nodes keep for this node until it is reachable again.",

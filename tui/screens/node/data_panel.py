@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
+from cluster.analysis.node_problems import is_disk_low
 from cluster.config import MembershipConfig
 from cluster.facts import SuspicionEvidence
 from cluster.membership.suspicion import suspicion_timeout_us
@@ -30,6 +31,7 @@ from tui.view.format import (
     age,
     counted,
     duration,
+    format_bytes,
     format_partitions,
     format_ring_share,
     join_spaced,
@@ -85,6 +87,7 @@ def storage_fields(scene: Scene, node: NodeView, width: int) -> list[LabelledVal
     """Return what the node stores, the most important first. Lists are shortened to `width`."""
     fields = [
         *_replica_fields(scene, node),
+        *_disk_fields(node),
         *_hint_fields(scene, node),
         *_transfer_and_fault_fields(node),
     ]
@@ -117,6 +120,14 @@ def _replica_fields(scene: Scene, node: NodeView) -> list[LabelledValue]:
     keys = f", {counted(node.keys, 'key')}" if owned else ""
     share = format_ring_share(node.ring, owned)
     return [LabelledValue("owns", f"{share}{keys}")]
+
+
+def _disk_fields(node: NodeView) -> list[LabelledValue]:
+    usage = node.disk_usage
+    if usage is None:
+        return []
+    text = f"{format_bytes(usage.data_bytes)} of data, {format_bytes(usage.free_bytes)} free"
+    return [LabelledValue("disk space", text, "warn" if is_disk_low(usage) else "")]
 
 
 def _hint_fields(scene: Scene, node: NodeView) -> list[LabelledValue]:

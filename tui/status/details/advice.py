@@ -79,7 +79,7 @@ def _notice_advice(findings: Sequence[Finding]) -> Iterator[AdviceStep]:
     """Yield the remedies for slow or emptied nodes, failed requests and invalid requests."""
     for finding in findings:
         step = f"{capitalized(finding.next_step)}."
-        if finding.code in ("node-slow", "contact-unstable", "returned-empty"):
+        if finding.code in ("node-slow", "contact-unstable", "returned-empty", "disk-low"):
             yield AdviceStep(step, repeats_notice=True)
         elif finding.code == "requests-failed":
             if not any(each.alarm for each in findings):
