@@ -38,7 +38,7 @@ _HEIGHT_PER_ROW: Final = 8
 _WRAP_COLUMNS: Final = 10
 """Columns that a line break usually leaves empty."""
 _FIRST_SENTENCE: Final = re.compile(r".*?[.:;](?= )")
-_VIEWS: Final = IdentityCache[ClusterView](2)
+_VIEWS: Final = IdentityCache[ClusterView](4)
 
 
 def _symbol_with_badge_and_bar_colours(
@@ -97,7 +97,7 @@ def paint_health_summary(
     """Draw the status row. `line` replaces the cluster's health summary, and `detail` is shown if
     there is room.
     """
-    scene = _without_merging_rooms(scene, screen)
+    scene = _without_own_restarts(_without_merging_rooms(scene, screen))
     state = cluster_state(scene.view, scene.now)
     symbol, role, bar = _symbol_with_badge_and_bar_colours(state, SETS[scene.glyphs])
     for y in range(ROW, ROW + rows):
@@ -135,6 +135,15 @@ def _without_merging_rooms(scene: Scene, screen: ScreenName) -> Scene:
     if not (is_background and is_merging_after_heal(view, scene.now)):
         return scene
     return replace(scene, view=_VIEWS.get(view, None, lambda: replace(view, rooms=RoomsView())))
+
+
+def _without_own_restarts(scene: Scene) -> Scene:
+    """Omit the count of restarts in a demo's own dashboard, whose user has caused them all."""
+    view = scene.view
+    if not scene.is_own_demo or not any(node.repeated_restarts for node in view.nodes.values()):
+        return scene
+    nodes = {name: replace(node, repeated_restarts=()) for name, node in view.nodes.items()}
+    return replace(scene, view=_VIEWS.get(view, "restarts", lambda: replace(view, nodes=nodes)))
 
 
 def _verdict_in_rows(scene: Scene, screen: ScreenName, width: int, rows: int) -> StatusLine:
