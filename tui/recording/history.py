@@ -17,6 +17,7 @@ from cluster.values.findings import ROUTE_FAILED, Finding
 from cluster.values.members import NodeId
 from cluster.values.observed import NodeRecovery
 from tui.recording.timeline import FactTimeline
+from tui.recording.unstable_periods import PeriodCollector, UnstablePeriod
 from tui.status.health.findings import assess_health
 from tui.status.health.table import rank_of
 from tui.status.state.client_writes import AUDIT_SUBCODES
@@ -37,6 +38,8 @@ _EVENT_KINDS: Final = (
     "slots", "proc.state",
 )  # fmt: skip
 """Prefixes of the kinds of event that belong in a timeline. None of them names a key or a value."""
+_SYMPTOMS: Final = ("member-away", "views-differ", "no-master", "queries-refused")
+"""The codes of the alarms that lost contact causes. None of them is about lost data."""
 
 
 class Impact(Struct, kw_only=True):
@@ -73,7 +76,7 @@ class RecordedHistory(Struct):
     incidents: list[Incident] = []
     impacts: list[Impact] = []
     problems: list[Impact] = []
-    """The impacts that text lists, which omits the state of a node that an adapter explains."""
+    """The impacts that text lists, without those that an adapter or an unstable period explains."""
     leading: Impact | None = None
     """The problem with which `status` leads at the end of the recording."""
     recoveries: dict[tuple[NodeId, int], NodeRecovery] = {}
@@ -82,6 +85,12 @@ class RecordedHistory(Struct):
     """The subject and the start of each incident whose node was down from the first poll."""
     has_alarms: bool = True
     """Whether the source shows alarms. If it doesn't, the impact is unknown."""
+    unstable_periods: list[UnstablePeriod] = []
+
+    def period_index(self, incident: Incident) -> int | None:
+        """Return the index of the unstable period that is listed in place of an incident."""
+        periods = enumerate(self.unstable_periods)
+        return next((index for index, each in periods if each.explains(incident)), None)
 
 
 class _AlarmKey(NamedTuple):
@@ -98,6 +107,7 @@ def read_history(
     active: dict[_AlarmKey, Impact] = {}
     listed: set[int] = set()
     previous_audit_at = 0
+    collector, position = PeriodCollector(), timeline.first
     for step, now in enumerate(_assessment_times(timeline)):
         view = timeline.view_at(now)
         if view.clients.audited_at != history.view.clients.audited_at:
@@ -131,9 +141,29 @@ def read_history(
                     active[key].cause += f" (found after: {key.audited_fault})"
         history.leading = next((active[key] for key in alarms), None)
         _add_view(history, view)
+        previous, position = position, timeline.seq_at_time(now)
+        collector.add(timeline.facts_between(previous, position), view.casebook.lives, now)
         on_progress(now)
-    history.problems = [impact for impact in history.impacts if id(impact) in listed]
+    periods = collector.periods(history.view, history.end_us, history.incidents)
+    # The first snapshots also show the periods that ended before the recording.
+    history.unstable_periods = [p for p in periods if p.instability.last_at >= timeline.begin_us]
+    problems = (impact for impact in history.impacts if id(impact) in listed)
+    history.problems = [impact for impact in problems if not _is_symptom(history, impact)]
     return history
+
+
+def _is_symptom(history: RecordedHistory, impact: Impact) -> bool:
+    """Return whether an alarm came and went within an unstable period, and no other incident did."""
+    if not impact.ended or impact.code not in _SYMPTOMS:
+        return False
+    spans = (each.instability for each in history.unstable_periods)
+    if not any(p.was_active_at(impact.began) and p.was_active_at(impact.ended) for p in spans):
+        return False
+    for incident in history.incidents:
+        is_concurrent = incident.began <= impact.ended and not 0 < incident.ended < impact.began
+        if is_concurrent and history.period_index(incident) is None:
+            return False
+    return True
 
 
 def _assessment_times(timeline: FactTimeline) -> Iterator[int]:

@@ -100,6 +100,7 @@ def test_json_has_the_documented_keys() -> None:
         "active_alarms",
         "older_failures",
         "loss",
+        "unstable_periods",
     } == set(report)
     promised = {"subject", "epoch", "fault", "open", "summary", "began", "ended", "took_us"}
     assert promised <= set(report["incidents"][0])

@@ -31,6 +31,7 @@ from tui.recording.history import (
     observed_stages,
 )
 from tui.recording.stage_moments import walked_stages
+from tui.recording.unstable_periods import UnstablePeriod, effects_text
 from tui.scene import has_stage_pictures
 from tui.status.details.pictures import stage_picture
 from tui.status.health.table import RANKS
@@ -98,16 +99,27 @@ def incident_report(history: RecordedHistory, notes: Sequence[str]) -> list[str]
             worst = min(alike, key=partial(_worst_episode_first, history.end_us))
             lines += _summary(history, kind, alike)
             omitted += [each for each in alike if each is not worst and not each.is_open]
-    for episode in episodes:
-        if episode not in omitted:
-            lines += _section(history, episode)
-    return lines if episodes else [*lines, "", "No incidents recorded."]
+    sections = [(each.began, _section(history, each)) for each in episodes if each not in omitted]
+    sections += [(each.began, _period_section(history, each)) for each in history.unstable_periods]
+    for _, section in sorted(sections, key=lambda each: each[0]):
+        lines += section
+    return lines if sections else [*lines, "", "No incidents recorded."]
+
+
+def _period_section(history: RecordedHistory, period: UnstablePeriod) -> Iterator[str]:
+    end = _date_and_time(period.ended) if period.ended else "not over yet"
+    length = duration((period.ended or history.end_us) - period.began)
+    yield from ("", f"## {_escape(period.title)}", "")
+    yield f"- **Start:** {_date_and_time(period.began)}"
+    yield from (f"- **End:** {end}", f"- **Duration:** {length}")
+    yield from ("", effects_text(period.failed_requests, len(period.symptoms)))
 
 
 def _episodes(history: RecordedHistory) -> list[_Episode]:
     episodes: list[_Episode] = []
     impacts = notable_impacts(history.problems)
-    accounts = [account_of(history.view, history.end_us, each) for each in history.incidents]
+    listed = (each for each in history.incidents if history.period_index(each) is None)
+    accounts = [account_of(history.view, history.end_us, each) for each in listed]
     for item in sorted([*impacts, *accounts], key=lambda each: each.began):
         related_since, ended = item.began - GAP_US, item.ended or history.end_us
         if isinstance(item, Impact) and item.audit_since is not None:

@@ -43,7 +43,9 @@ from tui.recording.history import (
     observed_stages,
     timeline_events,
 )
+from tui.recording.unstable_periods import PeriodCollector, effects_text
 from tui.sources.history import history_start, with_former_masters
+from tui.sources.own_clusters import with_launcher
 from tui.status.details.discards import discard_findings
 from tui.status.health.findings import assess_health
 from tui.status.health.secrets import find_secret_mismatch
@@ -149,6 +151,21 @@ class IncidentDocument(Struct, frozen=True):
     has_unknown_sides: bool = False
     returned_empty: bool = False
     """Whether a masterless node returned with a new data directory."""
+    part_of: int | None = None
+    """The index of the unstable period that the text lists in place of the incident."""
+
+
+class UnstablePeriodDocument(Struct, frozen=True):
+    """A period in which a node, a link or the network kept losing contact."""
+
+    kind: str
+    """A subcode of `contact-unstable`."""
+    nodes: tuple[NodeId, ...]
+    summary: str
+    began: int
+    ended: int
+    """0 if the period isn't over."""
+    failed_requests: int
 
 
 class IncidentsDocument(Struct, frozen=True):
@@ -179,9 +196,10 @@ class IncidentsDocument(Struct, frozen=True):
     """A description of the discarded writes that the nodes report until an operator accepts the loss."""
     active_alarms: list[str] = []
     """The impact of each alarm that is active now, or was at the end of a recording."""
+    unstable_periods: list[UnstablePeriodDocument] = []
 
 
-def _incidents_of(history: FailureHistory) -> list[Incident]:
+def _incidents_of(history: FailureHistory, collector: PeriodCollector) -> list[Incident]:
     """Return all incidents of a history, including those for which a log has no room."""
     log, oldest = log_before_history(history.facts), list[Incident]()
     for fact in history.facts:
@@ -189,6 +207,7 @@ def _incidents_of(history: FailureHistory) -> list[Incident]:
         if len(updated.incidents) == INCIDENTS_MAX and updated.incidents is not log.incidents:
             oldest += dropped_incidents(log.incidents, updated.incidents)
         log = with_missing_data(log, updated, partial(reported_as_missing, updated.lives))
+        collector.add([fact], log.lives, fact.at)
     return [*oldest, *log.incidents]
 
 
@@ -196,8 +215,15 @@ def history_of_running_nodes(history: FailureHistory, now: int) -> RecordedHisto
     """Convert the nodes' event history, which contains no alarms."""
     empty = ClusterView(casebook=log_before_history(history.facts))
     view = with_former_masters(fold(empty, history.facts), history.facts)
+    collector = PeriodCollector()
+    incidents = _incidents_of(history, collector)
     return RecordedHistory(
-        view, now, _incidents_of(history), events=timeline_events(view), has_alarms=False
+        view,
+        now,
+        incidents,
+        events=timeline_events(view),
+        has_alarms=False,
+        unstable_periods=collector.periods(with_launcher(view), now, incidents),
     )
 
 
@@ -212,7 +238,7 @@ def recorded_incidents_document(history: RecordedHistory, damage: str) -> Incide
                 _stage_document(each, now) for each in observed_stages(history, incident.record)
             ]
             document = replace(document, stages=stages)
-        documents.append(document)
+        documents.append(replace(document, part_of=history.period_index(incident)))
     return IncidentsDocument(
         at=now,
         open=sum(document.open for document in documents),
@@ -223,6 +249,7 @@ def recorded_incidents_document(history: RecordedHistory, damage: str) -> Incide
         impacts=history.impacts,
         damage=damage,
         active_alarms=[each.impact for each in history.problems if not each.ended],
+        unstable_periods=_period_documents(history),
     )
 
 
@@ -237,9 +264,8 @@ def build_incidents_document(history: FailureHistory, now: int) -> IncidentsDocu
     documents: list[IncidentDocument] = []
     for incident in incidents:
         document = _incident_document(incident, view, now)
-        documents.append(
-            replace(document, might_be_split=_might_be_split(incident.record, history))
-        )
+        document = replace(document, might_be_split=_might_be_split(incident.record, history))
+        documents.append(replace(document, part_of=recorded.period_index(incident)))
     return IncidentsDocument(
         at=now,
         open=sum(1 for incident in documents if incident.open),
@@ -252,7 +278,22 @@ def build_incidents_document(history: FailureHistory, now: int) -> IncidentsDocu
         older_failures=absent_without_incident(view, now, incidents),
         loss=" ".join(f"{finding.impact}." for finding in discard_findings(view, now)),
         active_alarms=[each.impact for each in health.problems],
+        unstable_periods=_period_documents(recorded),
     )
+
+
+def _period_documents(history: RecordedHistory) -> list[UnstablePeriodDocument]:
+    return [
+        UnstablePeriodDocument(
+            kind=each.instability.kind,
+            nodes=each.instability.nodes,
+            summary=each.title,
+            began=each.began,
+            ended=each.ended,
+            failed_requests=each.failed_requests,
+        )
+        for each in history.unstable_periods
+    ]
 
 
 def _might_be_split(incident: Incident, history: FailureHistory) -> bool:
@@ -353,21 +394,28 @@ def incidents_text(
     """
     lines = [document.cause, ""] if document.cause else []
     listed = [i for i in document.incidents if not i.sides or i.subject == i.sides[-1][0]]
-    lines += _summary_lines(listed)
+    entries: list[tuple[int, list[str]]] = []
+    for index, period in enumerate(document.unstable_periods):
+        effects = effects_text(period.failed_requests, sum(i.part_of == index for i in listed))
+        entries.append((period.began, [_period_heading(period, document.at), f"  {effects}"]))
+    listed = [each for each in listed if each.part_of is None]
     for incident in listed:
-        lines += [
-            f"{format_time(incident.began)}  {incident.summary}",
-            *_timeline_rows(incident, stage_titles, is_brief=is_brief),
-            "",
-        ]
+        rows = _timeline_rows(incident, stage_titles, is_brief=is_brief)
+        entries.append((incident.began, [incident.summary, *rows]))
+    lines += _summary_lines(listed)
+    for began, (heading, *details) in sorted(entries, key=lambda entry: entry[0]):
+        lines += [f"{format_time(began)}  {heading}", *details, ""]
     if impacts := notable_impacts(document.impacts):
-        rows = [
+        cells = [
             [format_time(i.began), format_time(i.ended) if i.ended else "still open", i.impact]
             for i in merged_impacts(impacts)
         ]
-        lines += [*format_table([["from", "until", "impact"], *rows]), ""]
-    if not document.incidents:
-        lines.append("No node failures recorded." if impacts else "No incidents recorded.")
+        lines += [*format_table([["from", "until", "impact"], *cells]), ""]
+    if document.unstable_periods:
+        lines.append(f"{counted(len(document.unstable_periods), 'unstable period')} recorded.")
+    if not listed:
+        if not document.unstable_periods:
+            lines.append("No node failures recorded." if impacts else "No incidents recorded.")
     elif document.open:
         still_open = sum(incident.open for incident in listed)
         lines.append(f"{still_open} of {counted(len(listed), 'incident')} still open.")
@@ -376,6 +424,13 @@ def incidents_text(
     label = "Active alarm" if document.history_begins_at else "Alarm at the end of the recording"
     lines += [f"{label}: {impact}." for impact in dict.fromkeys(document.active_alarms)]
     return lines + missing_history_lines(document)
+
+
+def _period_heading(period: UnstablePeriodDocument, now: int) -> str:
+    length = duration((period.ended or now) - period.began)
+    if not period.ended:
+        return f"{period.summary}, for {length} so far"
+    return f"{period.summary} for {length}, until {format_time(period.ended)}"
 
 
 def _summary_lines(incidents: Sequence[IncidentDocument]) -> list[str]:
@@ -407,10 +462,11 @@ def missing_history_lines(document: IncidentsDocument) -> list[str]:
     if document.older_failures:
         history_us = document.at - document.history_begins_at
         lines.append(older_failure_texts(document.older_failures, history_us)[0])
-    elif document.history_begins_at and not document.incidents:
+    elif document.history_begins_at and not (document.incidents or document.unstable_periods):
         age = duration(document.at - document.history_begins_at)
         lines.append(f"The history began {age} ago. A node loses its history when it restarts.")
-    if names := sorted_nodes({i.subject for i in document.incidents if i.might_be_split}):
+    listed = [each for each in document.incidents if each.part_of is None]
+    if names := sorted_nodes({each.subject for each in listed if each.might_be_split}):
         lines.append(
             f"The earlier events of {joined(names)} are missing, "
             'so "went silent" might have been a network split.'

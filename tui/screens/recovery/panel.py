@@ -47,6 +47,7 @@ from tui.screens.recovery.walk_panel import paint_walk_panel, walk_offer
 from tui.screens.ring.explanations import join_result_offer
 from tui.status.details.incident_stages import incident_stages
 from tui.status.details.next_steps import diagnosed_step_texts, outlook_text, required_action_texts
+from tui.status.health.checks.instability import check_stability
 from tui.status.health.findings import assess_health
 from tui.status.state.agreement import member_agreement
 from tui.status.state.assessment import assess
@@ -242,6 +243,8 @@ def _panel_status(
     running recovery.
     """
     status, role = _panel_status_label(scene, incident)
+    if role in ("good", "muted") and (unstable := _instability_text(scene)):
+        status, role = [unstable, "unstable"], "warn"
     if recovering is not None and role != "warn":
         status, role = [f"{recovering} is recovering", "recovering"], "warn"
     if incident is None and recovering is None and (upcoming_events(scene) or has_step):
@@ -287,6 +290,10 @@ def _panel_status_label(scene: Scene, incident: IncidentAccount | None) -> Style
     if others:
         return [f"{label}, the last {age}", label, age], "warn"
     return [f"{label} {age}", age], "warn"
+
+
+def _instability_text(scene: Scene) -> str:
+    return next((each.impact for each in check_stability(assess(scene.view, scene.now))), "")
 
 
 def _undetected_failed_node(scene: Scene) -> NodeId | None:
@@ -383,7 +390,9 @@ def _paint_next_step_advice(
     else:
         state = "No recovery is running." if scene.view.incidents else "Nothing has failed."
         unresolved = unresolved_incidents(scene.view, scene.now)
-        if incident is not None and unresolved and incident not in unresolved:
+        if unstable := _instability_text(scene):
+            state = f"{unstable}."
+        elif incident is not None and unresolved and incident not in unresolved:
             state = "Another incident is still open."
         elif scene.view.casebook.lives.faults and not unresolved:
             state = "No node is suspected."

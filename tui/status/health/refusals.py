@@ -18,6 +18,7 @@ from tui.status.state.agreement import member_agreement
 from tui.status.state.coverage import MIN_SUCCESS_RATE, nodes_failing_operations
 from tui.status.state.incident_accounts import incident_accounts
 from tui.status.state.masters import leading_since
+from tui.status.state.stability import instabilities
 from tui.view.format import joined
 from tui.view.model import ClusterView, NodeView
 
@@ -127,7 +128,7 @@ def _last_leftover_at(view: ClusterView, service: RequestService) -> int:
     while a fault remains. The member lists show that return even to an observer without history.
     """
     is_injected = any(FAULTS[each.kind].affects_network for each in view.casebook.lives.faults)
-    if is_injected or view.casebook.network_fault:
+    if is_injected or view.casebook.network_fault or instabilities(view, view.at):
         return 0
     returned_at = 0
     for name in member_agreement(view, view.at).observers:

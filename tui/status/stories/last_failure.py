@@ -12,6 +12,7 @@ from tui.status.state.incident_accounts import (
     incident_accounts,
     unresolved_incidents,
 )
+from tui.status.state.stability import is_accusation
 from tui.view.episodes.model import episode_id_of
 from tui.view.model import ClusterView
 
@@ -35,13 +36,15 @@ def leading_incident(view: ClusterView, now: int, speed: float = 1.0) -> Inciden
 
     The unresolved incident with the latest fault or return leads, but a mere suspicion displaces no
     failure. A resolved incident competes for another `RESULT_US`, so that its result can be read.
-    An incident that needed no hints displaces none whose hints still wait.
+    An incident that needed no hints displaces none whose hints still wait, and a peer that an unstable
+    node has accused never leads.
     `speed` is the number of cluster seconds per real second.
     """
     result_us = int(RESULT_US * max(1.0, speed))
     rank = partial(_rank, stalled_before=now - 2 * result_us)
-    candidates = unresolved_incidents(view, now)
-    resolved = [each for each in incident_accounts(view, now) if each not in candidates]
+    accounts = [each for each in incident_accounts(view, now) if not is_accusation(view, now, each)]
+    candidates = [each for each in unresolved_incidents(view, now) if each in accounts]
+    resolved = [each for each in accounts if each not in candidates]
     if resolved:
         last_end = max(each.ended for each in resolved)
         latest = max((i for i in reversed(resolved) if last_end < i.ended + result_us), key=rank)

@@ -44,7 +44,7 @@ class Steadiness(NamedTuple):
     named: int
     """Percentage of the time with a fault's badge and exactly the faulty nodes in the headline."""
     false_s: float
-    """Seconds with a split, blocked UDP or a small MTU that didn't exist."""
+    """Seconds with a split, a blocked protocol or a small MTU that didn't exist."""
     outage_s: float
     fault_at: float | None
     alarm_at: float | None
@@ -61,6 +61,8 @@ def measure(cluster: WatchedCluster) -> Steadiness:
     end = FAULT_S * SAMPLES_PER_S
     during, after = cluster.samples[:end], cluster.samples[end:]
 
+    is_flapping = cluster.scenario.fault == "flap"
+
     def times_s(samples: list[Sample], holds: Callable[[Sample], object]) -> list[float]:
         return [number / SAMPLES_PER_S for number, s in enumerate(samples, start=1) if holds(s)]
 
@@ -69,9 +71,9 @@ def measure(cluster: WatchedCluster) -> Steadiness:
         return badge(sample) not in _WITHOUT_FAULT and names == cluster.faulty
 
     def is_false(sample: Sample) -> bool:
-        if badge(sample) == "NETWORK SPLIT" and not cluster.split_sides:
+        if badge(sample) == "NETWORK SPLIT" and not (cluster.split_sides or is_flapping):
             return True
-        return any(map(sample.report.find_alarm, ("udp-blocked", "mtu-too-small")))
+        return any(map(sample.report.find_alarm, ("udp-blocked", "tcp-blocked", "mtu-too-small")))
 
     outages = sum(badge(each) == "UNAVAILABLE" or each.report.effect.fails for each in during)
     return Steadiness(

@@ -46,6 +46,7 @@ def lossy() -> WatchedCluster:
         (Scenario("delay", 600), "node"),
         pytest.param(Scenario("loss", 30, architecture="majority"), "node", marks=slow),
         pytest.param(Scenario("loss", 50, profile="interactive"), "node", marks=slow),
+        pytest.param(Scenario("one-way", 60), "node", marks=slow),
         pytest.param(Scenario("cut"), "link", marks=slow),
         pytest.param(Scenario("everywhere", 20), "network", marks=slow),
         pytest.param(Scenario("pauses", 2, architecture="failover"), "pauses", marks=slow),
@@ -79,6 +80,7 @@ def test_the_memory_hides_and_delays_nothing(fault, architecture, monkeypatch) -
     scenario = Scenario(f"loss-then-{fault}", 30, architecture=architecture)
     samples = WatchedCluster(scenario).run_fault(44).samples
     monkeypatch.setattr(instability, "instabilities", lambda _view, _now: ())
+    monkeypatch.setattr(instability, "recent_periods", lambda _view, _now: ())
     assert is_unstable(samples[-1])
     assert samples[-1].report.alarms
     for sample, afresh in zip(samples, WatchedCluster(scenario).run_fault(44).samples, strict=True):
@@ -144,6 +146,17 @@ def test_a_lossy_link_needs_lasting_evidence_of_a_cause(lossy, problem, is_named
     node = replace(lossy.view.nodes["n1"], path_problems=(problem,))
     report = assess_health(replace(lossy.view, nodes=lossy.view.nodes | {"n1": node}), lossy.now)
     assert report.entries[0].finding.subcode == (problem.kind if is_named else "node")
+
+
+@pytest.mark.parametrize(
+    ("peer", "error", "is_named"),
+    [("n4", "timeout", False), ("n4", "refused", True), ("n2", "timeout", True)],
+)
+def test_a_lossy_link_is_not_called_a_firewall(lossy, peer, error, is_named) -> None:
+    problem = PathProblem(peer, "tcp-blocked", 20 * SECOND, 3, error=error)
+    node = replace(lossy.view.nodes["n1"], path_problems=(problem,))
+    report = assess_health(replace(lossy.view, nodes=lossy.view.nodes | {"n1": node}), lossy.now)
+    assert bool(report.find_alarm("tcp-blocked")) == is_named
 
 
 def test_an_unread_lossy_node_is_not_blamed_on_a_firewall(lossy) -> None:

@@ -9,8 +9,9 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from cluster.config import MS, PROFILES
+from cluster.effects import Response
 from cluster.facts import Fact, ProcessObserved
-from cluster.messages import PutRequest
+from cluster.messages import PutRequest, WriteResponse
 from tests.tui.truth.delivery import Delivery
 from tests.tui.truth.drill.cluster import DrillCluster, Vantage
 from tests.tui.truth.late_observer import Schedule
@@ -23,7 +24,7 @@ from tui.view.model import LAB, ClusterView
 
 SAMPLES_PER_S: Final = 5
 FAULT_S: Final = 90
-RECOVERY_MAX_S: Final = 90
+RECOVERY_MAX_S: Final = 120
 LATE_AT_S: Final = (31, 58, 85, 100)
 """Seconds after the start of the fault at which `status` runs and a second dashboard opens."""
 AMOUNTS: Final = (
@@ -37,8 +38,10 @@ AMOUNTS: Final = (
     ("crashes", (4, 6)),
     ("kill", (0,)),
     ("split", (0,)),
+    ("flap", (4, 7, 10)),
+    ("one-way", (40, 60)),
 )
-"""The faults that ten consecutive seeds have, with their percentages, milliseconds or seconds."""
+"""The faults that twelve consecutive seeds have, with their percentages, milliseconds or seconds."""
 
 
 class Scenario(NamedTuple):
@@ -104,6 +107,7 @@ class WatchedCluster(DrillCluster):
         self.late: list[LateSamples] = []
         self.faulty = {scenario.node}
         """The nodes that a right headline names."""
+        self.failed_writes = 0
         self._delivery, self._delivered = Delivery(self.world), len(self._facts)
         self._write(0)
         self.watch(4)
@@ -114,8 +118,11 @@ class WatchedCluster(DrillCluster):
         name = self.simulation.nodes[number % self.scenario.nodes]
         if self.world.host(name).running:
             request = PutRequest(b"k%d" % number, b"x", "text/plain", {})
-            self.world.ask(name, request, lambda _response: None)
+            self.world.ask(name, request, self._count_failure)
         self.world.after(300 * MS, lambda: self._write(number + 1))
+
+    def _count_failure(self, response: Response | None) -> None:
+        self.failed_writes += isinstance(response, WriteResponse) and response.outcome != "ok"
 
     def watch(self, seconds: float) -> None:
         for _ in range(round(seconds * SAMPLES_PER_S)):
@@ -143,6 +150,14 @@ class WatchedCluster(DrillCluster):
         gone = ProcessObserved(name, "gone", pid=0, http_address="")
         self._receive(replace(self._facts[-1], node=LAB, at=self.now, payload=gone))
 
+    def isolate(self, name: str, seconds: float) -> None:
+        """Take a host's link down for some time."""
+        for peer in self.simulation.nodes:
+            if peer != name:
+                self.world.network.cut(name, peer)
+        self.watch(seconds)
+        self.world.network.heal()
+
     def run_fault(self, seconds: int = FAULT_S) -> WatchedCluster:
         fault, amount, node, *_ = self.scenario
         self._impair_links()
@@ -154,6 +169,9 @@ class WatchedCluster(DrillCluster):
             self.watch(amount)
             self.do("resume", node)
             self.watch(10 - amount)
+        for _ in range(seconds // (3 * amount) if fault == "flap" else 0):
+            self.isolate(node, amount)
+            self.watch(2 * amount)
         restarts = {"crashes": [node] * (seconds // 15), "rolling": self.simulation.nodes}
         for name in restarts.get(fault, ()):
             self.crash(name)
@@ -166,7 +184,8 @@ class WatchedCluster(DrillCluster):
     def _impair_links(self) -> None:
         fault, amount, node, *_ = self.scenario
         for link in permutations(self.simulation.nodes, 2):
-            if fault == "everywhere" or (fault.startswith("loss") and node in link):
+            is_lossy = node == link[0] if fault == "one-way" else "loss" in fault and node in link
+            if fault == "everywhere" or is_lossy:
                 self.world.network.set_link_loss(*link, amount / 100)
             elif fault == "delay" and node in link:
                 self.world.network.set_link_delay(*link, amount * MS)

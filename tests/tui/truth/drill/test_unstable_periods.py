@@ -1,0 +1,193 @@
+"""Tests that an unstable period is one record, in `status`, `incidents` and recordings."""
+
+from __future__ import annotations
+
+import pytest
+from msgspec.structs import replace
+
+from cluster.config import SECOND
+from cluster.values.link_evidence import ENTRIES_MAX, Stall
+from tests.tui.truth.drill.cluster import Vantage
+from tests.tui.truth.drill.watch import SAMPLES_PER_S, Scenario, WatchedCluster
+from tests.tui.truth.outputs import banner_of
+from tui.cli.text import incidents
+from tui.cli.text.incident_report import incident_report
+from tui.cli.text.status_report import build_status
+from tui.fold.fold import fold
+from tui.recording.history import RecordedHistory, read_history
+from tui.recording.timeline import FactTimeline
+from tui.scene import Scene
+from tui.screens.panels.stages import scene_incident
+from tui.screens.registry import paint_screen
+from tui.status.health.findings import assess_health
+from tui.status.state.coverage import nodes_failing_operations
+from tui.status.state.stability import Lapse, lapses_of, recent_periods, unstable_periods
+from tui.view.model import LAB, ClusterView
+from tui.view.pack import ChunkFacts
+
+slow = pytest.mark.slow
+
+
+class Recorded(FactTimeline):
+    """The facts of the nodes, from the first snapshots on."""
+
+    def __init__(self, cluster: WatchedCluster) -> None:
+        super().__init__()
+        self._cluster, self._known = cluster, len(cluster._facts)
+        self._first = cluster._snapshots()
+        self.begin_us = cluster.now
+
+    def stop(self) -> RecordedHistory:
+        later = (each for each in self._cluster._facts[self._known :] if each.node != LAB)
+        facts = [*self._first, *later]
+        self._chunk = ChunkFacts(facts, [max(each.at, self.begin_us) for each in facts])
+        self.starts, self.times, self.count = [0], [self.begin_us], len(facts)
+        self.end_us = self._cluster.now
+        return read_history(self)
+
+    def read_chunk(self, chunk: int) -> ChunkFacts:
+        return self._chunk
+
+
+def listing(cluster: WatchedCluster) -> tuple[incidents.IncidentsDocument, list[str], list[str]]:
+    """Return the JSON of `incidents`, and the headings of its text and of its Markdown."""
+    failures = cluster.failure_history()
+    history = incidents.history_of_running_nodes(failures, cluster.now)
+    document = incidents.build_incidents_document(failures, cluster.now)
+    text = incidents.incidents_text(incidents.document_for_text(document, history))
+    sections = [line for line in incident_report(history, []) if line.startswith("## ")]
+    return document, [line for line in text if line[2:3] == ":"], sections
+
+
+def mentioned(cluster: WatchedCluster) -> list[list[str]]:
+    report = assess_health(cluster.view_from(Vantage("all")), cluster.now)
+    return [
+        list(f.nodes) for f in report.findings if (f.code, f.subcode) == ("unstable", "earlier")
+    ]
+
+
+@slow
+def test_a_flapping_link_is_one_record_everywhere() -> None:
+    cluster = WatchedCluster(Scenario("flap", 7, seed=2))
+    recording, began = Recorded(cluster), cluster.now
+    cluster.run_fault(63).simulation.run(25)
+    document, headings, sections = listing(cluster)
+    (period,) = document.unstable_periods
+    assert (period.kind, period.nodes) == ("node", ("n4",))
+    assert period.began == pytest.approx(began, abs=2 * SECOND)
+    assert period.ended == pytest.approx(began + 49 * SECOND, abs=2 * SECOND)
+    assert period.failed_requests == cluster.failed_writes > 0
+    assert {each.part_of for each in document.incidents} == {0}
+    assert (len(headings), sections) == (1, ["## n4 was unstable"])
+
+    history = recording.stop()
+    assert incidents.recorded_incidents_document(history, "").unstable_periods == [period]
+    assert history.impacts
+    assert [line for line in incident_report(history, []) if line.startswith("## ")] == sections
+
+
+@slow
+def test_status_mentions_a_period_for_five_minutes_and_still_passes() -> None:
+    cluster = WatchedCluster(Scenario("flap", 7, nodes=4)).run_fault(42)
+    cluster.do("restart", "n4")  # The peers remember the period without its subject.
+    cluster.simulation.run(270)
+    view = cluster.view_from(Vantage("all"))
+    status = build_status(view, cluster.now)
+    assert mentioned(cluster) == [["n4"]]
+    assert (assess_health(view, cluster.now).state, status.fine, status.verified) == (
+        "HEALTHY",
+        True,
+        True,
+    )
+    cluster.simulation.run(20)
+    assert not mentioned(cluster)
+
+
+@slow
+@pytest.mark.parametrize("fault", ["still down", "wiped", "other node"])
+def test_a_serious_or_unrelated_incident_keeps_its_entry(fault) -> None:
+    cluster = WatchedCluster(Scenario("loss", 30)).run_fault(15)
+    name = "n2" if fault == "other node" else "n4"
+    cluster.do("pause" if fault == "other node" else "kill", name)
+    cluster.simulation.run(12)
+    if fault != "still down":
+        cluster.do("replace" if fault == "wiped" else "resume", name)
+        cluster.simulation.run(5)
+        cluster.do("heal")
+        cluster.simulation.run(40)
+    document, headings, sections = listing(cluster)
+    assert [each.subject for each in document.incidents if each.part_of is None] == [name]
+    assert len(headings) == len(sections) == 2
+
+
+@slow
+def test_failures_at_an_unstable_node_are_no_outage_and_are_not_dismissed() -> None:
+    cluster = WatchedCluster(Scenario("one-way", 70, "n3")).run_fault(10)
+    failing_s = 0
+    for _ in range(50):
+        cluster.watch(1)
+        report = cluster.samples[-1].report
+        if nodes_failing_operations(cluster.view.nodes, cluster.now):
+            failing_s += 1
+            assert report.effect.is_impaired
+            status = assess_health(cluster.view_from(Vantage("all")), cluster.now)
+            assert (status.state, bool(status.alarms)) == ("DEGRADED", True)
+        incident = scene_incident(Scene(cluster.view, cluster.now))
+        assert incident is None or incident.subjects == ("n3",)
+    assert failing_s
+    assert {each.subject for each in cluster.view.incidents} > {"n3"}
+    assert "UNAVAILABLE" not in {
+        each.report.state for each in cluster.samples[10 * SAMPLES_PER_S :]
+    }
+
+
+def outage(start_s: int, *cut_off: str, length_s: int = 8) -> list[Lapse]:
+    others = {"n1", "n2", "n3", "n4", "n5"}.difference(cut_off)
+    ends = (tuple(sorted((name, peer))) for name in cut_off for peer in others)
+    return [Lapse((start_s + length_s) * SECOND, start_s * SECOND, e, "link") for e in ends]
+
+
+def loss(name: str, start_s: int, end_s: int) -> list[Lapse]:
+    return [each for at in range(start_s, end_s, 2) for each in outage(at, name, length_s=1)]
+
+
+@pytest.mark.parametrize(
+    ("lapses", "subjects"),
+    [
+        (outage(10, "n4") + outage(90, "n4"), [("n4",)]),
+        (outage(10, "n4") + outage(120, "n4"), []),
+        (outage(10, "n2") + outage(30, "n4"), []),
+        (outage(10, "n1", "n2") + outage(60, "n1", "n3") + outage(110, "n1", "n4"), []),
+        (outage(10, "n1", "n2") + outage(60, "n1", "n2") + outage(110, "n1", "n2"), [()]),
+        (loss("n2", 10, 200) + loss("n4", 200, 232), [("n2",), ("n4",)]),
+        (loss("n2", 10, 40) + loss("n2", 100, 130), [("n2",)]),
+    ],
+    ids=["flap", "rare", "two nodes", "three splits", "one split", "moving loss", "returning loss"],
+)
+def test_only_related_lapses_form_a_period(lapses, subjects) -> None:
+    assert [each.nodes for each in unstable_periods(ClusterView(), lapses)] == subjects
+
+
+def test_a_node_that_has_dropped_its_stalls_blames_no_link() -> None:
+    cluster = WatchedCluster(Scenario("cut", node="n3", nodes=3)).run_fault(15)
+    assert recent_periods(cluster.view, cluster.now)
+    lives = cluster.view.casebook.lives
+    stalls = tuple(Stall(cluster.now + n, cluster.now + n + 1, 1) for n in range(ENTRIES_MAX))
+    busy = replace(lives.node("n3"), links=replace(lives.node("n3").links, stalls=stalls))
+    lapses = lapses_of(replace(lives, nodes={**lives.nodes, "n3": busy}))
+    assert {each.cause for each in lapses} == {"excused"}
+
+
+def test_only_the_own_dashboard_omits_the_restarts_of_a_demo() -> None:
+    cluster = WatchedCluster(Scenario("none", nodes=3, profile="interactive"))
+    for _ in range(3):
+        cluster.do("restart", "n2")
+        cluster.simulation.run(2)
+    cluster.simulation.run(12)
+    view = fold(ClusterView(), cluster._snapshots())
+    view = replace(view, nodes={n: replace(e, process="running") for n, e in view.nodes.items()})
+    own = Scene(view, cluster.now, source="demo", can_inject_faults=True)
+    assert own.is_own_demo
+    for scene in (own, replace(own, can_inject_faults=False)):
+        banner = banner_of(paint_screen("home", scene, 120, 36))
+        assert ("restarted" in banner.text) == (scene is not own)
