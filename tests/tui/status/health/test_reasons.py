@@ -20,6 +20,7 @@ from tui.scene import Scene
 from tui.screens.panels.forecast import upcoming_events
 from tui.status.health.cluster_state import cluster_state
 from tui.status.health.restarts import reason_to_delay_restart
+from tui.status.health.verdict import brief_verdict, verdict
 from tui.status.stories.story import operation_result
 from tui.status.stories.story_selection import (
     EMPTY_SELECTION,
@@ -84,6 +85,19 @@ def test_careless_client_gets_a_notice_and_changes_nothing_else() -> None:
     assert [notice.nodes for notice in notices(world, "requests-invalid")] == [[forwarder]]
     world.run(10)
     assert not notices(world, "requests-invalid")
+
+
+def test_several_kinds_of_invalid_requests_add_one_sentence_to_the_verdict() -> None:
+    world = formed()
+    for code in ("bad header", "no token", "no token", "too many siblings"):
+        world.give(world.hosts["n1"], RequestRefused("keys", code, b""))
+    view = inspected(world)
+    for line in (verdict(view, world.now), brief_verdict(view, world.now, 300)):
+        (span,) = (each for each in line.spans if each.finding.code == "requests-invalid")
+        assert "no token" in span.finding.cause
+    report = build_status(view, world.now)
+    assert [each.word for each in report.notices].count("requests-invalid") == 3
+    assert len(report.advice) == 3
 
 
 def test_invalid_requests_do_not_hide_early_refusals() -> None:
