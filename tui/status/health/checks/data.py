@@ -113,7 +113,7 @@ def check_emptied_nodes(assessment: Assessment) -> Iterator[Finding]:
             cause,
             subcode="all-disks",
             summary=f"{impact}: {cause}",
-            next_step="kill all nodes, and restart them with the original data or a backup",
+            next_step="find the original data or a backup, and then kill all nodes and restart them with it, which discards newer writes",
         )
         return
     for side in assessment.sides:
@@ -154,7 +154,7 @@ def check_lost_partitions(assessment: Assessment) -> Iterator[Finding]:
         names,
         subcode="replicas-lost",
         summary=f"{impact}: {cause}",
-        next_step=f"restore the original data, or run {ACCEPT_LOSS}",
+        next_step=f"start {joined(names)} with the old data, or run {ACCEPT_LOSS}",
     )
 
 

@@ -193,7 +193,7 @@ def _voter_data_loss_alarm(names: tuple[NodeId, ...]) -> Finding:
         next_step=f"restart {joined(names)} with the original data, "
         "or with --restored to accept that acknowledged writes might be lost",
         short_text=f"There is no master, because {joined(names, SHORT_NAMES_MAX)} lost data",
-        short_step="restore the original data, or see --restored",
+        short_step="restart with the old disks, or see --restored",
     )
 
 
