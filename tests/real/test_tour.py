@@ -31,6 +31,17 @@ def read_until(process: subprocess.Popen[str], text: str) -> str:
     return "".join(takewhile(lambda line: text not in line, process.stdout))
 
 
+def test_tour_stops_when_its_pipe_closes(tmp_path: Path) -> None:
+    log = tmp_path / "log"
+    with start(tmp_path, "demo", "--tour", "--log", str(log)) as tour:
+        assert tour.stdout is not None
+        read_until(tour, "## The cluster")
+        tour.stdout.close()
+        assert (tour.communicate()[1], tour.returncode) == ("", 0)
+    assert "Audit" not in log.read_text("utf-8")
+    assert not list(tmp_path.glob("masterless/clusters/*"))
+
+
 def test_tour_shows_a_whole_recovery(tmp_path: Path) -> None:
     log = tmp_path / "log"
     with start(tmp_path, "demo", "--tour", "--log", str(log)) as tour:

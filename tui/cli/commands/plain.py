@@ -201,8 +201,8 @@ async def run_text_demo(
     demo = Demo(options, on_fact)
     source.start()
     with listen_for_stop_signals() as stopping, closing(listing):
-        endless = duration_s is None and script is None
-        printing = asyncio.create_task(feed.run(stop_on_epipe=endless))
+        is_for_reading = tour is not None or (duration_s is None and script is None)
+        printing = asyncio.create_task(feed.run(stop_on_epipe=is_for_reading))
         starting = asyncio.create_task(demo.start())
         stopped = asyncio.create_task(stopping.wait())
         try:
