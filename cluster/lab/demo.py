@@ -7,6 +7,7 @@ status line or raises `LabError`. All methods must be called on the same event l
 `UpCommand` implements `masterless up`. It prints each node's addresses, and after that only errors.
 On a terminal, it also says how to stop the nodes.
 SIGINT, SIGTERM and SIGHUP stop all nodes, as does the end of standard input with --exit-on-eof.
+`RESTART_SIGNAL` restarts the nodes that have exited.
 With --data, the data directories are kept, and the same command restarts the same nodes.
 """
 
@@ -18,7 +19,7 @@ import signal
 import sys
 import threading
 from collections.abc import Callable, Generator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from random import Random
 from typing import Final, Literal
@@ -40,7 +41,7 @@ from cluster.lab.processes import StartedNode
 from cluster.lab.quiz_load import Workload, WorkloadOptions
 from cluster.lab.room_load import QuizRoomWorkload, RoomsOptions
 from cluster.runtime.process import without_ignored_sighup
-from cluster.runtime.tasks import cancel_and_wait
+from cluster.runtime.tasks import TaskSet, cancel_and_wait
 from cluster.values.fault_actions import FaultAction, FaultRequest, Toggle, resolve_toggle
 from cluster.values.members import Address, NodeId
 from cluster.values.rooms import Durability
@@ -236,6 +237,7 @@ class Demo:
 # --- `masterless up`: a cluster without a dashboard ----------------------------------------------------
 
 STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
+RESTART_SIGNAL: Final = signal.SIGUSR1
 STANDARD_INPUT = 0
 
 
@@ -294,6 +296,11 @@ def listen_for_stop_signals(*, stdin_guard: bool = False) -> Generator[StopEvent
 PROGRESS_DELAY_S: Final = 1.0
 
 
+def restart_command() -> str:
+    """Return the shell command that makes the `UpCommand` of this process restart its exited nodes."""
+    return f"kill -{RESTART_SIGNAL.name.removeprefix('SIG')} {os.getpid()}"
+
+
 class UpCommand:
     def __init__(
         self,
@@ -323,8 +330,9 @@ class UpCommand:
             LabFactEmitter(self._on_fact),
         )
         self._ready = False
-        self._stopping: asyncio.Event | None = None
+        self._stopping = asyncio.Event()
         self._all_exited = False
+        self._restarts = TaskSet()
 
     async def run(self) -> ExitStatus:
         """Start the nodes, print their addresses and run until stopped. Raise `LabError` if startup
@@ -335,6 +343,9 @@ class UpCommand:
         """
         with listen_for_stop_signals(stdin_guard=self._options.stdin_guard) as stopping:
             self._stopping = stopping
+            asyncio.get_running_loop().add_signal_handler(
+                RESTART_SIGNAL, self._restart_exited_nodes
+            )
             starting = asyncio.ensure_future(self._lab.start())
             stopped = asyncio.ensure_future(stopping.wait())
             try:
@@ -351,12 +362,32 @@ class UpCommand:
                     await stopped
             finally:
                 stopping.set()
+                await cancel_and_wait(*self._restarts)
                 with self._show_progress_if_slow("waiting for the nodes to stop"):
                     await self._lab.stop()
                 await asyncio.gather(starting, stopped, return_exceptions=True)
         if stopping.interrupted:
             return 130
         return 1 if self._all_exited else 0
+
+    def _restart_exited_nodes(self) -> None:
+        if self._is_running():
+            for name in self._lab.nodes.names():
+                self._restarts.spawn(self._restart_if_exited(name))
+
+    async def _restart_if_exited(self, name: NodeId) -> None:
+        try:
+            await self._lab.restart(name)
+        except LabError as error:
+            if error.kind != "already-running":
+                self._warn(str(error))
+            return
+        if process := self._lab.nodes.get(name).process:
+            with suppress(BrokenPipeError):  # A script might read only the first addresses.
+                self._print(_format_ready_line(process.ready, json=self._options.json))
+
+    def _is_running(self) -> bool:
+        return self._ready and not self._stopping.is_set()
 
     async def _wait_until_serving(self, stopped: asyncio.Future[Literal[True]]) -> None:
         """Wait until the cluster accepts writes, so that a printed address is usable immediately."""
@@ -386,16 +417,19 @@ class UpCommand:
     def _on_fact(self, fact: Fact) -> None:
         self._forward_fact(fact)
         payload = fact.payload
-        stopping = self._stopping
-        if stopping is None or stopping.is_set() or not self._ready:
+        if not (self._is_running() and isinstance(payload, ProcessObserved)):
             return
-        if isinstance(payload, ProcessObserved) and payload.state == "gone":
-            exit_reason = self._lab.nodes.get(payload.subject).exit_reason
-            self._warn(f"{payload.subject} (process {payload.pid}) exited: {exit_reason}")
-            if not self._lab.http_addresses_by_node():
-                self._warn("all nodes have exited. Run the same command again to restart them.")
-                self._all_exited = True
-                stopping.set()
+        # A failed restart has no process, and reports its own error.
+        if payload.state != "gone" or not payload.pid:
+            return
+        exit_reason = self._lab.nodes.get(payload.subject).exit_reason
+        self._warn(f"{payload.subject} (process {payload.pid}) exited: {exit_reason}")
+        if self._lab.http_addresses_by_node():
+            self._warn(f"to restart {payload.subject}, run: {restart_command()}")
+        else:
+            self._warn("all nodes have exited. Run the same command again to restart them.")
+            self._all_exited = True
+            self._stopping.set()
 
 
 def _format_ready_line(ready: StartedNode, *, json: bool) -> str:

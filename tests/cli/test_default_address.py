@@ -168,6 +168,20 @@ def test_only_a_listed_process_makes_a_cluster_the_users_own(listing: ClusterLis
         assert with_launcher(view).launcher == launcher
 
 
+def test_only_an_up_that_lists_a_restart_command_gets_one() -> None:
+    view = ClusterView(nodes={"n1": NodeView("n1", pid=1, window="127.0.0.1:1")})
+    with closing(ClusterListing("up", restart_command="kill -USR1 7")) as listing:
+        report(listing, "n1", "running", "127.0.0.1:1")
+        report(listing, "n2", "running", "127.0.0.1:2")
+        report(listing, "n2", "gone", "127.0.0.1:2")
+        assert with_launcher(view).restart_commands == {"n1": "kill -USR1 7", "n2": "kill -USR1 7"}
+        (file,) = list_directory().iterdir()
+        older = json.loads(file.read_bytes())
+        del older["restart_commands"]
+        file.write_text(json.dumps(older))
+        assert (with_launcher(view).launcher, with_launcher(view).restart_commands) == ("up", {})
+
+
 @pytest.mark.usefixtures("no_requests")
 @pytest.mark.parametrize(
     "line",

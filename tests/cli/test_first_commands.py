@@ -3,9 +3,13 @@
 from __future__ import annotations
 
 import json
+import os
+import re
 import shlex
+import signal
 import subprocess
 import sys
+import time
 from collections.abc import Callable, Generator
 from typing import Any, NamedTuple
 
@@ -112,3 +116,22 @@ def test_reads_find_the_cluster_and_writes_print_the_option_that_they_need(
     assert run("flow stop quiz").status == 2
     stopped = json.loads(run(f"flow stop quiz --json {option}").out)
     assert stopped.keys() == {"name", "action", "discarded"}
+
+
+def test_the_command_that_status_prints_restarts_a_killed_node(up: Up, run: Run) -> None:
+    assert run(f"kv put greeting hello -w 3 --at {up.at}").status == 0
+    killed = up.nodes[2]
+    os.kill(killed["pid"], signal.SIGKILL)
+    deadline = time.monotonic() + 60
+    while not (printed := re.search(r"run `(kill [^`]+)`", run("status").out)):
+        assert time.monotonic() < deadline
+    subprocess.run(
+        f"{printed[1]}; {printed[1]}", shell=True, check=True
+    )  # A repetition is harmless.
+    assert run(f"status {up.at} --wait 60").status == 0
+
+    assert up.process.stdout is not None
+    restarted = json.loads(up.process.stdout.readline())
+    assert restarted["pid"] != killed["pid"]
+    assert restarted | {"pid": killed["pid"]} == killed
+    assert run(f"kv get greeting -r 3 --at {killed['window']}").out == "hello"

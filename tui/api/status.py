@@ -5,7 +5,7 @@ from __future__ import annotations
 from cluster.analysis.incidents.model import Incident, one_incident_per_node
 from cluster.values.findings import Finding
 from tui.cli.text.json_text import to_json
-from tui.cli.text.status import status_text, summary_lines
+from tui.cli.text.status import status_text, summary_lines, with_applicable_advice
 from tui.cli.text.status_report import PredictionStatus, build_status, predict_outage
 from tui.status.health.findings import assess_health, health_findings
 from tui.status.state.incident_accounts import incident_accounts
@@ -87,7 +87,8 @@ class Status:
         return to_json(self._report)
 
     def __str__(self) -> str:
-        return "\n".join(status_text(self._report, summary=summary_lines(self.view, self.at)))
+        report = with_applicable_advice(self._report, self.view, self.at)
+        return "\n".join(status_text(report, summary=summary_lines(self.view, self.at)))
 
     def __repr__(self) -> str:
         codes = [finding.code for finding in self.findings]

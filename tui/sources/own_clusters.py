@@ -49,6 +49,10 @@ class OwnCluster(Struct, frozen=True):
     phase: int = 0
     """Number of times that the command has stopped its cluster or started another one."""
     has_dashboard: bool = False
+    restart_commands: dict[NodeId, Annotated[str, Meta(pattern=r"^kill -[A-Z0-9]+ [0-9]+\Z")]] = {}
+    """The shell command that restarts each node after an exit. An `up` before 0.12 lists none,
+    because the signal would stop it.
+    """
 
     @property
     def launcher(self) -> Launcher:
@@ -60,9 +64,13 @@ class ClusterListing:
     without being listed.
     """
 
-    def __init__(self, command: LaunchCommand, *, has_dashboard: bool = False) -> None:
+    def __init__(
+        self, command: LaunchCommand, *, has_dashboard: bool = False, restart_command: str = ""
+    ) -> None:
         self._command: LaunchCommand = command
         self._has_dashboard = has_dashboard
+        self._restart_command = restart_command
+        self._restart_commands: dict[NodeId, str] = {}
         self._showing: Interlude = ""
         self._phase = 0
         self._nodes: dict[NodeId, OwnNode] = {}
@@ -87,6 +95,8 @@ class ClusterListing:
         name = process.subject
         if process.state == "running":
             self._nodes[name] = OwnNode(name, process.http_address, process.pid)
+            if self._restart_command:
+                self._restart_commands[name] = self._restart_command
         elif self._nodes.pop(name, None) is None:
             return
         self._update("")
@@ -127,6 +137,7 @@ class ClusterListing:
             showing=self._showing,
             phase=self._phase,
             has_dashboard=self._has_dashboard,
+            restart_commands=self._restart_commands,
         )
         line = msgspec.json.encode(entry) + b"\n"
         os.pwrite(self._descriptor, line, 0)
@@ -146,7 +157,9 @@ def with_launcher(view: ClusterView) -> ClusterView:
     processes = {(node.window, node.pid) for node in view.nodes.values()}
     for cluster in running_clusters():
         if any((node.http_address, node.pid) in processes for node in cluster.nodes):
-            return replace(view, launcher=cluster.launcher)
+            return replace(
+                view, launcher=cluster.launcher, restart_commands=cluster.restart_commands
+            )
     return view
 
 

@@ -13,6 +13,7 @@ from cluster.config import DEMO, LAN
 from tests.tui.truth.drill.cluster import DrillCluster, Vantage
 from tests.tui.truth.late_observer import Schedule
 from tui.status.details.advice import advice_steps
+from tui.status.details.advice_step import AdviceStep, applicable_steps
 from tui.status.state.node_states import node_state
 
 ALL = Vantage("all")
@@ -85,3 +86,80 @@ def test_the_restart_is_offered_while_the_killed_node_is_suspect() -> None:
 def test_other_clusters_and_paused_nodes_keep_their_advice() -> None:
     assert len(actions(cluster_after("kill"), "up")) > 1
     assert ("restart", ["n1"]) not in actions(cluster_after("pause"), "demo")
+
+
+RESTART = "kill -USR1 4242"
+
+
+def printed_advice(monkeypatch, capsys, view, now: int) -> tuple[list[str], list[str]]:
+    """Return the steps that the text of `status` has, and those of its JSON."""
+    monkeypatch.setattr("tui.cli.commands.inspection.cluster_view", lambda _: (view, now))
+    masterless.main(["status", "127.0.0.1:1", "--json"])
+    steps = json.loads(capsys.readouterr().out)["advice"]
+    masterless.main(["status", "127.0.0.1:1"])
+    text = " ".join(capsys.readouterr().out.split())
+    return [step for step in steps if step in text], steps
+
+
+@pytest.mark.wording
+@pytest.mark.parametrize("architecture", ["masterless", "primary", "failover", "majority"])
+def test_a_killed_node_of_up_has_one_printed_step(monkeypatch, capsys, architecture) -> None:
+    cluster = cluster_after("kill", architecture)
+    older = replace(cluster.view_from(ALL), launcher="up")
+    view = replace(older, restart_commands=dict.fromkeys(older.nodes, RESTART))
+    printed, steps = printed_advice(monkeypatch, capsys, view, cluster.now)
+    repairs = [step for step in printed if "`no master`" not in step]
+    assert repairs == [f"To bring n1 back, run `{RESTART}`."]
+    _, older_steps = printed_advice(monkeypatch, capsys, older, cluster.now)
+    assert steps[1:] == older_steps[1:]
+    assert "USR1" not in " ".join(older_steps)
+
+
+@pytest.mark.wording
+@pytest.mark.parametrize(
+    ("verb", "nodes_of_up"),
+    [("pause", "n1 n2 n3"), ("kill", "n2 n3"), ("kill", "n1")],
+    ids=["paused", "joined-by-hand", "up-has-exited"],
+)
+def test_the_signal_is_offered_only_if_it_restarts_the_node(verb: str, nodes_of_up: str) -> None:
+    cluster = cluster_after(verb)
+    commands = dict.fromkeys(nodes_of_up.split(), RESTART)
+    view = replace(cluster.view_from(ALL), launcher="up", restart_commands=commands)
+    text = " ".join(step.text for step in advice_steps(view, cluster.now))
+    assert "n1" in text
+    assert RESTART not in text
+    assert ("`up`" in text) == (nodes_of_up == "n1")
+
+
+@pytest.mark.wording
+def test_steps_for_a_bad_disk_need_evidence(monkeypatch, capsys) -> None:
+    cluster = cluster_after("kill")
+    printed, steps = printed_advice(monkeypatch, capsys, cluster.view_from(ALL), cluster.now)
+    restart, damaged, lost, forget = steps
+    assert ("data.mdb" in damaged, "lost its disk" in lost) == (True, True)
+    assert printed == [restart, forget]
+
+
+@pytest.mark.wording
+@pytest.mark.parametrize("is_n5_down", [False, True])
+def test_wiped_nodes_get_a_harmless_step_first(monkeypatch, capsys, is_n5_down: bool) -> None:
+    simulation = masterless.Simulation(5)
+    for number in range(20):
+        simulation.client().put(f"k{number}", "value")
+    for change in (simulation.wipe, simulation.start):
+        for name in ("n1", "n2", "n3"):
+            change(name)
+    simulation.run(5)
+    if is_n5_down:
+        simulation.kill("n5")
+        simulation.run(3)
+    status = simulation.status()
+    printed, _ = printed_advice(monkeypatch, capsys, status.view, status.at)
+    expected = ["To bring n5"] * is_n5_down + ["Check the mounts", "If the old"]
+    assert [" ".join(step.split()[:3]) for step in printed[: len(expected)]] == expected
+
+
+def test_a_destructive_step_is_shown_only_after_another_step() -> None:
+    restart, forget = AdviceStep("restart"), AdviceStep("forget", is_destructive=True)
+    assert applicable_steps([restart, forget]) == [restart, forget]
+    assert applicable_steps([restart._replace(applies_now=False), forget]) == []

@@ -226,7 +226,7 @@ def status_command(args: argparse.Namespace) -> ExitStatus:
 def _report_status(args: argparse.Namespace) -> ExitStatus:
     from cluster.runtime.clock import now as clock
     from tui.cli.text.json_text import to_json
-    from tui.cli.text.status import StatusWatch, summary_lines
+    from tui.cli.text.status import StatusWatch, summary_lines, with_applicable_advice
     from tui.cli.text.status_report import Status, build_status, unreachable_status
 
     if args.wait is not None:
@@ -243,7 +243,10 @@ def _report_status(args: argparse.Namespace) -> ExitStatus:
             )
 
     def on_view(view: ClusterView, now: int) -> None:
-        print_if_changed(build_status(view, now), now, summary_lines(view, now))
+        report = build_status(view, now)
+        if not args.json:
+            report = with_applicable_advice(report, view, now)
+        print_if_changed(report, now, summary_lines(view, now))
 
     if not args.watch:
         return _print_status(args, *cluster_view(args.address))
@@ -268,7 +271,7 @@ def _print_status(
     from msgspec.structs import replace
 
     from tui.cli.text.json_text import to_json
-    from tui.cli.text.status import status_text, summary_lines
+    from tui.cli.text.status import status_text, summary_lines, with_applicable_advice
     from tui.cli.text.status_report import build_status, predict_outage
     from tui.status.details.discards import discard_findings
     from tui.status.health.verdict import verdict, verdict_after_wait
@@ -280,11 +283,11 @@ def _print_status(
             report = replace(report, without=predict_outage(view, now, args.without))
         except ValueError as error:
             raise OptionError(f"--without: {error}") from None
-    print_result(
-        to_json(report)
-        if args.json
-        else status_text(report, output_width(), summary_lines(view, now, line))
-    )
+    if args.json:
+        print_result(to_json(report))
+    else:
+        printed = with_applicable_advice(report, view, now)
+        print_result(status_text(printed, output_width(), summary_lines(view, now, line)))
     if report.without is not None:
         return EXIT_OK if report.without.outcome == "safe" else EXIT_FAILURE
     if args.strict and (not report.verified or discard_findings(view, now)):

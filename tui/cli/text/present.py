@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from tui.cli.text.layout import format_table, format_time
-from tui.cli.text.status import status_text
+from tui.cli.text.status import status_text, with_applicable_advice
 from tui.cli.text.status_report import build_status
 from tui.scene import Scene
 from tui.screens.panels.ring_state import ring_state
@@ -23,7 +23,7 @@ def member_lines(view: ClusterView, now: int) -> list[str]:
     ring = ring_state(Scene(view, now))
     is_partitioned = architecture_of(view) in ("masterless", "primary")
     if ring.table is None or not is_partitioned or engine_info(view) is not None:
-        _verdict, *table = status_text(build_status(view, now))
+        _verdict, *table = status_text(with_applicable_advice(build_status(view, now), view, now))
         return table
     rows = [["node", "state", "partitions"]]
     for name, state in ring.states.items():

@@ -17,6 +17,7 @@ from tui.screens.overview.diagnosis_panel import needs_operator
 from tui.screens.panels.forecast import upcoming_events
 from tui.screens.panels.wrapping import wrap
 from tui.screens.recovery.lasting import lasting_advice
+from tui.status.details.advice_step import applicable_steps
 from tui.status.details.discards import discard_advice
 from tui.status.health.findings import assess_health
 from tui.status.state.system import is_inspected
@@ -41,7 +42,7 @@ def current_steps(scene: Scene) -> list[Wordings]:
     ]
     if not is_inspected(view):
         return list(urgent)
-    advice = [step.shorter or (step.text,) for step in lasting_advice(scene) if step.applies_now]
+    advice = [step.shorter or (step.text,) for step in applicable_steps(lasting_advice(scene))]
     warnings = len(list(discard_advice(view, now)))
     return list(dict.fromkeys((*advice[:warnings], *urgent, *advice[warnings:])))
 

@@ -1,6 +1,6 @@
 """The steps that an operator can take for the nodes of a masterless cluster, in any architecture.
 
-`status` prints them below its table, and the dashboard shows the same steps.
+`status` and the dashboard show the steps that apply now. `--json` and the whole diagnosis have all.
 """
 
 from __future__ import annotations
@@ -143,8 +143,6 @@ def _recovery_advice(
         step = _split_advice(view, now, separated, symptom)
         yield step._replace(action="check-network", nodes=separated)
     emptied = {name for alarm in alarms if alarm.code == "data-lost" for name in alarm.nodes}
-    if emptied and not has_master:
-        yield from _empty_disk_advice(alarms)
     hung = [name for name, state in states.items() if state.hung]
     if hung:
         verb = "is" if len(hung) == 1 else "are"
@@ -159,11 +157,12 @@ def _recovery_advice(
             nodes=hung,
         )
     if killed := _killed_in_demo(view, now):
-        yield _restart_step(view, killed)
+        yield _restart_step(view, killed, view.launcher)
         unexplained = {name: state for name, state in unexplained.items() if name not in killed}
     suspects = [n for n, s in unexplained.items() if s.word == "suspect" and n not in reporting]
     silent = [name for name in suspects if states[name].diagnosis == "silent"]
-    if others := [name for name in suspects if name not in silent]:
+    exited = [name for name in suspects if _restart_command(assess(view, now), name)]
+    if others := [name for name in suspects if name not in (*silent, *exited)]:
         yield AdviceStep(
             f"Check {joined(others, len(others))} with ps: resume a paused process with "
             "kill -CONT, restart one that has exited, or else test the network.",
@@ -174,8 +173,10 @@ def _recovery_advice(
     down = [name for name, state in unexplained.items() if state.word in ("dead", "removed")]
     lost = [name for name in down if name not in (*cut_off, *hung)]
     can_restart = not emptied.issuperset(lost)
-    to_restart = sorted_nodes(silent + lost) if can_restart else silent
+    to_restart = sorted_nodes(silent + exited + (lost if can_restart else []))
     yield from _restart_advice(assess(view, now), to_restart)
+    if emptied and not has_master:
+        yield from _empty_disk_advice(alarms, sorted_nodes(emptied))
     if not lost:
         return
     for node in assess(view, now).live_nodes:
@@ -251,14 +252,21 @@ def _split_advice(
     )
 
 
-def _empty_disk_advice(alarms: Sequence[Finding]) -> Iterator[AdviceStep]:
+def _empty_disk_advice(
+    alarms: Sequence[Finding], emptied: Sequence[NodeId]
+) -> Iterator[AdviceStep]:
+    yield AdviceStep(
+        f"Check the mounts and the --data option of {joined(emptied)} for the old data."
+    )
     yield AdviceStep(
         "If the old disks were only unmounted, stop all nodes with kill -9 (SIGTERM would move "
         "their keys to other nodes), mount the disks, and restart all nodes. Data that exists only "
-        "on the new disks will be lost."
+        "on the new disks will be lost.",
+        is_destructive=True,
     )
     if not any(alarm.subcode in ("replicas-lost", "new-cluster") for alarm in alarms):
-        yield AdviceStep(f"If the old disks are lost, run {ACCEPT_LOSS} to clear this alert.")
+        text = f"If the old disks are lost, run {ACCEPT_LOSS} to clear this alert."
+        yield AdviceStep(text, is_destructive=True)
 
 
 def _restart_advice(assessment: Assessment, lost: Sequence[NodeId]) -> Iterator[AdviceStep]:
@@ -271,14 +279,32 @@ def _restart_advice(assessment: Assessment, lost: Sequence[NodeId]) -> Iterator[
         text = f"{check} {_with_addresses(view, silent)}. {restart}"
         shorter = (text, f"{check} {joined(silent)}. {restart}", f"{check} {joined(silent)}.")
         yield AdviceStep(text, shorter, action="check-host", nodes=silent)
-    if others := [name for name in lost if name not in silent]:
-        yield _restart_step(view, others)
+    others = [name for name in lost if name not in silent]
+    if exited := [name for name in others if _restart_command(assessment, name)]:
+        command = _restart_command(assessment, exited[0])
+        text = f"To bring {joined(exited, len(exited))} back, run `{command}`."
+        yield AdviceStep(text, action="restart", nodes=exited)
+    if others := [name for name in others if name not in exited]:
+        has_joined_by_hand = view.restart_commands and view.restart_commands.keys().isdisjoint(
+            others
+        )
+        yield _restart_step(view, others, "" if has_joined_by_hand else view.launcher)
 
 
-def _restart_step(view: ClusterView, lost: Sequence[NodeId]) -> AdviceStep:
+def _restart_command(assessment: Assessment, name: NodeId) -> str:
+    """Return the command that makes `up` restart a node that has exited, or "" if there is none.
+    Once no node of that `up` reports, its process ID might belong to another program.
+    """
+    commands = assessment.view.restart_commands
+    is_up_running = any(node.name in commands for node in assessment.live_nodes)
+    has_exited = assessment.diagnoses[name] == "stopped"
+    return commands.get(name, "") if is_up_running and has_exited else ""
+
+
+def _restart_step(view: ClusterView, lost: Sequence[NodeId], launcher: Launcher) -> AdviceStep:
     names, pronoun = joined(lost, len(lost)), "it" if len(lost) == 1 else "each node"
     shorter: tuple[str, ...] = ()
-    match view.launcher:
+    match launcher:
         case "demo":
             step = "press s in the demo's own terminal"
         case "talk":
@@ -291,9 +317,9 @@ def _restart_step(view: ClusterView, lost: Sequence[NodeId]) -> AdviceStep:
             )
         case "up":
             step = (
-                "restart `up` with the same --data. Without --data, stopping `up` deletes all data"
+                "restart `up`, but only if it has --data. Otherwise, stopping `up` deletes all data"
             )
-            shorter = ("Restart `up` with the same --data; without --data, all data is deleted.",)
+            shorter = ("Restart `up` only if it has --data; otherwise, all data is deleted.",)
         case "":
             names, firewall = _with_addresses(view, lost), "If it is running, check the firewall"
             step = f"restart {pronoun} {_HOW_TO_RESTART}. {firewall}"
@@ -350,11 +376,13 @@ def _replacement_advice_with_master(
 def _forget_advice(assessment: Assessment, lost: Sequence[NodeId]) -> AdviceStep:
     condition = f"If {joined(lost, len(lost))} will never return"
     text = f"{condition}, use `forget` with `--at ADDRESS {' '.join(lost)}`."
+    can_restart = all(_restart_command(assessment, name) for name in lost)
+    step = AdviceStep(text, applies_now=not can_restart, is_destructive=True)
     if assessment.architecture == "majority":  # Only a node without a vote can be forgotten.
-        return AdviceStep(f"{text} A forgotten node must not be running.")
+        return step._replace(text=f"{text} A forgotten node must not be running.")
     warning = "gives up every write that no other node has"
     text += f" That {warning}, and a node that is only cut off can still be accepting writes."
-    return AdviceStep(text, (text, f"{condition}, use `forget`, which {warning}."))
+    return step._replace(text=text, shorter=(text, f"{condition}, use `forget`, which {warning}."))
 
 
 def _empty_start_warning(assessment: Assessment, lost: Sequence[NodeId]) -> str:

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
+from itertools import dropwhile
 from typing import Literal, NamedTuple
 
 from cluster.values.members import NodeId
@@ -27,3 +28,11 @@ class AdviceStep(NamedTuple):
     nodes: Sequence[NodeId] = ()
     at_risk: Sequence[NodeId] = ()
     """The nodes whose clients can lose acknowledged writes, according to the step's warning."""
+    is_destructive: bool = False
+    """Whether the step gives up data."""
+
+
+def applicable_steps(steps: Iterable[AdviceStep]) -> list[AdviceStep]:
+    """Return the steps to show outside the whole diagnosis. The first one is never destructive."""
+    current = (step for step in steps if step.applies_now)
+    return list(dropwhile(lambda step: step.is_destructive, current))
