@@ -7,11 +7,13 @@ and are a plain field of the node's reports. The others need a condition, which 
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Collection
 from typing import Final
 
 from cluster.config import DEMO
 from cluster.facts import SnapshotTaken
+from cluster.values.link_evidence import GAP_US
 from cluster.values.members import NodeId
 from cluster.values.snapshot import DiskUsage, RecentOperations, RoomCode
 
@@ -48,6 +50,20 @@ def problems_by_code(state: SnapshotTaken) -> dict[str, bool]:
         "partial-link": bool(state.path_problems),
         "peer-restarts": bool(state.repeated_restarts),
     }
+
+
+def lapses_by_peer(state: SnapshotTaken, now: int) -> dict[str, int]:
+    """Count the node's losses of contact with each peer since that link's last calm of `GAP_US`.
+
+    A node can't tell which end of a link is at fault, so the alert rule compares several nodes.
+    """
+    counts = Counter[str]()
+    calm_until: dict[NodeId, int] = {}
+    for lapse in reversed(state.links.lost if state.links else ()):
+        if lapse.heard_at > calm_until.get(lapse.target, now) - GAP_US:
+            counts[lapse.target] += 1
+            calm_until[lapse.target] = lapse.silent_since
+    return counts
 
 
 def might_have_lost_writes(

@@ -11,7 +11,7 @@ from functools import partial
 from itertools import product
 from typing import TYPE_CHECKING, Final, Literal, get_args
 
-from cluster.analysis.node_problems import problems_by_code
+from cluster.analysis.node_problems import lapses_by_peer, problems_by_code
 from cluster.analysis.totals import CountedEvent, NodeTotals
 from cluster.api.http import (
     ApiContext,
@@ -155,12 +155,19 @@ async def get_metrics(api: ApiContext, _subpath: str, request: HttpRequest) -> H
     from prometheus_client import CollectorRegistry, ProcessCollector
     from prometheus_client.exposition import choose_encoder
 
-    state = (await submit_to_node(api.node, SnapshotQuery(), Fact)).payload
+    snapshot = await submit_to_node(api.node, SnapshotQuery(), Fact)
+    state = snapshot.payload
     assert isinstance(state, SnapshotTaken)
     registry = CollectorRegistry(auto_describe=False)
     is_overloaded = api.overload_error() is not None
     registry.register(
-        NodeMetrics(state, api.node.totals, api.node.config.cluster, is_overloaded=is_overloaded)
+        NodeMetrics(
+            state,
+            api.node.totals,
+            api.node.config.cluster,
+            is_overloaded=is_overloaded,
+            now=snapshot.at,
+        )
     )
     ProcessCollector(registry=registry)
     encode, content_type = choose_encoder(request.headers.get("accept", ""))
@@ -171,12 +178,19 @@ class NodeMetrics:
     """A `prometheus_client` collector for a snapshot of one node's metrics."""
 
     def __init__(
-        self, state: SnapshotTaken, totals: NodeTotals, cluster: str, *, is_overloaded: bool = False
+        self,
+        state: SnapshotTaken,
+        totals: NodeTotals,
+        cluster: str,
+        *,
+        is_overloaded: bool = False,
+        now: int = 0,
     ) -> None:
         self._state = state
         self._totals = totals
         self._cluster = cluster
         self._is_overloaded = is_overloaded
+        self._now = now
 
     def collect(self) -> Iterator[Metric]:
         yield from self._status_metrics()
@@ -241,6 +255,8 @@ class NodeMetrics:
         yield _gauge(
             "ring_members", "Number of members that own partitions.", len(self._state.ring.members)
         )
+        help_text = "Number of recent losses of contact with each peer."
+        yield _gauge("peer_lapses", help_text, lapses_by_peer(self._state, self._now), "peer")
 
     def _partition_metrics(self) -> Iterator[Metric]:
         state = self._state

@@ -10,9 +10,11 @@ from msgspec.structs import replace
 from prometheus_client.openmetrics.parser import text_string_to_metric_families as open_metrics
 from prometheus_client.parser import text_string_to_metric_families as text_metrics
 
+from cluster.config import SECOND
 from cluster.facts import Fact, SnapshotTaken
 from cluster.inputs import ForgetCommand, ProcessMeasured, RequestRefused, SnapshotQuery
 from cluster.messages import GetRequest, PutRequest
+from cluster.values.link_evidence import GAP_US
 from cluster.values.members import MemberState, NodeId
 from cluster.values.snapshot import DiskUsage
 from tests.api.fake_node import FakeNode, exchange, http, parse, window
@@ -96,6 +98,33 @@ async def test_manual_lists_exactly_the_exported_metrics() -> None:
     exported = set(re.findall(r"^# TYPE (masterless_\w+)", body, re.MULTILINE))
     listed = set(re.findall(r"^\| `(masterless_\w+)", PAGE, re.MULTILINE))
     assert exported == listed
+
+
+async def test_lapses_are_counted_for_each_peer_until_a_calm() -> None:
+    world, node = World(3), FakeNode()
+    world.until(world.agreed, 10, "a ring")
+    node.answer = lambda request: world.call("n1", request)
+
+    def interrupt_n3() -> None:
+        world.pause("n3")
+        world.until(lambda: world.all_see("n3", MemberState.DEAD), 20)
+        world.resume("n3")
+        world.until(world.agreed, 20, "a ring")
+        world.run(2)
+
+    async def lapses() -> dict[str, float]:
+        body = parse(await exchange(address, http("GET", "/metrics")))[2].decode()
+        (family,) = (f for f in text_metrics(body) if f.name == "masterless_peer_lapses")
+        return {sample.labels["peer"]: sample.value for sample in family.samples}
+
+    async with window(node) as address:
+        for _ in range(3):
+            interrupt_n3()
+        assert await lapses() == {"n3": 3}
+        world.run(GAP_US / SECOND)
+        assert await lapses() == {}
+        interrupt_n3()
+        assert await lapses() == {"n3": 1}
 
 
 def test_no_alert_advises_a_destructive_step() -> None:

@@ -112,13 +112,46 @@ def test_unchanged_rules_fire_for_lasting_problems_and_end_with_them(tmp_path: P
     for code, alert in (
         ("replicas-lost", "DataLost"),
         ("disk-hung", "DiskHangs"),
+        ("disk-low", "NodeProblem"),
         ("room-quarantined", "NodeProblem"),
     ):
         series = f'masterless_problem{{code="{code}"}}'
         tests += [rule_test(series, lasting, alert), rule_test(series, "0x4 1 0x60", None)]
+    run_rule_tests(tests, tmp_path)
+
+
+def test_only_the_node_that_several_peers_keep_losing_is_unstable(tmp_path: Path) -> None:
+    lasting, brief, rare = "_x4 3+1x20 stale", "_x4 3x6 stale", "_x4 2x20 stale"
+    lapses = {
+        ("n1", "n4"): lasting,
+        ("n2", "n4"): lasting,
+        ("n4", "n1"): lasting,  # The unstable node loses its healthy peers too.
+        ("n4", "n2"): lasting,
+        ("n1", "n3"): brief,
+        ("n2", "n3"): brief,
+        ("n1", "n5"): rare,
+        ("n2", "n5"): rare,
+    }
+    series = [
+        {"series": f'masterless_peer_lapses{{instance="{node}",peer="{peer}"}}', "values": values}
+        for (node, peer), values in lapses.items()
+    ]
+    firing = 'ALERTS{alertname="MasterlessNodeUnstable",alertstate="firing"}'
+    ever = f"group by (peer, severity) (count_over_time({firing}[15m]))"
+    named = [{"labels": '{peer="n4",severity="warning"}', "value": 1}]
+    checks = [
+        {"expr": ever, "eval_time": "15m", "exp_samples": named},
+        {"expr": firing, "eval_time": "15m", "exp_samples": []},
+    ]
+    test = {"interval": "15s", "input_series": series, "promql_expr_test": checks}
+    run_rule_tests([test], tmp_path)
+
+
+def run_rule_tests(tests: list[dict[str, object]], folder: Path) -> None:
+    (folder / "masterless-alerts.yml").write_text(RULES)
     suite = {"rule_files": ["masterless-alerts.yml"], "evaluation_interval": "15s", "tests": tests}
-    (tmp_path / "suite.yml").write_text(json.dumps(suite))
-    subprocess.run(["promtool", "test", "rules", "suite.yml"], cwd=tmp_path, check=True)
+    (folder / "suite.yml").write_text(json.dumps(suite))
+    subprocess.run(["promtool", "test", "rules", "suite.yml"], cwd=folder, check=True)
 
 
 def rule_test(series: str, values: str, alert: str | None) -> dict[str, object]:
