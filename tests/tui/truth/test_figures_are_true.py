@@ -308,3 +308,23 @@ def test_a_narrow_ring_legend_says_what_it_counts() -> None:
         panel = "\n".join(line[:24] for line in lines[3:])
         assert len(re.findall(r"\d (?:have|are|need) ", panel)) == problems
         assert "partitions" in panel.lower()
+
+
+@pytest.mark.parametrize("size", SIZES)
+def test_inspected_overview_has_each_nodes_failures_and_latency(size: tuple[int, int]) -> None:
+    cluster = cluster_of(inspected)
+    cluster.run("split n4", 4)
+    text = "\n".join(paint_screen("home", cluster.scene, *size).lines())
+    failures = row_of_columns(re.sub(r" of \d+", lambda m: " " * len(m[0]), text), "failed/10s")
+    assert failures.keys() == cluster.scene.view.nodes.keys()
+    assert failures["n4"] > 0
+    for name, count in failures.items():
+        reported_at = cluster.ledger.reported[name][-1][1]
+        assert count == len(cluster.ledger.durations(name, "failed", 0, reported_at))
+    text = re.sub(r"(\d)\.(\d) s", r"\g<1>\g<2>00 ", text)  # Convert to milliseconds.
+    latencies = row_of_columns(text, "p99")
+    assert latencies.keys() == failures.keys()
+    judge = FigureJudge(cluster.ledger, cluster.scene)
+    for name, ms in latencies.items():
+        low, high = judge.true_range(Painted("home", name, "ops p99", ms))
+        assert low <= ms <= high

@@ -24,10 +24,13 @@ from tui.status.state.coverage import most_common_ring
 from tui.status.state.masters import architecture_of
 from tui.status.state.placement import members_without_partitions
 from tui.status.state.rates import (
+    current_latency,
     current_rate,
+    format_latency,
     format_rate,
 )
 from tui.status.state.sides import blocked_links
+from tui.status.state.system import is_inspected
 from tui.status.text.sees import ALL_ALIVE, sees_texts
 from tui.view.format import counted, short_number
 from tui.view.model import NodeView
@@ -171,6 +174,24 @@ def _load_cell(scene: Scene, column: Column) -> StyledVariants:
     return _NO_REPORT if rate is None else ((format_rate(rate),), "")
 
 
+def _failures_cell(scene: Scene, column: Column) -> StyledVariants:
+    if not (reporting := _reporting(scene, column)):
+        return _NO_REPORT
+    failed = sum(node.recent.key_requests.failed for node in reporting)
+    if not failed:
+        return ("0",), "faint"
+    tried = sum(node.recent.key_requests.tried for node in reporting)
+    return (f"{failed:,} of {tried:,}", *_number_texts(failed)), "bad"
+
+
+def _latency_cell(scene: Scene, column: Column) -> StyledVariants:
+    ms = current_latency(_reporting(scene, column), scene.now, 99)
+    if ms is None:
+        return _NO_REPORT
+    text = format_latency(ms)
+    return (text, text.replace(" ", "")), ""
+
+
 STATE_ROW: Final = FigureRow("state", _state_cell, "matrix")
 _VIEW: Final = FigureRow("sees", _view_cell, "matrix")
 CUTS_ROW: Final = FigureRow("cut to", _cut_links_cell)
@@ -181,6 +202,8 @@ _HINTS: Final = FigureRow(
 )
 _QUEUE: Final = FigureRow("queue", partial(_backlog_cell, count_of=lambda node: node.queue), "node")
 _LOAD: Final = FigureRow("ops/s", _load_cell)
+_FAILURES: Final = FigureRow("failed/10s", _failures_cell, "node")
+LATENCY_ROW: Final = FigureRow("p99", _latency_cell, "node")
 VERSION_ROW: Final = FigureRow("version", _version_cell)
 _ORDER: Final = (
     VERSION_ROW,
@@ -192,6 +215,8 @@ _ORDER: Final = (
     _HINTS,
     _QUEUE,
     _LOAD,
+    _FAILURES,
+    LATENCY_ROW,
 )
 
 
@@ -207,7 +232,9 @@ def figure_rows(scene: Scene, layout: ColumnLayout) -> list[FigureRow]:
         rows.append(CUTS_ROW)
     if architecture != "masterless":
         rows.append(MASTER_ROW)
-    elif any(node.hints for node in nodes):
+    if is_inspected(scene.view):
+        rows += [_FAILURES, LATENCY_ROW]
+    if architecture == "masterless" and any(node.hints for node in nodes):
         rows.append(_HINTS)
     if state.owned and architecture in ("masterless", "primary"):
         rows.append(PARTITIONS_ROW)
