@@ -123,7 +123,8 @@ def _return_step(scene: Scene, node: NodeId, reason: str = "", deadline: str = "
         action = "pause" if scene.selected in (None, node) else "continue"
         command = FaultAction("resume", (node,))
     effect = f"{deadline}to {command.order} {node}"
-    return press(action, command, effect + reason, effect)._replace(deadline=deadline)
+    step = press(action, command, effect + reason, effect)
+    return step._replace(deadline=deadline, node=node if action == "pause" else None)
 
 
 # --- Cut links -----------------------------------------------------------------------------------

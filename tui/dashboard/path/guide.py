@@ -94,7 +94,9 @@ class Guide:
         progress.watching = pictures - progress.seen
 
     def try_perform(self, action: Action) -> bool:
-        """Perform the step if `action` is its shortcut or `c`. Return whether that has handled it."""
+        """Perform the step for `c`, and return True. For the step's own shortcut, only select the
+        step's node and record the attempt, because the shortcut does the rest.
+        """
         step = self.step
         if step is None or step.command is None or self._is_taking_effect(step):
             if action == "continue":
@@ -109,6 +111,8 @@ class Guide:
             self._begin_attempt(step.experiment, now)
         if step.node is not None:
             self._state.selection = replace(self._state.selection, selected=step.node)
+        if action != "continue":
+            return False
         self.step = None  # The command can be a shortcut, which must not perform this step again.
         self._run(step.command)
         self.step = step
