@@ -7,7 +7,6 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from cluster.analysis.incidents.model import unhealed_split_incident
 from cluster.values.members import NodeId
 from tui.recording.stage_moments import is_shown_in_progress
 from tui.scene import Scene, WalkStop
@@ -38,7 +37,7 @@ from tui.status.details.key_copies import KeyCopies
 from tui.status.details.pictures.hints import traced_writes, write_rows
 from tui.status.details.pictures.model import stage_of
 from tui.status.details.write_steps import Step, has_client, most_important, steps_of
-from tui.status.state.incident_accounts import IncidentAccount, account_of, unresolved_incidents
+from tui.status.state.incident_accounts import IncidentAccount, unresolved_incidents
 from tui.status.state.placement import PartitionLocation, locate_partition
 from tui.status.stories.sequence import CLIENT
 from tui.status.stories.story import CausalTrace, operation_kind, operation_result
@@ -210,10 +209,11 @@ def _writes_of_two_sides(
 ) -> PicturedStory | None:
     """Return the latest writes of two sides of a split, unless the user's operation is newer."""
     view = scene.view
-    split = unhealed_split_incident(view.incidents)
-    if split is None:
+    splits = (each for each in reversed(unresolved_incidents(view, scene.now)) if each.sides)
+    split = next(splits, None)
+    if split is None or split.stage("back").began:
         return None
-    stage = stage_of(view, account_of(view, scene.now, split), "hints")._replace(key=copies.key)
+    stage = stage_of(view, split, "hints")._replace(key=copies.key)
     writes = traced_writes(stage)[-2:]
     if len(writes) < 2 or precedes_fault_or_repair(writes[0].trace, view, scene.now):
         return None

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from tui.status.state.agreement import is_live
+from tui.status.state.incident_accounts import incident_accounts
 from tui.view.model import ClusterView
 
 OTHER_CLIENTS: Final = "other clients"
@@ -21,7 +22,7 @@ def is_mostly_background(view: ClusterView, total: int, own: int) -> bool:
 
 def has_mostly_background_hints(view: ClusterView, now: int) -> bool:
     """Return whether hints are piling up for a failure. Other hints come and go too quickly."""
-    if not any(incident.stage("hints").open for incident in view.incidents):
+    if not any(incident.stage("hints").open for incident in incident_accounts(view, now)):
         return False
     total = sum(node.hint_count for node in view.nodes.values() if is_live(node, now))
     held = (copy.held for copy in view.followed.copies.values() if copy.held is not None)

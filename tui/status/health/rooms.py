@@ -19,6 +19,7 @@ from tui.status.health.statements import info_finding
 from tui.status.state.agreement import MemberViews, is_live, member_agreement, split_sides
 from tui.status.state.assessment import Assessment
 from tui.status.state.coverage import is_serving
+from tui.status.state.incident_accounts import incident_accounts
 from tui.status.text.event_log import recovery_time_text
 from tui.view.format import counted, duration, joined
 from tui.view.memo import IdentityCache
@@ -135,12 +136,9 @@ def _check_all_rooms(view: ClusterView, now: int, membership: MemberViews) -> Ro
 
 def is_merging_after_heal(view: ClusterView, now: int) -> bool:
     """Return whether the rooms' only problem is the duplicates of a split that has just healed."""
-    split = latest_split_incident(view.incidents)
-    if (
-        split is None
-        or not 0 < split.stage("back").began > now - MERGE_US
-        or split_sides(view, now)
-    ):
+    split = latest_split_incident(incident_accounts(view, now))
+    healed_at = split.stage("back").began if split is not None else 0
+    if not healed_at or now > healed_at + MERGE_US or split_sides(view, now):
         return False
     return [each.code for each in room_health_findings(view, now)] == ["rooms-run-twice"]
 
