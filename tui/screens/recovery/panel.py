@@ -243,7 +243,7 @@ def _panel_status(
     running recovery.
     """
     status, role = _panel_status_label(scene, incident)
-    if role in ("good", "muted") and (unstable := _instability_text(scene)):
+    if role in ("good", "muted") and (unstable := _instability_text(scene, incident)):
         status, role = [unstable, "unstable"], "warn"
     if recovering is not None and role != "warn":
         status, role = [f"{recovering} is recovering", "recovering"], "warn"
@@ -292,8 +292,12 @@ def _panel_status_label(scene: Scene, incident: IncidentAccount | None) -> Style
     return [f"{label} {age}", age], "warn"
 
 
-def _instability_text(scene: Scene) -> str:
-    return next((each.impact for each in check_stability(assess(scene.view, scene.now))), "")
+def _instability_text(scene: Scene, incident: IncidentAccount | None) -> str:
+    """Name what is unstable, unless the panel shows the stages of another node."""
+    for finding in check_stability(assess(scene.view, scene.now)):
+        if incident is None or set(incident.subjects).issubset(finding.nodes):
+            return finding.impact
+    return ""
 
 
 def _undetected_failed_node(scene: Scene) -> NodeId | None:
@@ -390,7 +394,7 @@ def _paint_next_step_advice(
     else:
         state = "No recovery is running." if scene.view.incidents else "Nothing has failed."
         unresolved = unresolved_incidents(scene.view, scene.now)
-        if unstable := _instability_text(scene):
+        if unstable := _instability_text(scene, incident):
             state = f"{unstable}."
         elif incident is not None and unresolved and incident not in unresolved:
             state = "Another incident is still open."

@@ -135,6 +135,8 @@ def test_failures_at_an_unstable_node_are_no_outage_and_are_not_dismissed() -> N
         incident = scene_incident(Scene(cluster.view, cluster.now))
         assert incident is None or incident.subjects == ("n3",)
     assert failing_s
+    screen = paint_screen("home", Scene(cluster.view, cluster.now), 120, 36)
+    assert "n3" in next(line for line in screen.lines() if "Recovery ─" in line)
     assert {each.subject for each in cluster.view.incidents} > {"n3"}
     assert "UNAVAILABLE" not in {
         each.report.state for each in cluster.samples[10 * SAMPLES_PER_S :]
