@@ -26,7 +26,7 @@ def check_ring_options(assessment: Assessment) -> Iterator[Finding]:
         short_step = f"restart {joined(names, SHORT_NAMES_MAX)} with {needed}"
         if assessment.view.nodes[peers[0]].architecture != "masterless":
             short_step = f"copy the keys that were written through {joined(names)}"
-            step = f"{short_step}, because the master can discard them. If the node rejects the reads, add ?here=1. Then {step}"
+            step = f"{short_step}, because the master can discard them. If the node rejects the reads, ?here=1 returns its copy as JSON with base64 values. Then {step}"
         yield build_alarm(
             "views-differ",
             "ring-options-differ",
