@@ -80,7 +80,6 @@ def test_the_memory_hides_and_delays_nothing(fault, architecture, monkeypatch) -
     scenario = Scenario(f"loss-then-{fault}", 30, architecture=architecture)
     samples = WatchedCluster(scenario).run_fault(44).samples
     monkeypatch.setattr(instability, "instabilities", lambda _view, _now: ())
-    monkeypatch.setattr(instability, "recent_periods", lambda _view, _now: ())
     assert is_unstable(samples[-1])
     assert samples[-1].report.alarms
     for sample, afresh in zip(samples, WatchedCluster(scenario).run_fault(44).samples, strict=True):

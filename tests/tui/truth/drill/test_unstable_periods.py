@@ -21,7 +21,13 @@ from tui.screens.panels.stages import scene_incident
 from tui.screens.registry import paint_screen
 from tui.status.health.findings import assess_health
 from tui.status.state.coverage import nodes_failing_operations
-from tui.status.state.stability import Lapse, lapses_of, recent_periods, unstable_periods
+from tui.status.state.stability import (
+    Lapse,
+    lapses_of,
+    last_missed_probe_at,
+    recent_periods,
+    unstable_periods,
+)
 from tui.view.model import LAB, ClusterView
 from tui.view.pack import ChunkFacts
 
@@ -101,6 +107,14 @@ def test_status_mentions_a_period_for_five_minutes_and_still_passes() -> None:
     )
     cluster.simulation.run(20)
     assert not mentioned(cluster)
+
+
+@slow
+def test_an_outage_in_progress_is_the_latest_missed_probe() -> None:
+    cluster = WatchedCluster(Scenario("flap", 7, nodes=4)).run_fault(42)
+    cluster.isolate("n4", 4)
+    (period,) = recent_periods(cluster.view, cluster.now)
+    assert period.last_at < cluster.now - 4 * SECOND < last_missed_probe_at(cluster.view, period)
 
 
 @slow
