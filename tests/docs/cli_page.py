@@ -13,6 +13,7 @@ from unittest import mock
 import masterless
 from tests.docs.markdown import code_list, fenced, page, sentence, table
 from tui.cli.commands.guide import absolute_command_line
+from tui.cli.default_address import DEFAULT_ADDRESS_HELP
 from tui.cli.options import ADDRESS_HELP
 
 PROG = "./demo.sh"
@@ -32,6 +33,7 @@ describes the environment variables. [Testing](../contributing/testing.md) descr
 
 The following arguments have the same meaning in every command that lists them as shared. Unless a command describes or
 lists its `ADDRESS`, that is the HTTP address of any node as HOST:PORT, or a cluster name from config.toml.
+Some commands let you [omit it](../operations/local-cluster.md#omit-the-address).
 """
 
 
@@ -86,7 +88,8 @@ def _actions(parser: argparse.ArgumentParser) -> list[argparse.Action]:
 
 def _rows(parser: argparse.ArgumentParser) -> list[Row]:
     """Return a row for each argument, except for the address that the introduction describes."""
-    actions = [action for action in _actions(parser) if action.help != ADDRESS_HELP]
+    described = (ADDRESS_HELP, f"{ADDRESS_HELP} {DEFAULT_ADDRESS_HELP}")
+    actions = [action for action in _actions(parser) if action.help not in described]
     return [(_names(action), _help(parser, action)) for action in actions]
 
 
