@@ -134,6 +134,9 @@ def test_only_a_node_that_returned_as_a_new_process_has_restarted() -> None:
     document = build_incidents_document(observer.failure_history(), observer.now)
     assert [each.restarted for each in document.incidents] == [False, True, True, True]
     assert {each.fault for each in document.incidents} == {""}
-    assert "1 node failure, 3 restarts" in incidents_text(document)[0]
+    assert [(each.kind, each.nodes) for each in document.unstable_periods] == [("crashes", ("n3",))]
+    listed = [replace(each, part_of=None) for each in document.incidents]
+    without_period = replace(document, incidents=listed, unstable_periods=[])
+    assert "1 node failure, 3 restarts" in incidents_text(without_period)[0]
     assert "n3 restarted" in screen_text(observer, "recovery")
     assert "n3 stopped at" in screen_text(observer, "recovery")
