@@ -260,6 +260,8 @@ class IncidentUpdate:
         old, change = self.incident, self.fact.payload
         if not isinstance(change, MemberChanged) or not old.is_failure_of(change.claim.name):
             return False
+        if change.claim.is_forcibly_removed:
+            return False  # `forget` raises the disk's number, so that the old disk can't return.
         return not old.returned and 0 < old.epoch < change.claim.disk
 
     def _returns_as_new_process(self) -> bool:

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from cluster.client.errors import RequestError
 from cluster.config import SECOND
+from cluster.inputs import ForgetCommand
 from tests.tui.truth.late_observer import LateObserver, Schedule
 from tui.cli.text.incident_report import incident_report
 from tui.cli.text.incidents import (
@@ -127,6 +128,15 @@ def test_failures_that_have_ended_are_not_reported_as_present() -> None:
 
 
 @pytest.mark.wording
+def test_forgotten_node_has_not_returned_empty() -> None:
+    observer = LateObserver(Schedule([("kill", "n3"), 4], nodes=4))
+    observer.world.ask("n1", ForgetCommand(("n3",)), lambda _response: None)
+    observer.play([2])
+    assert observer.world.host("n2").node.members.claims["n3"].is_forcibly_removed
+    (incident,) = build_incidents_document(observer.failure_history(), observer.now).incidents
+    assert not incident.returned_empty
+
+
 def test_only_a_node_that_returned_as_a_new_process_has_restarted() -> None:
     observer = LateObserver(Schedule([("pause", "n2"), 6, ("resume", "n2"), 5], nodes=3))
     for name in ("n3", "n3", "n3"):
