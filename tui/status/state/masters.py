@@ -20,11 +20,15 @@ it resumes.
 
 
 def architecture_of(view: ClusterView) -> ArchitectureName:
-    """Return the cluster architecture that the nodes report."""
-    for node in view.nodes.values():
-        if node.architecture != "masterless":
-            return node.architecture
-    return "masterless"
+    """Return the architecture that most nodes report. In a tie, one with a master wins."""
+    nodes = view.nodes.values()
+    others = [node.architecture for node in nodes if node.architecture != "masterless"]
+    if not others:
+        return "masterless"
+    kind = max(dict.fromkeys(others), key=others.count)
+    # A node that hasn't reported its quorums has only the default architecture.
+    masterless = [node for node in nodes if node.architecture == "masterless" and node.write_quorum]
+    return "masterless" if len(masterless) > others.count(kind) else kind
 
 
 def master_status_of(view: ClusterView, node: NodeView, now: int) -> Mastership:

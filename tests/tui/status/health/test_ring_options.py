@@ -14,6 +14,7 @@ from tests.tui.truth.late_observer import Schedule
 from tests.world import World
 from tui.fold.fold import fold
 from tui.status.health.findings import assess_health
+from tui.status.state.masters import architecture_of
 from tui.view.model import ClusterView
 
 
@@ -43,6 +44,7 @@ def test_status_and_log_name_the_option_until_the_node_is_restarted(changes, opt
     assert option in alarm.cause
     assert "--replicas 3" in alarm.next_step
     assert not report.effect.outcomes
+    assert architecture_of(cluster.view_from(Vantage("all"))) == "masterless"
     assert _exporting_nodes(cluster) == {"n1", "n2", "n3", "n4"}
     reports = [each for each in cluster._facts if isinstance(each.payload, PulseReported)]
     assert {each.node for each in reports if option in each.payload.options_warning} > {"n4"}
@@ -52,6 +54,17 @@ def test_status_and_log_name_the_option_until_the_node_is_restarted(changes, opt
     assert not assess_health(cluster.view_from(Vantage("all")), cluster.now).alarms
     assert set(cluster.probe().values()) == {SERVED}
     assert not _exporting_nodes(cluster)
+
+
+@pytest.mark.slow
+def test_advice_has_every_option_that_the_restart_needs() -> None:
+    cluster = DrillCluster(Schedule((), nodes=3, architecture="failover"))
+    config = replace(cluster.world.config, architecture=ArchitectureConfig())
+    cluster.world.host("n3").config = apply_architecture_quorums(config)
+    cluster.play([("kill", "n3"), ("start", "n3"), 4])
+    report = assess_health(cluster.view_from(Vantage("all")), cluster.now)
+    step = report.find_alarm("ring-options-differ").next_step
+    assert step.endswith("--architecture failover --founders n1,n2,n3")
 
 
 @pytest.mark.parametrize("reported", [3, 0])

@@ -22,9 +22,12 @@ def check_ring_options(assessment: Assessment) -> Iterator[Finding]:
     for options, names in groups.items():
         used, needed = differing_options(options, intended), differing_options(intended, options)
         usage = f"{with_verb(names, 'uses', 'use', SHORT_NAMES_MAX)} {used}"
-        step = f"stop {joined(names)} with kill -9, and restart with the same data directory and {needed}"
-        short_step = f"restart {joined(names, SHORT_NAMES_MAX)} with {needed}"
-        if assessment.view.nodes[peers[0]].architecture != "masterless":
+        peer, flags = assessment.view.nodes[peers[0]], needed
+        if peer.architecture != "masterless" and peer.founders:
+            flags = f"--architecture {peer.architecture} --founders {','.join(peer.founders)}"
+        step = f"stop {joined(names)} with kill -9, and restart with the same data directory and {flags}"
+        short_step = f"restart {joined(names, SHORT_NAMES_MAX)} with {flags}"
+        if peer.architecture != "masterless":
             short_step = f"copy the keys that were written through {joined(names)}"
             step = f"{short_step}, because the master can discard them. If the node rejects the reads, ?here=1 returns its copy as JSON with base64 values. Then {step}"
         yield build_alarm(
