@@ -16,6 +16,7 @@ from cluster.facts import Fact
 from cluster.inputs import AcceptLossCommand
 from cluster.values.members import Address, NodeId
 from cluster.values.snapshot import (
+    DiskUsage,
     LostPartitions,
     OtherClusterNode,
     PathProblem,
@@ -42,6 +43,7 @@ REPORTS = {
     "corrupt-records": {"voting": replace(VOTER, blocked_keys=1)},
     "other-cluster": {"other_clusters": (STRANGER,)},
     "disk-error": {"disk_error": "full"},
+    "disk-low": {"disk_usage": DiskUsage(data_bytes=1_000, free_bytes=1_000)},
     "disk-hung": {"recent": RecentOperations(latest_commit_us=OVERDUE_US)},
     "founders-differ": {"voting": replace(VOTER, conflicts=(N9,))},
     "founder-without-vote": {"voting": replace(VOTER, role="damaged")},

@@ -54,7 +54,7 @@ class UnstablePeriod(Struct, frozen=True):
 
 
 def effects_text(failed_requests: int, symptoms: int) -> str:
-    text = f"The nodes recorded {counted(failed_requests, 'failed request')}."
+    text = f"The nodes recorded {counted(failed_requests, 'failed request')}, not counting clients' timeouts."
     if symptoms:
         noun = "false alarm or brief outage" if symptoms == 1 else "false alarms or brief outages"
         text += f" The period includes {symptoms:,} {noun}, which --json lists."
