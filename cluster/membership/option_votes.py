@@ -75,7 +75,7 @@ class OptionVotes:
         if not (error := self.error()):
             return None
         detail = f"not applied: this node is out of service, because {error}. Use another node"
-        return Refusal(503, "misconfigured", detail)
+        return Refusal(503, "wrong options", detail)
 
     def _member_count(self) -> int:
         return len({self._roster.me, *self._roster.ring_members()})

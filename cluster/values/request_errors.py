@@ -57,7 +57,7 @@ ERROR_RULES: Final = (
     ErrorRule("failure", ("overload", "too many flows", "too many listeners", "too many observers",
                           "too many rooms", "too many topics"),
               "reduce the clients' connections and load, or spread them over more nodes"),
-    ErrorRule("failure", ("misconfigured",), "restart the node with the cluster's options"),
+    ErrorRule("failure", ("wrong options",), "restart the node with the cluster's options"),
     ErrorRule("failure", ("context too long",), "read the value, and write it under another key"),
     ErrorRule("failure", ("crashed", "damaged", "given up"),
               "fix the room's code, and open the room again"),

@@ -132,7 +132,7 @@ paths:
               schema:
                 $ref: '#/components/schemas/Error'
         '503':
-          description: 'The request failed. Error codes: `no quorum`, `no master`, `misconfigured`, `no answer`.'
+          description: 'The request failed. Error codes: `no quorum`, `no master`, `wrong options`, `no answer`.'
           content:
             application/json:
               schema:
@@ -291,7 +291,7 @@ paths:
                 $ref: '#/components/schemas/Error'
         '503':
           description: 'The request failed. Error codes: `quorum not reached`, `too many hints`, `no master`, `leaving`,
-            `misconfigured`.'
+            `wrong options`.'
           content:
             application/json:
               schema:
@@ -415,7 +415,7 @@ paths:
               schema:
                 $ref: '#/components/schemas/Error'
         '503':
-          description: 'The request failed. Error codes: `quorum not reached`, `no master`, `leaving`, `misconfigured`.'
+          description: 'The request failed. Error codes: `quorum not reached`, `no master`, `leaving`, `wrong options`.'
           content:
             application/json:
               schema:
@@ -568,7 +568,7 @@ paths:
                 $ref: '#/components/schemas/Error'
         '503':
           description: 'The request failed. Error codes: `quorum not reached`, `no quorum`, `no master`, `leaving`,
-            `misconfigured`.'
+            `wrong options`.'
           content:
             application/json:
               schema:
@@ -754,7 +754,7 @@ paths:
                 $ref: '#/components/schemas/Error'
         '503':
           description: 'The request failed. Error codes: `mailbox full`, `no home`, `no worker`, `not known`, `not
-            started`, `too many rooms`, `leaving`, `misconfigured`.'
+            started`, `too many rooms`, `leaving`, `wrong options`.'
           content:
             application/json:
               schema:
@@ -831,7 +831,7 @@ paths:
               schema:
                 $ref: '#/components/schemas/Error'
         '503':
-          description: 'The request failed. Error codes: `no home`, `not known`, `leaving`, `misconfigured`.'
+          description: 'The request failed. Error codes: `no home`, `not known`, `leaving`, `wrong options`.'
           content:
             application/json:
               schema:
@@ -1949,7 +1949,7 @@ x-error-codes:
   headers too long: The request headers are larger than 32 KiB in total.
   hung up: The client disconnected before it had sent the whole body.
   key too long: The key is longer than 1,024 bytes.
-  misconfigured: Most nodes have another architecture or fixed master. Send the request to another node.
+  wrong options: Most nodes have another architecture or fixed master. Send the request to another node.
   leaving: The node is leaving the cluster. Send the request to another node.
   mailbox full: The room's mailbox is full.
   message too long: The message exceeds the size limit for a room or a topic.

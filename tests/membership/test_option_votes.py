@@ -41,7 +41,7 @@ def restart(world: World, name: str, config: Config | None) -> None:
 def out_of_service(world: World) -> set[str]:
     responses = {each.name: world.call(each.name, GetRequest(b"key")) for each in world.live()}
     refusals = {name: each for name, each in responses.items() if isinstance(each, Refusal)}
-    return {name for name, each in refusals.items() if each.error == "misconfigured"}
+    return {name for name, each in refusals.items() if each.error == "wrong options"}
 
 
 def unready_reason(world: World, name: str) -> str:
@@ -63,7 +63,7 @@ def test_wrong_node_keeps_running_but_serves_no_client(name, right, wrong, optio
     assert option in unready_reason(world, name)
     for request in (PutRequest(b"key", b"v"), GetRequest(b"key"), RoomRequest("room", b"")):
         response = world.call(name, request)
-        assert (response.status, response.error) == (503, "misconfigured")
+        assert (response.status, response.error) == (503, "wrong options")
         assert option in response.detail
     assert isinstance(world.call(name, GetRequest(b"key", here=True)), ReadResponse)
     assert out_of_service(world) == {name}
