@@ -32,6 +32,8 @@ def speed_up(monkeypatch: pytest.MonkeyPatch) -> None:
     """Run the experiments on the simulator's clock alone, and a short comparison in this process."""
 
     async def run_comparison(_schedule, _seed, on_progress) -> None:
+        for _ in range(6):  # A real comparison also outlasts a frame.
+            await asyncio.sleep(0)
         on_progress(short_comparison())
 
     monkeypatch.setattr(compare_player, "run_comparison", run_comparison)

@@ -213,7 +213,7 @@ async def test_repeated_c_adds_no_second_fault() -> None:
         ("lose 20",),
         ("wipe n3",),
         ("kill n1", "kill n2", "split n3"),
-        ("kill n1", "kill n2", "kill n3", "kill n4", "kill n1"),
+        ("kill n1", "kill n2", "kill n3", "kill n4", "kill n5"),
     ],
 )
 async def test_line_ends_the_users_own_faults_and_the_path_continues(faults) -> None:

@@ -92,7 +92,8 @@ def _step_of_tab(scene: Scene, screen: ScreenName, progress: Progress) -> Step |
     if screen != "compare" or "compare" not in open_experiments(scene, progress):
         return None
     if "compare" in progress.watching:
-        return Step(("Look at what each design served and lost.", "Look at the results."))
+        texts = "Look at what each design served and lost.", "Look at the results."
+        return Step(texts, wait="picture")
     if scene.compare.playing:
         texts = "Wait until all five designs have run.", "Wait for the results."
         return progress.wait_for("compare", *texts)
