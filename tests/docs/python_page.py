@@ -28,8 +28,54 @@ DESCRIBED_IN = {
     "Incident": "[The incident object](status.md#incident-object) describes the stored fields.",
     "IncidentStage": "[The stage object](status.md#stage-object) describes the stored fields.",
     "Milestone": "[The milestone object](status.md#milestone-object) describes the stored fields.",
+    "ClusterView": "`tui/view/model.py` describes the other attributes.",
+    "NodeView": "`tui/view/model.py` describes the other attributes.",
     "Config": "[Configuration](configuration.md#profiles) describes the main parameters.",
 }
+DESCRIBED_IN_STATUS = ("Incident", "IncidentStage", "Milestone")
+"""Types whose stored fields the status reference describes, so that this page only lists them."""
+MAIN_ATTRIBUTES = {
+    "ClusterView": [
+        "at",
+        "nodes",
+        "events",
+        "incidents",
+        "history",
+        "flows",
+        "observed",
+        "followed",
+        "adapter_findings",
+        "is_stopped",
+    ],
+    "NodeView": [
+        "window",
+        "process",
+        "connected",
+        "reported_at",
+        "beliefs",
+        "filling_partitions",
+        "transfers",
+        "drain",
+        "departed",
+        "rule",
+        "extras",
+        "refusal",
+        "clock_ahead_us",
+        "processes",
+        "tags",
+        "applications",
+        "lost_partitions",
+        "discarded_writes",
+        "voting",
+        "founders",
+        "disk_usage",
+        "engine_info",
+        "hint_count",
+    ],
+}
+"""The attributes of the views that are described. The other attributes are mostly the dashboard's
+own bookkeeping, so the page only lists them.
+"""
 SAME_AS_LOCAL_CLUSTER = (
     "wait_until_ready", "kill", "wipe", "start", "pause", "resume", "split", "heal", "add",
 )  # fmt: skip
@@ -68,7 +114,7 @@ def _section(target: Any) -> Iterator[str]:
         yield fenced(source.signature(methods["__init__"], name))
         yield _doc(methods["__init__"])
     attributes = [each for node in nodes for each in source.attributes(node)]
-    yield from _attributes(attributes)
+    yield from _attributes(target, attributes)
     yield DESCRIBED_IN.get(name, "")
     if name == "Simulation":
         yield f"The methods {code_list(SAME_AS_LOCAL_CLUSTER)} work like those of [`LocalCluster`](#localcluster)."
@@ -85,12 +131,20 @@ def _is_constructed_by_users(target: type) -> bool:
     return not (returned or issubclass(target, (Exception, masterless.RoomContext)))
 
 
-def _attributes(attributes: list[source.Attribute]) -> Iterator[str]:
+def _is_described(target: Any, attribute: source.Attribute) -> bool:
+    if target.__name__ in MAIN_ATTRIBUTES:
+        return attribute.name in MAIN_ATTRIBUTES[target.__name__]
+    if target.__name__ in DESCRIBED_IN_STATUS and attribute.name in target.__struct_fields__:
+        return False
+    return bool(attribute.doc)
+
+
+def _attributes(target: Any, attributes: list[source.Attribute]) -> Iterator[str]:
     def label(attribute: source.Attribute) -> str:
         annotation = f": {attribute.annotation}" if attribute.annotation else ""
         return f"`{attribute.name}{annotation}`"
 
-    documented = [(label(each), each.doc) for each in attributes if each.doc]
+    documented = [(label(each), each.doc) for each in attributes if _is_described(target, each)]
     yield table(("Attribute", "Description"), documented)
-    if others := [label(each) for each in attributes if not each.doc]:
+    if others := [label(each) for each in attributes if not _is_described(target, each)]:
         yield f"{'Other attributes' if documented else 'Attributes'}: {', '.join(others)}."
