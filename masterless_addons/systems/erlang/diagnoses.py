@@ -426,6 +426,12 @@ _RABBITMQ: Final = Section(
             "Some virtual hosts or users have reached `max-connections`, so their new clients are rejected.",
         ),
         Diagnosis(
+            "quota-used",
+            ("rabbitmq-localhost-only",),
+            "none",
+            "The full quotas admit only users that are limited to localhost and have no connection. `--strict` fails.",
+        ),
+        Diagnosis(
             "queries-refused",
             ("rabbitmq-listener-closed",),
             "affected",

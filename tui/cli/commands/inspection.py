@@ -62,7 +62,7 @@ attention: data was lost, reads or writes are failing, replicas are missing, the
 membership, or a member is suspect, dead or removed without having left gracefully. With --json, the
 `reasons` field lists the problems. If no problem was found but something couldn't be checked, the first
 line starts with "Unverified", and the exit status is 0 unless you specify --strict. The same applies to
-writes that a `failover` cluster has discarded.
+writes that a `failover` cluster has discarded, and to RabbitMQ quotas that admit only unused localhost users.
 """
 
 
@@ -273,7 +273,7 @@ def _print_status(
     from tui.cli.text.json_text import to_json
     from tui.cli.text.status import status_text, summary_lines, with_applicable_advice
     from tui.cli.text.status_report import build_status, predict_outage
-    from tui.status.details.discards import discard_findings
+    from tui.status.health.findings import assess_health
     from tui.status.health.verdict import verdict, verdict_after_wait
 
     line = verdict_after_wait(view, now) if is_ready else verdict(view, now)
@@ -290,7 +290,8 @@ def _print_status(
         print_result(status_text(printed, output_width(), summary_lines(view, now, line)))
     if report.without is not None:
         return EXIT_OK if report.without.outcome == "safe" else EXIT_FAILURE
-    if args.strict and (not report.verified or discard_findings(view, now)):
+    rules = (entry.rule for entry in assess_health(view, now).entries)
+    if args.strict and (not report.verified or any(rule.fails_strict for rule in rules)):
         return EXIT_FAILURE
     return EXIT_OK if report.fine else EXIT_FAILURE
 

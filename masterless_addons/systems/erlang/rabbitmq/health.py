@@ -310,9 +310,9 @@ def _check_refused_connections(cluster: BrokerCluster) -> Iterator[Finding]:
         )
 
 
-def _rejects_every_client(broker: Broker, full: list[TenantLimit]) -> bool:
-    """Return whether the full quotas leave no user a virtual host to connect to."""
-    users = {tenant.name for tenant in full if tenant.kind == "user"}
+def _rejects_every_client(broker: Broker, full: list[TenantLimit], ignored: Sequence[str]) -> bool:
+    """Return whether the full quotas leave no user a virtual host, except the `ignored` users."""
+    users = {tenant.name for tenant in full if tenant.kind == "user"}.union(ignored)
     vhosts = {tenant.name for tenant in full if tenant.kind == "vhost"}
     if broker.permissions is None:
         return bool(broker.virtual_hosts) and broker.virtual_hosts <= vhosts
@@ -334,10 +334,14 @@ def _find_full_tenants(cluster: BrokerCluster) -> Iterator[Finding]:
     """
     for group in cluster.groups:
         connections: Counter[TenantLimit] = Counter()
+        localhost_users: Counter[str] = Counter()
         for broker in group:
+            localhost_users.update(cluster.brokers[broker].localhost_users)
             connections.update(cluster.brokers[broker].tenant_connections)
         full = sorted(tenant for tenant, count in connections.items() if count >= tenant.limit)
-        is_outage = _rejects_every_client(cluster.brokers[min(group)], full)
+        unused = [user for user, count in localhost_users.items() if not count]
+        is_outage = _rejects_every_client(cluster.brokers[min(group)], full, ignored=())
+        is_local = _rejects_every_client(cluster.brokers[min(group)], full, ignored=unused)
         listing = cluster.format_command(
             "rabbitmqctl", min(group), "list_connections vhost user peer_host"
         )
@@ -347,9 +351,10 @@ def _find_full_tenants(cluster: BrokerCluster) -> Iterator[Finding]:
                 yield Finding(
                     "quota-used",
                     f"The quota of {counted(limit, 'connection')} is fully used for {subject}",
+                    "no client can connect from another host" if is_local else "",
                     alarm=False,
                     next_step=f"to admit more clients, raise max-connections with set_{kind}_limits",
-                    subcode="rabbitmq-tenant-full",
+                    subcode="rabbitmq-localhost-only" if is_local else "rabbitmq-tenant-full",
                 )
                 continue
             leak = f"look for a client that leaks connections with {listing}; otherwise"

@@ -34,6 +34,7 @@ from masterless_addons.systems.erlang.rabbitmq.state import (
     ReplicaSet,
 )
 from masterless_addons.systems.erlang.rabbitmq.tenant_limits import (
+    read_localhost_users,
     read_permissions,
     read_tenant_connections,
 )
@@ -295,6 +296,7 @@ class _BrokerReader:
         )
         is_running = self._parse_virtual_hosts(virtual_hosts)
         permissions = await read_permissions(self._call, broker.store) if tenants else None
+        localhost_users = await read_localhost_users(self._call, self._node) if tenants else {}
         # Mnesia can keep the maintenance table on a single member, and then reads it from there.
         # Maintenance mode suspends all listeners, so open listeners make that call unnecessary.
         is_listening = broker.store == "mnesia" and bool(as_list(bound)) and not closed_ports
@@ -309,6 +311,7 @@ class _BrokerReader:
             tenant_connections=tenants or {},
             virtual_hosts=frozenset(is_running),
             permissions=permissions,
+            localhost_users=localhost_users,
             stopped_virtual_hosts=frozenset(name for name, runs in is_running.items() if not runs),
         )
 

@@ -121,3 +121,5 @@ class Broker(NamedTuple):
     virtual_hosts: frozenset[str] = frozenset()
     permissions: frozenset[Permission] | None = None
     """None if the permissions are unknown. They are read only if some tenant has a limit."""
+    localhost_users: Mapping[str, int] = {}
+    """The number of this broker's connections for each user that is limited to localhost."""

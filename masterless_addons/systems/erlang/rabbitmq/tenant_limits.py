@@ -18,6 +18,7 @@ from masterless_addons.systems.erlang.rabbitmq.state import (
     TenantLimit,
 )
 from masterless_addons.systems.erlang.readers.stopped_applications import CallSender
+from masterless_addons.systems.erlang.replies import as_list, unwrap_ok
 from masterless_addons.systems.erlang.rpc.calls import RemoteCall
 
 
@@ -54,29 +55,41 @@ async def read_tenant_connections(
     """Return the local connections that count towards each limit, or None if a response isn't
     understood.
     """
-
-    async def select(tables: tuple[str, ...], match_spec: Term) -> dict[str, int] | None:
-        for table in tables:
-            arguments = (Atom(table.format(node=node)), match_spec)
-            (rows,) = await send_calls([RemoteCall("ets", "select", arguments)])
-            if isinstance(rows, list):
-                return _parse_numbers_by_name(rows)
-        return None
-
     connections: dict[TenantLimit, int] = {}
     for kind, tables in _TABLES.items():
-        limits = await select(tables.limits(store), match_specs.TENANT_LIMITS)
+        limits = await _select(send_calls, node, tables.limits(store), match_specs.TENANT_LIMITS)
         if limits is None:
             return None
         if not limits:
             continue
-        counts = await select(tables.counts, match_specs.TENANT_CONNECTIONS)
+        counts = await _select(send_calls, node, tables.counts, match_specs.TENANT_CONNECTIONS)
         if counts is None:
             return None
         for name, limit in limits.items():
             if limit >= 0:  # A negative value means that there is no limit.
                 connections[TenantLimit(kind, name, limit)] = counts.get(name, 0)
     return connections
+
+
+async def read_localhost_users(send_calls: CallSender, node: NodeId) -> dict[str, int]:
+    """Return the local connections of each user that may connect only from localhost."""
+    setting = RemoteCall("application", "get_env", (Atom("rabbit"), Atom("loopback_users")))
+    (response,) = await send_calls([setting])
+    counts = await _select(send_calls, node, _TABLES["user"].counts, match_specs.TENANT_CONNECTIONS)
+    users = as_list(unwrap_ok(response))
+    names = (user.decode(errors="replace") for user in users if isinstance(user, bytes))
+    return {} if counts is None else {name: counts.get(name, 0) for name in names}
+
+
+async def _select(
+    send_calls: CallSender, node: NodeId, tables: tuple[str, ...], match_spec: Term
+) -> dict[str, int] | None:
+    for table in tables:
+        arguments = (Atom(table.format(node=node)), match_spec)
+        (rows,) = await send_calls([RemoteCall("ets", "select", arguments)])
+        if isinstance(rows, list):
+            return _parse_numbers_by_name(rows)
+    return None
 
 
 async def read_permissions(

@@ -200,6 +200,7 @@ ALLOWED: Final[dict[tuple[str, str, int], tuple[Arguments, ...] | None]] = {
         (Atom("mnesia"), Atom("dir")),
         (Atom("rabbit"), Atom("cluster_partition_handling")),
         (Atom("rabbit"), Atom("auth_backends")),
+        (Atom("rabbit"), Atom("loopback_users")),
         (Atom("rabbit"), Atom("tcp_listeners")),
         (Atom("rabbit"), Atom("ssl_listeners")),
         (Atom("rabbit"), Atom("connection_max")),

@@ -118,6 +118,14 @@ def test_first_line(run, result: Poll, line: str) -> None:
     assert run(result)[1]["verdict"] == line
 
 
+@pytest.mark.parametrize(("subcode", "strict_code"), [("tenant-full", 0), ("localhost-only", 1)])
+def test_a_notice_fails_strict_only_if_its_rule_says_so(run, subcode, strict_code) -> None:
+    notice = Finding("quota-used", "The quota is used", alarm=False, subcode=f"rabbitmq-{subcode}")
+    code, report = run(poll(findings=(notice,)))
+    assert (code, report["verified"]) == (0, True)
+    assert run(poll(findings=(notice,)), "--strict")[0] == strict_code
+
+
 def test_an_unmet_requirement_is_an_alarm(run) -> None:
     assert run(poll(), "--strict")[0] == 0
     code, report = run(poll(Requirement("data", "shop", (A, B), 2, RING)))

@@ -16,6 +16,7 @@ from tests.addons.systems.erlang.rabbitmq.brokers import (
     MQ2,
     Brokers,
 )
+from tests.compat.support import masterless
 from tests.setup_errors import setting_up
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
@@ -134,6 +135,37 @@ async def test_limits_of_a_vhost_and_a_user_count_the_clients_of_all_brokers(
                 assert has_notice(await until(adapter, is_healthy))
                 await set_limit(command, -1, others)
                 await until(adapter, lambda poll: is_healthy(poll) and not has_notice(poll))
+    finally:
+        for writer in writers:
+            writer.close()
+        await brokers.end()
+
+
+@pytest.mark.parametrize(
+    "is_release_4", [pytest.param(False, marks=DEBIAN), pytest.param(True, marks=CONDA)]
+)
+async def test_full_quota_fails_strict_until_the_localhost_user_connects(tmp_path, is_release_4):
+    async def expect(subcode, strict_status):
+        arguments = ("status", brokers.address(MQ1), "--strict", "--json")
+        report = json.loads(await asyncio.to_thread(masterless, *arguments, status=strict_status))
+        assert (report["fine"], report["verified"]) == (True, True)
+        assert subcode in [notice["subcode"] for notice in report["notices"]]
+
+    brokers, writers = Brokers(tmp_path, is_release_4), []
+    try:
+        with setting_up("a RabbitMQ broker"):
+            await brokers.start([MQ1])
+        for command in (
+            "add_user app secret",
+            "set_permissions app '.*' '.*' '.*'",
+            """set_user_limits app '{"max-connections": 0}'""",
+        ):
+            assert await brokers.run_command(f"rabbitmqctl -n {MQ1} {command}") == 0
+        may_connect = 'rabbit_access_control:check_user_loopback(<<"guest">>, {192, 0, 2, 1})'
+        assert await brokers.evaluate(MQ1, may_connect) == "not_allowed"
+        await expect("rabbitmq-localhost-only", strict_status=1)
+        assert await connect(brokers.client_ports[MQ1], writers)
+        await expect("rabbitmq-tenant-full", strict_status=0)
     finally:
         for writer in writers:
             writer.close()

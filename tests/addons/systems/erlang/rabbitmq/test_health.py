@@ -15,7 +15,10 @@ from masterless_addons.systems.erlang.rabbitmq.state import (
     ReplicaSet,
     TenantLimit,
 )
-from masterless_addons.systems.erlang.rabbitmq.tenant_limits import read_permissions
+from masterless_addons.systems.erlang.rabbitmq.tenant_limits import (
+    read_localhost_users,
+    read_permissions,
+)
 from masterless_addons.systems.erlang.replies import UnreachableNodes
 from masterless_addons.systems.erlang.runtime_state import DistributionSettings, GlobalLock
 from tests.addons.systems.erlang.rabbitmq.brokers import MQ1, MQ2, MQ3, NAMES
@@ -118,6 +121,36 @@ async def test_full_quota_is_a_notice_unless_no_client_can_connect(full, permitt
     assert set(map(DIAGNOSES.effect_of, findings)) == {"affected" if is_alarm else "none"}
     for tenant in connections:
         assert any(tenant.name in finding.impact for finding in findings)
+
+
+@pytest.mark.parametrize(
+    ("users", "guest_connections", "subcode"),
+    [
+        (["ada", "guest"], 0, "localhost-only"),
+        (["ada", "guest"], 1, "tenant-full"),
+        (["ada", "guest", "bob"], 0, "tenant-full"),
+        (["ada"], 0, "tenant-limit"),
+    ],
+)
+async def test_unused_localhost_user_does_not_hide_a_full_quota(users, guest_connections, subcode):
+    answers = await replay("healthy")
+    answers[MQ1] = with_broker(
+        answers[MQ1],
+        tenant_connections={TenantLimit("user", "ada", 1): 1},
+        permissions=frozenset(Permission(user, "/") for user in users),
+        localhost_users={"guest": 0},
+    )
+    answers[MQ2] = with_broker(answers[MQ2], localhost_users={"guest": guest_connections})
+    assert summary(answers) == [(subcode,)]
+
+
+async def test_localhost_users_are_read_with_their_connections():
+    responses = iter([(Atom("ok"), [b"guest", b"cron"]), [(b"ada", 3), (b"cron", 2)]])
+
+    async def respond(_calls):
+        return [next(responses)]
+
+    assert await read_localhost_users(respond, MQ1) == {"guest": 0, "cron": 2}
 
 
 @pytest.mark.parametrize(
