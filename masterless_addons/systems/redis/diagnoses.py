@@ -321,6 +321,12 @@ _REDIS: Final = Section(
             "A master rejects writes, because it failed to save its data.",
         ),
         Diagnosis(
+            "quota-used",
+            ("client-buffers",),
+            "none",
+            "A master's memory is at least 90% full, and client buffers use at least a quarter of `maxmemory`.",
+        ),
+        Diagnosis(
             "slots-moving",
             ("migrating", "atomic"),
             "none",

@@ -167,7 +167,9 @@ class PolledNodeBuilder:
         # `status` shows only the first rows. For a master, the rows about lag are warnings.
         details = details + lag_rows if own.master else lag_rows + details
         if "used_memory" in info:
-            details.append(("data", f"{int_or_zero(info['used_memory']) / 1e6:,.1f} MB"))
+            buffers = (int_or_zero(info.get(f"mem_clients_{k}", "")) for k in ("normal", "slaves"))
+            data_bytes = max(int_or_zero(info["used_memory"]) - sum(buffers), 0)
+            details.append(("data", f"{data_bytes / 1e6:,.1f} MB"))
         if info.get("availability_zone"):  # Only Valkey reports this.
             details.append(("zone", info["availability_zone"]))
         if "messages" in rates:

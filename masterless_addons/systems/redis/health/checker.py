@@ -46,6 +46,7 @@ from masterless_addons.systems.redis.health.queries import (
 from masterless_addons.systems.redis.health.rejections import (
     PermissionErrorTracker,
     WriteErrorTracker,
+    check_client_buffers,
     check_paused_writes,
     check_redirects,
     check_write_permissions,
@@ -121,7 +122,7 @@ class RedisHealthChecker:
             *check_paused_writes(poll), *self._losses.check(poll, first_poll_at),
             *self._migrations.check(poll, first_poll_at), *self._resync_loops.check(poll),
             *check_replicas(poll, self._resync_loops.looping), *check_storage(poll),
-            *check_blocked_buses(poll),
+            *check_blocked_buses(poll), *check_client_buffers(poll),
         ]  # fmt: skip
         explained = {name for candidate in candidates for name in candidate.finding.nodes}
         candidates += check_stale_entries(poll, explained)

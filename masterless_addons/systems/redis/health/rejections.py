@@ -20,7 +20,7 @@ from masterless_addons.systems.redis.replies import (
 )
 from masterless_addons.systems.redis.slots import LASTS_US, PollResult, slots_text
 from tui.engines.findings import CandidateFinding
-from tui.view.format import format_bytes, joined, with_verb
+from tui.view.format import counted, format_bytes, joined, with_verb
 
 PAUSED_US: Final = 2_000_000
 """A write pause must last this long to be reported. A failover pauses writes for less, and a
@@ -39,6 +39,10 @@ DENIED_MIN: Final = 10
 """Number of NOPERM errors, without any successful command, that indicates a problem for all
 clients.
 """
+FULL_SHARE: Final = 0.9
+"""The share of `maxmemory` from which memory counts as full. Eviction keeps it just below 1."""
+BUFFERS_SHARE: Final = 0.25
+"""The share of `maxmemory` from which client buffers count as the cause of a full memory."""
 REFUSALS: Final = {
     "MISCONF": "cannot save to disk",
     "OOM": "is out of memory",
@@ -162,12 +166,50 @@ def _write_error_finding(
         "writes-refused", f"Writes to {slots_text(poll.slots_of(ids))} fail", ", ".join(causes),
         tuple(poll.names_of(ids)), short_cause=causes[0], subcode=error.lower(), next_step=_REMEDIES[error],
     )  # fmt: skip
+    if error == "OOM":
+        return _with_memory_advice(poll, finding, ids)
     if error != "NOREPLICAS":
         return finding
     replicas = [replica.id for id_ in ids for replica in poll.replicas(id_)]
     down = [id_ for id_ in replicas if poll.is_dead(id_) or id_ in poll.outages]
     stalled = [id_ for id_ in replicas if id_ in poll.answers and is_link_down(poll.answers[id_])]
     return with_advice(finding, rejoin_steps(poll, down, stalled))
+
+
+def _with_memory_advice(poll: PollResult, finding: Finding, ids: list[str]) -> Finding:
+    """Replace the advice to delete keys, unless data fills the memory."""
+    if names := poll.names_of(id_ for id_ in ids if _excess_buffer_bytes(poll.info_of(id_))):
+        return replace(
+            finding,
+            cause=f"{finding.cause}, because of client buffers",
+            next_step=_close_clients_step(joined(names)),
+            short_step="close the largest clients",
+        )
+    if not any(_is_full(poll.info_of(id_)) for id_ in ids):
+        step = "memory is free now, so retry the writes, and raise maxmemory if they fail again"
+        return replace(finding, next_step=step)
+    return finding
+
+
+def check_client_buffers(poll: PollResult) -> Iterator[CandidateFinding]:
+    """Report masters whose memory is full because of their clients' buffers."""
+    for node_id, answer in poll.answers.items():
+        if not answer.own_entry.slots or not (buffers := _excess_buffer_bytes(answer.info)):
+            continue
+        name = poll.name_of(node_id)
+        _, limit = _used_and_max_memory_bytes(answer.info)
+        cause = f"they use {format_bytes(buffers)}, and maxmemory is {format_bytes(limit)}"
+        if evicted := int_or_zero(answer.info.get("evicted_keys", "")):
+            cause += f"; {name} has evicted {counted(evicted, 'key')}, including earlier evictions"
+        notice = Finding(
+            "quota-used", f"Client buffers fill the memory of {name}", cause, (name,),
+            alarm=False, next_step=_close_clients_step(name), subcode="client-buffers",
+        )  # fmt: skip
+        yield CandidateFinding(notice)
+
+
+def _close_clients_step(names: str) -> str:
+    return f"find the largest tot-mem in CLIENT LIST on {names}, and run CLIENT KILL ID with its id"
 
 
 def check_write_permissions(poll: PollResult) -> Iterator[CandidateFinding]:
@@ -219,6 +261,20 @@ def _used_and_max_memory_bytes(info: InfoFields) -> tuple[int, int]:
         info.get("mem_not_counted_for_evict", "")
     )
     return used, int_or_zero(info.get("maxmemory", ""))
+
+
+def _is_full(info: InfoFields) -> bool:
+    used, limit = _used_and_max_memory_bytes(info)
+    return 0 < FULL_SHARE * limit <= used
+
+
+def _excess_buffer_bytes(info: InfoFields) -> int:
+    """Return the size of the client buffers if they fill the memory, and otherwise 0. The buffers of
+    replicas don't count toward `maxmemory`.
+    """
+    buffers = int_or_zero(info.get("mem_clients_normal", ""))
+    _, limit = _used_and_max_memory_bytes(info)
+    return buffers if buffers >= BUFFERS_SHARE * limit and _is_full(info) else 0
 
 
 def _can_evict(info: InfoFields) -> bool:
