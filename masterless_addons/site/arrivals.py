@@ -39,7 +39,6 @@ def hint_arrows(copies: KeyCopies) -> tuple[Arrow, ...]:
     return tuple(
         Arrow(name, target, "hint", "warn")
         for name, copy in copies.nodes.items()
-        if not copy.is_replica
         for target in copy.hints_for
     )
 

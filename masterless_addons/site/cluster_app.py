@@ -27,7 +27,7 @@ from masterless_addons.site.content import (
 from masterless_addons.site.controls import control_groups
 from masterless_addons.site.data_loss import explain_loss, find_lost_write
 from masterless_addons.site.link_replay import LinkReplay, describe_action
-from masterless_addons.site.page_app import LESSON_LIST, VERDICT_CHARACTERS, PageApp
+from masterless_addons.site.page_app import LESSON_LIST, PageApp
 from masterless_addons.site.stories import STORIES, Story, can_tell_story
 from masterless_addons.site.story_player import StoryPlayer
 from tui.app import attach_simulation, sim_dashboard_options
@@ -44,16 +44,17 @@ from tui.screens.panels.cluster_picture.summary import NAMED_PARTITIONS_MAX
 from tui.screens.panels.followed import followed_copies
 from tui.screens.recovery.walk_panel import stop_title
 from tui.sources.simulated import SimSource
-from tui.status.health.verdict import brief_verdict
 from tui.view.format import capitalized
 
 if TYPE_CHECKING:
     from talk.learn.menu import LessonMenu
 
-FRONT_PAGE: Final = parse_link("#partitions=8&rooms=0&profile=interactive&do=4.2+put+n1+cart+milk")
+FRONT_PAGE: Final = parse_link(
+    "#partitions=8&rooms=0&answers_per_s=0&profile=interactive&do=4.2+put+n1+cart+milk"
+)
 """The run that the site opens on. Its ring is small enough to name every replica. No story
 lets time run until a dead node is removed, so the profile affects only the visitor's own faults.
-It has no rooms, because the page doesn't introduce them.
+It has no rooms and no background clients, because the page doesn't introduce them.
 """
 LEAD_IN_US: Final = 2 * SECOND
 """Simulated time for which a shared run plays before its first action."""
@@ -61,8 +62,6 @@ CAPTION: Final = "masterless · a live, simulated database"
 TITLE: Final = "Can you make it lose data?"
 ANSWER: Final = "Yes: you made it lose data"
 REPLAYING: Final = "Replaying a shared run"
-_BACKGROUND_CODES: Final = ("hints-waiting", "recovery-progress")
-"""The findings that count the hints and the keys of the background workload."""
 _KILL: Final = PageButton("kill", "Kill a node", "bad")
 _SPLIT: Final = PageButton("split", "Split the network", "warn")
 _ADD: Final = PageButton("add", "Add a node")
@@ -156,8 +155,6 @@ class PageClusterApp(PageApp):
         if (replay := self._playing_link()) is not None:
             progress = _replay_progress(replay, is_paused=self._is_link_paused())
             status = replace(status, notice=f"{progress} {status.notice}".strip())
-        if self.shows_diagram and status.verdict and scene.stepping is None:
-            status = replace(status, verdict=_verdict_without_background(scene) or status.verdict)
         if (story := self._playing_story()) is not None:
             return _story_status(story, notice=status.notice)
         if scene.walk is not None and self.state.selection.screen == "home":
@@ -312,19 +309,6 @@ def _arrows(scene: Scene, diagram: ClusterDiagram, story: StoryPlayer | None) ->
     return (*(arrow for arrow in diagram.arrows if arrow.is_cut_link), *messages)
 
 
-def _verdict_without_background(scene: Scene) -> str:
-    """Return the verdict without what the picture doesn't show: other keys, and a link's rooms."""
-    line = brief_verdict(scene.view, scene.now, VERDICT_CHARACTERS, show_rates=False)
-    sentences = []
-    for start, end, finding in line.spans:
-        if finding.code in _BACKGROUND_CODES or finding.code.startswith("rooms-"):
-            continue
-        # The detail of a recovery is its number of hints.
-        is_recovery = finding.code == "node-recovered"
-        sentences.append(f"{finding.short}." if is_recovery else line.text[start:end])
-    return " ".join(sentences)
-
-
 def _main_buttons(offers: list[Offer]) -> list[PageButton]:
     labels = {offer.id: offer.label for offer in offers}
     split = replace(_SPLIT, disabled="split" not in labels)
@@ -351,7 +335,7 @@ def _replay_card(replay: LinkReplay, where: str) -> Card:
 
 
 def _walk_status(scene: Scene, stop: WalkStop, status: PageStatus) -> PageStatus:
-    """Describe a stop of the walk. The card repeats the caption, for screen readers."""
+    """Describe a stop of the walk. The card has the caption, which the terminal omits."""
     caption = pictured_story(scene, followed_copies(scene)).caption
     text = " ".join(caption.wordings[0]) if caption is not None else ""
     main = main_buttons(

@@ -21,7 +21,7 @@ def drawn_client(svg: str) -> tuple[str, ...]:
     return tuple(text.text or "" for text in texts)[1:]
 
 
-def hint_receivers(svg: str) -> set[str]:
-    """Return the nodes at which the arrow of a hint points."""
+def hint_receivers(svg: str) -> list[str]:
+    """Return the node at which each arrow of a hint points."""
     arrows = fromstring(svg).iterfind(".//*[@class='arrow warn']")
-    return {arrow.attrib["data-id"].split()[1] for arrow in arrows}
+    return [arrow.attrib["data-id"].split()[1] for arrow in arrows]

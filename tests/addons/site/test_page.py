@@ -64,6 +64,9 @@ class Visit:
         self.statuses: list[PageStatus] = []
         self.diagram = ""
         self.diagrams: list[str] = []
+        self.hints_drawn = 0
+        """The largest number of hint arrows in a picture that was shown with a story's caption."""
+        self.shared = ""
         settings = browser.PageSettings(fragment, "", SIZES[1], progress="", motion=False)
         self.site = browser.Site(msgspec.json.encode(settings).decode(), self._receive)
         self.task = asyncio.create_task(self.site.run())
@@ -81,6 +84,8 @@ class Visit:
         elif message["type"] == "diagram":
             self.diagram = message["text"]
             self.diagrams.append(self.diagram)
+        elif message["type"] == "share":
+            self.shared = message["text"]
         elif message["type"] == "location":
             if not message["is_new"]:
                 self.history.pop()
@@ -122,9 +127,12 @@ class Visit:
         app.source.paused, app.source.rewinding_to = True, START + round(seconds * SECOND)
         await self.until(lambda: not app.source.rewinding_to and not app.feed.facts)
 
-    def shows(self, pattern: str, size: tuple[int, int]) -> bool:
+    def screen(self, size: tuple[int, int]) -> str:
         frame = self.cluster.frame(self.cluster.displayed_scene(), *size)
-        return bool(re.search(pattern, " ".join((self.status.verdict, *frame.lines()[2:-2]))))
+        return " ".join((self.status.verdict, *frame.lines()[2:-2]))
+
+    def shows(self, pattern: str, size: tuple[int, int]) -> bool:
+        return bool(re.search(pattern, self.screen(size)))
 
 
 @pytest.fixture(autouse=True)
@@ -185,6 +193,7 @@ async def read_story(visit: Visit, button: str) -> list[dict[str, str]]:
         for name, stored in visit.stored_values("cart").items():
             assert drawn.get(name, "") == stored, (card.title, name)
         pictures.append(drawn)
+        visit.hints_drawn = max(visit.hints_drawn, len(hint_receivers(visit.diagram)))
         visit.send("button", "continue")
         await visit.until(lambda shown=card: visit.status.card != shown)
     return pictures
@@ -207,7 +216,7 @@ async def test_the_kill_story_shows_a_stale_value_a_hint_and_its_arrival() -> No
         assert ("cart = tea", "waiting…") in map(drawn_client, visit.diagrams)
         assert drawn_client(visit.diagram) == ("cart = tea", "saved")
         await visit.until(lambda: "Recovery took" in visit.status.verdict)
-        assert "hint" not in visit.status.verdict
+        assert "1 hint delivered" in visit.status.verdict
 
 
 async def test_a_value_follows_the_arrow_of_its_hint_outside_a_story() -> None:
@@ -215,7 +224,6 @@ async def test_a_value_follows_the_arrow_of_its_hint_outside_a_story() -> None:
         await visit.until(lambda: "n5" in visit.status.verdict)
         visit.cluster.command_line.run_command("put cart tea")
         await visit.until(lambda: drawn_values(visit.diagram).get("n4") == "tea")
-        assert "hint" not in visit.status.verdict
         await visit.press("start n5")
         await visit.until(lambda: drawn_values(visit.diagram)["n5"] == "tea")
         for node in ("n4", "n5"):
@@ -310,7 +318,7 @@ async def test_the_split_story_shows_two_values_and_then_siblings() -> None:
 
 
 @pytest.mark.parametrize("story", ["kill", "split"])
-async def test_a_story_ends_with_the_offer_of_a_walk_without_rooms(story: str) -> None:
+async def test_a_story_ends_with_the_offer_of_a_walk_that_agrees_with_it(story: str) -> None:
     async with visiting() as visit:
         await read_story(visit, story)
         (dock,) = (group for group in visit.status.groups if group.place == "dock")
@@ -318,14 +326,41 @@ async def test_a_story_ends_with_the_offer_of_a_walk_without_rooms(story: str) -
         await visit.until(lambda: visit.status.tone == "good")
         await visit.press("replay")
         await visit.until(lambda: visit.offers("next stage"))
+        totals: set[str] = set()
         while visit.offers("next stage"):
-            assert not any(visit.shows(r"(?i)\broom", size) for size in SIZES)
-            title = visit.status.card.title
+            assert not any(visit.shows(r"(?i)\broom|\bfailed", size) for size in SIZES)
+            title, ((caption, _),) = visit.status.card.title, visit.status.card.paragraphs[0].text
+            assert not visit.shows(re.escape(caption[:25]), (200, 50)), "the caption is repeated"
+            totals.update(re.findall(r"(\d+) hints? (?:in all|delivered)", visit.screen(SIZES[0])))
             await visit.press("next stage")
             await visit.until(lambda shown=title: visit.status.card.title != shown)
+        assert totals == {str(visit.hints_drawn)}
         for status in visit.statuses:
             assert "room" not in f"{status.verdict} {status.notice} {status.card}".lower()
             assert cluster_app.REPLAYING not in status.notice
+
+
+async def test_a_link_from_the_front_page_replays_its_run() -> None:
+    async def run_until(visit: Visit, seconds: float) -> tuple[int, dict[str, str]]:
+        await visit.play_until(seconds)
+        world = visit.cluster.simulation.session.simulation.world
+        return world.handled, visit.stored_values("cart")
+
+    async with visiting() as sender:
+        await read_story(sender, "kill")
+        sender.send("button", "share")
+        await sender.until(lambda: sender.shared)
+        seconds = (sender.cluster.source.now - START) // SECOND + 5
+        expected = await run_until(sender, seconds)
+    async with visiting(sender.shared) as recipient:
+        assert await run_until(recipient, seconds) == expected
+
+
+async def test_a_link_from_an_earlier_front_page_keeps_its_background_clients() -> None:
+    released = "len=71&seed=1&rooms=0&profile=interactive&partitions=8&do=4.2+put+n1+cart+milk"
+    async with visiting(released) as visit:
+        setup = visit.cluster.source.setup
+        assert (setup.partitions, setup.answers_per_s) == (8, 40)
 
 
 async def test_a_link_says_that_it_is_replaying_until_its_last_action_was_shown() -> None:
