@@ -10,7 +10,9 @@ from masterless_addons.site.vendor import PinnedPackage, fetch_package
 from tests.addons.site.hosting import PATIENCE_S, TEXT, wait_for
 from tests.chromium import Page
 
-PHONE: Final = (390, 844)
+PHONE: Final = (390, 664)
+SIDEWAYS: Final = (750, 342)
+"""The sizes of a common phone's page, inside the browser's bars."""
 AXE: Final = PinnedPackage(
     "npm", "axe-core", "4.14.1", "e6b0ce02b84d892e2e33e403485e7f3d6c29e2be6df65daf44d89ba564139745"
 )
@@ -86,7 +88,7 @@ async def tap_and_read(page: Page, name: str) -> None:
 
 async def assert_fits_a_phone(page: Page) -> None:
     assert await page.evaluate(_TOO_SMALL) == []
-    assert await page.evaluate("document.documentElement.scrollWidth") <= PHONE[0]
+    assert await page.evaluate("document.documentElement.scrollWidth <= screen.width")
 
 
 async def assert_accessible(page: Page) -> None:

@@ -47,6 +47,7 @@ from tests.addons.site.hosting import (
 from tests.addons.site.phone import (
     IS_UNCOVERED,
     PHONE,
+    SIDEWAYS,
     assert_accessible,
     assert_fits_a_phone,
     choose,
@@ -248,6 +249,31 @@ async def test_nothing_covers_the_picture_on_a_phone(host: Host) -> None:
     assert await page.evaluate(f"{IS_UNCOVERED}('a[href*=handout]')")
 
 
+async def assert_in_view(page: Page, *selectors: str) -> None:
+    for selector in selectors:
+        is_uncovered = await page.evaluate(f"{IS_UNCOVERED}('{selector}')")
+        assert is_uncovered, (selector, await page.evaluate(TEXT))
+
+
+@pytest.mark.parametrize("size", [PHONE, SIDEWAYS], ids=["upright", "sideways"])
+async def test_a_story_its_walk_and_a_lesson_keep_the_picture_in_view(
+    host: Host, size: tuple[int, int]
+) -> None:
+    page = await host.browser.open(host.url, size=size, phone=True)
+    await wait_for(page, LIVE)
+    await tap(page, "split")
+    for button, stops in (("continue", 5), ("replay", 1), ("next stage", 8)):
+        for _ in range(stops):
+            await wait_for(page, enabled_button(button))
+            await assert_in_view(page, "#stage", "#text h2", "#text p", "#dock")
+            if button == "replay":
+                await wait_for(page, f"{VERDICT}.includes('Recovery took')")
+            await tap_and_read(page, button)
+    await open_lesson(page, 6)
+    await finish_lesson(page)
+    assert_clean(page, host)
+
+
 async def test_more_actions_open_in_view_on_a_phone(host: Host) -> None:
     page = await host.browser.open(host.url, size=PHONE, phone=True)
     await wait_for(page, LIVE)
@@ -337,6 +363,8 @@ async def finish_lesson(page: Page) -> None:
     while await page.evaluate(MODE) != "list":
         await wait_for(page, f"!!({enabled_button('next')} || {enabled_button('answer 1')})")
         await assert_fits_a_phone(page)
+        if await page.evaluate("document.body.dataset.picture !== 'none'"):
+            await assert_in_view(page, "#stage")
         assert "did not do what this lesson expected" not in await page.evaluate(TEXT)
         if await page.evaluate(f"!!{enabled_button('answer 1')}"):
             await choose(page, "answer 1")
