@@ -102,9 +102,10 @@ def test_advice_frees_the_memory_of_a_real_master(tmp_path: Path, policy: str) -
         servers.until(port, "cluster_state:ok", "CLUSTER", "INFO")
         for number in range(17):
             servers.say(port, "SET", f"session{number}", "value", "EX", "3600")
-        servers.say(port, "SETRANGE", "large", "500000", "x")
+        # Redis 8 sends much larger values without copying them into a buffer.
+        servers.say(port, "SETRANGE", "large", "10000", "x")
         with socket.create_connection(("127.0.0.1", port)) as client:
-            client.sendall(b"GET large\r\n" * 100)  # The client never reads the replies.
+            client.sendall(b"GET large\r\n" * 5_000)  # The client never reads the replies.
             servers.until(port, "OOM", "SET", "key", "value")
             (alarm,), (notice,) = findings("reasons", 1), findings("notices", 1)
             evicted = 17 if policy == "volatile-ttl" else 0
