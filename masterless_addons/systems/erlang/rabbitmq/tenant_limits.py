@@ -76,7 +76,7 @@ async def read_localhost_users(send_calls: CallSender, node: NodeId) -> dict[str
     setting = RemoteCall("application", "get_env", (Atom("rabbit"), Atom("loopback_users")))
     (response,) = await send_calls([setting])
     counts = await _select(send_calls, node, _TABLES["user"].counts, match_specs.TENANT_CONNECTIONS)
-    users = as_list(unwrap_ok(response))
+    users = as_list(unwrap_ok(response) or [])
     names = (user.decode(errors="replace") for user in users if isinstance(user, bytes))
     return {} if counts is None else {name: counts.get(name, 0) for name in names}
 
