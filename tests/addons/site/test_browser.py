@@ -506,7 +506,7 @@ SOLUTIONS = {
 
 @pytest.mark.sweep
 async def test_all_challenges_are_solved_by_touch(host: Host) -> None:
-    page = await host.browser.open(f"{host.url}#lessons", size=PHONE, phone=True)
+    page = await host.browser.open(f"{host.url}#lessons", size=(390, 844), phone=True)
     await wait_for(page, LIVE)
     for number, solve in SOLUTIONS.items():
         await open_lesson(page, number)
