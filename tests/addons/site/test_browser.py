@@ -177,7 +177,8 @@ def test_the_site_has_its_parts_and_no_local_path(site: Path) -> None:
 
 
 async def test_a_visitor_kills_a_node_and_shares_the_run(host: Host) -> None:
-    page = await host.browser.open(host.url)
+    with_clients = "#partitions=8&rooms=0&profile=interactive&do=4.2+put+n1+cart+milk"
+    page = await host.browser.open(host.url + with_clients)  # The plots need traffic.
     await wait_for(page, LIVE)
     await click(page, "#dock [data-button=kill]")
     await wait_for(page, f"{TEXT}.includes('n5 is down') && {DIAGRAM}.includes('n5 killed')")
