@@ -24,6 +24,7 @@ from msgspec.structs import replace
 from cluster.lab.processes import CleanupProcess
 from cluster.runtime.child_start import start_child
 from cluster.runtime.process import send_signal
+from cluster.runtime.tasks import cancel_and_wait
 from talk.pictures.beam import BeamStatus, DetectionDelay
 from talk.stage.beam.cluster import UP_WITHIN_S, BeamError
 
@@ -81,9 +82,7 @@ class Beam:
 
     async def stop(self) -> None:
         """Cancel the experiment and stop its processes."""
-        if self._task is not None:
-            self._task.cancel()
-            await asyncio.gather(self._task, return_exceptions=True)
+        await cancel_and_wait(self._task)
 
     def _report(self, **fields: object) -> None:
         self.course = replace(self.course, **fields)
@@ -107,9 +106,7 @@ class Beam:
             for process in self._processes.values():
                 await process.wait()
                 cleanup.unregister(process.pid)
-            for reader in self._readers:
-                reader.cancel()
-            await asyncio.gather(*self._readers, return_exceptions=True)
+            await cancel_and_wait(*self._readers)
             await asyncio.to_thread(cleanup.close)
 
     async def _start_nodes(self, home: Path, cleanup: CleanupProcess) -> None:

@@ -8,6 +8,7 @@ from __future__ import annotations
 import asyncio
 from typing import TYPE_CHECKING, Final, TypeAlias, TypeVar
 
+from cluster.runtime.tasks import cancel_and_wait
 from cluster.sim.workers import WorkerDiedError, start_worker
 from talk.deck.model import Deck, Diagram, diagrams_of
 from talk.deck.vocabulary import MESH
@@ -127,6 +128,4 @@ class AnimationPlayer:
         return self._shown_us if self._current is not None else 0
 
     async def stop(self) -> None:
-        if self._task is not None:
-            self._task.cancel()
-            await asyncio.gather(self._task, return_exceptions=True)
+        await cancel_and_wait(self._task)

@@ -13,6 +13,7 @@ from typing import Final
 from msgspec import Struct
 
 from cluster.experiments.pairs.model import PAIRS, ExperimentRecord, run_experiment
+from cluster.runtime.tasks import cancel_and_wait
 from cluster.sim.cluster import NotReachedError
 from cluster.sim.workers import WorkerDiedError, WorkerHandle, WorkFailedError, start_worker
 from talk.stage.backend import ProgressSink, TalkBackendError
@@ -106,8 +107,6 @@ class ExperimentWorkers:
 
     async def stop(self) -> None:
         tasks, self._prefetch_tasks = list(self._prefetch_tasks.values()), {}
-        for task in tasks:
-            task.cancel()
-        await asyncio.gather(*tasks, return_exceptions=True)
+        await cancel_and_wait(*tasks)
         for worker in list(self._running):
             await worker.end()

@@ -60,6 +60,7 @@ from cluster.lab.connections import NodeConnections
 from cluster.lab.lab_facts import LabError, LabFactEmitter
 from cluster.messages import GetRequest, ReadResponse
 from cluster.runtime import clock
+from cluster.runtime.tasks import TaskSet, cancel_and_wait
 from cluster.sim.clients.keys import live_values
 from cluster.sim.faults import TimedFault
 from cluster.sim.simulator import RandomStreams
@@ -127,9 +128,7 @@ class FactSubscriptions:
             await asyncio.sleep(RECONNECT_DELAY_S)
 
     async def close(self) -> None:
-        for task in self._tasks.values():
-            task.cancel()
-        await asyncio.gather(*self._tasks.values(), return_exceptions=True)
+        await cancel_and_wait(*self._tasks.values())
 
 
 SLACK_S = 0.5
@@ -146,7 +145,7 @@ class RealNodesAdapter:
     def __init__(self, cluster_name: str) -> None:
         self._connections = NodeConnections(cluster_name, CLIENT_TIMEOUT_US / SECOND + SLACK_S)
         self._timers: set[asyncio.TimerHandle] = set()
-        self._tasks: set[asyncio.Task[None]] = set()
+        self._tasks = TaskSet()
 
     @property
     def now(self) -> TimeUs:
@@ -179,9 +178,7 @@ class RealNodesAdapter:
         async def call_and_reply() -> None:
             then(await self.call(name, request))
 
-        task = asyncio.get_running_loop().create_task(call_and_reply())
-        self._tasks.add(task)
-        task.add_done_callback(self._tasks.discard)
+        self._tasks.spawn(call_and_reply())
 
     async def call(self, name: str, request: KeyRequest) -> Response:
         return await self._connections.connection_to(NodeId(name), self.address(name)).call(request)
@@ -190,9 +187,7 @@ class RealNodesAdapter:
         """Cancel all timers and pending requests, and close the connections."""
         for handle in self._timers:
             handle.cancel()
-        for task in self._tasks:
-            task.cancel()
-        await asyncio.gather(*self._tasks, return_exceptions=True)
+        await cancel_and_wait(*self._tasks)
         await self._connections.close()
 
 

@@ -19,6 +19,7 @@ from msgspec.structs import replace
 from cluster.config import TimeUs
 from cluster.facts import Fact
 from cluster.input_limits import MIB, read_file
+from cluster.runtime.tasks import cancel_and_wait
 from cluster.sim.stepping.gate import ActionSummary
 from talk.pictures.beam import NO_DATA_STATES, BeamStatus
 from talk.stage.backend import SUSPENSION_MIN_US
@@ -365,9 +366,7 @@ class BeamCluster:
 
     async def stop(self) -> None:
         starting, self._starting = self._starting, None
-        if starting is not None:
-            starting.cancel()
-            await asyncio.gather(starting, return_exceptions=True)
+        await cancel_and_wait(starting)
         nodes, self._nodes = self._nodes, None
         if nodes is not None:
             await nodes.stop()

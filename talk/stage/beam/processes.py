@@ -15,6 +15,7 @@ from cluster.lab.beam.cluster import BeamLab
 from cluster.lab.beam.cluster import is_elixir_installed as is_elixir_installed
 from cluster.lab.beam.options import LOOPBACK, BeamOptions
 from cluster.lab.lab_facts import LabError, LabFactEmitter
+from cluster.runtime.tasks import cancel_and_wait
 from cluster.values.fault_actions import (
     InvalidFaultError,
     parse_fault,
@@ -107,9 +108,7 @@ class BeamNodes:
         except (LabError, OSError):
             pass  # The caller falls back to the recording.
         finally:
-            for request in requests:
-                request.cancel()
-            await asyncio.gather(*requests, return_exceptions=True)
+            await cancel_and_wait(*requests)
             if self._players is not None:
                 await self._players.stop()
         self._on_line(ENDED)
@@ -145,7 +144,5 @@ class BeamNodes:
 
     async def stop(self) -> None:
         """Kill the controller and the nodes, and remove their temporary files."""
-        if self._task is not None:
-            self._task.cancel()
-            await asyncio.gather(self._task, return_exceptions=True)
+        await cancel_and_wait(self._task)
         await self._lab.stop()

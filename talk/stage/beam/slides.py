@@ -7,6 +7,7 @@ from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Final
 
+from cluster.runtime.tasks import cancel_and_wait
 from talk.deck.model import Deck, Slide, diagrams_of, is_in_main_sequence, slide_actions
 from talk.deck.vocabulary import BEAM, BEAM_FINAL_ACTS, BEAM_MERGE_ACTS, BEAM_STARTING_ACTS
 from talk.pictures.beam import STARTING, STARTING_TEXT
@@ -221,9 +222,7 @@ class BeamSlideController:
         self._tasks[cluster] = asyncio.create_task(run())
 
     async def stop(self) -> None:
-        for task in self._tasks.values():
-            task.cancel()
-        await asyncio.gather(*self._tasks.values(), return_exceptions=True)
+        await cancel_and_wait(*self._tasks.values())
         clusters = (self._earlier, self._timed, self._final, self._merging)
         await asyncio.gather(*(cluster.stop() for cluster in clusters))
 
