@@ -324,7 +324,7 @@ _REDIS: Final = Section(
             "quota-used",
             ("client-buffers",),
             "none",
-            "A master's memory is at least 90% full, and client buffers use at least a quarter of `maxmemory`.",
+            "Client buffers use at least a quarter of a master's `maxmemory`, and the data alone would fit.",
         ),
         Diagnosis(
             "slots-moving",

@@ -42,7 +42,9 @@ clients.
 FULL_SHARE: Final = 0.9
 """The share of `maxmemory` from which memory counts as full. Eviction keeps it just below 1."""
 BUFFERS_SHARE: Final = 0.25
-"""The share of `maxmemory` from which client buffers count as the cause of a full memory."""
+"""The share of `maxmemory` from which client buffers are reported. The memory needn't be full,
+because buffers shrink a little after they have caused evictions.
+"""
 REFUSALS: Final = {
     "MISCONF": "cannot save to disk",
     "OOM": "is out of memory",
@@ -192,7 +194,7 @@ def _with_memory_advice(poll: PollResult, finding: Finding, ids: list[str]) -> F
 
 
 def check_client_buffers(poll: PollResult) -> Iterator[CandidateFinding]:
-    """Report masters whose memory is full because of their clients' buffers."""
+    """Report masters whose clients' buffers use much of their memory."""
     for node_id, answer in poll.answers.items():
         if not answer.own_entry.slots or not (buffers := _excess_buffer_bytes(answer.info)):
             continue
@@ -202,14 +204,14 @@ def check_client_buffers(poll: PollResult) -> Iterator[CandidateFinding]:
         if evicted := int_or_zero(answer.info.get("evicted_keys", "")):
             cause += f"; {name} has evicted {counted(evicted, 'key')}, including earlier evictions"
         notice = Finding(
-            "quota-used", f"Client buffers fill the memory of {name}", cause, (name,),
+            "quota-used", f"Client buffers use much of {name}'s memory", cause, (name,),
             alarm=False, next_step=_close_clients_step(name), subcode="client-buffers",
         )  # fmt: skip
         yield CandidateFinding(notice)
 
 
 def _close_clients_step(names: str) -> str:
-    return f"find the largest tot-mem in CLIENT LIST on {names}, and run CLIENT KILL ID with its id"
+    return f"run CLIENT KILL ID for each client with a large tot-mem in CLIENT LIST on {names}"
 
 
 def check_write_permissions(poll: PollResult) -> Iterator[CandidateFinding]:
@@ -269,12 +271,12 @@ def _is_full(info: InfoFields) -> bool:
 
 
 def _excess_buffer_bytes(info: InfoFields) -> int:
-    """Return the size of the client buffers if they fill the memory, and otherwise 0. The buffers of
-    replicas don't count toward `maxmemory`.
+    """Return the size of the client buffers if they are large and the data alone would fit, and
+    otherwise 0. The buffers of replicas don't count toward `maxmemory`.
     """
     buffers = int_or_zero(info.get("mem_clients_normal", ""))
-    _, limit = _used_and_max_memory_bytes(info)
-    return buffers if buffers >= BUFFERS_SHARE * limit and _is_full(info) else 0
+    used, limit = _used_and_max_memory_bytes(info)
+    return buffers if 0 < BUFFERS_SHARE * limit <= buffers and used - buffers < limit else 0
 
 
 def _can_evict(info: InfoFields) -> bool:

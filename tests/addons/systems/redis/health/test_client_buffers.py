@@ -49,7 +49,7 @@ def cluster(monkeypatch: pytest.MonkeyPatch) -> Recorded:
         pytest.param({}, 7801, id="ordinary eviction"),
         pytest.param(REPLICA_BUFFERS, 7801, id="buffers of replicas"),
         pytest.param(BUFFERS, 7804, id="on a replica"),
-        pytest.param(BUFFERS | {"used_memory": 80 * MB}, 7801, id="free memory"),
+        pytest.param({"mem_clients_normal": 24 * MB}, 7801, id="small buffers"),
         pytest.param(BUFFERS | {"maxmemory": 0}, 7801, id="no limit"),
         pytest.param({"mem_clients_normal": None}, 7801, id="not reported"),
     ],
@@ -62,6 +62,16 @@ async def test_notice_gives_the_buffers_and_the_evicted_keys(cluster) -> None:
     (notice,) = await findings_with(cluster, BUFFERS)
     assert (notice.subcode, notice.nodes, notice.alarm) == ("client-buffers", ("r7801",), False)
     assert re.findall(r"\b\d[\d,.]+\d", notice.cause) == ["70.0", "100.0", "2,998"]
+
+
+async def test_notice_stays_after_evictions_have_freed_some_memory(cluster) -> None:
+    (notice,) = await findings_with(cluster, BUFFERS | {"used_memory": 80 * MB})
+    assert notice.subcode == "client-buffers"
+
+
+async def test_buffers_are_not_blamed_if_the_data_alone_exceeds_the_limit(cluster) -> None:
+    (alarm,) = await findings_with(cluster, NO_EVICTION | BUFFERS | {"used_memory": 171 * MB})
+    assert "delete" in alarm.next_step
 
 
 @pytest.mark.parametrize(
@@ -111,7 +121,7 @@ def test_advice_frees_the_memory_of_a_real_master(tmp_path: Path, policy: str) -
             evicted = 17 if policy == "volatile-ttl" else 0
             assert f"evicted_keys:{evicted}" in servers.say(port, "INFO", "stats").split()
             assert ("evicted 17 keys" in json.dumps(notice)) == bool(evicted)
-            assert re.search("tot-mem .*CLIENT LIST .*CLIENT KILL ID", alarm["next_step"])
+            assert re.search("CLIENT KILL ID .*tot-mem .*CLIENT LIST", alarm["next_step"])
             clients = re.findall(
                 r"(?m)^id=(\d+) .* tot-mem=(\d+)", servers.say(port, "CLIENT", "LIST")
             )
