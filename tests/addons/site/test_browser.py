@@ -269,6 +269,8 @@ async def test_a_story_its_walk_and_a_lesson_keep_the_picture_in_view(
             await assert_in_view(page, "#stage", "#text h2", "#text p", "#dock")
             if button == "replay":
                 await wait_for(page, f"{VERDICT}.includes('Recovery took')")
+                if size == PHONE:
+                    await assert_in_view(page, "#verdict")
             await tap_and_read(page, button)
     await open_lesson(page, 6)
     await finish_lesson(page)
@@ -507,7 +509,7 @@ SOLUTIONS = {
 
 @pytest.mark.sweep
 async def test_all_challenges_are_solved_by_touch(host: Host) -> None:
-    page = await host.browser.open(f"{host.url}#lessons", size=(390, 844), phone=True)
+    page = await host.browser.open(f"{host.url}#lessons", size=PHONE, phone=True)
     await wait_for(page, LIVE)
     for number, solve in SOLUTIONS.items():
         await open_lesson(page, number)
