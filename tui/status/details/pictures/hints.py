@@ -255,7 +255,7 @@ def _hints_total(stage: Stage, delivered: Sequence[Report]) -> list[Step]:
     variants = [f"{amount}, from {who(meaning.nodes)}", amount, count]
     if meaning.code == OTHER_CLIENTS:
         variants[:1] = (
-            f"{amount}, mostly for other clients' writes",
+            f"{amount}, mostly for other clients",
             f"{count}, mostly for other clients",
         )
     at = max(each.last_at for each in delivered)
