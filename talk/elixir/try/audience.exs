@@ -1,4 +1,5 @@
 # Each node has 100 viewers. Count the packets that n1 sends to other nodes for one question.
+join(n)
 clear(n)
 
 for name <- Map.keys(n), _ <- 1..100 do
