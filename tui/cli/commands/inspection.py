@@ -110,7 +110,9 @@ def add_inspection_commands(commands: Commands) -> None:
         metavar="NODE[,NODE]",
         help="Show what would fail if these nodes, hosts or pods stopped, and exit with 1 unless nothing would",
     )
-    command.add_flag("--strict", "Also exit with 1 if anything is unverified, or for the notices below")
+    command.add_flag(
+        "--strict", "Also exit with 1 if anything is unverified, or for the notices below"
+    )
     command.epilog = STATUS_ENDS
 
     command = commands.add(
