@@ -6,6 +6,7 @@ must contain the latest revision of each acknowledged document.
 
 from __future__ import annotations
 
+import re
 from typing import Any, Final
 from urllib.parse import quote
 
@@ -69,15 +70,18 @@ class Drill:
             caught_up = all(stages(seen, node).get(CATCH_UP) == "done" for node in nodes)
             return seen.status.fine and not seen.poll.recovery and caught_up
 
-        def is_stalled(seen: Observation) -> bool:
-            return "_sync_shards" in seen.text
+        def new_advice(seen: Observation) -> set[str]:
+            return set(re.findall(r"POST (/\S+/_sync_shards)", seen.text)) - followed
 
-        seen = await self.inspector.until(lambda s: has_recovered(s) or is_stalled(s), WAIT_S)
-        if not has_recovered(seen):
+        followed: set[str] = set()
+        while True:
+            seen = await self.inspector.until(lambda s: has_recovered(s) or new_advice(s), WAIT_S)
+            if has_recovered(seen):
+                break
             # Nodes that start slowly can miss CouchDB's own synchronization, so follow the advice.
-            for database in self._acknowledged:
-                await self.cluster.call(C1, "POST", f"/{database}/_sync_shards", {})
-            await self.inspector.until(has_recovered, WAIT_S)
+            for path in new_advice(seen):
+                await self.cluster.call(C1, "POST", path, {})
+                followed.add(path)
         assert await self.holds_everything()
 
     async def kill(self) -> None:
