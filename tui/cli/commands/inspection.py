@@ -111,7 +111,7 @@ def add_inspection_commands(commands: Commands) -> None:
         help="Show what would fail if these nodes, hosts or pods stopped, and exit with 1 unless nothing would",
     )
     command.add_flag(
-        "--strict", "Also exit with 1 if anything is unverified, or for the notices below"
+        "--strict", "Also exit with 1 if anything is unverified, and in the other cases below"
     )
     command.epilog = STATUS_ENDS
 
