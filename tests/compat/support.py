@@ -118,11 +118,11 @@ def unpack(archive: Path, directory: Path) -> Path:
 
 
 @contextmanager
-def started(count: int, *args: object) -> Generator[list[Node]]:
+def started(count: int, *args: object, env: dict[str, str] | None = None) -> Generator[list[Node]]:
     """Run a command that starts `count` nodes and prints a line of JSON for each."""
     command = [sys.executable, ROOT / "masterless.py", *map(str, args), "--stdin-guard"]
     pipe = subprocess.PIPE
-    with subprocess.Popen(command, stdin=pipe, stdout=pipe, env=_environment()) as process:
+    with subprocess.Popen(command, stdin=pipe, stdout=pipe, env=_environment(env)) as process:
         assert process.stdout is not None
         try:
             lines = [json.loads(process.stdout.readline()) for _ in range(count)]

@@ -8,8 +8,10 @@ from __future__ import annotations
 import json
 import os
 import re
+import shlex
 import shutil
 import subprocess
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
@@ -24,6 +26,7 @@ from tests.compat.support import (
     missing_keys,
     run_python,
     started,
+    wait_until,
     with_settings,
 )
 
@@ -139,6 +142,54 @@ def test_program_reads_the_notices_of_two_recordings(release: Path) -> None:
     run_python(release / "program_findings.py", release / "findings.rec", release / "etcd.rec")
 
 
+@each_release_with("program_periods.py")
+def test_program_reads_the_unstable_periods_of_a_recording(release: Path) -> None:
+    run_python(release / "program_periods.py", release / "periods.rec")
+    checked_json(release, "incidents periods.rec", "incidents", release / "periods.rec")
+
+
+@each_release_with("program_space.py")
+def test_program_reads_the_disk_usage_of_a_recording(release: Path) -> None:
+    run_python(release / "program_space.py", release / "space.rec")
+
+
+@each_release_with("program_restart.py")
+def test_program_restarts_a_node_with_a_signal(release: Path, tmp_path: Path) -> None:
+    env = {"HOME": str(tmp_path), "XDG_STATE_HOME": str(tmp_path / ".local/state")}
+    run_python(release / "program_restart.py", ROOT, env=env)
+
+
+@pytest.mark.parametrize("calls", sorted(HERE.glob("*/calls-*.json")), ids=lambda path: path.stem)
+def test_commands_keep_their_effects(calls: Path, tmp_path: Path) -> None:
+    env = {"HOME": str(tmp_path), "XDG_STATE_HOME": str(tmp_path / ".local/state")}
+    with started(3, "up", 3, "--profile", "lan", "--json", env=env) as (node, *_):
+        port = node.http.rpartition(":")[2]
+        for call in json.loads(calls.read_text("utf-8")):
+            words = shlex.split(call["words"].replace("ADDRESS", node.http).replace("PORT", port))
+            output = masterless(*words, env=env, status=call["status"])
+            assert call.get("prints", "") in output
+            if "keys" in call:
+                assert set(call["keys"]) <= set(json.loads(output))
+            if "then" in call:
+                path, status = call["then"]
+                assert node.get(path)[0] == status, call
+
+
+@each_release_with("options.json")
+def test_node_with_wrong_options_keeps_its_responses(release: Path, tmp_path: Path) -> None:
+    with ExitStack() as stack:
+        right = ("up", 2, "--profile", "lan", "--json", "--data", tmp_path / "right")
+        peer, _ = stack.enter_context(started(2, *right))
+        command = ["node", "--name", "n3", "--profile", "lan", "--data", tmp_path / "wrong"]
+        command += ["--join", peer.gossip, "--architecture", "failover", "--founders", "n3"]
+        (wrong,) = stack.enter_context(started(1, *command))
+        wait_until(lambda: b'"wrong options"' in wrong.get("/kv/seat")[1])
+        for call in json.loads((release / "options.json").read_text("utf-8")):
+            body = {"add": 1} if call["method"] in ("PUT", "POST") else None
+            status, response, _ = wrong.send(call["method"], call["path"], body)
+            assert (status, json.loads(response).get("error")) == (call["status"], call["error"])
+
+
 @each_release_with("program_streams.py")
 def test_program_gets_the_notices_of_topics_and_pipelines(release: Path) -> None:
     run_python(release / "program_streams.py", ROOT)
@@ -171,6 +222,8 @@ def test_series_of_the_alert_rules_are_exported(release: Path, tmp_path: Path) -
     for name, label, values in selectors:
         for value in values.split("|"):
             series = rf'^{name}\{{.*{label}="{value}"' if label else rf"^{name}\b"
+            if name == "masterless_peer_lapses":  # A cluster without lapses has no such series.
+                series = rf"^# TYPE {name} gauge"
             assert re.search(series, exported, re.MULTILINE), series
 
 

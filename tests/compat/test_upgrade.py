@@ -23,7 +23,7 @@ from tests.real.hosts import STARTED_WITHIN_S, Clients, until_whole
 
 ROOT = Path(__file__).parents[2]
 RELEASES = sorted(path.parent.name for path in Path(__file__).parent.glob("*/disks.tar.gz"))
-LATEST_RELEASE = "c4ec328b"
+LATEST_RELEASE = "9d1e5068"
 OLDER_RELEASES = [release for release in RELEASES if release != LATEST_RELEASE]
 NAMES = ("n1", "n2", "n3")
 WRITES_MIN = 100
@@ -149,6 +149,8 @@ async def incidents_of(name: str, address: str) -> list[dict[str, Any]]:
         pytest.param("3531f545", FAILOVER, marks=pytest.mark.sweep),
         pytest.param("982cd0bb", MAJORITY, marks=pytest.mark.sweep),
         pytest.param("982cd0bb", FAILOVER, marks=pytest.mark.sweep),
+        pytest.param("c4ec328b", MAJORITY, marks=pytest.mark.sweep),
+        pytest.param("c4ec328b", FAILOVER, marks=pytest.mark.sweep),
     ],
 )
 async def test_rolling_upgrade_and_partial_rollback_lose_no_writes(
