@@ -21,6 +21,7 @@ names of earlier releases, and `compiled` builds the wheel. Both are outside thi
 - `membership`: failure detection, and the admission of new processes.
 - `outbox` and `analysis`: the effects of one input, and the incidents and linearizability of a
   history.
+- `holds`: the timers that wait for the user of a demo.
 - `effects`, `inputs`, `wire`, `messages` and `facts`: the outputs and inputs of a node, and their
   encoding.
 - `values`: shared value types, such as `NodeId`, `Versions`, `Fault`, `Evidence` and `Finding`.

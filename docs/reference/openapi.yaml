@@ -1218,7 +1218,9 @@ paths:
   /command:
     post:
       operationId: runCommand
-      summary: Change the membership of the cluster, or control a partition transfer.
+      summary: Change the membership of the cluster, control a partition transfer, or hold timers.
+      description: The demo uses `hold`, which requires `--allow-faults`. A hold affects only this node, and is
+        never stored. It expires after the node has run for 15 seconds, unless the command is repeated.
       security:
       - token:
         - admin
@@ -1239,6 +1241,12 @@ paths:
                 $ref: '#/components/schemas/Done'
         '400':
           description: 'The request failed. Error codes: `bad order`, `bad address`.'
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/Error'
+        '403':
+          description: 'The request failed. Error codes: `faults not allowed`.'
           content:
             application/json:
               schema:
@@ -1820,7 +1828,8 @@ components:
       properties:
         command:
           type: string
-          description: 'The command: `join`, `leave`, `drain`, `undrain`, `forget`, `accept-loss` or `transfer`.'
+          description: 'The command: `join`, `leave`, `drain`, `undrain`, `forget`, `accept-loss`, `transfer` or
+            `hold`.'
         address:
           type: string
           description: For `join`, the gossip address of a member, as HOST:PORT.
@@ -1840,6 +1849,12 @@ components:
         do:
           type: string
           description: For `transfer`, either `cancel` or `resume`.
+        timers:
+          type: array
+          items:
+            type: string
+          description: 'For `hold`, the timers to suspend: `removal`, `hint-expiry` or `anti-entropy`. An empty
+            list ends the hold.'
       required:
       - command
     Fault:

@@ -183,13 +183,16 @@ operations:
     errors: [bad number, upgrade required, too many observers]
   POST /command:
     id: runCommand
-    summary: Change the membership of the cluster, or control a partition transfer.
+    summary: Change the membership of the cluster, control a partition transfer, or hold timers.
+    text: >-
+      The demo uses `hold`, which requires `--allow-faults`. A hold affects only this node, and is never stored. It expires after the node has run for
+      15 seconds, unless the command is repeated.
     body:
       text: 'The request body is a JSON object that names the command, such as `{"command": "drain"}`.'
       schema: Command
     responses:
       200: {text: The node has accepted the command., schema: Done}
-    errors: [bad order, bad address, not forgotten, nothing to drain, no such transfer, not stored]
+    errors: [bad order, bad address, faults not allowed, not forgotten, nothing to drain, no such transfer, not stored]
   POST /fault:
     id: injectFault
     summary: Inject or heal a network fault on this node.
@@ -324,12 +327,13 @@ schemas:
     causes: ["[any]", The identifiers of the facts that caused this fact.]
     basis: [string, "The source of the fact, which is `reported` if the node reported it directly."]
   Command:
-    command: [string, "The command: `join`, `leave`, `drain`, `undrain`, `forget`, `accept-loss` or `transfer`."]
+    command: [string, "The command: `join`, `leave`, `drain`, `undrain`, `forget`, `accept-loss`, `transfer` or `hold`."]
     address: ["string?", "For `join`, the gossip address of a member, as HOST:PORT."]
     nodes: ["[string]?", "For `forget`, the names of the nodes to remove permanently."]
     partitions: ["[integer]?", "For `accept-loss`, the partitions whose empty start to accept (default: all)."]
     partition: ["integer?", "For `transfer`, the number of the partition."]
     do: ["string?", "For `transfer`, either `cancel` or `resume`."]
+    timers: ["[string]?", "For `hold`, the timers to suspend: `removal`, `hint-expiry` or `anti-entropy`. An empty list ends the hold."]
   Fault:
     kind: [string, "The action: `cut`, `loss`, `delay` or `heal`."]
     peers: ["[string]?", "The peers whose links are affected (default: all peers)."]

@@ -133,11 +133,11 @@ EVERY: list[Payload] = [
     NodeStopped("told to"),
     SnapshotTaken(
         N1, 0, "demo", 1, Address("h:1"), Address("h:2"), START, 2, 2, (), table((N1, N2)), 1,
-        (3,), (), (), False, link_faults={"loss": START},
+        (3,), (), (), False, link_faults={"loss": START}, held_timers=("removal",), hold_expired_at=START,
     ),
     PulseReported(
         250_000, 0, OperationRates(), {}, {}, {}, 1, 1, 0, 1, 0, (HintCount(N2, 3, START),), {N2: START}, "v",
-        "r", 1, 1,
+        "r", 1, 1, held_timers=("removal",), hold_expired_at=START,
     ),
     StallNoticed(2 * SECOND),
     FactsLost(12),

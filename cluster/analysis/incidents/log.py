@@ -41,6 +41,7 @@ from cluster.analysis.incidents.member_views import (
 )
 from cluster.analysis.incidents.model import (
     Incident,
+    StageName,
     open_network_incident,
 )
 from cluster.analysis.incidents.opening import open_incidents
@@ -133,7 +134,25 @@ def update_incident_log(log: IncidentLog, fact: Fact) -> IncidentLog:
         incidents = with_unavailable_partitions(log.incidents, log.lives, fact.node, payload.ring)
     else:
         incidents = open_incidents(log.incidents, cluster, fact)
+    if isinstance(payload, PulseReported) and payload.held_timers:
+        incidents = tuple(_with_held_stage(each, payload.held_timers) for each in incidents)
     return _advance_open_incidents(log, incidents, cluster, fact)
+
+
+def _with_held_stage(incident: Incident, timers: tuple[str, ...]) -> Incident:
+    """Record the stage of an open incident that is waiting for one of the held timers."""
+    if incident.ended:
+        return incident
+    held: StageName
+    if "anti-entropy" in timers and incident.stage("trees clean").open:
+        held = "trees clean"
+    elif "removal" in timers and incident.stage("dead").began and not incident.removed:
+        held = "rebuilt"
+    else:
+        return incident
+    if held in incident.held_stages:
+        return incident
+    return replace(incident, held_stages=(*incident.held_stages, held))
 
 
 def _advance_open_incidents(

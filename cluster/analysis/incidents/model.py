@@ -213,6 +213,8 @@ class Incident(Struct, frozen=True):
     """Whether a masterless node returned with a new data directory."""
     erased_hints: tuple[tuple[NodeId, int, int], ...] = ()
     """The name, the epoch and the last reported number of hints of each holder that was wiped."""
+    held_stages: tuple[StageName, ...] = ()
+    """The stages that had to wait because a demo held their timers."""
 
     @property
     def subjects(self) -> tuple[NodeId, ...]:

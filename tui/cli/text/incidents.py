@@ -153,6 +153,8 @@ class IncidentDocument(Struct, frozen=True):
     """Whether a masterless node returned with a new data directory."""
     part_of: int | None = None
     """The index of the unstable period that the text lists in place of the incident."""
+    held_stages: tuple[StageName, ...] = ()
+    """The stages that had to wait because a demo held their timers."""
 
 
 class UnstablePeriodDocument(Struct, frozen=True):
@@ -337,6 +339,7 @@ def _incident_document(account: IncidentAccount, view: ClusterView, now: int) ->
         account=AccountDocument(not account.ended, account.ended, stages),
         began_earlier=incident.began_earlier,
         lacks_witnesses=incident.lacks_witnesses,
+        held_stages=incident.held_stages,
         has_unknown_sides=incident.has_unknown_sides,
         returned_empty=incident.returned_empty,
     )

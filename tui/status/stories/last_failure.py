@@ -7,6 +7,7 @@ from typing import Final
 
 from cluster.analysis.incidents.false_reports import INJECTED
 from cluster.config import SECOND, TimeUs
+from tui.status.state.holds import held_timers
 from tui.status.state.incident_accounts import (
     IncidentAccount,
     incident_accounts,
@@ -43,6 +44,8 @@ def leading_incident(view: ClusterView, now: int, speed: float = 1.0) -> Inciden
     result_us = int(RESULT_US * max(1.0, speed))
     rank = partial(_rank, stalled_before=now - 2 * result_us)
     accounts = [each for each in incident_accounts(view, now) if not is_accusation(view, now, each)]
+    if held_timers(view):  # The result of an experiment outlasts the suspicions of a busy machine.
+        accounts = [each for each in accounts if each.fault or each.stage("dead").began]
     candidates = [each for each in unresolved_incidents(view, now) if each in accounts]
     resolved = [each for each in accounts if each not in candidates]
     if resolved:

@@ -194,19 +194,32 @@ def time_since_failure(incident: Incident, at: int) -> str:
     return _at_least(incident.began_earlier) + duration(at - incident.began)
 
 
-def recovery_duration(incident: Incident, qualifier: str = "") -> str:
+def recovery_duration(incident: Incident, qualifier: str = "", *, suffix: str = "") -> str:
     """Format the time from the return until the end, as a lower bound if a witness is missing."""
     _, recovery = outage_and_recovery_us([incident])
-    return _at_least(incident.lacks_witnesses) + f"{qualifier} {duration(recovery)}".lstrip()
+    took = f"{qualifier} {duration(recovery)} {suffix}".strip()
+    return _at_least(incident.lacks_witnesses) + took + hold_remark(incident, "trees clean")
+
+
+def time_until_removal(incident: Incident) -> str:
+    """Format the time from the failure until the ring dropped the node."""
+    return time_since_failure(incident, incident.removed_at) + hold_remark(incident, "rebuilt")
+
+
+def hold_remark(incident: HistoryGaps, stage: StageName) -> str:
+    """Return the words that must follow a time if it includes the wait for a held stage."""
+    return " (including a hold)" if stage in incident.held_stages else ""
 
 
 class HistoryGaps(Protocol):
-    """The fields of an incident, or of its document, that say which histories are missing."""
+    """The fields of an incident, or of its document, that qualify its times and counts."""
 
     @property
     def began_earlier(self) -> bool: ...
     @property
     def lacks_witnesses(self) -> bool: ...
+    @property
+    def held_stages(self) -> tuple[StageName, ...]: ...
 
 
 def has_partial_figures(incident: HistoryGaps, stage: StageName) -> bool:
@@ -217,13 +230,20 @@ def has_partial_figures(incident: HistoryGaps, stage: StageName) -> bool:
 
 
 def qualify_duration(incident: HistoryGaps, stage: StageName, took: str) -> str:
-    """Mark the duration of a stage as a lower bound if a witness is missing.
+    """Mark the duration of a stage as a lower bound if a witness is missing, and mention a hold.
 
     Anti-entropy has no bound, because it seems to start earlier if deliveries of hints are missing.
     """
-    if not took or not has_partial_figures(incident, stage):
+    if not took:
         return took
-    return "unknown" if stage == "trees clean" else f"≥ {took}"
+    if has_partial_figures(incident, stage):
+        return "unknown" if stage == "trees clean" else f"≥ {took}"
+    return f"{took} with hold" if includes_hold(incident, stage) else took
+
+
+def includes_hold(incident: HistoryGaps, stage: StageName) -> bool:
+    """Return whether a stage's duration includes held time. A held removal only delays its stage."""
+    return stage == "trees clean" and stage in incident.held_stages
 
 
 def _open_summary(incident: Incident, now: int, states: NodeStates) -> str:
@@ -255,9 +275,7 @@ def summary(incident: Incident, now: int, states: NodeStates = NO_STATES) -> str
         if not missing and (rebuilt := format_stage_item_count(incident.stage("rebuilt"))):
             parts.append(bound + rebuilt)
         if incident.removed:
-            parts.append(
-                f"removed from the ring after {time_since_failure(incident, incident.removed_at)}"
-            )
+            parts.append(f"removed from the ring after {time_until_removal(incident)}")
         else:
             parts.append(f"ended after {total}")
     elif incident.interrupted:

@@ -68,7 +68,7 @@ def _without_comparison(stage: Stage) -> StagePicture:
     if not stage.is_running:
         return unobserved("comparison", "a comparison")
     steps = [no_report("comparison", "waiting for the first comparison", "waiting")]
-    first = "The replicas will now compare their data."
+    first = "The replicas still have to compare their data."
     text = caption("anti-entropy", "plain", (first, "That is called anti-entropy."))
     return picture(steps, steps, text.without_report("comparison"))
 
