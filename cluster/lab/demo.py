@@ -29,7 +29,7 @@ from msgspec import Struct
 
 from cluster.config import ArchitectureName, ProfileName
 from cluster.errors import ExitStatus
-from cluster.facts import Fact, ProcessObserved, RoomCounted
+from cluster.facts import Fact, FaultInjected, ProcessObserved, RoomCounted
 from cluster.lab.cluster import Lab, LabOptions
 from cluster.lab.connections import PeerConnections
 from cluster.lab.directory import stored_cluster_name
@@ -63,7 +63,10 @@ class Demo:
         becomes responsible for closing it. If `server` is None, the demo starts its own.
         """
         self.options = options
-        self._facts = LabFactEmitter(on_fact)
+        self.audits_after_repairs = True
+        """False if the caller observes the end of each recovery, and then calls `start_audit`."""
+        self._forward_fact = on_fact
+        self._facts = LabFactEmitter(self._on_fact)
         self.lab = Lab(
             LabOptions(
                 nodes=options.nodes,
@@ -148,11 +151,11 @@ class Demo:
     async def apply_fault(self, request: FaultRequest) -> OutcomeMessage:
         """Inject or end a fault. After a repair, check for lost writes."""
         fault = resolve_toggle(request, self.lab.has_fault)
+        if not fault.is_repair:
+            self.discard_audit()  # The fault's own fact follows its first effects.
         message = await self.lab.apply_fault(fault)
-        if fault.is_repair:
-            if self._audit_task is not None:
-                self._audit_task.cancel()
-            self._audit_task = asyncio.create_task(self._check_writes_after_recovery())
+        if fault.is_repair and self.audits_after_repairs:
+            self.start_audit()
         return message
 
     async def kill(self, name: NodeId) -> OutcomeMessage:
@@ -227,11 +230,32 @@ class Demo:
         self._facts.emit(RoomCounted(room, keep, acknowledged, remaining))
         return f"{room} has {remaining} of the {acknowledged} answers it acknowledged."
 
-    async def _check_writes_after_recovery(self) -> None:
-        # A write that went to fallback nodes is readable everywhere only after hinted handoff.
-        await self.lab.wait_until_serving()
-        await self.lab.wait_for_hint_delivery()
-        await self.workload.check_lost_writes(AUDIT_MAX)
+    # --- the automatic audit ---------------------------------------------------------------------
+
+    def start_audit(self) -> None:
+        """Check for lost writes in the background. A new fault discards the audit."""
+        self.discard_audit()
+        self._audit_task = asyncio.create_task(self._audit())
+
+    def discard_audit(self) -> None:
+        """Stop the automatic audit, which would count the writes that a fault hides as unreadable."""
+        if self._audit_task is not None:
+            self._audit_task.cancel()
+
+    async def _audit(self) -> None:
+        if self.audits_after_repairs:
+            # A write that went to fallback nodes is readable everywhere only after hinted handoff.
+            await self.lab.wait_until_serving()
+            await self.lab.wait_for_hint_delivery()
+        if not any(map(self.lab.links.unreachable_peers, self.node_names())):
+            await self.workload.check_lost_writes(AUDIT_MAX)
+
+    def _on_fact(self, fact: Fact) -> None:
+        payload = fact.payload
+        has_stopped = isinstance(payload, ProcessObserved) and payload.state in ("gone", "paused")
+        if has_stopped or isinstance(payload, FaultInjected):
+            self.discard_audit()
+        self._forward_fact(fact)
 
 
 # --- `masterless up`: a cluster without a dashboard ----------------------------------------------------
