@@ -18,7 +18,7 @@ from msgspec.structs import replace
 
 from cluster.analysis.incidents.model import StageName
 from cluster.config import MS, SECOND, ArchitectureName
-from cluster.demo_key.writer import REAL_PREFIX, DemoKeyWriter
+from cluster.demo_key.writer import REAL_PREFIX, DemoKeyWriter, WriterOrder
 from cluster.experiments.compare import simulated as compare
 from cluster.experiments.compare.results import ARCHITECTURES
 from cluster.facts import FaultInjected, ProcessObserved, WorkloadCounted
@@ -43,8 +43,10 @@ from tests.docs.printed_commands import command_above, option_value, text_above,
 from tests.docs.talk_screenshots import talk_frames
 from tests.tui.export.readme_animation import PICTURE, readme_animation
 from tui.dashboard.key_operations import choose_coordinator
-from tui.dashboard.path.model import Progress
-from tui.dashboard.path.steps import next_step, path_line
+from tui.dashboard.path.experiments import USUAL_TIMERS
+from tui.dashboard.path.progress import Progress, Run
+from tui.dashboard.path.remarks import path_line
+from tui.dashboard.path.steps import next_step
 from tui.draw.frame import Frame
 from tui.export.files import render_animated_svg
 from tui.fold.fold import fold
@@ -139,6 +141,9 @@ class Tutorial:
         else:
             self._send(parse_fault(command))
 
+    def order_writer(self, order: WriterOrder) -> None:
+        self._send(order)
+
     def follow(self, key: str) -> None:
         self._send(ObserveKey(key))
 
@@ -197,11 +202,27 @@ class InspectedCluster(Tutorial):
         super().__init__(replace(DEMO, rooms=0, background_writes=False, rotate_writes=False))
 
 
-def with_path(scene: Scene, *seen: str) -> Scene:
-    """Add the line of the demo's path, for a user who has seen some pictures."""
-    progress = Progress(may_wipe=True, seen={"failure", *seen})
-    step = next_step(scene, "home", progress, (WIDTH, HEIGHT))
-    return replace(scene, path=path_line(scene, step, progress))
+def with_path(scene: Scene, progress: Progress | None = None) -> Scene:
+    """Add the line of the demo's path."""
+    scene, progress = replace(scene, can_lose_hint=True), progress or Progress(has_writer=True)
+    return replace(scene, path=path_line(scene, next_step(scene, "home", progress), progress))
+
+
+def waiting_hint_scene() -> Scene:
+    """Perform the first two moves of the first experiment."""
+    cluster = Tutorial()
+    cluster.run(16 * SECOND)
+    cluster.order_writer(WriterOrder("pause", USUAL_TIMERS))
+    cluster.inject("kill", VICTIM)
+    cluster.run(4 * SECOND)
+    cluster.order_writer(WriterOrder("write"))
+    cluster.run(2 * SECOND)
+    scene = replace(cluster.scene(VICTIM), can_lose_hint=True)
+    progress = Progress(has_writer=True, timers=USUAL_TIMERS)
+    first = progress.next_experiment(scene)
+    place = progress.place_of(first, scene)
+    progress.run = Run(first, place, "held", 0, VICTIM, granted=2, phase="offering", index=2)
+    return with_path(scene, progress)
 
 
 def with_stage(scene: Scene, name: StageName) -> Scene:
@@ -301,7 +322,7 @@ def scenes() -> Iterator[tuple[str, ScreenName, Scene]]:
     cluster.run(5 * SECOND)
     cluster.inject("kill", VICTIM)
     cluster.run(6 * SECOND)
-    yield "kill", "home", with_path(cluster.scene(VICTIM))
+    yield "kill", "home", waiting_hint_scene()
     yield "members", "matrix", gossip_scene()
     yield "rooms", "rooms", cluster.scene()
 
@@ -315,7 +336,7 @@ def scenes() -> Iterator[tuple[str, ScreenName, Scene]]:
 
     notice = cluster.put(KEY, "hello")
     cluster.run(2 * SECOND)
-    yield "write", "home", with_path(replace(cluster.scene(), notice=notice), "hint")
+    yield "write", "home", with_path(replace(cluster.scene(), notice=notice))
     yield "ring", "ring", cluster.scene()
     yield "messages", "flow", cluster.scene()
     yield "keys", "key", stored_key_scene()

@@ -47,6 +47,7 @@ ONLY_CUTS: Final = "Only links can be cut here. Use the `fault lose` or `fault s
 _IN_PROGRESS: Final = {
     "partition": "splitting {} from the other nodes",
     "heal": "healing all links",
+    "reconnect": "healing all links",
     "resume": "resuming {}",
     "lose": "dropping {}% of all packets",
     "slow": "delaying the packets of {}",
@@ -88,7 +89,9 @@ class FaultQueue:
         self.refusal = READ_ONLY_VIEW
         """The notice that is shown if there is no injector."""
         self.on_user_fault: Callable[[], object] = lambda: None
-        """Called when the user or a browser viewer requests a fault."""
+        """Called when the user or a browser viewer has injected a fault."""
+        self.try_delegate: Callable[[FaultAction], bool] = lambda _fault: False
+        """Returns True if an experiment injects a fault that the user has entered."""
         self._needs_confirmation = needs_confirmation
         self._shows_past = shows_past
         self._is_forming = is_forming
@@ -155,7 +158,7 @@ class FaultQueue:
     def submit_fault(self, fault: FaultAction, view: ClusterView) -> None:
         """Inject a fault that the user entered. Repeating `pause` or `isolate` ends that fault."""
         injector = self._available_injector()
-        if injector is None:
+        if injector is None or self.try_delegate(fault):
             return
         order = fault.order
         inject = partial(injector.apply_fault, toggle_if_repeated(fault))
@@ -171,7 +174,7 @@ class FaultQueue:
         else:
             if order == "start" and (node := view.nodes.get(fault.nodes[0])):
                 self._started[node.name] = node.process_since
-            self._confirm_or_inject(_progress_notice(fault, view), inject)
+            self._confirm_or_inject(progress_notice(fault, view), inject)
 
     def replace_cuts(self, faults: tuple[FaultAction, ...]) -> None:
         """Heal all links and then inject `faults`, with no other fault in between."""
@@ -201,7 +204,6 @@ class FaultQueue:
             self._start_injection(notice, action)
 
     def _start_injection(self, notice: str, action: InjectionCall) -> None:
-        self.on_user_fault()
         self._show_notice(notice)
         self._tasks.spawn(self._run_injection(notice, action))
 
@@ -220,7 +222,9 @@ class FaultQueue:
                 await self._wait_until_formed()
             self._show_notice(notice)
             try:
-                self._report_result(await action())
+                result = await action()
+                self.on_user_fault()
+                self._report_result(result)
             except LabError as error:
                 self._show_notice(str(error))
 
@@ -247,12 +251,13 @@ class FaultQueue:
             raise LabError("Faults in an inspected cluster can be injected only from the terminal.")
         if self._viewer_faults >= WAITING_MAX:
             raise LabError(BUSY)
-        self.on_user_fault()
         self._viewer_faults += 1
         try:
             async with self._lock:
                 await self._wait_until_formed()
-                return await inject(self.injector)
+                result = await inject(self.injector)
+                self.on_user_fault()
+                return result
         finally:
             self._viewer_faults -= 1
 
@@ -293,11 +298,11 @@ def create_fault_queue(
     return queue
 
 
-def _progress_notice(fault: FaultAction, view: ClusterView) -> str:
+def progress_notice(fault: FaultAction, view: ClusterView) -> str:
     """Return the notice to show while a fault is being injected. Repeating `pause` or `isolate`
     reverts that fault, so the wording depends on the node's state.
     """
-    notice = _IN_PROGRESS.get(fault.order, BY_ORDER[fault.order].progress_text)
+    notice = _IN_PROGRESS.get(fault.order) or BY_ORDER[fault.order].progress_text
     nodes = fault.nodes
     node = view.nodes.get(nodes[0]) if nodes else None
     if fault.takes == "share":

@@ -153,7 +153,7 @@ async def test_fault_shortcut_acts_at_once_and_reports_the_result() -> None:
     app = dashboard(hands=hands)
     async with app.run_test(size=(80, 24)) as pilot:
         await see_cluster(pilot)
-        await pilot.press("k")
+        await pilot.press("p")
         await see_notice(pilot, app.state.selection.selected or "a node is selected")
         assert not app.faults.is_injecting
         await pilot.press("escape", "up", "up", "k")
@@ -418,9 +418,9 @@ async def test_notices_that_contain_data_have_this_wording() -> None:
     app = dashboard(hands=hands)
     async with app.run_test(size=(120, 36)) as pilot:
         await see_cluster(pilot)
-        app.perform_action("kill")
+        app.perform_action("pause")
         assert app.displayed_scene().notice == (
-            f"Selected {app.state.selection.selected}. Press k again to kill it, or select another node."
+            f"Selected {app.state.selection.selected}. Press p again to pause it, or select another node."
         )
         app.perform_action("back")
         app.perform_action("next_node")

@@ -3,39 +3,41 @@
 from __future__ import annotations
 
 import re
-from collections import Counter
 
 import pytest
 from msgspec.structs import replace
 
 from cluster.config import SECOND
-from cluster.demo_key.writer import WriterOrder
 from cluster.sim.interactive.commands import ObserveKey
 from cluster.sim.interactive.manual_requests import ManualRequest
-from tests.tui.dashboard.obedient_reader import (
-    FRAME_US,
-    QUICK_S,
-    SLOW_S,
-    ReaderRun,
-    named_key,
-    speed_up,
-)
+from tests.tui.dashboard.obedient_reader import FRAME_US, ReaderRun, named_key, speed_up
 from tests.tui.dashboard.simulated_user import simulated_user
 from tests.tui.screens.overview.reading_time import Reader
 from tests.tui.truth.walk_checks import drawn_stop
-from tui.offers.experiments import possible_experiments
 
 pytestmark = pytest.mark.wording
 
 SIZES = (80, 24), (120, 36)
-PICTURES = {
-    "fork": r"Why siblings\?",
-    "anti-entropy": r"Anti-entropy compared the replicas, so",
-    "read repair": r": a read\W+repair\.",
-    "join": r"n6 joined and took over",
-    "compare": r"masterless .*Served|masterless.*\n.*Served",
+DETECTION = r"found out"
+MISSED = r"missed a write, so n\d keeps a hint"
+LOST = r"lost that write's hint"
+RESULTS = {
+    1: [DETECTION, MISSED, r"got \w+ from n\d's hint"],
+    2: [
+        DETECTION,
+        r"latest write",
+        r"one write on each side",
+        r"After the heal, cart kept \w+ and \w+",
+        r"(?s)Why siblings\?.*not replaced",
+        r"(?s)Why siblings\?(?!.*not replaced)",
+    ],
+    3: [DETECTION, MISSED, LOST, r"Anti-entropy compared the replicas, so"],
+    4: [DETECTION, MISSED, LOST, r": a read\W+repair\."],
+    5: [DETECTION, r"the rebuild without", r"the return of"],
+    6: [r"the join of n6", r"n6 joined and took over"],
+    7: [r"masterless .*Served|masterless.*\n.*Served"],
 }
-"""The text by which a user recognizes each picture. A hint is recognized by its arrow."""
+"""For each experiment, the text by which a user recognizes the result of each key."""
 
 
 @pytest.fixture(autouse=True)
@@ -43,32 +45,27 @@ def _fast_experiments(monkeypatch: pytest.MonkeyPatch) -> None:
     speed_up(monkeypatch)
 
 
+def experiment_names(run: ReaderRun) -> list[str]:
+    return [each.name for each in run.progress.experiments(run.scene)]
+
+
 class Witness:
-    """Checks each frame of a run against the simulator, and times the pictures and the sentences."""
+    """Checks each frame of a run against the simulator, and times the sentences."""
 
     def __init__(self, run: ReaderRun) -> None:
         self.run, self.reader = run, Reader([])
-        self.shown_us: Counter[str] = Counter()
-        self._fault_at = 0
+        self.pictures: set[str] = set()
         run.on_frame = self._look
 
     def _look(self) -> None:
         run = self.run
-        assert re.search(r"(Next,|Wait|Look|Step \d|Done\.|before)", run.line), run.text
+        assert not run.progress.run or not run.progress.run.end_reason, run.text
         # A key press shows its effect in the following frame.
         self.reader.read([run.line], run.now / SECOND, (run.pressed_at + FRAME_US) / SECOND)
-        self.shown_us.update(
-            {n: FRAME_US for n, text in PICTURES.items() if re.search(text, run.text)}
-        )
+        self.pictures |= run.frame.pictures
         self._check_line()
-        if "Wait" in run.line or "Step 1" in run.line:
-            self._fault_at = run.pressed_at
         if run.frame.pictures & {"hint", "anti-entropy", "read repair"}:
-            stop = drawn_stop(run.scene)
-            assert not list(run.mark_faults(stop, since=self._fault_at))
-            if "the return of" in run.text and "hint" in run.frame.pictures:
-                assert re.search(r"─(hint )?\w+ ?─+▶|◀─+ ?(hint )?\w+ ?─", run.text), run.text
-                self.shown_us["hint"] += FRAME_US
+            assert not list(run.mark_faults(drawn_stop(run.scene), since=run.progress.run.began))
 
     def _check_line(self) -> None:
         run = self.run
@@ -82,91 +79,116 @@ class Witness:
             assert {*match.groups()} <= {v for name in run.world.hosts for v in run.stored(name)}
 
 
+async def read_result(run: ReaderRun, result: str, seconds: int) -> None:
+    """Wait as a reader does, and check that neither the result nor the cluster has changed."""
+
+    def state():
+        return run.line, run.ring(), [run.stored(name) for name in ("n1", "n2", "n5")]
+
+    before = state()
+    for _ in range(2):
+        await run.wait(seconds / 2)
+        assert re.search(result, run.text), run.text
+        assert not re.search(r"UNAVAILABLE|\b[Ii]n [\d.]+ s\b.*ring|any moment", run.text), run.text
+    assert "Done." in run.line or state() == before
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("size", SIZES)
-@pytest.mark.parametrize("delays_s", [QUICK_S, SLOW_S], ids=["quick", "slow"])
-@pytest.mark.parametrize("seed", [1, 2])
-async def test_obedient_reader_sees_every_picture(seed, delays_s, size) -> None:
-    run = ReaderRun(size, seed=seed, rooms=4)
+@pytest.mark.parametrize("seconds", [2, 60, pytest.param(300, marks=pytest.mark.sweep)])
+async def test_reader_with_a_clicker_sees_every_result(seconds, size) -> None:
+    run = ReaderRun(size, seed=seconds, rooms=4 if seconds == 2 else 0)
     witness = Witness(run)
-    await run.obey(delays_s)
-    # A slow reader can miss the hint's deadline on both attempts.
-    missed = {"hint"} if run.progress.misses.count("hint") == 2 and delays_s == SLOW_S else set()
-    assert {name for name, us in witness.shown_us.items() if us >= 2 * SECOND} == {
-        "hint",
-        *PICTURES,
-    } - missed
+    await run.wait(seconds)
+    for number, results in RESULTS.items():
+        for result in results:
+            run.press("pagedown")
+            await run.wait_for("Next," if number < len(RESULTS) else "Done.", seconds=30)
+            await read_result(run, result, seconds)
+            assert (
+                "5 Recovery ─" not in run.text
+                or f"Experiment {number} of {len(RESULTS)}" in run.text
+            )
+    assert witness.pictures >= {each.name for each in run.progress.experiments(run.scene)}
     assert [each for each in witness.reader.judged if not each.is_readable] == []
-    run.press("1")
-    await run.wait(1)
-    assert f"{6 - len(missed)} of 6 seen" in run.text
+    assert not run.held_timers()
 
 
 @pytest.mark.slow
-async def test_c_performs_every_step() -> None:
-    run = ReaderRun()
-    await run.next_frame()
-    while "Done." not in run.line:
-        assert len(run.pressed) < 15, run.text
-        if named_key(run.line):
-            run.press("c")
-        await run.next_frame()
-    assert not run.progress.misses
+@pytest.mark.parametrize("may_hold", [True, False])
+async def test_named_keys_lead_through_every_experiment(may_hold) -> None:
+    run, pictures, timers = ReaderRun(may_hold=may_hold), set(), set()
+    run.on_frame = lambda: (pictures.update(run.frame.pictures), timers.update(run.held_timers()))
+    await run.obey((1, 3))
+    assert pictures >= {"hint", "fork", "anti-entropy", "read repair", "rebuild", "join", "compare"}
+    assert bool(timers) == may_hold
 
 
-async def test_first_kill_leads_to_the_hint_and_ends_the_selection() -> None:
+@pytest.mark.parametrize("keys", ["ks", "kkss"])
+async def test_start_first_makes_the_missed_write(keys) -> None:
     run = ReaderRun()
-    await run.obey((0, 0), until="within")
-    assert (run.pressed, run.scene.selected) == (["k"], "n1")
-    assert "1 of 6: hinted handoff" in run.text
-    assert re.search(r"╰ In [\d.]+ s: n1 leaves the ring", run.text)
-    await run.obey((0, 0), until="split the network")
-    assert "2 of 6: siblings" in run.text
+    before = run.stored("n1")
+    for key in keys:
+        run.press(key)
+    await run.wait_for("split the network")
+    assert "hint" in run.frame.pictures
+    assert run.stored("n1") == run.stored("n2") != before
     assert run.scene.selected is None
 
 
 @pytest.mark.slow
-async def test_deadline_is_the_time_at_which_the_node_leaves_the_ring() -> None:
+async def test_kill_and_start_show_a_hint_later_on_the_path_too() -> None:
     run = ReaderRun()
-    await run.obey((0, 0), until="within")
-    await run.wait(int(re.search(r"within (\d+) s", run.line)[1]) - 0.5)
-    assert "n1" in run.world.host("n2").node.placement.ring.members
-    await run.wait(2)
-    assert "n1" not in run.world.host("n2").node.placement.ring.members
-
-
-@pytest.mark.slow
-async def test_miss_is_explained_and_offered_once_more() -> None:
-    run = ReaderRun()
-    for following in ("try again and kill", "split the network"):
-        await run.obey((0, 0), until="within")
-        await run.wait_for("gets its replicas back")
-        await run.obey((0, 0), until=following)
-        assert re.search(r"n\d left the ring before it could receive a hint", run.text)
-    assert "hint" not in run.progress.seen
-
-
-@pytest.mark.slow
-async def test_picture_on_another_tab_does_not_count() -> None:
-    run = ReaderRun()
-    await run.obey((0, 0), until="within")
-    run.press("2")
-    await run.wait_for("press  1  within")
+    await run.obey(until="split the network")
+    run.press("k")
+    await run.wait(1)
     run.press("s")
-    await run.wait(20)
-    run.press("1")
-    await run.wait_for("try again")
-    assert "The hint's delivery wasn't on the screen." in run.text
+    await run.wait_for("split the network")
+    assert len(run.feed.view.incidents) == 2
+    assert "hint" in run.frame.pictures
+
+
+async def test_kill_is_not_lost_if_another_action_overtakes_it() -> None:
+    run = ReaderRun()
+    run.press("k")
+    run.dashboard.keys.track_key("mine")
+    await run.wait(1)
+    assert run.world.host("n1").node is None
 
 
 @pytest.mark.slow
-async def test_early_heal_does_not_count_as_siblings() -> None:
+@pytest.mark.parametrize("tab", ["4", "5", "6", "8", "question_mark"])
+async def test_page_down_performs_no_step_where_it_scrolls(tab) -> None:
     run = ReaderRun()
-    await run.obey((0, 0), until="both sides")
-    await run.wait(2)
-    run.press("u")
-    await run.wait_for("try again and split")
-    assert "No siblings were seen" in run.text
+    run.press(tab)
+    run.press("pagedown")
+    assert run.progress.run is None
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ["hint", "read repair"])
+async def test_menu_ends_the_running_experiment_and_offers_the_chosen_one(name) -> None:
+    run = ReaderRun()
+    await run.obey(until="so that it receives")
+    run.choose(name)
+    await run.wait_for("to kill")
+    assert not run.session.simulation.faults.active_episodes()
+    await run.obey(until="for experiment")
+    assert name in run.frame.pictures
+    assert f"experiment {2 if name == 'hint' else 5}" in run.line
+
+
+@pytest.mark.slow
+async def test_missed_write_is_still_drawn_after_a_late_walk() -> None:
+    run = ReaderRun(operations_per_s=40)
+    await run.obey(until="so that it receives")
+    await run.wait(60)
+    run.press("r")
+    while run.scene.walk is not None:
+        await run.wait(1)
+        run.press("pagedown")
+    await run.wait(1)
+    assert re.search(MISSED, run.text), run.text
 
 
 async def test_kill_acts_on_the_node_that_the_user_has_just_selected() -> None:
@@ -189,12 +211,12 @@ async def test_frozen_display_leads_back_to_the_live_demo() -> None:
 @pytest.mark.slow
 def test_drained_nodes_cannot_keep_a_hint() -> None:
     run = ReaderRun().run("drain n4", 3, "drain n5", 3)
-    assert "hint" not in possible_experiments(run.scene, may_wipe=True)
+    assert "hint" not in experiment_names(run)
 
 
 async def test_repeated_c_adds_no_second_fault() -> None:
     run = ReaderRun()
-    run.progress.seen |= {"hint", "fork", "anti-entropy", "read repair"}
+    run.progress.passed |= {"hint", "fork", "anti-entropy", "read repair", "rebuild"}
     await run.wait_for("add a node")
     for _ in range(3):
         run.press("c")
@@ -218,7 +240,7 @@ async def test_repeated_c_adds_no_second_fault() -> None:
 )
 async def test_line_ends_the_users_own_faults_and_the_path_continues(faults) -> None:
     run = ReaderRun().run(*faults)
-    await run.obey((1, 1), until="split the network")
+    await run.obey((1, 1), until="to kill")
     assert not run.session.simulation.faults.active_episodes()
 
 
@@ -229,17 +251,39 @@ async def test_line_asks_for_a_write_of_the_users_own_key() -> None:
     run.dashboard.keys.track_key("a|b")
     run.send(ObserveKey("a|b"))
     await run.wait(1)
-    await run.obey((0, 0), until="misses a write")
+    run.press("k")
+    await run.wait_for("misses a write")
     assert named_key(run.line) == "w"
     assert "a|b" in run.line
 
 
 @pytest.mark.slow
-async def test_wait_for_a_write_that_never_comes_has_a_limit() -> None:
+async def test_wait_for_a_write_that_never_comes_ends_the_experiment(monkeypatch) -> None:
+    monkeypatch.setattr("tui.dashboard.path.runner._PATIENCE_US", 5 * SECOND)
     run = ReaderRun()
-    run.send(WriterOrder("pause"))
-    await run.obey((0, 0), until="Wait for the next write")
-    await run.wait_for("to start n1.", seconds=16)
+    await run.obey(until="will miss")
+    run.session.simulation.background.writer.release("cart")
+    await run.obey(until="experiment 2")
+    assert "the cluster took too long" in run.text
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "faults",
+    [("kill n1", 6, "split n1,n2"), ("kill n1", 6, "kill n2", "kill n3", "kill n4", "kill n5")],
+)
+async def test_line_promises_no_hint_that_cannot_be_delivered(faults) -> None:
+    run = ReaderRun().run(*faults)
+    run.dashboard.state.selection = replace(run.dashboard.state.selection, selected="n1")
+    await run.wait(2)
+    assert run.line == "Next, press  s  to start n1."
+
+
+@pytest.mark.slow
+async def test_early_join_does_not_renumber_the_experiments() -> None:
+    run = ReaderRun().run("add", 3)
+    await run.obey(until="on one side")
+    assert "Experiment 2 of 7: siblings" in run.text
 
 
 @pytest.mark.slow
@@ -248,33 +292,32 @@ async def test_wait_for_a_write_that_never_comes_has_a_limit() -> None:
     [
         ({"nodes": 1, "replicas": 1}, ["join", "compare"]),
         ({"nodes": 3}, ["failure", "join", "compare"]),
-        ({"replicas": 2}, ["hint", "fork", "join", "compare"]),
+        ({"replicas": 2}, ["hint", "fork", "rebuild", "join", "compare"]),
         ({"architecture": "majority", "partitions": 1}, ["failure", "compare"]),
         ({"architecture": "primary", "partitions": 1}, ["failure", "compare"]),
     ],
 )
 async def test_path_has_only_what_the_cluster_can_show(options, names) -> None:
     run = ReaderRun(**options)
-    assert possible_experiments(run.scene, may_wipe=True) == names
+    assert experiment_names(run) == names
+    witness = Witness(run)
     await run.obey((1, 1))
-    assert run.progress.seen >= {*names}
-    assert not run.progress.misses
+    assert witness.pictures >= {*names}
 
 
 @pytest.mark.slow
-async def test_lost_hint_explains_its_failed_reads_and_both_repairs() -> None:
-    run = ReaderRun()
-    run.progress.seen |= {"hint", "fork", "read repair"}
+async def test_lost_hint_explains_its_failed_reads_and_its_repair() -> None:
+    run = ReaderRun(may_hold=False)
+    run.progress.passed |= {"hint", "fork"}
     await run.obey((0, 0), until="Step 3")
     await run.wait(2)
     assert re.search(r"\d+% of reads fail", run.text)
     killed, wiped = re.search(
-        r"Reads need 2 replicas, but (n\d) was killed and (n\d) was wiped", run.text
+        r"Reads fail because (n\d) was killed and (n\d) was wiped", run.text
     ).groups()
     assert run.world.hosts[killed].node is None
     assert len(run.wiretap.changes(wiped, "disk")) == 2
-    await run.obey((0, 0), until="add a node")
-    assert "only anti-entropy repairs unread keys" in run.text
+    await run.wait_for("Anti-entropy also repairs unread keys")
 
 
 @pytest.mark.parametrize(
@@ -289,8 +332,8 @@ async def test_lost_hint_explains_its_failed_reads_and_both_repairs() -> None:
 )
 def test_only_the_demo_has_a_path(change) -> None:
     run = ReaderRun()
-    assert run.dashboard.guide.lead(run.scene, run.size).path is not None
-    assert run.dashboard.guide.lead(replace(run.scene, **change), run.size).path is None
+    assert run.dashboard.guide.lead(run.scene).path is not None
+    assert run.dashboard.guide.lead(replace(run.scene, **change)).path is None
 
 
 @pytest.mark.slow

@@ -81,7 +81,7 @@ class CuriousUser:
         self.app = MasterlessApp(
             source.begin, options, now=lambda _: self.world.now, environ=COLOUR
         )
-        attach_simulation(self.app, source)
+        attach_simulation(self.app, source, may_hold=True)
         self.faults: dict[str, int] = {}
         """The start of each fault in the simulator, oldest first, by its node or `SPLIT`."""
         self.repaired_at = 0

@@ -24,6 +24,12 @@ EXPERIMENTS = ["anti-entropy", "read repair"]
 
 
 class Run(ControlledRun):
+    """The site's dashboard, which has no path and holds no timers."""
+
+    def __init__(self, **options) -> None:
+        super().__init__(**options)
+        self.dashboard.draws_controls = False
+
     @property
     def offered(self) -> list[str]:
         return [each.id for each in self.dashboard.offers(self.scene) if each.id in EXPERIMENTS]
@@ -90,7 +96,7 @@ async def test_screen_names_the_mechanism_that_came_first() -> None:
     await run.wait(16)
     assert [each.code for each in drawn_stop(run.scene).repairs] == ["anti-entropy"]
     assert run.scene.experiment_step == "Anti-entropy reached n5 before a read repair did."
-    await run.dashboard.lost_hint.close()
+    await run.dashboard.experiments.close()
 
 
 @pytest.mark.parametrize("cause", ["escape", "own fault", "foreign fault", "own key"])
@@ -109,7 +115,7 @@ async def test_interrupted_experiment_erases_no_disk_and_resumes_the_writer(caus
     }[cause]()
     await run.wait(1)
     assert not run.scene.experiment_step
-    assert dashboard.lost_hint.is_available
+    assert dashboard.experiments.progress.active_run is None
     assert run.run(7).wiretap.values > {"milk"}
     assert all(len(run.wiretap.changes(name, "disk")) == 1 for name in run.world.hosts)
 
@@ -177,5 +183,5 @@ def test_count_of_stored_hints_includes_those_that_a_wipe_erased() -> None:
 def test_running_step_is_on_the_screen_once(screen, size) -> None:
     run = Run()
     run.dashboard.state.selection = replace(run.dashboard.state.selection, screen=screen)
-    scene = replace(run.scene, experiment_step="Step 1 of 4: kill n5.")
+    scene = replace(run.scene, draws_controls=True, experiment_step="Step 1 of 4: kill n5.")
     assert "".join(run.dashboard.frame(scene, *size).lines()).count("Step 1") == 1

@@ -1,4 +1,4 @@
-"""Names the pictures of the demo's path that some drawn rows contain."""
+"""Names the pictures of the demo's path that some drawn rows contain, for the tests."""
 
 from __future__ import annotations
 
@@ -26,8 +26,8 @@ def path_pictures(view: ClusterView, now: int, steps: Iterable[Step]) -> set[str
                 pictures.add("anti-entropy")
             elif meaning.kind == "followed repair" and meaning.code in READ_REPAIRS:
                 pictures.add("read repair")
-            elif meaning.kind in _COPIES and is_latest_change_a_join(view, now):
-                pictures.add("join")
+            elif meaning.kind in _COPIES:
+                pictures.add("join" if is_latest_change_a_join(view, now) else "rebuild")
             elif meaning.kind in _DETECTION:
                 pictures.add("failure")
     return pictures

@@ -72,7 +72,7 @@ def fits_join_result(scene: Scene, width: int, height: int) -> bool:
 
 def join_result_offer(scene: Scene, width: int, height: int) -> list[StyledText]:
     """Return the legend that points to the result of a join, unless the demo's path does so."""
-    if scene.path is not None or not fits_join_result(scene, width, height):
+    if scene.shows_experiment or not fits_join_result(scene, width, height):
         return []
     return _key_legend(scene, "Press ", TAB_DIGITS["ring"], "to see how much the join moved.")
 

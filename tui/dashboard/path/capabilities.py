@@ -1,0 +1,45 @@
+"""Decides what a cluster can show when it is healthy, which selects the path's experiments."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from tui.keys import is_supported
+from tui.offers.faults import members_of
+from tui.offers.lost_hint import can_survive_lost_hint
+from tui.scene import Scene
+from tui.status.state.assessment import assess
+
+
+class Capabilities(NamedTuple):
+    has_peers: bool
+    is_masterless: bool
+    keeps_hints: bool
+    forks_keys: bool
+    """Whether both halves of the cluster can acknowledge a write."""
+    survives_wipe: bool
+    removes_soon: bool
+    """Whether a dead node leaves the ring within the time that a user would wait for it."""
+    compares: bool
+
+
+def capabilities_of(scene: Scene, *, has_writer: bool) -> Capabilities:
+    """Assess a cluster. `has_writer` is whether the dashboard can return to the demo's own key."""
+    view, assessment = scene.view, assess(scene.view, scene.now)
+    members = members_of(view)
+    owners = sum(view.nodes[name].drain is None for name in members)
+    is_masterless = assessment.architecture == "masterless"
+    has_demo_key = has_writer or (bool(view.followed.key) and not scene.followed_key)
+    replicas = assessment.ring.replicas if assessment.ring is not None else len(members)
+    replicates_key = is_masterless and has_demo_key and replicas > 1
+    keeps_hints = replicates_key and replicas < owners
+    may_wipe = keeps_hints and scene.can_lose_hint
+    return Capabilities(
+        has_peers=len(members) > 1,
+        is_masterless=is_masterless,
+        keeps_hints=keeps_hints,
+        forks_keys=replicates_key and len(members) // 2 >= assessment.write_quorum,
+        survives_wipe=may_wipe and can_survive_lost_hint(view, scene.now),
+        removes_soon=any(node.profile in ("demo", "interactive") for node in view.nodes.values()),
+        compares=is_supported("run", scene),
+    )

@@ -1,0 +1,106 @@
+"""The user's place on the path. The runner changes it, and the line on the screen reads it."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import Literal
+
+from cluster.config import HeldTimer
+from cluster.values.members import NOBODY, NodeId
+from tui.dashboard.path.capabilities import capabilities_of
+from tui.dashboard.path.experiments import EXPERIMENTS, Experiment, Move
+from tui.dashboard.path.situation import Situation
+from tui.offers.model import Offer, StartExperiment
+from tui.scene import Scene
+from tui.view.model import ClusterView
+
+Pace = Literal["held", "free", "unattended"]
+"""The way in which an experiment advances.
+
+- `held`: the writer and the nodes' timers wait, and each move needs a key.
+- `free`: nothing waits, so only the faults and the tabs need a key.
+- `unattended`: the writer waits, but the timers don't. The moves follow each other without keys,
+  because a disk must not be wiped while the ring changes.
+"""
+Phase = Literal["preparing", "offering", "moving", "finished", "ended"]
+"""The state of a run. A `finished` run still holds its result, and an `ended` one doesn't."""
+
+
+@dataclass
+class Run:
+    """One performance of an experiment."""
+
+    experiment: Experiment
+    place: tuple[int, int]
+    """The experiment's number and the number of experiments, which a join can change later."""
+    pace: Pace
+    began: int
+    victim: NodeId
+    granted: int
+    """Number of moves for which the user has pressed a key."""
+    phase: Phase = "preparing"
+    index: int = 0
+    moved_at: int = 0
+    wiped: NodeId = NOBODY
+    narration: str = ""
+    """The line of an unattended run."""
+    conclusion: str = ""
+    end_reason: str = ""
+    """The clause that says why the run ended before its result, or an empty string."""
+    keeps_hold: bool = False
+    """Whether an ended run keeps dead nodes on the ring until the cluster has recovered."""
+
+    @property
+    def move(self) -> Move:
+        return self.experiment.moves[self.index]
+
+    def situation(self, view: ClusterView, now: int) -> Situation:
+        return Situation(view, now, self.victim, self.wiped, self.moved_at)
+
+    def needs_key(self, move: Move) -> bool:
+        if move.key is None or self.pace == "unattended":
+            return False
+        return self.pace == "held" or move.operation not in ("write", "release")
+
+
+@dataclass
+class Progress:
+    has_writer: bool = False
+    """Whether the dashboard can give orders to the demo's writer."""
+    passed: set[str] = field(default_factory=set)
+    """The names of the experiments that the user has started or skipped."""
+    run: Run | None = None
+    """The latest run."""
+    timers: tuple[HeldTimer, ...] = ()
+    """The timers that this dashboard has ordered the nodes to hold."""
+
+    @property
+    def active_run(self) -> Run | None:
+        """The run that still has moves to make."""
+        if self.run is None or self.run.phase in ("finished", "ended"):
+            return None
+        return self.run
+
+    def experiments(self, scene: Scene) -> list[Experiment]:
+        """Return the experiments that the cluster can show, in order."""
+        cluster = capabilities_of(scene, has_writer=self.has_writer)
+        return [each for each in EXPERIMENTS if each.is_possible(cluster)]
+
+    def next_experiment(self, scene: Scene) -> Experiment | None:
+        return next(
+            (each for each in self.experiments(scene) if each.name not in self.passed), None
+        )
+
+    def place_of(self, experiment: Experiment, scene: Scene) -> tuple[int, int]:
+        experiments = self.experiments(scene)
+        return experiments.index(experiment) + 1, len(experiments)
+
+    def menu_offers(self, scene: Scene) -> list[Offer]:
+        """Return the offers that skip to an experiment or repeat it."""
+        offers: list[Offer] = []
+        for number, experiment in enumerate(self.experiments(scene), start=1):
+            command = StartExperiment(experiment.name, waits_for_key=True)
+            label = f"Experiment {number}: {experiment.title}"
+            is_latest = self.run is not None and self.run.experiment is experiment
+            offers.append(Offer(experiment.name, label, "prompt", command, chosen=is_latest))
+        return offers
