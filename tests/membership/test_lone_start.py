@@ -31,6 +31,7 @@ def test_node_is_alone_only_without_other_seeds(seeds, has_host_name, is_alone, 
     if has_data:
         assert counts_a_write(node)
     node.restart(seeds=seeds, joins=has_host_name)
+    node.disconnect(B, refused=True)
     assert counts_a_write(node) == is_alone
     assert node.members.is_joining == bool(node.core.transfers.receiving) != is_alone
 
