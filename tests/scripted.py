@@ -15,6 +15,7 @@ from msgspec.structs import replace
 
 from cluster import effects, inputs
 from cluster.config import DEMO, RingConfig
+from cluster.membership.option_votes import CONFIRMED
 from cluster.messages import Gossip, Message, Packet, ReplicaWrite
 from cluster.node import Node
 from cluster.sim.disk import Disk
@@ -61,6 +62,9 @@ class ScriptedNode:
         for peer in members:
             if peer != name:
                 self.mark(peer, ALIVE)
+        if len(members) > 1:  # The peers have confirmed the options.
+            record = self.members.options.saved
+            record.set_options(record.options, CONFIRMED, is_urgent=False)
         self.update_ring()
         self._facts.clear()
 

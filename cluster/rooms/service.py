@@ -139,6 +139,11 @@ class RoomService:
         """
         return self.policy.merges or self._out.config.architecture.kind == "single"
 
+    @property
+    def _accepts_rooms(self) -> bool:
+        is_serving = self._members.options.state == "serving"
+        return self.supports_rooms and is_serving and not self._members.leaving
+
     # --- startup and timers ---------------------------------------------------------------------
 
     def boot(self) -> None:
@@ -339,7 +344,7 @@ class RoomService:
         self._schedule_tick()
 
     def _on_remote_call(self, caller: Caller, request: RoomRequest, fencing_token: Token) -> None:
-        if not self.supports_rooms or self._members.leaving:
+        if not self._accepts_rooms:
             self.runner.respond(caller, make_redirect_refusal(None))
             return
         home = self.homes.assigned_node(request.room)
@@ -354,10 +359,8 @@ class RoomService:
             ack = RoomHandoffAck(handoff.room, handoff.token, process.token, merged_duplicate=False)
             self._members.send(sender, ack)
             return
-        is_home = (
-            self.homes.assigned_node(handoff.room) == self._out.name and not self._members.leaving
-        )
-        if not (self.supports_rooms and is_home):
+        is_home = self.homes.assigned_node(handoff.room) == self._out.name
+        if not (self._accepts_rooms and is_home):
             reason = f"{self._out.name} does not consider itself the room's home"
             ack = RoomHandoffAck(handoff.room, handoff.token, NO_TOKEN, reason)
             self._members.send(sender, ack)

@@ -14,6 +14,7 @@ value is merely kept beside the new value.
 from __future__ import annotations
 
 from collections import deque
+from functools import partial
 
 from msgspec.structs import replace
 
@@ -41,6 +42,7 @@ from cluster.store.policy import Masterless, Policy
 from cluster.store.reads import Reads
 from cluster.store.replica import Replica
 from cluster.store.ring import partition_of
+from cluster.store.service_gate import ServiceGate
 from cluster.store.writes import Writes
 from cluster.values.crdt import is_removal, needs_read_before_write
 from cluster.values.members import NodeId
@@ -73,6 +75,7 @@ class Coordinator:
         self._placement = placement
         self._replica = replica
         self.operations = OpenOperations(out, members)
+        self.gate = ServiceGate(out, members.options, self.operations)
         self.writes = Writes(out, config, members, placement, replica, self.operations)
         self.reads = Reads(out, config, members, placement, replica, self.operations)
         self.policy: Policy = Masterless()
@@ -88,6 +91,9 @@ class Coordinator:
 
     def handle_request(self, reply_to: ReplyTo, request: DataRequest) -> None:
         """Handle a request from a client, or a request that another node has forwarded."""
+        if self._members.options.state != "serving" and not _is_local_read(request):
+            self.gate.intercept(reply_to, request, partial(self.handle_request, reply_to, request))
+            return
         refusal = self._check_request(request)
         if isinstance(request, GetRequest):
             if refusal is None and request.here:
@@ -308,6 +314,10 @@ class Coordinator:
         for op in list(self.operations.open.values()):
             if op.executing and name in op.pending:
                 self._replace_replica(op, name)
+
+
+def _is_local_read(request: DataRequest) -> bool:
+    return isinstance(request, GetRequest) and request.here
 
 
 def _check_put_value(request: PutRequest, config: DataConfig) -> Refusal | None:

@@ -202,6 +202,9 @@ class Writes:
             return
         if isinstance(response, Refusal):
             op.refusals += 1
+            if response.error == "wrong options" and sender in op.pending:
+                assert isinstance(op.request, WriteRequest)
+                self._forward(op, op.request)
             if op.refusals == len(op.asked):
                 self._operations.finish(op, response, "failed")
             return  # An earlier node might have applied the write, so wait for it or the deadline.

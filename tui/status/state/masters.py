@@ -20,8 +20,9 @@ it resumes.
 
 
 def architecture_of(view: ClusterView) -> ArchitectureName:
-    """Return the architecture that most nodes report. In a tie, one with a master wins."""
-    nodes = view.nodes.values()
+    """Return the architecture that most nodes in service report. In a tie, one with a master wins."""
+    serving = [node for node in view.nodes.values() if not node.has_wrong_options]
+    nodes = serving or view.nodes.values()
     others = [node.architecture for node in nodes if node.architecture != "masterless"]
     if not others:
         return "masterless"

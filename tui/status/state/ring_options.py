@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from statistics import mode
+
 from cluster.values.members import NodeId
 from cluster.values.ring_options import ring_options
 from tui.status.state.assessment import Assessment
@@ -17,6 +19,16 @@ def nodes_by_ring_options(assessment: Assessment) -> dict[str, list[NodeId]]:
         if options := _options_of(node):
             groups.setdefault(options, []).append(node.name)
     return groups
+
+
+def prevailing_options(assessment: Assessment) -> str:
+    """Return the architecture and fixed master that the nodes' own vote has chosen, or an empty
+    string if no node reports one. While the nodes disagree, those in service decide.
+    """
+    nodes = sorted(assessment.live_nodes, key=lambda each: each.started_at)
+    reporting = [node for node in nodes if node.cluster_options and _options_of(node)]
+    serving = [node for node in reporting if not node.has_wrong_options]
+    return mode(node.cluster_options for node in serving or reporting) if reporting else ""
 
 
 def _options_of(node: NodeView) -> str | None:

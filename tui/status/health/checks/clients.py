@@ -110,7 +110,8 @@ def client_effect(assessment: Assessment) -> ClientEffect:
 
 
 def _decide_effect(assessment: Assessment) -> ClientEffect:
-    if len(nodes_by_ring_options(assessment)) > 1:
+    has_wrong_node = any(node.has_wrong_options for node in assessment.live_nodes)
+    if has_wrong_node or len(nodes_by_ring_options(assessment)) > 1:
         return UNKNOWN_EFFECT  # The assessment assumes that all nodes follow the same rules.
     view, total = assessment.view, len(assessment.replicas)
     unread = set(assessment.nodes_with("unread", *ABSENT) if is_inspected(view) else ())

@@ -1,0 +1,63 @@
+"""The record of a cluster's architecture and fixed master in a node's data directory."""
+
+from __future__ import annotations
+
+from typing import Final
+
+import msgspec
+
+from cluster.effects import Persist, PutMeta, Records
+from cluster.outbox import Outbox
+from cluster.undecodable import decode_or_none
+from cluster.values.members import Address
+
+SAVED_OPTIONS: Final = "options"
+"""Metadata key of the encoded `_SavedOptions`."""
+
+
+class _SavedOptions(msgspec.Struct, frozen=True, array_like=True):
+    options: str
+    rank: int
+    peers: tuple[Address, ...] = ()
+
+
+class OptionRecord:
+    """The recorded options and their rank. A change that isn't urgent waits for the node's next
+    commit, and so does a change that the disk has rejected.
+    """
+
+    def __init__(self, out: Outbox, options: str, rank: int) -> None:
+        self._out = out
+        self.options, self.rank = options, rank
+        self.peers: tuple[Address, ...] = ()
+        """The addresses of the peers of a `single` node, which saves no member list."""
+        self.is_unsaved = False
+
+    def try_load(self, records: Records) -> bool:
+        """Load the record. Return False if it is missing or corrupt."""
+        saved = decode_or_none(records.meta(SAVED_OPTIONS), _SavedOptions)
+        if saved is None:
+            return False
+        self.options, self.rank, self.peers = saved.options, saved.rank, saved.peers
+        return True
+
+    def set_options(self, options: str, rank: int, *, is_urgent: bool) -> None:
+        if (options, rank) != (self.options, self.rank):
+            self.options, self.rank = options, rank
+            self.save(is_urgent=is_urgent)
+
+    def set_peers(self, peers: tuple[Address, ...], *, is_urgent: bool) -> None:
+        """Record the peers if any is new. A restarted node finds its peers only gradually."""
+        if not set(peers).issubset(self.peers):
+            self.peers = peers
+            self.save(is_urgent=is_urgent)
+
+    def save(self, *, is_urgent: bool) -> None:
+        has_commit = any(isinstance(effect, Persist) for effect in self._out.effects)
+        self.is_unsaved = not (is_urgent or has_commit)
+        if not self.is_unsaved:
+            blob = msgspec.msgpack.encode(_SavedOptions(self.options, self.rank, self.peers))
+            self._out.persist((PutMeta(SAVED_OPTIONS, blob),), self._on_stored)
+
+    def _on_stored(self, error: str) -> None:
+        self.is_unsaved |= bool(error)

@@ -1,0 +1,119 @@
+"""Tests of single rules for postponed requests, the record, and the votes of earlier releases."""
+
+from __future__ import annotations
+
+import pytest
+
+from cluster.config import RECEIPTS_MAX, SECOND
+from cluster.effects import PutMeta
+from cluster.inputs import RequestAbandoned
+from cluster.membership.option_record import SAVED_OPTIONS
+from cluster.membership.option_votes import ASSUMED, CONFIRMED
+from cluster.messages import CopyRequest, Heartbeat, PushPull, PutRequest, UpdateRequest
+from cluster.values.crdt import SetAdd
+from cluster.values.receipts import derive_write_id
+from cluster.values.ring_options import ring_options, without_replicas
+from tests.scripted import DEAD, EMPTY, KEY, A, B, C, ScriptedNode, claim
+
+MASTERLESS, FAILOVER = ring_options("masterless", 3, ()), ring_options("failover", 3, ())
+PUT = PutRequest(KEY, b"value", w=1)
+
+
+def upgraded(node: ScriptedNode | None = None, **settings) -> ScriptedNode:
+    """Restart a member without its record."""
+    node = node or ScriptedNode(members=(A, B, C), **settings)
+    node.disk.durable.apply((PutMeta(SAVED_OPTIONS, b""),))
+    node.restart()
+    return node
+
+
+def vote(node: ScriptedNode, sender, options: str, rank: int = 0, **fields) -> PushPull:
+    """Deliver a peer's options, and return the node's latest push/pull."""
+    view = PushPull((claim(sender),), False, ring_options=options, options_rank=rank, **fields)
+    node.receive(sender, view)
+    return node.messages(PushPull)[-1]
+
+
+def test_postponed_requests_are_bounded_and_one_confirmed_peer_releases_them():
+    node = upgraded(data={"operations_max": 2})
+    for _ in range(3):
+        node.ask(PUT)
+    assert node.reply().error == "wrong options"
+    vote(node, B, MASTERLESS, CONFIRMED)
+    assert [reply.outcome for reply in node.replies] == ["ok", "ok"]
+
+
+def test_abandoned_request_is_not_applied():
+    node = upgraded()
+    node.handle(RequestAbandoned(node.ask(PUT)))
+    node.fire("options")
+    assert node.stored() == EMPTY
+
+
+def test_pause_of_the_node_extends_its_wait():
+    node = upgraded()
+    node.ask(PUT)
+    node.fire("options", late_us=SECOND)
+    assert not node.replies
+    node.fire("options")
+    assert node.reply().outcome == "ok"
+
+
+def test_node_also_waits_for_a_member_that_it_considers_dead():
+    node = upgraded()
+    node.mark(C, DEAD)
+    node.ask(PUT)
+    node.disconnect(B, refused=True)
+    assert not node.replies
+    node.disconnect(C, refused=True)
+    assert node.reply().outcome == "ok"
+
+
+def test_postponed_repeat_keeps_the_time_of_its_first_attempt():
+    node = ScriptedNode(data={"write_quorum": 1})
+    for number in range(RECEIPTS_MAX + 2):
+        node.ask(UpdateRequest(KEY, SetAdd((number,)), write_id=derive_write_id(number)))
+    upgraded(node)
+    write_id = derive_write_id("lost").for_retry(SECOND // 10)
+    node.ask(UpdateRequest(KEY, SetAdd(("new",)), write_id=write_id))
+    while node.timers["gossip",] < node.timers["options",]:
+        node.fire("gossip")
+    node.fire("options")
+    assert node.reply().outcome == "maybe written"
+
+
+def test_record_that_the_disk_rejected_is_saved_with_the_next_write():
+    node = upgraded()
+    node.disk.full = True
+    vote(node, B, MASTERLESS, CONFIRMED)
+    node.disk.full = False
+    node.ask(PUT)
+    node.restart()
+    assert node.members.options.rank == CONFIRMED
+
+
+def test_running_earlier_release_outranks_a_wrongly_upgraded_majority():
+    node = upgraded()
+    node.ask(PUT)
+    assert not vote(node, B, MASTERLESS, ASSUMED).ring_options
+    announcement = vote(node, C, FAILOVER)
+    assert node.reply().error == "wrong options"
+    assert A in without_replicas(announcement.ring_options), "0.12 adds up equal texts"
+
+
+@pytest.mark.parametrize("has_data", [False, True])
+def test_joiners_of_an_earlier_release_do_not_outvote_the_first_node(has_data):
+    node = ScriptedNode(members=(A,))
+    if has_data:
+        node.ask(PUT)
+    for name in (B, C):
+        vote(node, name, FAILOVER, joins=True, has_data=has_data)
+        vote(node, name, FAILOVER)
+    assert not node.members.options.error()
+
+
+def test_wrong_node_copies_no_master():
+    node = upgraded(architecture={"kind": "failover", "founders": (A, B)})
+    vote(node, C, MASTERLESS, CONFIRMED)
+    node.receive(B, Heartbeat(1, 0, 1, True))
+    assert not node.messages(CopyRequest)
