@@ -310,4 +310,4 @@ def test_released_seed_keeps_its_run_when_a_node_recovers_messages() -> None:
     world.kill("n4")
     world.start("n4", ("n1",))
     world.run(world.now + 5 * SECOND)
-    assert world.state_digest() == "7f01e5dd"  # This is the digest of release 982cd0bb.
+    assert world.state_digest() == "159c3184"  # This is the digest of version 0.13.
