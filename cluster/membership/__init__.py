@@ -28,9 +28,9 @@ still refute its death. Only a node that sees a majority of the members removes 
 makes `cluster.store` copy that member's partitions to other nodes.
 
 The other modules guard against operational accidents, and you can skip them at first. `identity`
-keeps clusters apart, `founders` compares the lists of voters, `disks` detects replaced data
-directories, `moves` keeps a copy of a directory from replacing its running node, and `holders`
-tracks the disks that might have each partition.
+keeps clusters apart, `founders` compares the lists of voters, `option_votes` compares the
+architectures, `disks` detects replaced data directories, `moves` keeps a copy of a directory from
+replacing its running node, and `holders` tracks the disks that might have each partition.
 
 docs/guide/read-the-code.md follows one probe through this package.
 

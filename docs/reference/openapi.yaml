@@ -1964,7 +1964,8 @@ x-error-codes:
   headers too long: The request headers are larger than 32 KiB in total.
   hung up: The client disconnected before it had sent the whole body.
   key too long: The key is longer than 1,024 bytes.
-  wrong options: Most nodes have another architecture or fixed master. Send the request to another node.
+  wrong options: The cluster hasn't accepted the node's architecture or fixed master. Send the request to another
+    node.
   leaving: The node is leaving the cluster. Send the request to another node.
   mailbox full: The room's mailbox is full.
   message too long: The message exceeds the size limit for a room or a topic.

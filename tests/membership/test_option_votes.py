@@ -214,6 +214,7 @@ def test_changed_node_serves_only_while_every_right_node_is_dead() -> None:
     world = formed(3, FAILOVER)
     stop_all(world)
     start(world, MASTERLESS, "n3")
+    world.run(0.05)
     assert blamed_by_status(world) == {"n3"}
     world.run(10)
     assert is_written(world, "n3")
@@ -271,12 +272,14 @@ def test_replaced_master_yields_to_a_single_node_that_knows_its_successor(kind) 
     assert_kept_out(world, "n1", seconds=1)
 
 
-def test_node_that_missed_a_change_remembers_it() -> None:
+def test_node_that_missed_a_change_yields_to_one_peer_and_remembers_it() -> None:
     world = formed(3, MASTERLESS)
     stop_all(world)
     start(world, PRIMARY, "n1", "n2")
     world.run(5)
+    stop_all(world)
     restart(world, "n3", None)
+    restart(world, "n1", PRIMARY)
     start(world, None, "n3")
     assert_kept_out(world, "n3", seconds=0.5)
 
@@ -297,4 +300,4 @@ def test_wrong_node_runs_no_room_for_its_peers() -> None:
         world.ask("n1", RoomRequest(f"quiz{number}", "open", b"{}"))
     world.run(1)
     assert world.told(RoomStarted)
-    assert not world.told(RoomStarted, "n3")
+    assert not world.call("n3", SnapshotQuery()).payload.rooms
