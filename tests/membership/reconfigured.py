@@ -81,5 +81,6 @@ def out_of_service(world: World) -> set[str]:
 
 def blamed_by_status(world: World) -> set[str]:
     view = fold(ClusterView(), [world.call(node.name, SnapshotQuery()) for node in world.live()])
-    alarm = assess_health(view, world.now).find_alarm("ring-options-differ")
-    return set(alarm.nodes) if alarm else set()
+    findings = [entry.finding for entry in assess_health(view, world.now).entries]
+    alarms = [each for each in findings if each.subcode == "ring-options-differ"]
+    return {name for alarm in alarms for name in alarm.nodes}

@@ -9,10 +9,20 @@ from cluster.effects import PutMeta
 from cluster.inputs import RequestAbandoned
 from cluster.membership.option_record import SAVED_OPTIONS
 from cluster.membership.option_votes import ASSUMED, CONFIRMED
-from cluster.messages import CopyRequest, Heartbeat, PushPull, PutRequest, UpdateRequest
+from cluster.messages import (
+    CopyRequest,
+    Heartbeat,
+    PushPull,
+    PutRequest,
+    RoomAnswer,
+    RoomAsk,
+    RoomRequest,
+    UpdateRequest,
+)
 from cluster.values.crdt import SetAdd
 from cluster.values.receipts import derive_write_id
 from cluster.values.ring_options import ring_options, without_replicas
+from cluster.values.rooms import NO_TOKEN
 from tests.scripted import DEAD, EMPTY, KEY, A, B, C, ScriptedNode, claim
 
 MASTERLESS, FAILOVER = ring_options("masterless", 3, ()), ring_options("failover", 3, ())
@@ -117,3 +127,10 @@ def test_wrong_node_copies_no_master():
     vote(node, C, MASTERLESS, CONFIRMED)
     node.receive(B, Heartbeat(1, 0, 1, True))
     assert not node.messages(CopyRequest)
+
+
+def test_wrong_node_redirects_the_room_calls_of_its_peers():
+    node = upgraded()
+    vote(node, C, FAILOVER, CONFIRMED)
+    node.receive(B, RoomAsk(1, RoomRequest("quiz", "open"), NO_TOKEN))
+    assert node.expect(RoomAnswer, B).response.error == "elsewhere"
