@@ -348,7 +348,7 @@ async def test_disk_error_clears_after_an_equally_large_write_or_a_quiet_period(
 
     async def refuse(token: int) -> None:
         with limit_file_size(disk):
-            disk.store.persist(token, (put(b"big", b"x" * 900_000),))
+            disk.store.persist(token, (put(b"b%02d" % token, b"x" * 900_000),))
             await soon(lambda: any(lost == token for lost, _ in disk.refused))
 
     await refuse(2)
