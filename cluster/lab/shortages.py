@@ -17,6 +17,7 @@ from typing import Final
 from cluster.lab.lab_facts import LabError
 from cluster.runtime.exhaustion import (
     ADVICE,
+    DATA_SPACE_ADVICE,
     TEMPORARY_SPACE_ADVICE,
     ExhaustedError,
     find_exhaustion,
@@ -77,7 +78,7 @@ def explain_shortages(root: Path, *, is_temporary: bool) -> Generator[None]:
         if cause.kind == "disk-full" and is_temporary:
             message = _full_temporary_directory_message(root)
         elif cause.kind == "disk-full":
-            message = f"The disk that contains {root} is full. {ADVICE['disk-full']}"
+            message = f"The disk that contains {root} is full. {DATA_SPACE_ADVICE}"
         elif isinstance(cause, ExhaustedError):
             message = f"Cannot start a node: {cause}"
         else:

@@ -34,6 +34,7 @@ from cluster.effects import (
 )
 from cluster.facts import DropReason, Fact, MessageDropped, PulseReported
 from cluster.inputs import (
+    Booted,
     CorruptionFound,
     CorruptionKind,
     DnsChanged,
@@ -204,6 +205,14 @@ class Driver:
         )
         await self._datagrams.listen(udp)
         self._server = await loop.create_server(links.new_incoming_stream, sock=tcp)
+
+    def boot(self, event: Booted) -> None:
+        """Boot the node. If its disk is already full, the node must know that before it reports
+        itself as ready.
+        """
+        self.handle_inputs(event)
+        if self._store.last_error:
+            self._on_persisted(write_seq=0)
 
     def on_dns_changed(self, event: DnsChanged) -> None:
         """Apply changed DNS results, which may include this node's own addresses."""

@@ -28,6 +28,7 @@ ADVICE: Final = {
     "no-free-port": "Stop programs that have many sockets open.",
 }
 """The advice for each kind of shortage. A `ClassifiedError` of such a kind already has advice."""
+DATA_SPACE_ADVICE: Final = "Enlarge the volume, or free some space outside that directory."
 TEMPORARY_SPACE_ADVICE: Final = "Free some space, or set TMPDIR to a directory on another disk."
 
 _KIND_OF_ERRNO: Final = {

@@ -265,6 +265,13 @@ class DiskUsage(Struct, frozen=True, array_like=True, gc=False):
 
     data_bytes: int
     free_bytes: int
+    reusable_bytes: int = 0
+    """The part of `data_bytes` that new values can use, because the file doesn't shrink."""
+
+    @property
+    def available_bytes(self) -> int:
+        """The space for new values, on the disk and in the data file."""
+        return self.free_bytes + self.reusable_bytes
 
 
 TransferState = Literal["queued", "running", "waiting", "cancelled"]

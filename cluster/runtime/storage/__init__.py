@@ -9,4 +9,6 @@ Invariants
   `--join` nor `--founders` can name another node.
 - The commit count never falls, even after a downgrade.
 - After a crash by a signal, a node verifies its database before LMDB opens it.
+- A node that has run before needs no free disk space to start, to read or to delete, unless its file
+  system needs space to overwrite a file.
 """

@@ -17,10 +17,13 @@ from cluster.runtime.storage.datadir import (
     DATA_FILE,
     StoreError,
     classify_os_error,
+    has_room_for,
 )
 
 DAMAGE_ERRORS: Final = (lmdb.CorruptedError, lmdb.PageNotFoundError, lmdb.InvalidError)
 """The errors with which LMDB reports a damaged page or file header."""
+NEW_FILE_BYTES: Final = 1 << 18
+"""Space for an empty database, in bytes. Without it, LMDB can crash or leave half a header."""
 
 
 def extend_truncated_file(path: Path, env: lmdb.Environment) -> None:
@@ -123,6 +126,8 @@ def open_lmdb_and_tables(
     on_disk = path / DATA_FILE
     try:
         used = on_disk.stat().st_size if on_disk.exists() else 0
+        if not used and not has_room_for(path, NEW_FILE_BYTES):
+            raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
         env = lmdb.Environment(
             str(path),
             map_size=max(MAP_BYTES, used * 2),

@@ -29,6 +29,10 @@ class StoredRecord(Struct, frozen=True, array_like=True, gc=False):
     key: bytes
     record: Record
 
+    @property
+    def is_tombstone(self) -> bool:
+        return all(sibling.value is None for sibling in self.record.versions.siblings)
+
 
 class StoredHint(Struct, frozen=True, array_like=True):
     target: NodeId

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import threading
+from collections.abc import Callable
 from pathlib import Path
 from typing import Final
 
@@ -16,10 +17,11 @@ INTERVAL_S: Final = 1.0
 class UsageMeter:
     """A thread that measures a data directory, because a hung file system would block the event loop."""
 
-    def __init__(self, path: Path) -> None:
+    def __init__(self, path: Path, reusable_bytes: Callable[[], int]) -> None:
         self.latest: DiskUsage | None = None
         """The latest measurement, or None if there is none yet or it failed."""
         self._file = path / DATA_FILE
+        self._reusable_bytes = reusable_bytes
         self._stopped = threading.Event()
 
     def start(self) -> None:
@@ -38,4 +40,8 @@ class UsageMeter:
             file, disk = os.stat(self._file), os.statvfs(self._file)
         except OSError:
             return None  # `DiskHealth` reports a missing file.
-        return DiskUsage(data_bytes=file.st_size, free_bytes=disk.f_bavail * disk.f_frsize)
+        return DiskUsage(
+            data_bytes=file.st_size,
+            free_bytes=disk.f_bavail * disk.f_frsize,
+            reusable_bytes=self._reusable_bytes(),
+        )

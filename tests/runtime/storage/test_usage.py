@@ -31,7 +31,7 @@ async def test_meter_follows_the_file_from_another_thread(
     free_bytes = shutil.disk_usage(tmp_path).free
     monkeypatch.setattr(usage, "INTERVAL_S", 0.01)
     monkeypatch.setattr(os, "statvfs", record_thread)
-    meter = UsageMeter(tmp_path)
+    meter = UsageMeter(tmp_path, lambda: 0)
     meter.start()
     try:
         for size in (100, 5_000):
