@@ -78,14 +78,16 @@ def run_node(options: NodeOptions, *, json_errors: bool = False) -> ExitStatus:
     try:
         config = build_config(options)
         absolute_options = replace(options, data=str(Path(options.data).absolute()))
-        with configure_logging(options.name, _open_log_file(options.log)):
+        log_file = _open_log_file(options.log)
+        with configure_logging(options.name, log_file):
             try:
                 return run(
                     _run_with_room_worker(absolute_options, config, json_errors=json_errors),
                     new_event_loop,
                 )
             except (InvalidOptionsError, BindError, StoreError) as error:
-                LOG.info("failed to start: %s", error)
+                if log_file is not None and not log_file.is_standard_error:
+                    LOG.info("failed to start: %s", error)
                 raise
     except Exception as cause:
         error = find_exhaustion(cause) or cause
@@ -215,10 +217,10 @@ async def _run_until_shutdown(
 
     name, security = NodeId(options.name), _load_credentials(options)
     with ExitStack() as cleanup:
-        udp, tcp = addresses.bind_udp_and_tcp(options.gossip)
+        udp, tcp = addresses.bind_udp_and_tcp(options.gossip, listens=False)
         cleanup.callback(udp.close)
         cleanup.callback(tcp.close)
-        listener = addresses.bind_listener(options.window)
+        listener = addresses.bind_listener(options.window, listens=False)
         cleanup.callback(listener.close)
         store = _open_store(options, config)
         cleanup.callback(store.close)
@@ -227,6 +229,8 @@ async def _run_until_shutdown(
             *bound, options.advertise, options.advertise_window, options.join
         )
         resolved = await resolve_own_addresses(names, LOG.warning)
+        # A node that accepted connections during that wait would look paused, and delay its clients.
+        addresses.start_listening(tcp, listener)
         gossip, http_address = resolved.gossip, resolved.http_address
         faults = seeded_random(options.seed, name, "faults")
         driver = Driver(name, config, store, faults, security.keyring)
@@ -257,7 +261,7 @@ async def _run_until_shutdown(
         is_address_indirect=gossip != bound[0],
     )
     _log_start(options, gossip, http_address, joins=booted.has_other_seeds(gossip))
-    driver.handle_inputs(booted)
+    driver.boot(booted)
     ready = StartedNode(name, os.getpid(), gossip, http_address, options.data)
     warn_if_unauthenticated(options)
     shutdown.finish_startup(exit_on_eof=options.stdin_guard)

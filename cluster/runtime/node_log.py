@@ -52,6 +52,7 @@ TOO_MANY_FILES_ERRNOS: Final = (errno.EMFILE, errno.ENFILE)
 FILES_EVERY_S: Final = 1.0
 """Seconds between checks that the process can still open a file."""
 
+_STANDARD_ERROR: Final = 2
 _ESCAPES: Final = {
     **{code: f"\\x{code:02x}" for code in (*range(0x20), *range(0x7F, 0xA0))},
     ord("\t"): "\t",
@@ -71,6 +72,17 @@ class _EscapingFormatter(logging.Formatter):
         return escape_log_entry(super().format(record))
 
 
+def _names_standard_error(path: str) -> bool:
+    """Return whether a path leads to standard error. The ordinary name of a file doesn't count,
+    because that file must still be rotated.
+    """
+    try:
+        is_same = os.path.samestat(os.stat(path), os.fstat(_STANDARD_ERROR))
+        return is_same and not stat.S_ISREG(os.lstat(path).st_mode)
+    except OSError:
+        return False
+
+
 class BoundedLogFile:
     """An append-only log file with a size limit. A full file is renamed to FILE.1, replacing any
     older one.
@@ -78,11 +90,17 @@ class BoundedLogFile:
     The file is reopened for each line, so it can be moved or deleted at any time. It is locked, so
     several processes can share it. A process that has run out of file descriptors writes to the
     file that it used last.
+
+    A name for standard error, such as /dev/stderr, is never opened, because that fails for a socket.
     """
 
     def __init__(self, path: str) -> None:
         """Open the file for appending. Raise `OSError` if it is not writable."""
         self._path = os.path.abspath(path)
+        self.is_standard_error = _names_standard_error(self._path)
+        if self.is_standard_error:
+            self._last_descriptor = _STANDARD_ERROR
+            return
         self._last_descriptor = os.open(
             self._path, os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_CLOEXEC, 0o666
         )
@@ -91,6 +109,10 @@ class BoundedLogFile:
     def write(self, line: str) -> None:
         """Append a line. If the write fails, for example on a full disk, the line is dropped."""
         data = f"{escape_log_entry(line)}\n".encode("utf-8", "replace")
+        if self.is_standard_error:
+            with suppress(OSError):
+                os.write(self._last_descriptor, data)
+            return
         try:
             while not self._try_append(data):
                 pass
@@ -146,7 +168,8 @@ def configure_logging(name: str, file: BoundedLogFile | None) -> Generator[None]
     level, propagate = LOG.level, LOG.propagate
     LOG.setLevel(logging.INFO if file is not None else logging.WARNING)
     LOG.propagate = False
-    LOG.addHandler(stderr_handler)
+    if file is None or not file.is_standard_error:
+        LOG.addHandler(stderr_handler)
     try:
         with nullcontext() if file is None else _log_to_file(name, file):
             yield

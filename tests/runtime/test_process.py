@@ -293,3 +293,52 @@ def test_run_does_not_format_the_result() -> None:
 
     assert isinstance(run(main()), Result)
     assert not formatted
+
+
+@pytest.mark.slow
+@pytest.mark.real
+@pytest.mark.parametrize("kind", ["pipe", "socket"])
+def test_log_on_standard_error_has_each_line_once(tmp_path: Path, kind: str) -> None:
+    def count_lines(datum: str, *options: str) -> int:
+        ends = os.pipe() if kind == "pipe" else [end.detach() for end in socket.socketpair()]
+        with open(ends[0], encoding="utf-8") as log:
+            with open(ends[1], "wb") as stderr:
+                words = command(tmp_path, "--log", "/dev/stderr", "--exit-on-eof", *options)
+                subprocess.run(words, input=b"", stderr=stderr, check=False)
+            return sum(datum in line for line in log)
+
+    tokens = tmp_path / "tokens"
+    tokens.touch(0o600)
+    tokens.write_text("admin a token with spaces causes a warning 0123456789\n")
+    assert count_lines(str(tokens), "--token-file", str(tokens)) == 1
+    assert count_lines(str(tmp_path / "n1")) == 1, "the start is logged"
+    assert count_lines("elsewhere", "--cluster", "elsewhere") == 1, "the failure is reported"
+
+
+SILENT_DNS = """
+import threading
+from cluster.__main__ import main
+from cluster.runtime.network import names
+names.SLOW_LOOKUP_S = 0
+names.resolve_all = lambda address: threading.Event().wait(60) or ()
+main()
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.real
+def test_node_that_waits_for_dns_logs_that_and_refuses_connections(tmp_path: Path) -> None:
+    gossip, http = free_address(), free_address()
+    words = command(tmp_path, "--gossip", gossip, "--http", http, "--join", "seed.invalid:7400")
+    words[1:3] = ["-c", SILENT_DNS]
+    with subprocess.Popen(words, stderr=subprocess.PIPE) as process:
+        try:
+            assert process.stderr is not None
+            assert process.stderr.readline()
+            for address in (gossip, http):
+                host, port = address.split(":")
+                with pytest.raises((ConnectionRefusedError, TimeoutError)):
+                    socket.create_connection((host, int(port)), timeout=1).close()
+            assert process.poll() is None
+        finally:
+            process.kill()

@@ -128,14 +128,16 @@ def is_wildcard(host: str) -> bool:
     return host in ("0.0.0.0", "::", "")
 
 
-def bind_udp_and_tcp(address: str) -> tuple[socket.socket, socket.socket]:
-    """Return a UDP socket and a listening TCP socket that are bound to the same port."""
+def bind_udp_and_tcp(address: str, *, listens: bool = True) -> tuple[socket.socket, socket.socket]:
+    """Return a UDP socket and a TCP socket that are bound to the same port. If `listens` is false,
+    the TCP socket refuses connections until `start_listening`.
+    """
     host, requested_port = _resolve_bind_address(address, example_port=7400)
     for _ in range(BIND_TRIES):
         udp_socket = _bind_socket(host, requested_port, socket.SOCK_DGRAM)
         try:
             port: int = udp_socket.getsockname()[1]
-            return udp_socket, _bind_socket(host, port, socket.SOCK_STREAM)
+            return udp_socket, _bind_socket(host, port, socket.SOCK_STREAM, listens=listens)
         except BindError:
             udp_socket.close()
             # The port is in use for TCP. Retry with another port unless the caller chose this one.
@@ -147,8 +149,18 @@ def bind_udp_and_tcp(address: str) -> tuple[socket.socket, socket.socket]:
     )
 
 
-def bind_listener(address: str) -> socket.socket:
-    return _bind_socket(*_resolve_bind_address(address, example_port=7500), socket.SOCK_STREAM)
+def bind_listener(address: str, *, listens: bool = True) -> socket.socket:
+    host, port = _resolve_bind_address(address, example_port=7500)
+    return _bind_socket(host, port, socket.SOCK_STREAM, listens=listens)
+
+
+def start_listening(*sockets: socket.socket) -> None:
+    """Accept connections on bound sockets. Another program can take their ports until then."""
+    for sock in sockets:
+        try:
+            sock.listen(BACKLOG)
+        except OSError as error:
+            raise _bind_error(bound_address(sock), error) from None
 
 
 def _resolve_bind_address(address: str, example_port: int) -> HostAndPort:
@@ -166,7 +178,9 @@ def bound_address(sock: socket.socket) -> Address:
     return format_address(host, port)
 
 
-def _bind_socket(host: str, port: int, kind: socket.SocketKind) -> socket.socket:
+def _bind_socket(
+    host: str, port: int, kind: socket.SocketKind, *, listens: bool = False
+) -> socket.socket:
     sock = socket.socket(socket.AF_INET6 if ":" in host else socket.AF_INET, kind)
     try:
         sock.setblocking(False)
@@ -178,7 +192,7 @@ def _bind_socket(host: str, port: int, kind: socket.SocketKind) -> socket.socket
         if host == "::":
             sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 0)
         sock.bind((host, port))
-        if kind == socket.SOCK_STREAM:
+        if listens:
             sock.listen(BACKLOG)
     except OSError as error:
         sock.close()

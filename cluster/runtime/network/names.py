@@ -35,6 +35,8 @@ RETRY_S: Final = 1.0
 """Seconds between lookups of a name that has not resolved yet."""
 OWN_NAME_TIMEOUT_S: Final = 30.0
 """Seconds to wait for the node's own name to resolve. DNS may list a node only after it starts."""
+SLOW_LOOKUP_S: Final = 2.0
+"""Seconds after which a starting node logs that it is waiting for a lookup."""
 SEEDS_MAX: Final = 64
 
 
@@ -168,6 +170,17 @@ async def _resolve_in_thread(
     return await asyncio.wrap_future(future)
 
 
+async def _resolve_and_report_delay(
+    names: ConfiguredAddresses, warn: Callable[[str], None]
+) -> DnsChanged | None:
+    message = "waiting for a response from DNS; the node refuses connections until then"
+    timer = asyncio.get_running_loop().call_later(SLOW_LOOKUP_S, warn, message)
+    try:
+        return await _resolve_in_thread(names)
+    finally:
+        timer.cancel()
+
+
 async def resolve_own_addresses(
     names: ConfiguredAddresses, warn: Callable[[str], None]
 ) -> DnsChanged:
@@ -180,7 +193,7 @@ async def resolve_own_addresses(
     loop = asyncio.get_running_loop()
     deadline = loop.time() + OWN_NAME_TIMEOUT_S
     warned = False
-    while (resolved := await _resolve_in_thread(names)) is None:
+    while (resolved := await _resolve_and_report_delay(names, warn)) is None:
         if loop.time() > deadline:
             raise BindError(
                 f"Cannot resolve the host name in {names.gossip} or {names.http_address}.",
