@@ -113,7 +113,11 @@ class AsyncClient:
         if_unchanged: bool = False,
         w: int | None = None,
     ) -> WriteResult:
-        """Delete a key. The arguments have the same meaning as for `put`."""
+        """Delete a key. The arguments have the same meaning as for `put`.
+
+        If `w` is given and the read quorum stays unavailable, the client reads only `w` replicas,
+        and sets `missed_read_quorum` in the result.
+        """
         return await self._run(operations.delete(self._nodes, key, context, if_unchanged, w))
 
     # --- typed values ----------------------------------------------------------------------------

@@ -92,6 +92,9 @@ class ReadResult(KeyResult):
 class WriteResult(KeyResult):
     """The acknowledgement of a write that is stored on a quorum of replicas."""
 
+    missed_read_quorum: bool = False
+    """Whether a delete could read only `w` replicas. A value that only other replicas have survives."""
+
     @property
     def siblings(self) -> int:
         """The number of concurrent values (siblings) that the key has after this write, including

@@ -246,7 +246,7 @@ def kv_command(args: argparse.Namespace) -> ExitStatus:
 
 
 def _print_result(args: argparse.Namespace, result: KeyResult) -> ExitStatus:
-    from cluster.client.results import PROOF_HEADER
+    from cluster.client.results import PROOF_HEADER, WriteResult
 
     status, _, body = result.response
     response = KvResponse(
@@ -259,6 +259,11 @@ def _print_result(args: argparse.Namespace, result: KeyResult) -> ExitStatus:
             sys.stdout.buffer.write(kv_stdout_bytes(response, for_terminal=sys.stdout.isatty()))
             sys.stdout.flush()
         warn("\n".join(kv_stderr_lines(response, args.prog, args.key, args.at)))
+    if isinstance(result, WriteResult) and result.missed_read_quorum:
+        warn(
+            "warning: the read quorum was unavailable, so a value that only the unread replicas "
+            "have survives. Delete the key again when those replicas are back."
+        )
     if status == 404:
         warn(f"{args.prog}: key {args.key!r} not found: {parse_json(body)['detail']}")
     return EXIT_FAILURE if status == 404 else EXIT_OK

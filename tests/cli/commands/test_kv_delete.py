@@ -1,0 +1,34 @@
+"""Tests of the read that precedes `kv delete`."""
+
+from __future__ import annotations
+
+import pytest
+
+import masterless
+from masterless import Simulation
+
+
+@pytest.mark.parametrize("size", [3, 5])
+def test_delete_reads_fewer_replicas_only_as_a_last_resort(monkeypatch, capsys, size: int) -> None:
+    def delete(key: str, *options: str) -> tuple[int, bool]:
+        """Return the exit status, and whether the command printed a warning or an error."""
+        status = masterless.main(["kv", "delete", key, "--at", "127.0.0.1:1", "--json", *options])
+        return status, bool(capsys.readouterr().err)
+
+    with Simulation(size, seed=1) as cluster:
+        monkeypatch.setattr(
+            "tui.cli.commands.kv.connect", lambda _: cluster.client("n1", retry_for=0)
+        )
+        client = cluster.client("n1")
+        client.put("cart", "milk")
+        assert delete("cart", "-w", "1") == (0, False)
+
+        for name in cluster.nodes[1:]:
+            cluster.kill(name)
+        cluster.run(3)
+        for key in "abcdefgh":
+            client.put(key, "milk", w=1)
+            with pytest.raises(masterless.RequestError):
+                client.delete(key)
+            assert delete(key, "-w", "1") == (0, True)
+            assert not client.get(key, r=1)
