@@ -448,8 +448,9 @@ class UpCommand:
             return
         exit_reason = self._lab.nodes.get(payload.subject).exit_reason
         self._warn(f"{payload.subject} (process {payload.pid}) exited: {exit_reason}")
-        if self._lab.http_addresses_by_node():
-            self._warn(f"to restart {payload.subject}, run: {restart_command()}")
+        if running := self._lab.http_addresses_by_node():
+            exited = ", ".join(name for name in self._lab.nodes.names() if name not in running)
+            self._warn(f"to restart {exited} (this signal stops nothing), run: {restart_command()}")
         else:
             self._warn("all nodes have exited. Run the same command again to restart them.")
             self._all_exited = True

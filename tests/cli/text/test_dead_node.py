@@ -109,7 +109,7 @@ def test_a_killed_node_of_up_has_one_printed_step(monkeypatch, capsys, architect
     view = replace(older, restart_commands=dict.fromkeys(older.nodes, RESTART))
     printed, steps = printed_advice(monkeypatch, capsys, view, cluster.now)
     repairs = [step for step in printed if "`no master`" not in step]
-    assert repairs == [f"To bring n1 back, run `{RESTART}`."]
+    assert repairs == [f"To bring n1 back, run `{RESTART}`, which stops nothing."]
     _, older_steps = printed_advice(monkeypatch, capsys, older, cluster.now)
     assert steps[1:] == older_steps[1:]
     assert "USR1" not in " ".join(older_steps)
@@ -129,6 +129,25 @@ def test_the_signal_is_offered_only_if_it_restarts_the_node(verb: str, nodes_of_
     assert "n1" in text
     assert RESTART not in text
     assert ("`up`" in text) == (nodes_of_up == "n1")
+
+
+@pytest.mark.wording
+def test_the_signal_names_the_nodes_that_have_left() -> None:
+    cluster = cluster_after("kill")
+    view = cluster.view_from(ALL)
+    left = replace(view.nodes["n1"], name="n4", departed=True, window_fails="")
+    commands = dict.fromkeys([*view.nodes, "n4", "n5"], RESTART)
+    view = replace(view, nodes={**view.nodes, "n4": left}, launcher="up", restart_commands=commands)
+    (text,) = (step.text for step in advice_steps(view, cluster.now) if RESTART in step.text)
+    assert re.findall(r"n\d", text) == ["n1", "n4", "n5"]
+
+
+@pytest.mark.wording
+def test_advice_for_a_running_node_that_refuses_connections_points_to_its_log() -> None:
+    cluster = cluster_after("kill")
+    cluster.simulation.run(10)
+    step = advice_steps(cluster.view_from(ALL), cluster.now)[0]
+    assert "If it is running, check that log" in step.text
 
 
 @pytest.mark.wording

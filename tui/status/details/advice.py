@@ -21,8 +21,9 @@ from tui.status.health.findings import assess_health
 from tui.status.health.statements import ACCEPT_LOSS, sorted_nodes
 from tui.status.state.agreement import member_agreement
 from tui.status.state.assessment import Assessment, assess
+from tui.status.state.coverage import has_left
 from tui.status.state.diagnoses import ABSENT
-from tui.status.state.legacy_findings import disk_error_cause
+from tui.status.state.legacy_findings import disk_error_cause, has_full_disk
 from tui.status.state.masters import architecture_of
 from tui.status.state.node_states import node_states
 from tui.status.state.stability import has_unstable_link
@@ -30,7 +31,7 @@ from tui.status.state.system import engine_info, is_inspected
 from tui.view.format import capitalized, duration, format_ring_share, joined
 from tui.view.model import ClusterView, Launcher, NodeView
 
-_HOW_TO_RESTART: Final = "with the same data directory, and read its log if it doesn't stay up"
+_HOW_TO_RESTART: Final = "with the same data directory, and read its log if it doesn't return"
 _DEMOS: Final[tuple[Launcher, ...]] = ("demo", "plain-demo", "talk")
 """The launchers that kill nodes on purpose, and whose users manage no disks or hosts."""
 
@@ -99,6 +100,8 @@ def _storage_advice(assessment: Assessment) -> Iterator[AdviceStep]:
         node, side = assessment.view.nodes[name], assessment.side_of(name)
         if diagnosis == "disk-error":
             text = f"{name}: {describe_disk_failure(node)}."
+            if assessment.architecture == "majority" and has_full_disk(node):
+                text += " While no master serves, only enlarging helps."
             yield AdviceStep(text, action="repair-disk", nodes=[name])
         elif diagnosis == "disk-hung":
             text = f"Check the disk of {name} (`dmesg`, `iostat -x`), and restart its host if the disk stays hung."
@@ -281,8 +284,8 @@ def _restart_advice(assessment: Assessment, lost: Sequence[NodeId]) -> Iterator[
         yield AdviceStep(text, shorter, action="check-host", nodes=silent)
     others = [name for name in lost if name not in silent]
     if exited := [name for name in others if _restart_command(assessment, name)]:
-        command = _restart_command(assessment, exited[0])
-        text = f"To bring {joined(exited, len(exited))} back, run `{command}`."
+        command, names = _restart_command(assessment, exited[0]), _exited_nodes_of_up(assessment)
+        text = f"To bring {joined(names, len(names))} back, run `{command}`, which stops nothing."
         yield AdviceStep(text, action="restart", nodes=exited)
     if others := [name for name in others if name not in exited]:
         has_joined_by_hand = view.restart_commands and view.restart_commands.keys().isdisjoint(
@@ -299,6 +302,21 @@ def _restart_command(assessment: Assessment, name: NodeId) -> str:
     is_up_running = any(node.name in commands for node in assessment.live_nodes)
     has_exited = assessment.diagnoses[name] == "stopped"
     return commands.get(name, "") if is_up_running and has_exited else ""
+
+
+def _exited_nodes_of_up(assessment: Assessment) -> Sequence[NodeId]:
+    """Return every node that the signal restarts. That includes a node that has left, which the view
+    might no longer have, and a node whose exit its peers haven't detected yet.
+    """
+    exited: list[NodeId] = []
+    for name in assessment.view.restart_commands:
+        node = assessment.view.nodes.get(name)
+        is_gone = (
+            node is None or has_left(node, assessment.membership) or node.window_fails == REFUSES
+        )
+        if is_gone or assessment.diagnoses[name] == "stopped":
+            exited.append(name)
+    return sorted_nodes(exited)
 
 
 def _restart_step(view: ClusterView, lost: Sequence[NodeId], launcher: Launcher) -> AdviceStep:
@@ -321,7 +339,10 @@ def _restart_step(view: ClusterView, lost: Sequence[NodeId], launcher: Launcher)
             )
             shorter = ("Restart `up` only if it has --data; otherwise, all data is deleted.",)
         case "":
-            names, firewall = _with_addresses(view, lost), "If it is running, check the firewall"
+            names, firewall = (
+                _with_addresses(view, lost),
+                "If it is running, check that log and the firewall",
+            )
             step = f"restart {pronoun} {_HOW_TO_RESTART}. {firewall}"
             each = "" if len(lost) == 1 else "each of "
             shorter = (
