@@ -79,7 +79,7 @@ def is_disk_low(usage: DiskUsage) -> bool:
     """Return whether the data has little room to grow. The disk's size doesn't count, because a
     nearly full laptop still has ample space for a demo.
     """
-    return usage.free_bytes < max(LOW_DISK_BYTES, LOW_DISK_SHARE_OF_DATA * usage.data_bytes)
+    return usage.available_bytes < max(LOW_DISK_BYTES, LOW_DISK_SHARE_OF_DATA * usage.data_bytes)
 
 
 def is_disk_hung(recent: RecentOperations) -> bool:

@@ -224,7 +224,7 @@ class NodeMetrics:
         )
         problems = problems_by_code(state)
         yield _gauge("problem", "1 while this node reports the problem.", problems, "code")
-        yield _gauge("disk_refusing", "1 if the last disk write failed.", problems["disk-error"])
+        yield _gauge("disk_refusing", "1 while the disk rejects writes.", problems["disk-error"])
         if usage := state.disk_usage:
             yield _gauge("disk_data_bytes", "Size of the node's data file.", usage.data_bytes)
             yield _gauge("disk_free_bytes", "Free space on the node's disk.", usage.free_bytes)

@@ -127,7 +127,12 @@ def _disk_fields(node: NodeView) -> list[LabelledValue]:
     if usage is None:
         return []
     text = f"{format_bytes(usage.data_bytes)} of data, {format_bytes(usage.free_bytes)} free"
-    return [LabelledValue("disk space", text, "warn" if is_disk_low(usage) else "")]
+    fields = [LabelledValue("disk space", text, "warn" if is_disk_low(usage) else "")]
+    if usage.reusable_bytes > usage.free_bytes:
+        fields.append(
+            LabelledValue("reusable", f"{format_bytes(usage.reusable_bytes)} in the data file")
+        )
+    return fields
 
 
 def _hint_fields(scene: Scene, node: NodeView) -> list[LabelledValue]:

@@ -38,6 +38,8 @@ def snapshots(usage: DiskUsage, disk_error: str = "") -> list[Fact]:
         (DiskUsage(1 * MB, 101 * MB), False),
         (DiskUsage(50 * GB, 4 * GB), True),
         (DiskUsage(50 * GB, 6 * GB), False),
+        (DiskUsage(50 * GB, 0, reusable_bytes=4 * GB), True),
+        (DiskUsage(50 * GB, 0, reusable_bytes=6 * GB), False),
     ],
 )
 def test_little_free_space_is_a_notice_with_a_step(usage: DiskUsage, *, is_low: bool) -> None:

@@ -17,19 +17,19 @@ def check_disk_space(assessment: Assessment) -> Iterator[Finding]:
     for node in assessment.live_nodes:
         usage = node.disk_usage
         if usage and is_disk_low(usage) and not refuses_writes(node, assessment.now):
-            free_bytes[node.name] = usage.free_bytes
+            free_bytes[node.name] = usage.available_bytes
     if not free_bytes:
         return
     names, least = joined(list(free_bytes)), format_bytes(min(free_bytes.values()))
     impact = f"Disk space is low on {names}"
-    cause = f"{least} is free" if len(free_bytes) == 1 else f"the fullest disk has {least} free"
+    cause = f"{least} is left" if len(free_bytes) == 1 else f"the fullest disk has {least} left"
     yield Finding(
         "disk-low",
         impact,
         cause,
         tuple(free_bytes),
         alarm=False,
-        next_step=f"enlarge the disk of {names}, or free space outside the data directory",
+        next_step=f"enlarge the disk of {names}, or delete keys",
         summary=f"{impact}: {cause}",
         short=impact,
     )
