@@ -276,6 +276,16 @@ async def test_full_disk_rejects_writes_and_recovers(disk: Disk) -> None:
     assert disk.store.load(3, b"k") == record(b"new")
 
 
+async def test_close_drops_the_writes_behind_a_failed_commit(disk: Disk) -> None:
+    disk.start()
+    await disk.write(1, put(b"k"))
+    with limit_file_size(disk):
+        disk.store.persist(2, (put(b"big", b"x" * 900_000),))
+        disk.store.persist(3, (PutMeta("progress", b"has big"),))
+        disk.reopen()
+    assert disk.store.meta("progress") is None
+
+
 async def test_disk_stays_full_until_it_has_space_even_if_small_writes_succeed(
     disk: Disk, monkeypatch: pytest.MonkeyPatch
 ) -> None:
