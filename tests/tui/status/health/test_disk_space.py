@@ -67,3 +67,16 @@ def test_status_and_the_node_screen_have_both_figures(size: tuple[int, int]) -> 
     assert figures == [(None, None), (3 * MB, 250 * GB), (None, None)]
     scene = replace(Scene(view, now), selected=N2)
     assert "3.0 MB of data, 250.0 GB free" in "\n".join(paint_screen("node", scene, *size).lines())
+
+
+@pytest.mark.wording
+@pytest.mark.parametrize("is_full", [True, False])
+def test_full_disks_stop_only_new_data(*, is_full: bool) -> None:
+    world = World(3)
+    world.run(10)
+    for host in world.hosts.values():
+        world.give(host, ProcessMeasured(0, 0, disk_error="error", disk_full=is_full))
+    facts = [world.call(node.name, SnapshotQuery()) for node in world.live()]
+    findings = assess_health(fold(ClusterView(), facts), facts[-1].at).findings
+    (effect,) = (each for each in findings if each.subcode == "writes-fail")
+    assert effect.short == ("Writes of new data fail" if is_full else "All writes fail")

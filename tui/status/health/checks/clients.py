@@ -23,7 +23,8 @@ from tui.status.health.refusals import (
 )
 from tui.status.health.statements import SHORT_NAMES_MAX, info_finding
 from tui.status.state.assessment import Assessment, Side
-from tui.status.state.diagnoses import ABSENT, has_failing_api
+from tui.status.state.diagnoses import ABSENT, FAILED_DISK, has_failing_api
+from tui.status.state.legacy_findings import has_full_disk
 from tui.status.state.ring_options import nodes_by_ring_options
 from tui.status.state.system import is_inspected
 from tui.view.format import counted, joined, singular_or_plural
@@ -212,6 +213,8 @@ def _partial_outage(
         reads = "some reads"  # The share differs between the sides.
     if not any(side.writable for side in sides):
         short = f"All writes{scope} fail"
+        if _do_only_full_disks_stop_writes(assessment):
+            short = f"Writes of new data{scope} fail"
         text = f"{short}, and so do {reads}" if unreadable else short
         return ClientEffect("writes-fail", text, short, shortest="Writes fail" if scope else short)
     if any(len(side.writable) < total for side in sides):
@@ -228,6 +231,14 @@ def _partial_outage(
     shortest = "Reads fail" if unreadable == total else "Only some reads fail"
     text = _writes_succeed_but(assessment, f"{reads} fail", scope)
     return ClientEffect("reads-fail", text, shortest="Some reads fail" if scope else shortest)
+
+
+def _do_only_full_disks_stop_writes(assessment: Assessment) -> bool:
+    """Return whether deletes still succeed, as do the writes that fit into a page in use."""
+    failed = assessment.nodes_with(*FAILED_DISK)
+    if not failed or assessment.most_unreadable:
+        return False
+    return all(has_full_disk(assessment.view.nodes[name]) for name in failed)
 
 
 def _effect_without_outage(
