@@ -49,6 +49,7 @@ from cluster.analysis.incidents.scope import affected_incidents, has_progressed
 from cluster.analysis.incidents.split_stages import with_merge_conflict
 from cluster.analysis.incidents.stages import advance_incident_stages
 from cluster.analysis.incidents.stranded import with_unavailable_partitions
+from cluster.config import INTERACTIVE
 from cluster.facts import (
     Fact,
     NameWon,
@@ -135,18 +136,22 @@ def update_incident_log(log: IncidentLog, fact: Fact) -> IncidentLog:
     else:
         incidents = open_incidents(log.incidents, cluster, fact)
     if isinstance(payload, PulseReported) and payload.held_timers:
-        incidents = tuple(_with_held_stage(each, payload.held_timers) for each in incidents)
+        incidents = tuple(
+            _with_held_stage(each, payload.held_timers, fact.at) for each in incidents
+        )
     return _advance_open_incidents(log, incidents, cluster, fact)
 
 
-def _with_held_stage(incident: Incident, timers: tuple[str, ...]) -> Incident:
+def _with_held_stage(incident: Incident, timers: tuple[str, ...], now: int) -> Incident:
     """Record the stage of an open incident that is waiting for one of the held timers."""
     if incident.ended:
         return incident
+    # Only a demo with this profile holds timers.
+    is_overdue = 0 < incident.stage("dead").began < now - INTERACTIVE.membership.evict_after_us
     held: StageName
     if "anti-entropy" in timers and incident.stage("trees clean").open:
         held = "trees clean"
-    elif "removal" in timers and incident.stage("dead").began and not incident.removed:
+    elif "removal" in timers and is_overdue and not incident.removed:
         held = "rebuilt"
     else:
         return incident

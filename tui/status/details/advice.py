@@ -29,11 +29,9 @@ from tui.status.state.node_states import node_states
 from tui.status.state.stability import has_unstable_link
 from tui.status.state.system import engine_info, is_inspected
 from tui.view.format import capitalized, duration, format_ring_share, joined
-from tui.view.model import ClusterView, Launcher, NodeView
+from tui.view.model import DEMO_LAUNCHERS, ClusterView, Launcher, NodeView
 
 _HOW_TO_RESTART: Final = "with the same data directory, and read its log if it doesn't return"
-_DEMOS: Final[tuple[Launcher, ...]] = ("demo", "plain-demo", "talk")
-"""The launchers that kill nodes on purpose, and whose users manage no disks or hosts."""
 
 
 def operator_advice(view: ClusterView, now: int) -> list[str]:
@@ -195,7 +193,7 @@ def _recovery_advice(
 
 def _killed_in_demo(view: ClusterView, now: int) -> list[NodeId]:
     """Return the nodes of the user's own demo or talk whose processes have exited."""
-    if view.launcher not in _DEMOS:
+    if view.launcher not in DEMO_LAUNCHERS:
         return []
     stopped = assess(view, now).nodes_with("stopped")
     return [name for name in stopped if view.nodes[name].window_fails == REFUSES]

@@ -26,6 +26,8 @@ from tui.view.model import ClusterView
 _POINTER_US: Final = 15 * SECOND
 """Time after the end of a conflict for which the Overview still points to its picture."""
 _NAME_WIDTH: Final = 14
+_SUCCESSOR_WIDTH: Final = 40
+"""Width of the value that ends a conflict, whose sentence can wrap."""
 
 
 class VersionCard(NamedTuple):
@@ -188,11 +190,11 @@ def _both(fork: Fork) -> str:
     return "both" if len(fork.branches) == 2 else "all"
 
 
-def _name_of(record: SeenRecord, fork: Fork) -> str:
+def _name_of(record: SeenRecord, fork: Fork, width: int = _NAME_WIDTH) -> str:
     if record.siblings[0].kind == "deleted":
         return "The deletion"
     values = tuple(unquoted_text(each) for seen in fork.records for each in seen.siblings)
-    return shortened(unquoted_text(record.siblings[0]), values, _NAME_WIDTH)
+    return shortened(unquoted_text(record.siblings[0]), values, width)
 
 
 def _comparison(fork: Fork, counters: dict[str, str]) -> tuple[str, ...]:
@@ -222,5 +224,5 @@ def _resolution(fork: Fork) -> str:
     if fork.successor is None:
         return rule
     if _is_next_write(fork.successor, fork):
-        return f"{rule} {_name_of(fork.successor, fork)} did so."
+        return f"{rule} {_name_of(fork.successor, fork, _SUCCESSOR_WIDTH)} did so."
     return f"{rule} Later writes did so."

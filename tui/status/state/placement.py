@@ -13,6 +13,7 @@ from cluster.values.members import NodeId
 from cluster.values.snapshot import RingTable
 from tui.status.state.agreement import MemberViews
 from tui.status.state.coverage import most_common_ring, ring_of_split_side
+from tui.status.state.holds import held_timers
 from tui.status.state.system import engine_info, traits_of
 from tui.view.format import percent_of_ring
 from tui.view.memo import IdentityCache
@@ -131,9 +132,12 @@ _MOVES: Final = IdentityCache[RingDiff | None](8)
 
 def recent_ring_change(view: ClusterView, ring: RingTable, now: int) -> RingDiff | None:
     """Return how `ring` differs from its predecessor, if the nodes switched to it in the last
-    `MOVE_SHOWN_US`.
+    `MOVE_SHOWN_US`. During a hold, the change that the latest episode caused stays.
     """
-    return ring_change_since(view, ring, since=now - MOVE_SHOWN_US, now=now)
+    since = now - MOVE_SHOWN_US
+    if view.episodes.ids and held_timers(view):
+        since = min(since, max(each.began for each in view.episodes.ids))
+    return ring_change_since(view, ring, since=since, now=now)
 
 
 def ring_change_since(view: ClusterView, ring: RingTable, since: int, now: int) -> RingDiff | None:
