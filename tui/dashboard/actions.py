@@ -174,7 +174,7 @@ class FaultQueue:
         else:
             if order == "start" and (node := view.nodes.get(fault.nodes[0])):
                 self._started[node.name] = node.process_since
-            self._confirm_or_inject(progress_notice(fault, view), inject)
+            self._confirm_or_inject(_progress_notice(fault, view), inject)
 
     def replace_cuts(self, faults: tuple[FaultAction, ...]) -> None:
         """Heal all links and then inject `faults`, with no other fault in between."""
@@ -205,7 +205,16 @@ class FaultQueue:
 
     def _start_injection(self, notice: str, action: InjectionCall) -> None:
         self._show_notice(notice)
-        self._tasks.spawn(self._run_injection(notice, action))
+        self._tasks.spawn(self._run_injection(notice, action, on_success=self.on_user_fault))
+
+    def submit_for_experiment(
+        self, fault: FaultAction, view: ClusterView, on_failure: Callable[[], object]
+    ) -> asyncio.Task[None]:
+        """Queue an experiment's fault in order with the user's faults, and report it in the same way."""
+        assert self.injector is not None
+        notice, inject = _progress_notice(fault, view), partial(self.injector.apply_fault, fault)
+        self._show_notice(notice)
+        return self._tasks.spawn(self._run_injection(notice, inject, on_failure=on_failure))
 
     @property
     def exit_notice(self) -> str:
@@ -214,7 +223,14 @@ class FaultQueue:
             return STOPPING
         return "Healing the links that this dashboard cut…" if self._has_injected else DISCONNECTING
 
-    async def _run_injection(self, notice: str, action: InjectionCall) -> None:
+    async def _run_injection(
+        self,
+        notice: str,
+        action: InjectionCall,
+        *,
+        on_success: Callable[[], object] = lambda: None,
+        on_failure: Callable[[], object] = lambda: None,
+    ) -> None:
         self._has_injected = True
         async with self._lock:
             if self._is_forming():
@@ -223,9 +239,10 @@ class FaultQueue:
             self._show_notice(notice)
             try:
                 result = await action()
-                self.on_user_fault()
+                on_success()
                 self._report_result(result)
             except LabError as error:
+                on_failure()
                 self._show_notice(str(error))
 
     async def _wait_until_formed(self) -> None:
@@ -298,7 +315,7 @@ def create_fault_queue(
     return queue
 
 
-def progress_notice(fault: FaultAction, view: ClusterView) -> str:
+def _progress_notice(fault: FaultAction, view: ClusterView) -> str:
     """Return the notice to show while a fault is being injected. Repeating `pause` or `isolate`
     reverts that fault, so the wording depends on the node's state.
     """

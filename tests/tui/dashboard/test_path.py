@@ -8,12 +8,16 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.config import SECOND
+from cluster.facts import FaultInjected
+from cluster.messages import PutRequest
 from cluster.sim.interactive.commands import ObserveKey
 from cluster.sim.interactive.manual_requests import ManualRequest
 from tests.tui.dashboard.obedient_reader import FRAME_US, ReaderRun, named_key, speed_up
 from tests.tui.dashboard.simulated_user import simulated_user
 from tests.tui.screens.overview.reading_time import Reader
 from tests.tui.truth.walk_checks import drawn_stop
+from tui.dashboard.path.steps import next_step
+from tui.offers.lost_hint import is_safe_to_lose_hint
 
 pytestmark = pytest.mark.wording
 
@@ -34,7 +38,7 @@ RESULTS = {
     3: [DETECTION, MISSED, LOST, r"Anti-entropy compared the replicas, so"],
     4: [DETECTION, MISSED, LOST, r": a read\W+repair\."],
     5: [DETECTION, r"the rebuild without", r"the return of"],
-    6: [r"the join of n6", r"n6 joined and took over"],
+    6: [r"(?s)(?=.*\+n6).*the join of n6", r"n6 joined and took over"],
     7: [r"masterless .*Served|masterless.*\n.*Served"],
 }
 """For each experiment, the text by which a user recognizes the result of each key."""
@@ -55,6 +59,7 @@ class Witness:
     def __init__(self, run: ReaderRun) -> None:
         self.run, self.reader = run, Reader([])
         self.pictures: set[str] = set()
+        self._judged_rows = ()
         run.on_frame = self._look
 
     def _look(self) -> None:
@@ -65,7 +70,10 @@ class Witness:
         self.pictures |= run.frame.pictures
         self._check_line()
         if run.frame.pictures & {"hint", "anti-entropy", "read repair"}:
-            assert not list(run.mark_faults(drawn_stop(run.scene), since=run.progress.run.began))
+            stop = drawn_stop(run.scene)
+            if stop.rows != self._judged_rows:
+                assert not list(run.mark_faults(stop, since=run.progress.run.began))
+            self._judged_rows = stop.rows
 
     def _check_line(self) -> None:
         run = self.run
@@ -94,6 +102,7 @@ async def read_result(run: ReaderRun, result: str, seconds: int) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.timeout(3600)  # The slowest reader needs two simulated hours.
 @pytest.mark.parametrize("size", SIZES)
 @pytest.mark.parametrize("seconds", [2, 60, pytest.param(300, marks=pytest.mark.sweep)])
 async def test_reader_with_a_clicker_sees_every_result(seconds, size) -> None:
@@ -112,6 +121,7 @@ async def test_reader_with_a_clicker_sees_every_result(seconds, size) -> None:
     assert witness.pictures >= {each.name for each in run.progress.experiments(run.scene)}
     assert [each for each in witness.reader.judged if not each.is_readable] == []
     assert not run.held_timers()
+    assert next_step(replace(run.scene, tutorial=True), "compare", run.progress).command is None
 
 
 @pytest.mark.slow
@@ -148,12 +158,33 @@ async def test_kill_and_start_show_a_hint_later_on_the_path_too() -> None:
     assert "hint" in run.frame.pictures
 
 
-async def test_kill_is_not_lost_if_another_action_overtakes_it() -> None:
+async def test_kill_precedes_the_next_fault_and_keeps_its_hold() -> None:
     run = ReaderRun()
     run.press("k")
-    run.dashboard.keys.track_key("mine")
+    run.enter("pause n2")
     await run.wait(1)
-    assert run.world.host("n1").node is None
+    assert [each.fault for each in run.feed.view.incidents] == ["kill", "pause"]
+    assert "removal" in run.held_timers()
+
+
+@pytest.mark.slow
+def test_restart_of_a_paused_node_leaves_no_fault_that_prevents_a_wipe() -> None:
+    run = ReaderRun()
+    run.world.emit(FaultInjected("pause", "n1"))  # The lab reports no end of such a pause.
+    run.run("kill n1", 2, "start n1", 6)
+    assert is_safe_to_lose_hint(run.feed.view, run.now)
+
+
+@pytest.mark.slow
+async def test_path_leaves_a_key_that_another_client_has_written() -> None:
+    run = ReaderRun()
+    await run.obey(until="will miss")
+    run.world.ask("n2", PutRequest(b"cart", b"mine"), lambda _: None)
+    await run.wait(2)
+    assert "another client wrote cart" in run.text
+    await run.obey(until="experiment 3")
+    assert "fork" in run.frame.pictures
+    assert "mine" in run.stored("n2")
 
 
 @pytest.mark.slow

@@ -41,7 +41,7 @@ async def check_countdown(run: ReaderRun) -> None:
 
 async def test_escape_releases_the_removal_as_the_screen_says() -> None:
     run = await waiting_hint()
-    assert "The removal of n1 from the ring is on hold; Esc releases it." in run.text
+    assert "The removal of n1 from the ring is on hold, unless Esc ends the experiment." in run.text
     run.press("escape")
     await run.wait(1)
     await check_countdown(run)
@@ -138,3 +138,11 @@ async def test_rewind_into_an_experiment_leaves_no_hold(monkeypatch) -> None:
             await see(pilot, lambda: not held_timers(app.feed.view))
     finally:
         await source.stop()
+
+
+@pytest.mark.parametrize("size", [(40, 12), (60, 16), (80, 24)])
+async def test_small_window_names_the_hold(size) -> None:
+    run = ReaderRun(size)
+    run.press("k")
+    await run.wait(4)
+    assert re.search("Node removal waits.* Esc aborts", run.text), run.text

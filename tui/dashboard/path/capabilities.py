@@ -16,7 +16,7 @@ class Capabilities(NamedTuple):
     is_masterless: bool
     keeps_hints: bool
     forks_keys: bool
-    """Whether both halves of the cluster can acknowledge a write."""
+    """Whether the demo can split the cluster into halves that both acknowledge a write."""
     survives_wipe: bool
     removes_soon: bool
     """Whether a dead node leaves the ring within the time that a user would wait for it."""
@@ -34,11 +34,13 @@ def capabilities_of(scene: Scene, *, has_writer: bool) -> Capabilities:
     replicates_key = is_masterless and has_demo_key and replicas > 1
     keeps_hints = replicates_key and replicas < owners
     may_wipe = keeps_hints and scene.can_lose_hint
+    owns_every_node = all(view.nodes[name].process != "unknown" for name in members)
+    can_split = owns_every_node and len(members) // 2 >= assessment.write_quorum
     return Capabilities(
         has_peers=len(members) > 1,
         is_masterless=is_masterless,
         keeps_hints=keeps_hints,
-        forks_keys=replicates_key and len(members) // 2 >= assessment.write_quorum,
+        forks_keys=replicates_key and can_split,
         survives_wipe=may_wipe and can_survive_lost_hint(view, scene.now),
         removes_soon=any(node.profile in ("demo", "interactive") for node in view.nodes.values()),
         compares=is_supported("run", scene),

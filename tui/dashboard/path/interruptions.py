@@ -31,13 +31,14 @@ class FaultWatch:
     def end_move(self) -> None:
         self._expected.clear()
 
-    def foreign_change(self, at: Situation) -> str:
+    def foreign_change(self, at: Situation, *, since: int) -> str:
         """Return a clause about an unannounced change since the last call, or an empty string."""
         active = set(needed_repairs(at.view))
         if self._active - active - self._expected:
             return "its fault was repaired early"
         # The demo can't see the process of a node that it didn't start, but it sees the incident.
-        failed = {each.subject for each in at.open_incidents} - {at.victim, at.wiped}
+        failed = {each.subject for each in at.open_incidents if each.began >= since}
+        failed -= {at.victim, at.wiped}
         if active - self._active - self._expected or (failed and not self._has_split):
             return "another fault occurred"
         self._active = active

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from dataclasses import dataclass, field
 from typing import Literal
 
@@ -9,6 +10,7 @@ from cluster.config import HeldTimer
 from cluster.values.members import NOBODY, NodeId
 from tui.dashboard.path.capabilities import capabilities_of
 from tui.dashboard.path.experiments import EXPERIMENTS, Experiment, Move
+from tui.dashboard.path.interruptions import FaultWatch
 from tui.dashboard.path.situation import Situation
 from tui.offers.model import Offer, StartExperiment
 from tui.scene import Scene
@@ -49,6 +51,9 @@ class Run:
     """The clause that says why the run ended before its result, or an empty string."""
     keeps_hold: bool = False
     """Whether an ended run keeps dead nodes on the ring until the cluster has recovered."""
+    watch: FaultWatch = field(default_factory=FaultWatch)
+    first_fault: asyncio.Task[None] | None = None
+    """The fault of a shortcut such as `k`, which is queued at once and needs no preparation."""
 
     @property
     def move(self) -> Move:
@@ -101,6 +106,5 @@ class Progress:
         for number, experiment in enumerate(self.experiments(scene), start=1):
             command = StartExperiment(experiment.name, waits_for_key=True)
             label = f"Experiment {number}: {experiment.title}"
-            is_latest = self.run is not None and self.run.experiment is experiment
-            offers.append(Offer(experiment.name, label, "prompt", command, chosen=is_latest))
+            offers.append(Offer(experiment.name, label, "prompt", command))
         return offers

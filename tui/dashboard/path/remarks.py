@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from itertools import takewhile
+
 from cluster.config import HeldTimer
 from tui.dashboard.path.model import Step
 from tui.dashboard.path.progress import Progress, Run
@@ -41,25 +43,34 @@ def _position_texts(scene: Scene, step: Step, progress: Progress) -> tuple[str, 
 def _hold_texts(scene: Scene, progress: Progress, run: Run) -> tuple[str, ...]:
     """Describe the most important thing that would have happened without the hold."""
     if "anti-entropy" in progress.timers:
-        return _held("Anti-entropy", "Anti-entropy", _releasing_key(run, "anti-entropy"))
+        return _timer_texts(run, "anti-entropy", "Anti-entropy", "Anti-entropy")
     if "removal" in progress.timers:
         nodes = [name for each in upcoming_events(scene) if each.is_held for name in each.nodes]
         if nodes:
             subject = f"The removal of {joined(nodes)} from the ring"
-            return _held(subject, "Node removal", _releasing_key(run, "removal"))
-    if progress.timers and run.phase in ("offering", "finished"):
-        return (f"Writes of {scene.view.followed.key} wait; Esc resumes.",)
+            return _timer_texts(run, "removal", subject, "Node removal")
+    if not progress.timers:
+        return ()
+    key = scene.view.followed.key
+    if run.phase == "finished":
+        return f"Writes of {key} wait; Esc resumes them.", f"{key} is held; Esc resumes writes."
+    if run.phase == "offering":
+        return (f"Writes of {key} wait for your steps.",)
     return ()
 
 
-def _releasing_key(run: Run, timer: HeldTimer) -> str:
-    return "c" if run.phase == "offering" and timer not in run.move.timers else "Esc"
-
-
-def _held(subject: str, short_subject: str, key: str) -> tuple[str, ...]:
+def _timer_texts(run: Run, timer: HeldTimer, subject: str, short_subject: str) -> tuple[str, ...]:
+    """Name the key that releases a timer. Esc must not look like a way to continue the experiment."""
+    if run.phase in ("finished", "ended"):
+        return f"{subject} is on hold; Esc releases it.", f"{short_subject} waits for Esc."
+    move, *later = run.experiment.moves[run.index :]
+    moves_of_key = [move, *takewhile(lambda each: each.key is None, later)]
+    if run.phase == "offering" and timer not in moves_of_key[-1].timers:
+        return f"{subject} is on hold until you press c.", f"{short_subject} waits for c."
     return (
-        f"{subject} is on hold; {key} releases it.",
-        f"{short_subject} is held; {key} releases it.",
+        f"{subject} is on hold, unless Esc ends the experiment.",
+        f"{short_subject} waits, unless Esc aborts.",
+        f"{short_subject} waits; Esc aborts.",
     )
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from cluster.demo_key.writer import has_user_data
 from cluster.values.fault_actions import FaultAction
 from cluster.values.key_names import escape_key
 from cluster.values.members import NOBODY, MemberState, NodeId
@@ -112,7 +113,10 @@ class Situation:
             if not (incident.fault or incident.stage("dead").began):
                 continue
             # The incident of a removed node reopens only when its peers have seen it again.
-            if not incident.ended or self.view.nodes[incident.subject].process == "running":
+            if not incident.ended or self.view.nodes[incident.subject].process not in (
+                "gone",
+                "unknown",
+            ):
                 unfinished.append(incident)
         return unfinished
 
@@ -137,6 +141,11 @@ class Situation:
             return True
         writes = self.view.followed.writes
         return any(each.began >= self.moved_at and each.result for each in writes)
+
+    def has_foreign_value(self) -> bool:
+        """Return whether another client has written the key, so that the demo no longer writes it."""
+        copies = self.view.followed.copies.items()
+        return has_user_data({name: each.held for name, each in copies if each.held is not None})
 
     def has_hint(self) -> bool:
         return bool(self.holder)
