@@ -79,7 +79,8 @@ def _notice_advice(findings: Sequence[Finding]) -> Iterator[AdviceStep]:
     for finding in findings:
         step = f"{capitalized(finding.next_step)}."
         if finding.code in ("node-slow", "contact-unstable", "returned-empty", "disk-low"):
-            yield AdviceStep(step, repeats_notice=True)
+            if finding.next_step:
+                yield AdviceStep(step, repeats_notice=True)
         elif finding.code == "requests-failed":
             if not any(each.alarm for each in findings):
                 step = f"If that continues, {finding.next_step}."
