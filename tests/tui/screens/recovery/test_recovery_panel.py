@@ -83,7 +83,8 @@ def test_keys_are_offered_only_where_they_work() -> None:
     assert " k  to kill n4" in panel(scene)[3]
     assert " w  to write" in panel(scene)[3]
     assert " w " not in panel(replace(scene, writable=False))[3]
-    assert " k  to select a node" in panel(replace(scene, selected=None))[3]
+    assert " k  to kill a node" in panel(replace(scene, selected=None))[3]
+    assert " k  to select a node" in panel(replace(scene, selected=None, is_lesson=True))[3]
     for passive in (
         replace(scene, can_inject_faults=False, writable=False),
         replace(scene, exported=True),
