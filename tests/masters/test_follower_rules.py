@@ -96,14 +96,26 @@ def test_follower_that_might_lack_a_write_copies_everything(kind, gap):
     assert node.recipients(CopyRequest) == [B]
 
 
-def test_failed_disk_writes_restart_the_copy_once():
+def test_failed_disk_writes_restart_the_copy_once_after_a_pause():
     node = follower()
     node.disk.full = True
     with node.slow_disk():
         replicate(node, 2)
         replicate(node, 3)
-    send_copy(node, B, {KEY: FIRST})
-    assert (node.recipients(CopyRequest), heartbeat(node).seq) == ([B], 0)
+    for _ in range(2):
+        assert (heartbeat(node).seq, node.recipients(CopyRequest)) == (0, [])
+        tick(node, 6)
+        heartbeat(node)
+        send_copy(node, B, {KEY: FIRST})
+
+
+def test_write_after_a_rejected_one_does_not_complete_the_copy():
+    node = follower()
+    node.disk.full = True
+    replicate(node, 2)
+    node.disk.full = False
+    replicate(node, 3)
+    assert heartbeat(node).seq == 0
 
 
 def test_copy_is_not_reported_as_durable_before_its_last_partition():
