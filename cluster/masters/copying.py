@@ -168,6 +168,8 @@ class FollowerReplica:
         self.durable = 0
         """Sequence number up to which all writes are on disk, or 0 while the copy is incomplete."""
         self._reader: FullSyncReader | None = None
+        self._retry_at: int | None = None
+        """Time at which to copy again because the disk has rejected a write, or None."""
         self.blocked = NO_KEYS
         """The keys that the master couldn't recover. The copy leaves their local records alone."""
         self._discarded = 0
@@ -203,6 +205,7 @@ class FollowerReplica:
 
     def _start_full_sync(self) -> None:
         self._received_seq, self.durable, self._discarded = -1, 0, 0
+        self._retry_at = None
         self._number += 1
         on_partition = partial(self._replace_partition, self._number)
         self._reader = FullSyncReader(
@@ -214,10 +217,21 @@ class FollowerReplica:
         """Handle a heartbeat from the master. `master_write_seq` is the master's number of writes. If this node
         has received fewer writes, it copies all data again.
         """
+        is_retry_due = self._retry_at is not None and self._out.now >= self._retry_at
         if self._reader is not None:
             self._reader.retry_timed_out_page()
-        elif self._received_seq < master_write_seq:
+        elif self._received_seq < master_write_seq or is_retry_due:
             self._start_full_sync()
+
+    def _on_write_rejected(self) -> None:
+        """Mark the copy as incomplete, and schedule another one.
+
+        The current copy continues, because later partitions might have deletes that free space. The
+        next copy waits, because each rejected commit also fails the deletes that are queued with it.
+        """
+        self.durable = 0
+        if self._retry_at is None:
+            self._retry_at = self._out.now + self._out.config.architecture.survey_timeout_us
 
     def store_replicated_write(
         self, body: Accept, extra_writes: tuple[DiskWrite, ...], callback: OnPersisted
@@ -249,10 +263,10 @@ class FollowerReplica:
         def on_stored(error: str) -> None:
             if not error:
                 self.on_committed(writes)
-            if not error and number == self._number and self._reader is None:
+            if error and number == self._number:
+                self._on_write_rejected()
+            elif number == self._number and self._reader is None and self._retry_at is None:
                 self.durable = max(self.durable, received_seq)
-            elif error and number == self._number:
-                self._start_full_sync()
             callback(error)
 
         self._out.persist(writes, on_stored)
@@ -289,8 +303,8 @@ class FollowerReplica:
             if sync_id != self._number:
                 return
             if error:
-                self._start_full_sync()
-            elif last:
+                self._on_write_rejected()
+            elif last and self._retry_at is None:
                 self.durable = max(self.durable, received_seq)
                 self.on_copied()
 

@@ -514,4 +514,5 @@ class Election:
             current=self.current,
             restored=promise.restored,
             commits=self._members.disks.commits,
+            has_disk_error=self._out.has_disk_error,
         )

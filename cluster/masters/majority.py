@@ -51,6 +51,12 @@ quorums to share a voter that remembers the first quorum. These rules preserve t
    master rejects its requests, followers keep their own records of it, and a new disk counts it as
    corrupt. When another voter appears, the master steps down, so that the next recovery reads that
    voter too. Only an operator can choose to continue with the remaining copies.
+6. If full disks keep a majority from storing the recovered data, an intact master of an ordinary
+   election serves anyway, because only deletes can free space. A key that the recovery didn't write
+   again already has its latest write on a majority. Every other key is *unconfirmed*, and accepts
+   only an unconditional delete, which doesn't depend on its value. A read could return a value that
+   the next recovery misses. The master can't discard the value either, because an absent or lost
+   disk might have completed its majority. No follower copies a master whose disk lacks recovered data.
 
 Two kinds of failure are outside this guarantee. The protocol detects them if a reachable node has
 the evidence.
@@ -68,6 +74,7 @@ the evidence.
 
 from __future__ import annotations
 
+from itertools import islice
 from random import Random
 
 from msgspec.structs import replace
@@ -81,13 +88,15 @@ from cluster.masters.election import Election
 from cluster.masters.forwarding import ForwardedRequests, ForwardingPolicy
 from cluster.masters.read_index import ReadIndex
 from cluster.masters.recovery import Recovery
-from cluster.masters.replication import MasterWrites
+from cluster.masters.replication import MasterWrites, write_stamp_of
+from cluster.masters.voter_disks import VoterDisks
 from cluster.membership.membership import Membership
 from cluster.messages import (
     Accept,
     Accepted,
     CopyPage,
     CopyRequest,
+    DeleteRequest,
     GetRequest,
     Heartbeat,
     HeartbeatAck,
@@ -113,6 +122,13 @@ _BLOCKED_TERM_TIMEOUTS_MIN = 5
 _KEY_BLOCKED = (
     "a record of this key is corrupt, and too few running voters have an intact record. "
     "Start the other voters"
+)
+_KEY_UNCONFIRMED = (
+    "too few voters have space for the latest write of this key. Enlarge their volumes, delete "
+    "other keys, or delete this key with `kv delete -w 1`"
+)
+_DISKS_REJECT_VALUES = (
+    "the disks of too many voters reject writes. If they are full, enlarge them or delete keys"
 )
 
 
@@ -150,6 +166,9 @@ class Majority(ForwardingPolicy):
         self._writes.confirm_declined = self._await_confirmation
         self._writes.make_heartbeat = self._make_heartbeat
         self._copy = FollowerReplica(out, members, records, report_discards=False)
+        self._disks = VoterDisks(out, members, election.needed)
+        self._awaits_space = False
+        """Whether this master has to store its recovered data once its disk accepts writes again."""
         self._master: NodeId = NOBODY
         self._recovery: Recovery | None = None
         """The recovery in progress after this node won an election, or None."""
@@ -297,6 +316,11 @@ class Majority(ForwardingPolicy):
             )
         elif self._might_recover_blocked_keys():
             self._step_down("another voter might have intact copies of corrupt records")
+        elif self._awaits_space and not self._out.has_disk_error:
+            self._store_next_recovered_record()
+            self._writes.send_heartbeat()
+        elif self._awaits_space and not self._disks.prevent_new_values():
+            self._step_down("only other voters have space for the recovered data")
         else:
             self._start_serving_if_ready()
             self._writes.send_heartbeat()
@@ -323,6 +347,8 @@ class Majority(ForwardingPolicy):
         needed = len(election.voters) if election.quorum == "unanimous" else election.needed
         reason = f"elected by {needed} of {len(election.voters)}"
         self._set_master(self._out.name, reason, election.granting_voters())
+        # Each further copy can show that a write is on a majority, and so needs no more space.
+        wait_for_all = election.relies_on_unverified_voter or self._disks.has_any_error()
         recovery = Recovery(
             self._out,
             self._members,
@@ -330,7 +356,7 @@ class Majority(ForwardingPolicy):
             election.voted_term,
             needed,
             count_own_replica=election.is_own_vote_valid,
-            wait_for_all=election.quorum == "majority" and election.relies_on_unverified_voter,
+            wait_for_all=election.quorum == "majority" and wait_for_all,
             own_unreadable=election.unreadable_keys,
         )
         self._recovery = recovery
@@ -359,31 +385,73 @@ class Majority(ForwardingPolicy):
         self._read_index.start_term(others, self._election.needed, self._out.now)
         self._synced_voters = set()
         self._writes.start_term(term, seq)
+        for write in writes:
+            if write_stamp_of(write.record.versions).term == term:
+                self._writes.unconfirmed.add(write.key)
+
+        def on_stored(error: str) -> None:
+            if not self._elected or self._election.voted_term != term:
+                return
+            if not error:
+                self._on_recovered_data_stored()
+            elif self._may_serve_unsynced():
+                self._writes.unstored = {write.key: write for write in writes}
+                self._awaits_space = True
+                self._start_serving()
+            else:
+                self._step_down(f"cannot write the recovered data to disk: {error}")
+
+        self._out.persist(writes, on_stored)
+
+    def _store_next_recovered_record(self) -> None:
+        """Store the records that didn't fit, one per commit, because that needs the least space."""
+        term, unstored = self._writes.term, self._writes.unstored
+        writes = tuple(islice(unstored.values(), 1))
+        self._awaits_space = False
 
         def on_stored(error: str) -> None:
             if not self._elected or self._election.voted_term != term:
                 return
             if error:
-                self._step_down(f"cannot write the recovered data to disk: {error}")
-                return
-            self._election.mark_fully_synced(self._origin, self._blocked)
-            self._synced_voters.add(self._out.name)
-            self._writes.send_heartbeat()
-            self._start_serving_if_ready()
+                self._awaits_space = True
+            elif writes:
+                unstored.pop(writes[0].key, None)
+                self._store_next_recovered_record()
+            else:
+                self._on_recovered_data_stored()
 
         self._out.persist(writes, on_stored)
 
+    def _on_recovered_data_stored(self) -> None:
+        self._election.mark_fully_synced(self._origin, self._blocked)
+        self._synced_voters.add(self._out.name)
+        self._writes.send_heartbeat()
+        self._start_serving_if_ready()
+
+    def _may_serve_unsynced(self) -> bool:
+        """Return whether to serve before a majority has stored the recovered data (rule 6)."""
+        election = self._election
+        is_ordinary_term = election.quorum == "majority" and election.has_any_master_served
+        return is_ordinary_term and election.is_own_vote_valid and self._disks.prevent_new_values()
+
     def _start_serving_if_ready(self) -> None:
-        """Start serving client requests as master, if enough voters have stored the data that was
-        recovered after the election.
+        """Serve all keys if enough voters have stored the data that was recovered after the
+        election. If their disks reject that data, serve the keys that don't depend on it.
         """
         election, synced = self._election, self._synced_voters
-        if self._serves or len(synced) < election.needed or self._out.name not in synced:
+        if self._out.name not in synced:
             return
         recorded = election.intact_on_disk and election.first_founders <= synced
-        if recorded or election.has_any_master_served:
-            self._serves = self._writes.serves = True
+        if len(synced) >= election.needed and (recorded or election.has_any_master_served):
+            self._writes.unconfirmed.clear()
             election.record_master_has_served(election.voter_bitmask(synced))
+            self._start_serving()
+        elif self._may_serve_unsynced():
+            self._start_serving()
+
+    def _start_serving(self) -> None:
+        if not self._serves:
+            self._serves = self._writes.serves = True
             self._members.founders.save()
             self._out.emit(TermBegan(self._writes.term))
 
@@ -392,6 +460,7 @@ class Majority(ForwardingPolicy):
         served, self._serves = self._serves, False
         self._elected, self._recovery, self._merging = False, None, False
         self._blocked = NO_KEYS
+        self._awaits_space = False
         self._writes.end_term()
         if served:
             self._out.emit(TermEnded(self._writes.term, reason))
@@ -443,6 +512,13 @@ class Majority(ForwardingPolicy):
             self._relays.forward_to_master(op, self._master)
         elif self._blocked and (op.partition, scan_position(op.request.key)) in self._blocked:
             self._relays.refuse(op, "no quorum", _KEY_BLOCKED)
+        elif self._disks.prevent_new_values() and not isinstance(
+            op.request, GetRequest | DeleteRequest
+        ):
+            # An attempt would leave the key unconfirmed, and fail the deletes in the same commit.
+            self._relays.refuse(op, "no quorum", _DISKS_REJECT_VALUES)
+        elif op.request.key in self._writes.unconfirmed and not _is_unconditional_delete(op):
+            self._relays.refuse(op, "no quorum", _KEY_UNCONFIRMED)
         elif self._writes.has_record(op.partition, op.request.key):
             self._execute(op)
         else:
@@ -583,6 +659,7 @@ class Majority(ForwardingPolicy):
             body.round,
             election.may_ack_master(sender),
             self._members.disks.commits,
+            has_disk_error=self._out.has_disk_error,
         )
         self._members.send(sender, ack)
 
@@ -663,16 +740,13 @@ class Majority(ForwardingPolicy):
             return
         match body:
             case HeartbeatAck():
+                self._disks.record(sender, has_error=body.has_disk_error)
                 if self._blocked:
                     self._responding_voters.add(sender)
                 self._read_index.record_ack(sender, body.round, self._out.now)
                 self._writes.on_persisted_through(sender, body.seq)
                 if body.seq and self._recovery is None and sender not in self._synced_voters:
                     self._synced_voters.add(sender)
-                    if self._serves:
-                        self._election.record_master_has_served(
-                            self._election.voter_bitmask(self._synced_voters)
-                        )
                     self._start_serving_if_ready()
                 self._finish_confirmed_reads()
             case Accepted():
@@ -689,6 +763,8 @@ class Majority(ForwardingPolicy):
         if body.promised > self._election.voted_term:
             self._enter_term(body.promised, NOBODY)
             return
+        if sender in self._election.voters:
+            self._disks.record(sender, has_error=body.has_disk_error)
         match self._election.count_vote(body, sender):
             case "could":
                 self._election.start_election(self._on_elected)
@@ -700,7 +776,7 @@ class Majority(ForwardingPolicy):
                 pass
 
     def _on_full_sync_request(self, body: CopyRequest, sender: NodeId) -> None:
-        if body.term != self._election.voted_term:
+        if body.term != self._election.voted_term or self._writes.unstored:
             return
         is_master = self._elected and self._recovery is None
         if is_master or sender == self._election.voted_candidate:
@@ -713,6 +789,13 @@ class Majority(ForwardingPolicy):
                 unreadable = self._blocked if is_master else self._election.unreadable_keys
                 self._pages.append((sender, body, _with_unreadable(page, unreadable)))
                 self._out.set_timer(("policy", "read"), self._out.now)
+
+
+def _is_unconditional_delete(op: Operation) -> bool:
+    request = op.request
+    return (
+        isinstance(request, DeleteRequest) and request.condition is None and not request.unchanged
+    )
 
 
 def _with_unreadable(page: CopyPage, keys: KeyPositions) -> CopyPage:

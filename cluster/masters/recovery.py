@@ -25,7 +25,7 @@ class Recovery:
 
     If fewer than a majority have that write, it may not have been acknowledged, so the master
     writes it again in the new term (phase 2 of Paxos, Lamport 2001, section 2.2). Clients still see
-    the write's original version. The master serves once a majority has all of these writes.
+    the write's original version. The master serves these keys once a majority has the writes.
     Recovery keeps every copy in memory, so its cost grows with the size of the store.
 
     A copy with a corrupt record doesn't count for that key. If too few copies remain, the key is

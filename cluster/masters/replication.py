@@ -239,6 +239,10 @@ class MasterWrites:
         """The writer ID inside typed values, if terms aren't unique."""
         self._writes: dict[int, _PendingWrite] = {}
         self._keys: dict[bytes, _PendingKey] = {}
+        self.unstored: dict[bytes, PutRecord] = {}
+        """Recovered records that this node's disk has rejected. They take precedence over the disk."""
+        self.unconfirmed: set[bytes] = set()
+        """Keys whose recovered record isn't known to be on a majority of disks."""
         self._archive = ReceiptArchive(config.archived_receipts_max)
         """Receipts that records dropped in this term. Those of an earlier term could belong to
         writes that were never committed.
@@ -259,6 +263,7 @@ class MasterWrites:
     def end_term(self) -> None:
         """Discard the pending writes when this node steps down. Their outcome is unknown."""
         self._writes, self._keys = {}, {}
+        self.unstored, self.unconfirmed = {}, set()
 
     def send_heartbeat(self) -> HeartbeatRound:
         """Send a heartbeat to all members and return its round number."""
@@ -273,6 +278,11 @@ class MasterWrites:
         pending = self._keys.get(key)
         if pending is not None:
             return pending.last
+        return self._latest_value(partition, key)
+
+    def _latest_value(self, partition: int, key: bytes) -> Versions:
+        if key in self.unstored:
+            return self.unstored[key].record.versions
         record = self._records.load(partition, key)
         return record.versions if record is not None else EMPTY
 
@@ -300,14 +310,14 @@ class MasterWrites:
             self._operations.finish(op, Refusal(503, "overload", detail), "not written")
             return
         key, partition, own_name = request.key, op.partition, self._out.name
-        record = self._records.load(partition, key)
-        current = record.versions if record is not None else EMPTY
+        current = self._latest_value(partition, key)
         stamp = WriteStamp(self.term, self.seq + 1, own_name)
         result = self._apply_unless_duplicate(op, request, current, stamp)
         if not isinstance(result, Versions):
             self._decline(op, result)
             return
         self.seq += 1
+        self.unstored.pop(key, None)
         pending = self._keys.setdefault(key, _PendingKey(current, 0, 0))
         pending.count += 1
         pending.newest_seq = self.seq
@@ -413,6 +423,7 @@ class MasterWrites:
         pending.count -= 1
         if committed and write.seq > pending.seq:
             pending.seq, pending.last = write.seq, write.versions
+            self.unconfirmed.discard(write.key)
         if not pending.count:
             del self._keys[write.key]
         while pending.declined and pending.declined[0][0] <= pending.seq:

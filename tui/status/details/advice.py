@@ -23,7 +23,7 @@ from tui.status.state.agreement import member_agreement
 from tui.status.state.assessment import Assessment, assess
 from tui.status.state.coverage import has_left
 from tui.status.state.diagnoses import ABSENT
-from tui.status.state.legacy_findings import disk_error_cause, has_full_disk
+from tui.status.state.legacy_findings import disk_error_cause
 from tui.status.state.masters import architecture_of
 from tui.status.state.node_states import node_states
 from tui.status.state.stability import has_unstable_link
@@ -99,8 +99,6 @@ def _storage_advice(assessment: Assessment) -> Iterator[AdviceStep]:
         node, side = assessment.view.nodes[name], assessment.side_of(name)
         if diagnosis == "disk-error":
             text = f"{name}: {describe_disk_failure(node)}."
-            if assessment.architecture == "majority" and has_full_disk(node):
-                text += " While no master serves, only enlarging helps."
             yield AdviceStep(text, action="repair-disk", nodes=[name])
         elif diagnosis == "disk-hung":
             text = f"Check the disk of {name} (`dmesg`, `iostat -x`), and restart its host if the disk stays hung."
