@@ -19,6 +19,7 @@ from cluster.runtime.storage.datadir import (
     classify_os_error,
     has_room_for,
 )
+from cluster.runtime.storage.lock_file import prepare_lock_file
 
 DAMAGE_ERRORS: Final = (lmdb.CorruptedError, lmdb.PageNotFoundError, lmdb.InvalidError)
 """The errors with which LMDB reports a damaged page or file header."""
@@ -128,6 +129,7 @@ def open_lmdb_and_tables(
         used = on_disk.stat().st_size if on_disk.exists() else 0
         if not used and not has_room_for(path, NEW_FILE_BYTES):
             raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
+        prepare_lock_file(path)
         env = lmdb.Environment(
             str(path),
             map_size=max(MAP_BYTES, used * 2),
