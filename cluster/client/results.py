@@ -93,7 +93,7 @@ class WriteResult(KeyResult):
     """The acknowledgement of a write that is stored on a quorum of replicas."""
 
     missed_read_quorum: bool = False
-    """Whether a delete could read only `w` replicas. A value that only other replicas have survives."""
+    """Whether a delete proceeded without a read quorum. A value that it couldn't read might survive."""
 
     @property
     def siblings(self) -> int:

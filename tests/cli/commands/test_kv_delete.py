@@ -32,3 +32,17 @@ def test_delete_reads_fewer_replicas_only_as_a_last_resort(monkeypatch, capsys, 
                 client.delete(key)
             assert delete(key, "-w", "1") == (0, True)
             assert not client.get(key, r=1)
+
+
+@pytest.mark.parametrize("size", [3, 5])
+def test_delete_of_a_key_that_no_reachable_node_has_warns(size: int) -> None:
+    with Simulation(size, seed=1) as cluster:
+        cluster.split("n1")
+        cluster.run(3)
+        for key in "abcdefgh":
+            cluster.client("n2").put(key, "milk")
+            assert cluster.client("n1", retry_for=0).delete(key, w=1).missed_read_quorum
+        cluster.heal()
+        cluster.run(10)
+        for key in "abcdefgh":
+            assert cluster.client("n1").get(key).value == b"milk"

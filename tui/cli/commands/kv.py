@@ -261,8 +261,8 @@ def _print_result(args: argparse.Namespace, result: KeyResult) -> ExitStatus:
         warn("\n".join(kv_stderr_lines(response, args.prog, args.key, args.at)))
     if isinstance(result, WriteResult) and result.missed_read_quorum:
         warn(
-            "warning: the read quorum was unavailable, so a value that only the unread replicas "
-            "have survives. Delete the key again when those replicas are back."
+            "warning: the read quorum was unavailable, so any value that could not be read might "
+            "survive. Check the key when reads succeed again, and repeat the delete if it exists."
         )
     if status == 404:
         warn(f"{args.prog}: key {args.key!r} not found: {parse_json(body)['detail']}")
