@@ -7,8 +7,10 @@ from __future__ import annotations
 from copy import deepcopy
 
 import pytest
+from msgspec.structs import replace
 
-from cluster.inputs import DrainCommand, LeaveCommand
+from cluster.config import LAN
+from cluster.inputs import AcceptLossCommand, DrainCommand, LeaveCommand
 from cluster.messages import DeleteRequest, GetRequest, PutRequest, ReadResponse, WriteResponse
 from cluster.sim.disk import Disk
 from cluster.values.members import MemberState, NodeId
@@ -164,3 +166,23 @@ def test_disk_restored_from_a_backup_is_rejected_and_resurrects_no_data() -> Non
         assert here.halted.older_copy
     world.start("n2", ("n1",), wipe=True)
     world.until(lambda: world.agreed() and len(world.live()) == 3, 20, "n2 with an empty disk")
+
+
+def test_peers_stop_awaiting_the_old_disk_as_soon_as_its_loss_is_accepted() -> None:
+    ring = replace(LAN.ring, replicas=1, partitions=8)
+    data = replace(LAN.data, read_quorum=1, write_quorum=1)
+    world, names = World(seed=1, config=replace(LAN, ring=ring, data=data)), NAMES[:3]
+    for name in names:
+        world.start(name, names)
+        world.run(2)
+    for key in KEYS[:10]:
+        world.call("n1", PutRequest(key, b"value"))
+    world.kill("n2")
+    world.run(1)
+    world.start("n2", names, wipe=True)
+    world.run(10)
+    assert any(node.members.replaced.member_names() for node in world.live())
+    for name in names:
+        world.call(name, AcceptLossCommand())
+        world.run(0.3)
+    assert not any(node.members.replaced.member_names() for node in world.live())
