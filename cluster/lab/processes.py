@@ -17,6 +17,7 @@ import sys
 from asyncio.subprocess import PIPE
 from collections import deque
 from collections.abc import Awaitable, Callable
+from contextlib import suppress
 from pathlib import Path
 from typing import Final, TypeVar
 
@@ -29,6 +30,7 @@ from cluster.config import ArchitectureConfig, RingConfig
 from cluster.lab.fork_server import ForkServer, can_fork
 from cluster.lab.lab_facts import LabError
 from cluster.runtime.child_start import start_child
+from cluster.runtime.node_log import STANDARD_ERROR, names_standard_error
 from cluster.runtime.process import (
     READY_WITHIN_S,
     ChildProcess,
@@ -147,7 +149,7 @@ class NodeLaunchOptions(Struct, frozen=True):
     replicas: int = RingConfig().replicas
     """Replication factor, which must be the same on every node of a cluster."""
     log: str = ""
-    """Value of the node's `--log` option."""
+    """Value of the node's `--log` option. The lab relays a log that is meant for its own standard error."""
     rooms: str = ""
     """Value of the node's `--rooms` option."""
     partitions: int = 0
@@ -180,7 +182,7 @@ class NodeLaunchOptions(Struct, frozen=True):
         if self.demo_rooms is not None:
             command += ["--demo-rooms", str(self.demo_rooms)]
         if self.log:
-            command += ["--log", self.log]
+            command += ["--log", "/dev/stderr" if names_standard_error(self.log) else self.log]
         if self.rooms:
             command += ["--rooms", self.rooms]
         if self.architecture.kind != "masterless":
@@ -271,7 +273,8 @@ def new_fork_server(*, inherit_modules: bool = False) -> ForkServer | None:
     return ForkServer(node_environment(), inherit_modules=inherit_modules) if can_fork() else None
 
 
-async def _read_last_lines(stream: asyncio.StreamReader) -> deque[str]:
+async def _read_last_lines(stream: asyncio.StreamReader, *, relays_log: bool) -> deque[str]:
+    """Return the last lines of a node's error output that haven't been printed."""
     lines: deque[str] = deque(maxlen=LINES_KEPT)
     while True:
         try:
@@ -280,7 +283,10 @@ async def _read_last_lines(stream: asyncio.StreamReader) -> deque[str]:
             continue  # Skip a line that exceeds the buffer.
         if not line:
             return lines
-        if text := line.decode("utf-8", "replace").strip():
+        if relays_log and not line.startswith(b"masterless: "):  # The caller reports a fatal error.
+            with suppress(OSError):
+                os.write(STANDARD_ERROR, line)
+        elif text := line.decode("utf-8", "replace").strip():
             lines.append(text)
 
 
@@ -307,7 +313,9 @@ async def start_node(
     register_pid(process.pid)
     assert process.stdout is not None
     assert process.stderr is not None
-    errors = asyncio.get_running_loop().create_task(_read_last_lines(process.stderr))
+    errors = asyncio.get_running_loop().create_task(
+        _read_last_lines(process.stderr, relays_log=names_standard_error(launch.log))
+    )
     line = b""
     try:
         async with asyncio.timeout(READY_WITHIN_S):

@@ -52,7 +52,7 @@ TOO_MANY_FILES_ERRNOS: Final = (errno.EMFILE, errno.ENFILE)
 FILES_EVERY_S: Final = 1.0
 """Seconds between checks that the process can still open a file."""
 
-_STANDARD_ERROR: Final = 2
+STANDARD_ERROR: Final = 2
 _ESCAPES: Final = {
     **{code: f"\\x{code:02x}" for code in (*range(0x20), *range(0x7F, 0xA0))},
     ord("\t"): "\t",
@@ -72,12 +72,12 @@ class _EscapingFormatter(logging.Formatter):
         return escape_log_entry(super().format(record))
 
 
-def _names_standard_error(path: str) -> bool:
+def names_standard_error(path: str) -> bool:
     """Return whether a path leads to standard error. The ordinary name of a file doesn't count,
     because that file must still be rotated.
     """
     try:
-        is_same = os.path.samestat(os.stat(path), os.fstat(_STANDARD_ERROR))
+        is_same = os.path.samestat(os.stat(path), os.fstat(STANDARD_ERROR))
         return is_same and not stat.S_ISREG(os.lstat(path).st_mode)
     except OSError:
         return False
@@ -97,9 +97,9 @@ class BoundedLogFile:
     def __init__(self, path: str) -> None:
         """Open the file for appending. Raise `OSError` if it is not writable."""
         self._path = os.path.abspath(path)
-        self.is_standard_error = _names_standard_error(self._path)
+        self.is_standard_error = names_standard_error(self._path)
         if self.is_standard_error:
-            self._last_descriptor = _STANDARD_ERROR
+            self._last_descriptor = STANDARD_ERROR
             return
         self._last_descriptor = os.open(
             self._path, os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_CLOEXEC, 0o666

@@ -342,3 +342,22 @@ def test_node_that_waits_for_dns_logs_that_and_refuses_connections(tmp_path: Pat
             assert process.poll() is None
         finally:
             process.kill()
+
+
+@pytest.mark.slow
+@pytest.mark.real
+def test_up_prints_each_log_line_of_its_nodes_once(tmp_path: Path) -> None:
+    program = [sys.executable, "-m", "masterless", "up", "2", "--json", "--data", tmp_path]
+    program += ["--log", "/dev/stderr", "--exit-on-eof"]
+    pipe = subprocess.PIPE
+    with subprocess.Popen(program, stdin=pipe, stdout=pipe, stderr=pipe, text=True) as up:
+        assert up.stdout is not None
+        assert up.stdout.readline()
+        _, log = up.communicate()
+    assert [log.count(str(tmp_path / name)) for name in ("n1", "n2")] == [1, 1]
+
+    identity = tmp_path / "n1" / "node.json"
+    identity.write_text("damaged")
+    with subprocess.Popen(program, stdin=pipe, stderr=pipe, text=True) as up:
+        assert up.stderr is not None
+        assert up.stderr.read().count(str(identity)) == 1
