@@ -7,6 +7,7 @@ from functools import partial
 
 import pytest
 from msgspec import json
+from msgspec.structs import replace
 
 from cluster.config import DEMO, LAN, MS
 from tests.tui.truth.drill.cluster import SERVED, DrillCluster, Vantage
@@ -108,6 +109,13 @@ def test_only_a_node_without_its_disk_has_returned_empty(architecture) -> None:
     )
     assert [each.nodes for each in status.notices if each.word == "returned-empty"] == [["n3"]]
     assert status.fine
+
+
+def test_demo_has_no_advice_for_a_node_that_returned_empty() -> None:
+    cluster = cluster_after("kill n3", "replace n3")
+    view = cluster.view_from(ALL, is_dashboard=True)
+    assert advice_steps(view, cluster.now)
+    assert not advice_steps(replace(view, launcher="demo"), cluster.now)
 
 
 @pytest.mark.slow
