@@ -2,18 +2,23 @@
 
 from __future__ import annotations
 
+import shlex
+from functools import partial
 from random import Random
 
 import pytest
 from msgspec.structs import replace
 
+import masterless
 from cluster.analysis.linearizability.check import check_linearizable, with_final_reads
+from cluster.client.errors import ClientError
 from cluster.config import SECOND
 from cluster.inputs import Input, Persisted, ProcessMeasured
 from cluster.messages import DeleteRequest, Precondition
 from cluster.sim.disk import Disk
 from cluster.sim.simulator import NO_SPACE, Host, World
 from cluster.values.versions import has_value
+from masterless import Simulation
 from tests.masters.register_storm import FOUNDERS, KEYS, Storm
 from tests.masters.three_voters import THREE, ThreeVoters
 
@@ -124,6 +129,26 @@ def test_deleted_recovered_write_does_not_return(cluster: SmallDisks) -> None:
     cluster.wait(3)
     assert cluster.get("n3", "c") == ""
     assert cluster.put("n3", "d", "new") == "ok"
+
+
+@pytest.mark.wording
+def test_advised_command_deletes_a_key_that_cannot_be_read(monkeypatch: pytest.MonkeyPatch) -> None:
+    with Simulation(3, seed=1, architecture="majority") as cluster:
+        client = partial(cluster.client, "n1", retry_for=0)
+        monkeypatch.setattr("tui.cli.commands.kv.connect", lambda _: client())
+        for name in ("n2", "n3"):
+            cluster._world.host(name).disk.capacity = 0
+        with pytest.raises(ClientError):
+            client().put("KEY", "value")
+        cluster.kill("n3")
+        cluster.kill("n1")
+        cluster.start("n1")
+        cluster.run(5)
+        with pytest.raises(masterless.RequestError) as refusal:
+            client().get("KEY")
+        _, command, _ = refusal.value.detail.split("`")
+        assert masterless.main([*shlex.split(command), "--at", "127.0.0.1:1"]) == 0
+        assert not client().get("KEY")
 
 
 def test_larger_disks_of_a_majority_suffice(cluster: SmallDisks) -> None:

@@ -124,7 +124,7 @@ def to_command_error(address: str, error: ClientError) -> CommandError:
     if error.code in _QUORUM_ERRORS:
         from tui.keys import PROGRAM
 
-        advice = f"Run `{PROGRAM} status {address}` to see which nodes are unreachable."
+        advice = f"Run `{PROGRAM} status {address}` to see which nodes are unreachable or failing."
         message = f"{message.rstrip('.')}. {advice}"
     return CommandError(message, EXIT_USAGE if error.status < 500 else EXIT_FAILURE, "rejected")
 
