@@ -32,8 +32,13 @@ def architecture_of(view: ClusterView) -> ArchitectureName:
     return "masterless" if len(masterless) > others.count(kind) else kind
 
 
+def claims_to_lead(node: NodeView) -> bool:
+    """Return whether a node reports that it is master, and its options allow it to serve."""
+    return node.rule.leads and not node.has_wrong_options
+
+
 def master_status_of(view: ClusterView, node: NodeView, now: int) -> Mastership:
-    if not node.rule.leads or node.process == "gone" or node.departed:
+    if not claims_to_lead(node) or node.process == "gone" or node.departed:
         return ""
     if is_live(node, now):
         return "acting"
@@ -50,7 +55,7 @@ def master_role(view: ClusterView, node: NodeView, now: int) -> MasterRole:
         return "master" if status == "acting" else "silent master"
     if node.name in acting_masters(view, now):
         return "master"
-    if node.rule.leads:
+    if claims_to_lead(node):
         return "former master"
     if not node.reported_at and any(span.node == node.name for span in view.court.terms):
         return "former master"  # The node failed before the dashboard connected.
@@ -59,7 +64,7 @@ def master_role(view: ClusterView, node: NodeView, now: int) -> MasterRole:
 
 def leaders(view: ClusterView, now: int) -> tuple[NodeId, ...]:
     """Return the live nodes that act as master."""
-    return tuple(n.name for n in view.nodes.values() if n.rule.leads and is_live(n, now))
+    return tuple(n.name for n in view.nodes.values() if claims_to_lead(n) and is_live(n, now))
 
 
 def acting_masters(view: ClusterView, now: int) -> tuple[NodeId, ...]:

@@ -176,3 +176,15 @@ def test_a_discard_that_a_full_disk_rejects_is_not_counted() -> None:
     assert cluster.world.run_until(has_counted, 5_000_000)
     host.disk.full = True  # A count that is only queued would now be undone.
     assert not cluster.world.run_until(lambda: not has_counted(), 1_000_000)
+
+
+@pytest.mark.wording
+def test_full_disk_of_the_only_node_is_an_alarm() -> None:
+    cluster = cluster_after(nodes=1, architecture="single")
+    cluster.world.host("n1").disk.full = True
+    cluster.simulation.run(0.5)
+    assert [node.state for node in status_of(cluster).nodes] == ["refusing"]
+    assert not status_of(cluster).fine
+    view = cluster.view_from(ALL, is_dashboard=True)
+    text = "\n".join(paint_screen("home", Scene(view, cluster.now), 120, 36).lines())
+    assert "No recovery is running." in text

@@ -165,8 +165,10 @@ def _several_masters_finding(assessment: Assessment) -> Finding:
     short = f"{count} masters accept writes"
     effect = client_effect(assessment)
     if not set(masters).issubset(effect.writing):
-        text = f"{count} masters{age}: {joined(masters)}. {effect.short}"
-        short = f"There are {count.lower()} masters. {effect.short}"
+        text = f"{count} masters{age}: {joined(masters)}"
+        short = f"There are {count.lower()} masters"
+        if effect.short:
+            text, short = f"{text}. {effect.short}", f"{short}. {effect.short}"
     return info_finding("several-masters", text, short, subcode="all-write", nodes=masters)
 
 
