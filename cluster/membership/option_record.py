@@ -19,6 +19,7 @@ class _SavedOptions(msgspec.Struct, frozen=True, array_like=True):
     options: str
     rank: int
     peers: tuple[Address, ...] = ()
+    is_rejected_joiner: bool = False
 
 
 class OptionRecord:
@@ -31,6 +32,8 @@ class OptionRecord:
         self.options, self.rank = options, rank
         self.peers: tuple[Address, ...] = ()
         """The addresses of the peers of a `single` node, which saves no member list."""
+        self.is_rejected_joiner = False
+        """Whether the node joined empty with other options than these, and hasn't served since."""
         self.is_unsaved = False
 
     def try_load(self, records: Records) -> bool:
@@ -39,11 +42,15 @@ class OptionRecord:
         if saved is None:
             return False
         self.options, self.rank, self.peers = saved.options, saved.rank, saved.peers
+        self.is_rejected_joiner = saved.is_rejected_joiner
         return True
 
-    def set_options(self, options: str, rank: int, *, is_urgent: bool) -> None:
-        if (options, rank) != (self.options, self.rank):
-            self.options, self.rank = options, rank
+    def set_options(
+        self, options: str, rank: int, *, is_urgent: bool, is_rejected_joiner: bool = False
+    ) -> None:
+        new = options, rank, is_rejected_joiner
+        if new != (self.options, self.rank, self.is_rejected_joiner):
+            self.options, self.rank, self.is_rejected_joiner = new
             self.save(is_urgent=is_urgent)
 
     def set_peers(self, peers: tuple[Address, ...], *, is_urgent: bool) -> None:
@@ -56,7 +63,8 @@ class OptionRecord:
         has_commit = any(isinstance(effect, Persist) for effect in self._out.effects)
         self.is_unsaved = not (is_urgent or has_commit)
         if not self.is_unsaved:
-            blob = msgspec.msgpack.encode(_SavedOptions(self.options, self.rank, self.peers))
+            saved = _SavedOptions(self.options, self.rank, self.peers, self.is_rejected_joiner)
+            blob = msgspec.msgpack.encode(saved)
             self._out.persist((PutMeta(SAVED_OPTIONS, blob),), self._on_stored)
 
     def _on_stored(self, error: str) -> None:

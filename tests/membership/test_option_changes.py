@@ -1,4 +1,4 @@
-"""Tests that keys and deletes survive several deliberate changes of a cluster's options."""
+"""Tests of clusters whose options change several times, deliberately or by mistake."""
 
 from __future__ import annotations
 
@@ -6,12 +6,25 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.config import LAN, Config
+from cluster.inputs import SnapshotQuery
 from cluster.messages import DeleteRequest, GetRequest, PutRequest
 from cluster.values.versions import has_value
-from tests.membership.reconfigured import ALL, ARCHITECTURES, formed, options, start
+from tests.membership.reconfigured import (
+    ALL,
+    ARCHITECTURES,
+    acknowledged_writes,
+    formed,
+    options,
+    out_of_service,
+    start,
+)
 from tests.world import World
+from tui.cli.text.status_report import Status, build_status
+from tui.fold.fold import fold
+from tui.view.model import ClusterView
 
 OPTIONS = {**ARCHITECTURES, "two-replicas": options(replicas=2)}
+JOINERS = options("failover", ("n2", "n3"))
 
 
 def with_slow_repair(name: str) -> Config:
@@ -42,3 +55,52 @@ def test_node_that_regains_partitions_does_not_serve_its_old_copies(middle, last
         world.run(3)
         found = {key: has_value(world.call("n2", GetRequest(key)).versions) for key in exists}
         assert found == exists
+
+
+@pytest.fixture(params=[options(replicas=1), ARCHITECTURES["single"]], ids=["masterless", "single"])
+def rejected(request: pytest.FixtureRequest) -> World:
+    """Return a cluster whose founder n1 has rejected the empty joiners n2 and n3."""
+    world = formed(1, request.param)
+    start(world, JOINERS, "n2", "n3")
+    world.run(3)
+    assert out_of_service(world) == {"n2", "n3"}
+    return world
+
+
+def test_rejected_joiners_do_not_take_over_while_the_founder_is_down(rejected: World) -> None:
+    rejected.kill("n1")
+    start(rejected, JOINERS, "n2", "n3")
+    assert not acknowledged_writes(rejected, ("n2", "n3"), 8)
+    start(rejected, None, "n1")
+    rejected.run(3)
+    assert out_of_service(rejected) == {"n2", "n3"}
+
+
+def test_founder_can_adopt_the_options_of_rejected_joiners(rejected: World) -> None:
+    start(rejected, JOINERS, "n1")
+    rejected.run(3)
+    assert not out_of_service(rejected)
+
+
+def test_corrected_joiners_can_later_change_the_options(rejected: World) -> None:
+    start(rejected, None, "n2", "n3")
+    rejected.run(3)
+    rejected.kill("n1")
+    start(rejected, JOINERS, "n2", "n3")
+    rejected.run(5)
+    assert not out_of_service(rejected)
+
+
+def status_of(world: World) -> Status:
+    snapshots = [world.call(node.name, SnapshotQuery()) for node in world.live()]
+    return build_status(fold(ClusterView(), snapshots), world.now)
+
+
+def test_status_does_not_adopt_the_view_of_wrong_nodes() -> None:
+    world = formed(3, ARCHITECTURES["single"])
+    start(world, options("single", ("n2",)), "n1", "n2")
+    world.run(3)
+    nodes = status_of(world).nodes
+    assert [node.label == "alive" for node in nodes] == [False, False, True]
+    assert [(node.share, node.keys) for node in nodes] == [(1, 1), (0, 0), (0, 0)]
+    assert not any(node.rule.leads for node in nodes)
