@@ -30,7 +30,6 @@ from cluster.config import ArchitectureConfig, RingConfig
 from cluster.lab.fork_server import ForkServer, can_fork
 from cluster.lab.lab_facts import LabError
 from cluster.runtime.child_start import start_child
-from cluster.runtime.node_log import STANDARD_ERROR, names_standard_error
 from cluster.runtime.process import (
     READY_WITHIN_S,
     ChildProcess,
@@ -39,6 +38,7 @@ from cluster.runtime.process import (
     kill_child,
     send_signal,
 )
+from cluster.runtime.standard_error import STANDARD_ERROR, names_standard_error
 from cluster.undecodable import UNDECODABLE
 from cluster.values.members import Address, NodeId, natural_sort_key
 

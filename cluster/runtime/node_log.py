@@ -29,6 +29,7 @@ from cluster.facts import (
     StallNoticed,
     SuspicionRefuted,
 )
+from cluster.runtime.standard_error import STANDARD_ERROR, names_standard_error
 from cluster.values.members import MemberState
 
 if TYPE_CHECKING:
@@ -52,7 +53,6 @@ TOO_MANY_FILES_ERRNOS: Final = (errno.EMFILE, errno.ENFILE)
 FILES_EVERY_S: Final = 1.0
 """Seconds between checks that the process can still open a file."""
 
-STANDARD_ERROR: Final = 2
 _ESCAPES: Final = {
     **{code: f"\\x{code:02x}" for code in (*range(0x20), *range(0x7F, 0xA0))},
     ord("\t"): "\t",
@@ -70,17 +70,6 @@ def escape_log_entry(text: str) -> str:
 class _EscapingFormatter(logging.Formatter):
     def format(self, record: logging.LogRecord) -> str:
         return escape_log_entry(super().format(record))
-
-
-def names_standard_error(path: str) -> bool:
-    """Return whether a path leads to standard error. The ordinary name of a file doesn't count,
-    because that file must still be rotated.
-    """
-    try:
-        is_same = os.path.samestat(os.stat(path), os.fstat(STANDARD_ERROR))
-        return is_same and not stat.S_ISREG(os.lstat(path).st_mode)
-    except OSError:
-        return False
 
 
 class BoundedLogFile:
