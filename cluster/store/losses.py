@@ -166,9 +166,9 @@ class Losses:
     # --- closing records ----------------------------------------------------------------------
 
     def accept(self, partitions: Iterable[int]) -> None:
-        """Close the losses of these partitions at an operator's request."""
+        """Close the losses of these partitions at an operator's request. The caller announces that."""
         losses = [loss for partition in partitions for loss in self.of(partition) if loss.is_open]
-        self._publish([replace(loss, accepted=True) for loss in losses])
+        self.merge(tuple(replace(loss, accepted=True) for loss in losses))
 
     def on_push_pull(self, losses: tuple[Loss, ...] | None, sender: NodeId) -> None:
         """Merge a peer's records. A node of an earlier release sends None and never confirms that
