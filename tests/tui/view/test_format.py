@@ -81,8 +81,8 @@ def test_names_are_shortened_to_their_distinct_part() -> None:
         "host:7002": "7002",
     }
     assert abbreviate_names(["same-name-1", "same-name-2"], 3) == {
-        "same-name-1": "1",
-        "same-name-2": "2",
+        "same-name-1": "s1",
+        "same-name-2": "s2",
     }
     assert [*abbreviate_names(["depot@10.77.0.1", "depot@10.77.0.2"], 8).values()] == [".1", ".2"]
     assert [*abbreviate_names(["r27001", "r27003"], 5).values()] == ["27001", "27003"]

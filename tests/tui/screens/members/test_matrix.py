@@ -108,8 +108,8 @@ def test_long_names_are_shortened_to_their_distinct_part() -> None:
     assert abbreviate_names(ports, 4) == dict(zip(ports, ("7001", "7002"), strict=True))
     assert abbreviate_names(["n1", "n2"], 4) == {"n1": "n1", "n2": "n2"}
     assert abbreviate_names(["alpha-1@h", "alpha-2@h"], 3) == {
-        "alpha-1@h": "1",
-        "alpha-2@h": "2",
+        "alpha-1@h": "a1",
+        "alpha-2@h": "a2",
     }
     assert abbreviate_names(["alpha-1x", "aorta-1x"], 2) == {}
 
