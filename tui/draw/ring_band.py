@@ -96,6 +96,8 @@ class RingGeometry(NamedTuple):
     """The ratio of the ring's height to its width."""
     has_slices: bool = False
     """Whether the ring contains the names of replicas, which need a thin band."""
+    is_thin: bool = False
+    """Whether the band is thin although it has no slices."""
 
     @property
     def radius(self) -> float:
@@ -108,7 +110,7 @@ class RingGeometry(NamedTuple):
 
     @property
     def thickness(self) -> float:
-        if self.has_slices:
+        if self.has_slices or self.is_thin:
             return min(6.0, max(2.5, self.radius / 8.5))
         if self.is_wide:
             return min(8.0, max(3.6, self.radius / 6))

@@ -32,6 +32,7 @@ _PANELS_JUDGED_ELSEWHERE: Final = ("4 Messages", "5 Recovery", "6 Events", "Why 
 _JUDGED_ELSEWHERE: Final = (
     r"(?m)^ *(?:ops/s|hints) .*",  # test_figures_are_true.py
     r"\d+ hints? for",  # test_figures_are_true.py
+    r"\d+ more(?:, [\d–]+ each)?",  # test_owners_are_true.py
     r"\d+%(?=  replicas)",  # test_busiest_keys.py
 )
 _SCALES: Final = (
@@ -163,18 +164,25 @@ class NumberJudge:
                 set(re.findall(r"n\d", names)) == set(owners[n])
             ),
             r"(?:partition +|─▶  |◆ )(\d+)(?=\s)": lambda n: n == partition,
-            count + r"(?:have|has|with) (?:only )?(\d) replicas": lambda n, m: n == up[m],
+            r"\b(\d+)(?::|(?: partitions?)? ha(?:ve|s)) (\d) of (\d)": lambda n, m, wanted: (
+                (n, wanted) == (up[m], replicas)
+            ),
+            count + r"(?:have|has|with) (\d) (?:replicas|up)": lambda n, m: n == up[m],
+            r"(n\d)(?: received| got|:) (\d+) of (\d+)": lambda name, n, m: (
+                (n, m) == (self.owned[name] - owned_before[name], total)
+            ),
+            r"(n\d) +(?:▇+╌*|╌+) +(\d+)(?![\d ]*\(| replica)": lambda name, n: (
+                n == self.owned[name]
+            ),
             r"(\d+) (?:of \d+ )?degraded": lambda n: n == len(owners) - up[replicas],
             count + r"(?:of \d+ |are )?divided": lambda n: n == divided,
             count + r"(?:are stored |is stored )?on one side": lambda n: n == len(owners) - divided,
-            count + "did not move": lambda n: n == gains.count(0),
             r"(\d+) of (\d+) (?:replicas|moved)": lambda n, m: (n, m) == (sum(gains), total),
-            count + "(?:moved|have a new)": lambda n: n == len(owners) - gains.count(0),
             r"^ (n\d) [^\d\n]+(\d+)(?: replicas?)? \(([+-]\d+)\)": lambda name, n, change: (
                 n == self.owned[name] == owned_before[name] + int(change)
             ),
             r"^ (n\d) [^\d\n]+ (\d+)(?: replicas?)? *$": lambda name, n: n == self.owned[name],
-            r"^ *partitions  (.*)": self._is_row_of_partitions,
+            r"^ *replicas  +(\d.*)": self._is_row_of_partitions,
             r"(n\d) holds (\d+) of (\d+)": lambda name, n, m: (
                 (n, m) == (self.owned[name], len(owners))
             ),

@@ -23,6 +23,7 @@ DEMO = {"partitions": 8, "profile": "interactive"}
 RUNS = {
     "demo": (5, DEMO, [(2,), ("kill n4", 4), ("start n4", 4), ("split n1,n2", 9)]),
     "join": (4, DEMO, [("add", 3)]),
+    "large join": (5, {}, [(5, "add", 3)]),
     "removal": (7, {}, [(2,), ("kill n4", 4), (7,)]),
 }
 
@@ -105,7 +106,7 @@ def test_the_progress_of_a_transfer_is_true() -> None:
         }
         for tab, pattern in (
             ("ring", r"│ n5 \D+(\d+) of (\d+)"),
-            ("home", r"│ *partitions  .* (\d+) of (\d+)"),
+            ("home", r"n5 ▇*▒+ +(\d+)/(\d+)"),
         ):
             text = "\n".join(paint_screen(tab, cluster.scene, 200, 55).lines())
             for done, total in re.findall(pattern, text):

@@ -32,5 +32,5 @@ def paint_node_table(frame: Frame, scene: Scene, box: Box) -> None:
     status, role = membership_status(scene)
     inner = paint_panel(frame, box, "Nodes", subtitle=subtitle, status=status, status_role=role)
     if names and rows > 0:
-        members = summarize_members(scene, max(4, min(LABEL_WIDTH, box.width // 3)))
+        members = summarize_members(scene, max(LABEL_WIDTH, box.width // 4))
         paint_table(frame, members, inner, names, with_views=False)

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import Final
 
+from msgspec.structs import replace
+
 from tui.draw.frame import Frame
 from tui.draw.panel import Box
 from tui.scene import Scene
@@ -14,7 +16,12 @@ from tui.screens.members.gossip_tree import latest_membership_change, paint_goss
 from tui.screens.members.node_table import node_table_height, paint_node_table
 from tui.screens.observed.groups import group_panels_total_height, paint_membership_groups
 from tui.screens.overview.membership_panel import TABLE_MIN_WIDTH
-from tui.screens.panels.matrix_tiles import FIXED_ROWS, narrowest_matrix_width, paint_matrix_panel
+from tui.screens.panels.matrix_tiles import (
+    FIXED_ROWS,
+    heading_width,
+    narrowest_matrix_width,
+    paint_matrix_panel,
+)
 from tui.status.state.system import engine_info
 
 _SIDE_BY_SIDE_WIDTH: Final = 100
@@ -23,6 +30,7 @@ _TREE_HEIGHT_MIN: Final = 7
 _TABLE_FROM: Final = Box(0, 0, 80, 18)
 """Size from which the tab always has the table, even if the gossip tree must then be narrow."""
 _NARROW_TREE_WIDTHS: Final = range(28, 42)
+_LABEL_WIDTH_MIN: Final = 3
 _PANEL_HEIGHT_MIN: Final = 4
 
 
@@ -34,8 +42,6 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
         _paint_cluster_and_group_matrices(frame, scene, box)
         return frame
     box, table = box.split_bottom(_table_height(scene, box))
-    if table.height:
-        paint_node_table(frame, scene, table)
     if width >= _SIDE_BY_SIDE_WIDTH:
         matrix, rest = box.split_left(box.width - max(_SIDE_WIDTH_MIN, box.width * 9 // 25))
     elif table.height and box.height < FIXED_ROWS + len(scene.view.nodes) + _TREE_HEIGHT_MIN:
@@ -46,6 +52,10 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
         spare = box.height - FIXED_ROWS - len(scene.view.nodes)
         rows = min(spare, max(_TREE_HEIGHT_MIN, box.height // 3))
         matrix, rest = box.split_bottom(rows if rows >= _PANEL_HEIGHT_MIN else 0)
+    if engine_info(scene.view) is None:
+        scene = replace(scene, label_width=max(_LABEL_WIDTH_MIN, heading_width(scene, matrix)))
+    if table.height:
+        paint_node_table(frame, scene, table)
     paint_matrix_panel(frame, scene, matrix)
     _paint_latest_member_change(frame, scene, rest)
     return frame

@@ -14,7 +14,7 @@ from typing import Final
 from cluster.values.members import UNKNOWN_ADDRESS
 from cluster.values.snapshot import PORT_LABEL, SHELL_LABEL
 from tui.draw.frame import Frame
-from tui.draw.panel import Box, RemainingBox, paint_panel
+from tui.draw.panel import Box, RemainingBox, first_fitting, paint_panel
 from tui.scene import Scene
 from tui.screens.node.data_panel import LabelledValue, paint_fields, storage_fields, wrap_fields
 from tui.screens.overview.cards import card_labels, paint_cards
@@ -57,7 +57,8 @@ def paint_card_panel(frame: Frame, scene: Scene, box: Box, node: NodeView) -> Re
         legend=[[("y", "accent"), (f" copies the {address}", "muted")]] * can_copy,
     )
     if has_card and inner.height >= card_rows:
-        label = short_node_labels(scene, card_width - 2)[node.name]
+        short = short_node_labels(scene, card_width - 2)[node.name]
+        label = first_fitting([node.name], card_width - 2) or short
         column = Column((node.name,), label, inner.x + gutter, card_width)
         layout = ColumnLayout(Box(inner.x, 0, max(0, gutter - 1), 0), (column,), ())
         height = card_rows + 2 * (inner.height >= card_rows + 2)

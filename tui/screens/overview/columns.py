@@ -10,7 +10,7 @@ from tui.draw.panel import Box
 from tui.scene import Scene
 from tui.screens.overview.pictured_nodes import PicturedNodes, present_nodes
 from tui.screens.panels.parts import filtered_nodes
-from tui.screens.panels.ring_state import ring_state, short_node_labels
+from tui.screens.panels.ring_state import fitting_node_labels, ring_state, short_node_labels
 from tui.view.text_width import clip, text_width
 
 PITCH_MIN: Final = 8
@@ -40,6 +40,8 @@ class Column(NamedTuple):
     width: int
     """The width of the card."""
     counts_others: bool = False
+    short_label: str = ""
+    """The name for a text that has no room for `label`."""
 
     @property
     def centre(self) -> int:
@@ -97,6 +99,7 @@ def lay_out_columns(
     others_pitch = min(pitch, (width - gutter - pitch * len(shown)) // max(1, counters))
     gap = 1 if pitch < 16 else 2
     labels = _column_labels(scene, max(2, pitch - gap - 2))
+    short_labels = short_node_labels(scene)
     columns: list[Column] = []
     walls: list[int] = []
     x = box.x + gutter
@@ -105,7 +108,9 @@ def lay_out_columns(
             walls.append(x)
             x += lane
         for name in filter(shown.__contains__, side):
-            columns.append(Column((name,), labels.get(name, name), x + 1, pitch - gap))
+            label = labels.get(name, name)
+            short = short_labels.get(name, name) if label == name else label
+            columns.append(Column((name,), label, x + 1, pitch - gap, short_label=short))
             x += pitch
         if others := tuple(name for name in side if name not in shown):
             columns.append(Column(others, f"+{len(others)}", x + 1, others_pitch - 1, True))
@@ -119,7 +124,9 @@ def lay_out_columns(
 
 def _column_labels(scene: Scene, width: int) -> dict[str, str]:
     """Return distinct labels. Names without distinct abbreviations are numbered in their order."""
-    labels = short_node_labels(scene, width)
+    labels = fitting_node_labels(scene, width)
+    if max(map(text_width, labels.values()), default=0) > width:
+        labels = short_node_labels(scene, width)
     if all(text_width(label) <= width + 1 for label in labels.values()):
         return labels
     return {

@@ -153,6 +153,20 @@ def _longest_shaft(layout: ColumnLayout, spans: Sequence[Span]) -> range:
     return max((range(a + 1, b) for a, b in pairwise(sorted(stops))), key=len)
 
 
+def is_hint_arrow(step: Step) -> bool:
+    """Return whether a step sends a write to a fallback node, with a remark about the absent node."""
+    remark = step.remark
+    if remark is None or remark.meaning is None:
+        return False
+    return remark.meaning.kind == "fallback" and remark.role == step.role
+
+
+def with_remark_on_arrow(layout: ColumnLayout, step: Step, remark: Remark) -> Step | None:
+    """Return the step with a label that ends with the remark, or None if that doesn't fit."""
+    merged = step._replace(labels=(f"{step.labels[0]} {remark.labels[-1]}",), remark=None)
+    return merged if _arrow_label(layout, merged, spans_of(layout, step)) else None
+
+
 def remark_label(layout: ColumnLayout, step: Step) -> Label | None:
     """Return the remark beside the end of an arrow, or None if it needs a row of its own."""
     remark, spans = step.remark, spans_of(layout, step)
@@ -167,7 +181,11 @@ def remark_label(layout: ColumnLayout, step: Step) -> Label | None:
     padded = " {} "
     if not remark.is_decision:  # Without a fill, a long remark would seem to be the next node's.
         between = _room_between_lifelines(layout, step, x)
-        room = min(room, _OVERHANG + (between.stop - x if is_right else x - between.start + 1))
+        distance = between.stop - x if is_right else x - between.start + 1
+        room = min(room, distance + _OVERHANG)
+        if is_hint_arrow(step):
+            # Any node could be the fallback, so only the shortest wording may leave its column.
+            room = min(room, distance - 1, max(distance // 2, text_width(remark.labels[-1]) + 1))
         padded = " {}" if is_right else "{} "
     if text := first_fitting([padded.format(text) for text in remark.labels], room):
         return Label(x + 1 if is_right else x - text_width(text), text, _style_of(remark))

@@ -8,7 +8,12 @@ from typing import Final
 
 from cluster.values.members import NodeId
 from tui.screens.overview.columns import ColumnLayout
-from tui.screens.overview.step_labels import remark_label, spans_of
+from tui.screens.overview.step_labels import (
+    is_hint_arrow,
+    remark_label,
+    spans_of,
+    with_remark_on_arrow,
+)
 from tui.status.details.write_steps import (
     Remark,
     Step,
@@ -83,13 +88,17 @@ def spread(steps: Sequence[Step], rows: int) -> tuple[Step, ...]:
 
 def _with_column_labels(layout: ColumnLayout, step: Step) -> Step:
     """Return a step that names the nodes as their columns do. A client's arrow names a key instead."""
-    labels = {each.nodes[0]: each.label for each in layout.columns if not each.counts_others}
-    if has_client([step]) or all(name == label for name, label in labels.items()):
+    columns = {each.nodes[0]: each for each in layout.columns if not each.counts_others}
+    if has_client([step]) or all(name == each.short_label for name, each in columns.items()):
         return step
-    names = re.compile(rf"(?<!\S)({'|'.join(map(re.escape, labels))})(?![\w.-])")
+    names = re.compile(rf"(?<!\S)({'|'.join(map(re.escape, columns))})(?![\w.-])")
 
     def shorten(texts: tuple[str, ...]) -> tuple[str, ...]:
-        return tuple(names.sub(lambda name: labels[NodeId(name[0])], text) for text in texts)
+        variants: list[str] = []
+        for text in texts:
+            variants.append(names.sub(lambda name: columns[NodeId(name[0])].label, text))
+            variants.append(names.sub(lambda name: columns[NodeId(name[0])].short_label, text))
+        return tuple(dict.fromkeys(variants))
 
     return step._replace(
         labels=shorten(step.labels),
@@ -143,6 +152,8 @@ def _rows_of(layout: ColumnLayout, step: Step) -> Iterator[Step]:
     mark = Step(marks=(step.remark,))
     if not spans_of(layout, step):
         yield mark._replace(margin=step.margin)
+    elif is_hint_arrow(step) and (merged := with_remark_on_arrow(layout, step, step.remark)):
+        yield merged
     elif step.remark.is_decision and step.is_reply:  # The reply reports the decision.
         yield from (mark, step._replace(remark=None))
     else:

@@ -18,7 +18,7 @@ from tui.status.state.agreement import MemberViews, disagrees_with_majority, mem
 from tui.status.state.coverage import has_left
 from tui.status.state.masters import architecture_of
 from tui.status.state.member_views import agreeing_peer_counts
-from tui.status.state.system import has_suspect_state
+from tui.status.state.system import engine_info, has_suspect_state
 from tui.view.format import abbreviate_name, abbreviate_names, join_spaced
 from tui.view.model import NodeView
 from tui.view.text_width import clip, fitting_suffix, text_width
@@ -29,6 +29,8 @@ _FIXED_COLUMNS: Final = 10
 """Columns of a narrow panel besides the tiles: the border and the row names."""
 _TILE_WIDTH_MAX: Final = 20
 _TILE_HEIGHT_MAX: Final = 8
+_HEADING_WIDTH: Final = 5
+_SHORT_NAME_MAX: Final = 8
 _NAME_MAX: Final = 16
 _FOLLOWS_WIDTH: Final = 13
 _FILLS: Final = {"alive": ("title", "node.bg"), "suspect": ("badge", "warn"), "dead": ("badge", "bad")}  # fmt: skip
@@ -64,6 +66,8 @@ def node_labels(scene: Scene, width: int) -> dict[str, str]:
     hostless = {name.partition("@")[0] for name in names}
     if len(hostless) == len(names):
         width = min(width, max(map(text_width, hostless), default=width))
+    if engine_info(scene.view) is None and max(map(text_width, names), default=0) > width:
+        width = min(width, scene.label_width)
     short = abbreviate_names(names, width)
     if width <= 3 and (not short or any("…" in label for label in short.values())):
         return {
@@ -99,10 +103,17 @@ def paint_matrix_panel(frame: Frame, scene: Scene, box: Box) -> None:
         frame.add_hitbox(inner.x, y, inner.width, grid.step_y, node.name)
 
 
+def heading_width(scene: Scene, box: Box) -> int:
+    """Return the columns that the panel has for the name above each column of tiles."""
+    grid = _fit_matrix_geometry(scene, box.inset(2, 1))
+    return min(_SHORT_NAME_MAX, grid.step_x - 1) if grid is not None else _SHORT_NAME_MAX
+
+
 def narrowest_matrix_width(scene: Scene) -> int:
     """Return the panel width from which each pair of nodes with short names has a clear tile."""
     follows = _FOLLOWS_WIDTH if architecture_of(scene.view) != "masterless" else 0
-    return _FIXED_COLUMNS + follows + 3 * len(scene.view.nodes)
+    heading = max([2, *map(text_width, node_labels(scene, _HEADING_WIDTH).values())])
+    return _FIXED_COLUMNS + follows + (heading + 1) * len(scene.view.nodes)
 
 
 def _fit_matrix_geometry(scene: Scene, box: Box) -> _Grid | None:
@@ -111,7 +122,9 @@ def _fit_matrix_geometry(scene: Scene, box: Box) -> _Grid | None:
         return None
     follows = _FOLLOWS_WIDTH if architecture_of(scene.view) != "masterless" else 0
     roomy = box.width - follows >= 9 + 5 * count
-    longest = min(max(map(text_width, scene.view.nodes)), _NAME_MAX if box.width >= 100 else 8)
+    longest = min(
+        max(map(text_width, scene.view.nodes)), _NAME_MAX if box.width >= 100 else _SHORT_NAME_MAX
+    )
     label = max(longest + (3 if follows else 1), 9 if roomy else 6)
     step_x = min(_TILE_WIDTH_MAX, (box.width - label - follows) // count)
     if step_x < 2:

@@ -83,7 +83,7 @@ def draw_sliced_ring(
         return None
 
     key = followed, size, has_numbers, scene.selected, scene.glyphs, len(scene.view.nodes)
-    return _PICTURES.get_for_all((summary, ring), key, draw)
+    return _PICTURES.get_for_all((summary, ring), (key, scene.label_width), draw)
 
 
 def slice_geometry(width: int, height: int) -> RingGeometry:

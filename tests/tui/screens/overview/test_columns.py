@@ -14,6 +14,7 @@ from cluster.sim.interactive.manual_requests import ManualRequest
 from cluster.values.members import NodeId
 from tests.tui.picture import assert_golden_body, assert_known_roles
 from tests.tui.screens.overview.simulated import SimulatedCluster, card_regions, cards, figures
+from tests.tui.truth.owner_checks import BAR, panel_text
 from tui.draw.frame import Frame, style_by_id
 from tui.draw.panel import Box
 from tui.glyphs import ascii_only
@@ -77,9 +78,8 @@ def test_column_has_the_state_value_view_and_figures_of_its_node(size) -> None:
     assert figures(frame, "hints")["n2"] == "1"
     ring = scene.view.nodes[NodeId("n1")].ring
     owned = {n: sum(i in owners for owners in ring.owners) for i, n in enumerate(ring.members)}
-    if size == (80, 24):  # The hints have taken the row of the partitions.
-        frame = paint(after(1), *size)
-    assert figures(frame, "partitions") == {name: str(count) for name, count in owned.items()}
+    bars = BAR.finditer(panel_text(frame, "2 Ring"))
+    assert {bar["name"]: int(bar["count"]) for bar in bars} == owned
 
 
 @pytest.mark.parametrize("size", SIZES)

@@ -46,8 +46,12 @@ FIXED = {
 
 def overview_faults(scene: Scene, width: int, height: int) -> Iterator[str]:
     frame = Frame(width, height)
-    box = dict(arrange_panels(scene, body_box(width, height)))[paint_columns_panel]
-    drawing = Drawing(partial(paint_columns_panel, frame, scene, box))
+    paint, box = next(
+        (paint, box)
+        for paint, box in arrange_panels(scene, body_box(width, height))
+        if getattr(paint.args[1], "func", None) is paint_columns_panel
+    )
+    drawing = Drawing(partial(paint, frame, scene, box))
     yield from drawing.covered
     yield from misplaced_labels(drawing)
     story = pictured_story(scene, followed_copies(scene))

@@ -1,4 +1,4 @@
-"""Tests the Ring panel of the Overview: its band, the list in its centre, and its legend."""
+"""Tests the Ring panel: its band, the list in its centre, and its legend."""
 
 from __future__ import annotations
 
@@ -144,10 +144,16 @@ def test_legend_counts_unreachable_partitions_apart_from_those_below_quorum() ->
     assert re.search(f"×× +{up[0]} are unreachable", text)
 
 
-@pytest.mark.parametrize(("partitions", "size"), [(16, MEDIUM), (16, LARGE)])
+def test_ring_without_room_for_names_lists_partitions_instead_of_numbering_the_nodes() -> None:
+    frame = panel(with_partitions(cluster_of(5), 16), (32, 20))
+    assert len(listed(frame)) >= 3
+    assert not re.search(r"\b\d \d \d\b", "\n".join(frame.lines()))
+
+
+@pytest.mark.parametrize(("partitions", "size"), [(16, LARGE)])
 def test_small_ring_labels_every_segment(partitions: int, size: tuple[int, int]) -> None:
     frame = panel(with_partitions(replace(cluster_of(5, "n3"), followed_key=""), partitions), size)
-    labels = re.findall(r"(?:[ ✕]n?\d){3}", "\n".join(frame.lines()[1:-4]))
+    labels = re.findall(r"(?:[ ✕]n\d){3}", "\n".join(frame.lines()[1:-4]))
     expected = ["".join(n[1] for n in owners(FIVE, p)) for p in range(partitions)]
     assert sorted(re.sub(r"\D", "", label) for label in labels) == sorted(expected)
 

@@ -74,9 +74,9 @@ def test_join_highlights_the_moved_partitions_for_a_while() -> None:
     scene = after_join()
     frame = panel(scene)
     text, pairs = "\n".join(frame.lines()), list(zip(FIVE.owners, SIX.owners, strict=True))
-    moved = [len({*new} - {*old}) for old, new in pairs]
+    moved = [5 in new for new in SIX.owners]
     assert "n6 joined" in text
-    assert f"{sum(moved)} of 192 replicas moved" in text
+    assert f"n6 received {sum(moved)} of 192 replicas" in text
     changes = [sum((i in new) - (i in old) for old, new in pairs) for i in range(6)]
     drawn = re.findall(r"(gets|gives) (\d+)", text)
     assert sorted(int(n) if verb == "gets" else -int(n) for verb, n in drawn) == sorted(changes)

@@ -77,15 +77,21 @@ def missing_replicas(stage: Stage) -> list[Meaning]:
 
 
 def transfer_example(stage: Stage) -> list[Step]:
-    """Return the message that carried the followed key, or else the first transfer."""
+    """Return the message that carried the followed key, or else the first transfer. A join shows
+    every source of the new node.
+    """
     transfers = [each for each in stage.reports("transferred") if each.peer]
     if rows := example_rows(key_repairs(stage)):
         return rows
-    labels = "copy a replica", "copy"
-    return [
-        arrows(Meaning("followed copy"), [(each.peer, each.node)], labels, DATA, each.at)
-        for each in transfers[:1]
-    ]
+    if not transfers:
+        return []
+    is_join = stage.episode.id.kind == "join"
+    shown = [each for each in transfers if is_join and each.node == stage.subject] or transfers[:1]
+    links = [(each.peer, each.node) for each in shown]
+    labels: tuple[str, ...] = "copy one of the replicas", "copy a replica", "copy"
+    if len(set(links)) > 1:
+        labels = "replicas from several nodes", "copy replicas", "copy"
+    return [arrows(Meaning("followed copy"), links, labels, DATA, shown[0].at)]
 
 
 def receiver_rows(stage: Stage) -> list[Step]:
