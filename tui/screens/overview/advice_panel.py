@@ -14,14 +14,13 @@ from tui.draw.frame import Frame, StyledText
 from tui.draw.panel import Box, paint_panel
 from tui.scene import Scene
 from tui.screens.overview.diagnosis_panel import needs_operator
-from tui.screens.panels.forecast import upcoming_events
 from tui.screens.panels.wrapping import wrap
 from tui.screens.recovery.lasting import lasting_advice
 from tui.status.details.advice_step import applicable_steps
 from tui.status.details.discards import discard_advice
 from tui.status.health.findings import assess_health
 from tui.status.state.system import is_inspected
-from tui.view.format import capitalized, counted, with_verb
+from tui.view.format import capitalized, counted
 
 _ROWS_MAX: Final = 4
 _MARK: Final = "→ "
@@ -93,17 +92,6 @@ def paint_advice_panel(frame: Frame, scene: Scene, box: Box) -> None:
         legend.append([(counted(hidden, "more step"), "warn")])
     if scene.takes_keys:
         legend.append([("Press ", "muted"), ("A", "accent"), (" for the whole diagnosis", "muted")])
-    inner = paint_panel(
-        frame, box, "What to do", status=_deadline_texts(scene), status_role="warn", legend=legend
-    )
+    inner = paint_panel(frame, box, "What to do", legend=legend)
     for y, line in enumerate(lines or [_reference(scene)], inner.y):
         frame.text(inner.x, y, line, "accent")
-
-
-def _deadline_texts(scene: Scene) -> list[str]:
-    """Say when the cluster stops waiting for its absent nodes."""
-    for forecast in upcoming_events(scene):
-        if forecast.stage == "rebuilt":
-            leave = with_verb(forecast.nodes, "leaves", "leave")
-            return [f"{leave} the ring {forecast.when}", f"the ring changes {forecast.when}"]
-    return []
