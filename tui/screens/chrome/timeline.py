@@ -4,6 +4,7 @@
 
 If several marks fall on one column, the most important one is drawn. Labels are placed in order of
 importance. A label can hide less important marks, but never another label or the position.
+Neighbours with the same label are drawn once, because a late report can date one event again.
 """
 
 from __future__ import annotations
@@ -99,14 +100,17 @@ def _paint_event_markers(
         _column_at_time(status, span, mark.t): mark for mark in sorted(visible, key=priority)
     }
     taken: set[int] = set()
+    drawn: dict[int, str] = {}
     for column, mark in sorted(by_column.items(), key=lambda item: priority(item[1]), reverse=True):
-        if column in taken:
+        label = f" {mark.label} "
+        reach = range(column - text_width(label), column + text_width(label) + 1)
+        if column in taken or any(drawn.get(near) == label for near in reach):
             continue
+        drawn[column] = label
         glyph, role = event_symbol_and_colour(SETS[scene.glyphs], mark.kind)
         frame.text(columns[column], y, glyph, role, bold=True)
         frame.add_hitbox(columns[column], y, 1, 1, TimeRange(mark.t, mark.t))
         taken.add(column)
-        label = f" {mark.label} "
         if text_width(label) > _LABEL_MAX and mark.label != status.label:
             continue
         for start in (column + 1, column - text_width(label)):
