@@ -17,6 +17,9 @@ class OptionParser(argparse.ArgumentParser):
     `--n` still means `--name`, although `--no-leave` is the standard name of `--keep-places`.
     """
 
+    newer_options: tuple[str, ...] = NEWER_OPTIONS
+    """A command extends these if it gains an option that other commands have had for longer."""
+
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
         if self.add_help:
@@ -32,7 +35,7 @@ class OptionParser(argparse.ArgumentParser):
         older = [
             match
             for match in matches
-            if match[1] == match[0].option_strings[-1] and match[1] not in NEWER_OPTIONS
+            if match[1] == match[0].option_strings[-1] and match[1] not in self.newer_options
         ]
-        newer = [match for name in NEWER_OPTIONS for match in matches if match[1] == name]
+        newer = [match for name in self.newer_options for match in matches if match[1] == name]
         return older or newer[:1] or matches

@@ -26,6 +26,7 @@ from tui.engines.registry import ENGINES, SecretFileOption, example_addresses
 if TYPE_CHECKING:
     from tui.cli.plain_log import LogFile
     from tui.draw.themes import AppearanceOptions
+    from tui.glyphs import GlyphSet
     from tui.web.dashboard_page import DashboardPage
 
 
@@ -237,6 +238,11 @@ def open_log(args: argparse.Namespace) -> LogFile | None:
         return Log(args.log)
     except OSError as error:
         raise CommandError(f"{args.log}: {error.strerror or error}", EXIT_USAGE) from None
+
+
+def text_glyphs(args: argparse.Namespace) -> GlyphSet:
+    """Return the character set for pictures that are printed as lines."""
+    return appearance_from_args(args, query_terminal=False).glyphs or "block"
 
 
 def make_line_printer(

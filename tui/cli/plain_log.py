@@ -9,7 +9,10 @@ from typing import Final
 from cluster.runtime.node_log import BoundedLogFile
 from tui.cli.text.layout import format_time
 from tui.cli.text.status import NUMBERS
+from tui.scene import Scene
+from tui.screens.recovery.lasting import lasting_advice
 from tui.sources.live import now_us
+from tui.status.details.advice_step import applicable_steps
 from tui.status.health.cluster_state import cluster_state
 from tui.status.health.verdict import verdict
 from tui.view.format import log_source_label
@@ -98,6 +101,24 @@ class PlainStream(PlainLog):
             self._omitted.print_verdict(view, now)
         else:
             super().print_verdict(view, now)
+
+
+class AdviceLog:
+    """Prints the steps that an operator can take, whenever one of them is new. All steps are then
+    repeated, because one can be the warning for another.
+    """
+
+    def __init__(self, print_note: Callable[[str], None]) -> None:
+        self._print_note = print_note
+        self._previous: set[tuple[str, ...]] = set()
+
+    def print_changes(self, view: ClusterView, now: int) -> None:
+        steps = applicable_steps(lasting_advice(Scene(view, now)))
+        current = {(NUMBERS.sub("N", step.text), *step.nodes) for step in steps}
+        if not current <= self._previous:
+            for step in steps:
+                self._print_note(step.text)
+        self._previous = current
 
 
 def _end_of_start(view: ClusterView, now: int) -> float:

@@ -45,6 +45,7 @@ from tui.cli.options import (
     make_line_printer,
     open_log,
     serve_errors_as_command_errors,
+    text_glyphs,
 )
 from tui.cli.output import print_result, warn
 from tui.cli.parser import Commands, run_async, wait_a_second
@@ -83,6 +84,8 @@ def add_inspection_commands(commands: Commands) -> None:
     add_appearance_options(command)
     command.add_flag("--plain", PLAIN_HELP)
     add_serve_options(command)
+    add_duration_option(command)
+    command.newer_options += ("--for",)
     add_log_option(command)
 
     command = commands.add(
@@ -185,19 +188,30 @@ def inspect_command(args: argparse.Namespace) -> ExitStatus:
         args.address
     )  # Fail before opening the dashboard.
     log = open_log(args)
+    duration_s = getattr(args, "lasting", None)  # Programs of earlier releases don't set it.
     found = getattr(args, "own_cluster", None)
     # A demo of an earlier release has no ID.
     demo = found if found is not None and found.command != "up" and found.id else None
     if page is None and (args.plain or not is_ansi_terminal()):
         from tui.cli.commands.plain import print_cluster_events
 
-        return run_async(print_cluster_events(args.address, make_line_printer(log), demo, log))
+        return run_async(
+            print_cluster_events(
+                args.address,
+                make_line_printer(log),
+                demo,
+                log,
+                duration_s=duration_s,
+                glyphs=text_glyphs(args),
+            )
+        )
     appearance = appearance_from_args(args)
     from tui.app import run_inspect as run_dashboard
 
     with serve_errors_as_command_errors():
         return run_dashboard(
             args.address,
+            duration_s=duration_s,
             page=page,
             appearance=appearance,
             allow_faults=args.faults,

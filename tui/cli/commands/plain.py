@@ -5,6 +5,7 @@ lines of text that suit pipes, log files and screen readers.
 from __future__ import annotations
 
 import asyncio
+import math
 import os
 import select
 import sys
@@ -20,17 +21,19 @@ from cluster.lab.demo import Demo, DemoOptions, listen_for_stop_signals
 from cluster.runtime.tasks import cancel_and_wait
 from cluster.values.fault_actions import FaultRequest, resolve_toggle
 from cluster.values.members import Address
-from tui.cli.plain_log import PERIOD_S, LogFile, PlainStream, note_line
-from tui.cli.text.present import earlier_incident_lines, member_lines
+from tui.cli.plain_log import PERIOD_S, AdviceLog, LogFile, PlainStream, note_line
+from tui.cli.text.present import earlier_incident_lines, opening_lines
 from tui.fold.fold import fold
+from tui.glyphs import GlyphSet
 from tui.keys import PROGRAM
 from tui.sources.demo import DemoSource
 from tui.sources.demo_script import TIMEOUT_S, DemoScript, ScriptTarget
 from tui.sources.followed_demo import FollowedDemo, demo_news
 from tui.sources.history import first_view
 from tui.sources.live import FactSink, LiveSource, now_us
-from tui.sources.own_clusters import ClusterListing, OwnCluster
+from tui.sources.own_clusters import ClusterListing, OwnCluster, with_launcher
 from tui.sources.polled import ExternalClusterSource, open_fact_source
+from tui.status.health.cluster_state import cluster_state
 from tui.status.state.observed import time_to_display
 from tui.terminal import replace_control_chars
 from tui.view.format import counted
@@ -42,6 +45,8 @@ if TYPE_CHECKING:
 INTERRUPTED: Final = 130
 FIRST_REPORTS_S: Final = 10.0
 """Longest wait of `inspect` for the nodes' first reports, in seconds."""
+_PICTURE_WIDTH: Final = 100
+"""Most columns of a line of a picture, including its time."""
 FAILURE_EXAMPLE: Final = (
     f"{PROGRAM} demo --plain --inject 2 kill n4 --inject 9 start n4"  # verbatim
 )
@@ -89,33 +94,58 @@ async def print_cluster_events(
     print_line: LinePrinter,
     demo: OwnCluster | None = None,
     log: LogFile | None = None,
+    *,
+    duration_s: float | None = None,
+    glyphs: GlyphSet = "block",
 ) -> ExitStatus:
-    """Print a cluster's state, and then its events until Ctrl-C, for `inspect --plain`. If the address
-    is that of a `demo` that the command has found, follow that demo.
+    """Print a cluster's state, and then its events until Ctrl-C or for `duration_s` seconds. If the
+    address is that of a `demo` that the command has found, follow that demo.
     """
+    opened = asyncio.Event()
+
+    def on_opened() -> None:
+        limit = "" if duration_s is None else f"for {duration_s:g} s, or "
+        ending = f"{limit}until you {_interruption_text()}"
+        _print_note(print_line, f"inspect keeps running, and prints each change {ending}.")
+        opened.set()
+
+    inspect = partial(_inspect, print_line=print_line, log=log, glyphs=glyphs, on_opened=on_opened)
 
     def print_news(entry: OwnCluster | None) -> None:
         assert demo is not None
         _print_note(print_line, demo_news(demo.command, entry))
 
     async def watch(addresses: list[Address], _sink: FactSink) -> None:
-        await _inspect(LiveSource(addresses, probe_http=True), print_line, log)
+        await inspect(LiveSource(addresses, probe_http=True))
 
     with listen_for_stop_signals() as stopping:
         if demo is None:
-            work = _inspect(open_fact_source(address), print_line, log)
+            work = inspect(open_fact_source(address))
         else:
             work = FollowedDemo(demo, watch, print_news).run(_ignore)
         stopped = asyncio.create_task(stopping.wait())
+        expired = asyncio.create_task(_wait_for_time_limit(duration_s, opened))
         try:
-            await _run_until_one_ends(work, stopped)
+            await _run_until_one_ends(work, stopped, expired)
         finally:
-            await cancel_and_wait(stopped)
+            await cancel_and_wait(stopped, expired)
     return INTERRUPTED if stopping.interrupted else 0
 
 
+async def _wait_for_time_limit(duration_s: float | None, opened: asyncio.Event) -> None:
+    """Wait for `duration_s` after the opening, so that even a short run prints the cluster."""
+    with suppress(TimeoutError):  # A demo that is between two clusters has no opening.
+        await asyncio.wait_for(opened.wait(), 2 * FIRST_REPORTS_S)
+    await asyncio.sleep(math.inf if duration_s is None else duration_s)
+
+
 async def _inspect(
-    source: LiveSource | ExternalClusterSource, print_line: LinePrinter, log: LogFile | None
+    source: LiveSource | ExternalClusterSource,
+    *,
+    print_line: LinePrinter,
+    log: LogFile | None,
+    glyphs: GlyphSet,
+    on_opened: Callable[[], None],
 ) -> None:
     """Print the verdict, the members and the earlier incidents, and then events until cancelled."""
     feed, stream = _ViewFeed(source), PlainStream(print_line, log.write if log else _ignore)
@@ -127,22 +157,41 @@ async def _inspect(
                 while not _has_first_reports(source, feed.view):
                     await asyncio.sleep(PERIOD_S)
                     streamed += feed.update()
+        feed.view = with_launcher(feed.view)
         stream.print_verdict(feed.view, feed.now)
-        for line in member_lines(feed.view, feed.now):
-            _print_note(print_line, line)
+        _print_opening(print_line, feed, glyphs)
+        advice = AdviceLog(partial(_print_note, print_line))
+        advice.print_changes(feed.view, feed.now)
         if isinstance(source, LiveSource) and feed.view.nodes:
             history = await source.fetch_history()
             view = await first_view(history, streamed + feed.update())
             for line in earlier_incident_lines(view, feed.now):
                 _print_note(print_line, line)
-        _print_note(
-            print_line,
-            f"inspect keeps running, and prints each change until you {_interruption_text()}.",
-        )
-        feed.listeners.append(stream.print_new_events)
+        on_opened()
+        feed.listeners += [stream.print_new_events, advice.print_changes]
         await feed.run()
     finally:
         await source.close()
+
+
+def _print_opening(print_line: LinePrinter, feed: _ViewFeed, glyphs: GlyphSet) -> None:
+    width = _PICTURE_WIDTH - len(note_line(feed.now, ""))
+    for line in opening_lines(feed.view, feed.now, glyphs, width):
+        _print_note(print_line, line)
+
+
+def _follow_demo_start(
+    feed: _ViewFeed, print_line: LinePrinter, log_line: LinePrinter, glyphs: GlyphSet
+) -> None:
+    """Print a demo's events from now on, and its members once the cluster has formed."""
+
+    def on_view(view: ClusterView, now: int) -> None:
+        if view.load is not None and cluster_state(view, now) == "HEALTHY":
+            feed.listeners = [each for each in feed.listeners if each is not on_view]
+            _print_opening(print_line, feed, glyphs)
+
+    stream = PlainStream(print_line, log_line, is_starting=True)
+    feed.listeners += [stream.print_new_events, on_view]
 
 
 def _has_first_reports(source: LiveSource | ExternalClusterSource, view: ClusterView) -> bool:
@@ -167,6 +216,7 @@ async def run_text_demo(
     *,
     log: LogFile | None = None,
     tour: TourText | None = None,
+    glyphs: GlyphSet = "block",
 ) -> ExitStatus:
     """Run the demo and print its events until Ctrl-C or for `duration_s` seconds.
 
@@ -179,7 +229,7 @@ async def run_text_demo(
     log_line = log.write if log else _ignore
     stream_line = print_line if tour is None else log_line
     print_note = partial(_print_note, stream_line)
-    feed.listeners.append(PlainStream(stream_line, log_line, is_starting=True).print_new_events)
+    _follow_demo_start(feed, stream_line, log_line, glyphs)
 
     def on_fact(fact: Fact) -> None:
         source.learn_address_from(fact)

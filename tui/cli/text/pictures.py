@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
+from tui.cli.text.ownership import ownership_table
 from tui.draw.frame import Frame
+from tui.draw.node_box import KEY_MARK
 from tui.draw.panel import Box
 from tui.glyphs import GlyphSet
 from tui.scene import Scene
@@ -57,14 +59,19 @@ def membership_lines(scene: Scene) -> list[str]:
 
 
 def ownership_lines(scene: Scene) -> list[str]:
-    """Return the Ownership table, or nothing if the ring is too large to name each partition."""
-    state = ring_state(scene)
-    if state.table is None or not state.has_slices:
+    """Return the Ownership table with its legend, or nothing if the cluster has no ring."""
+    state, location = ring_state(scene), highlighted_key_location(scene)
+    if state.table is None or not state.has_band:
         return []
+    legend = "Each key is in one partition of the ring."
+    if not state.has_slices:
+        if location is not None:
+            legend += f" {location.key} is in partition {location.partition}."
+        return [legend, *ownership_table(scene, state.table, WIDTH)]
     box = _ROW._replace(height=1 + len(state.states) + len(state.sides))
-    frame, highlighted = Frame(WIDTH, box.height), highlighted_key_location(scene)
-    paint_slice_table(frame, scene, box, state.table, highlighted, None, as_text=True)
-    return frame.lines()
+    frame = Frame(WIDTH, box.height)
+    paint_slice_table(frame, scene, box, state.table, location, None, as_text=True)
+    return [f"{legend} {KEY_MARK} marks that of {scene.view.followed.key}.", *frame.lines()]
 
 
 def write_as_text(scene: Scene) -> TextPicture:

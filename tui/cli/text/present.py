@@ -1,10 +1,15 @@
-"""The members and the earlier incidents, with which `inspect --plain` starts."""
+"""The members, their partitions and the earlier incidents, with which plain output starts."""
 
 from __future__ import annotations
 
+from msgspec.structs import replace
+
+from cluster.values.snapshot import RingTable
 from tui.cli.text.layout import format_table, format_time
-from tui.cli.text.status import status_text, with_applicable_advice
+from tui.cli.text.ownership import ownership_table
+from tui.cli.text.status import status_text
 from tui.cli.text.status_report import build_status
+from tui.glyphs import GlyphSet
 from tui.scene import Scene
 from tui.screens.panels.ring_state import ring_state
 from tui.status.state.incident_accounts import incident_accounts
@@ -16,19 +21,33 @@ from tui.status.text.older_failures import missing_history_texts
 from tui.view.model import ClusterView
 
 
+def opening_lines(view: ClusterView, now: int, glyphs: GlyphSet, width: int) -> list[str]:
+    """Return the table of the members and, if they have partitions, a picture of those."""
+    scene, lines = Scene(view, now, glyphs=glyphs), member_lines(view, now)
+    if (ring := _partitioned_ring(scene)) is not None:
+        lines += ownership_table(scene, ring, width)
+    return lines
+
+
+def _partitioned_ring(scene: Scene) -> RingTable | None:
+    """Return the ring of masterless nodes that divide the keys among themselves, or None."""
+    is_partitioned = architecture_of(scene.view) in ("masterless", "primary")
+    return ring_state(scene).table if is_partitioned and engine_info(scene.view) is None else None
+
+
 def member_lines(view: ClusterView, now: int) -> list[str]:
     """Return a table of the members and their partitions. An external system, and a cluster without
     a ring, have the table of `status`, which shows their shares or roles.
     """
-    ring = ring_state(Scene(view, now))
-    is_partitioned = architecture_of(view) in ("masterless", "primary")
-    if ring.table is None or not is_partitioned or engine_info(view) is not None:
-        _verdict, *table = status_text(with_applicable_advice(build_status(view, now), view, now))
-        return table
+    scene = Scene(view, now)
+    ring, table = ring_state(scene), _partitioned_ring(scene)
+    if table is None:
+        _verdict, *lines = status_text(replace(build_status(view, now), advice=[]))
+        return lines
     rows = [["node", "state", "partitions"]]
     for name, state in ring.states.items():
         owned = sorted(ring.owned.get(name, ()))
-        partitions = f"{len(owned)} of {ring.table.partitions}"
+        partitions = f"{len(owned)} of {table.partitions}"
         if owned and ring.has_slices:
             partitions += ": " + " ".join(f"#{number}" for number in owned)
         rows.append([name, state.label, partitions])

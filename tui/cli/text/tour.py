@@ -23,7 +23,6 @@ from tui.cli.text.pictures import (
     write_as_text,
 )
 from tui.cli.text.present import member_lines
-from tui.draw.node_box import KEY_MARK
 from tui.glyphs import SETS, GlyphSet, convert_for_glyph_set
 from tui.recording.stage_moments import walked_stages
 from tui.status.details.caption.moment import Caption
@@ -90,10 +89,7 @@ class TourText:
         self._began, self._key = scene.now, scene.view.followed.key
         self._say("", "## The cluster", self._verdict())
         if owners := ownership_lines(scene):
-            legend = (
-                f"Each key is in one partition of the ring. {KEY_MARK} marks that of {self._key}."
-            )
-            self._say(*membership_lines(scene), legend, *owners)
+            self._say(*membership_lines(scene), *owners)
         else:
             self._say(*member_lines(scene.view, scene.now))
         self._print_picture("One write", write_as_text(scene))
