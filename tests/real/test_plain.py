@@ -128,3 +128,22 @@ def test_a_scripted_demo_ends_with_its_stages_and_an_audit(
     assert ran.returncode == status, ran.stderr
     assert re.search(report, ran.stdout.partition("\n\n")[2], re.DOTALL), ran.stdout
     assert list(tmp_path.iterdir()) == []
+
+
+@pytest.mark.slow
+@pytest.mark.wording
+def test_demo_and_a_timed_inspect_open_with_the_ownership(tmp_path: Path) -> None:
+    environment = {**os.environ, "TMPDIR": str(tmp_path)}
+    command = [*COMMAND, "demo", "--nodes", "3", "--for", "60"]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True, env=environment) as demo:
+        try:
+            assert demo.stdout is not None
+            address = next(line.split()[-1] for line in demo.stdout if " status " in line)
+            assert any("█" * 64 in line for line in demo.stdout)
+            inspect = [*COMMAND, "inspect", address, "--for", "0.1"]
+            lines = subprocess.check_output(inspect, text=True, timeout=60).splitlines()
+        finally:
+            demo.terminate()
+            demo.communicate(timeout=60)
+    assert all(map(LINE.fullmatch, lines))
+    assert sum("█" * 64 in line and len(line) <= 100 for line in lines) == 3

@@ -7,6 +7,7 @@ from collections.abc import Callable
 from typing import Final
 
 from cluster.runtime.node_log import BoundedLogFile
+from cluster.values.members import NodeId
 from tui.cli.text.layout import format_time
 from tui.cli.text.status import NUMBERS
 from tui.scene import Scene
@@ -110,11 +111,11 @@ class AdviceLog:
 
     def __init__(self, print_note: Callable[[str], None]) -> None:
         self._print_note = print_note
-        self._previous: set[tuple[str, ...]] = set()
+        self._previous: set[tuple[str, frozenset[NodeId]]] = set()
 
     def print_changes(self, view: ClusterView, now: int) -> None:
         steps = applicable_steps(lasting_advice(Scene(view, now)))
-        current = {(NUMBERS.sub("N", step.text), *step.nodes) for step in steps}
+        current = {(NUMBERS.sub("N", step.text), frozenset(step.nodes)) for step in steps}
         if not current <= self._previous:
             for step in steps:
                 self._print_note(step.text)
