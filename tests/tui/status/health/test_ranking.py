@@ -16,6 +16,7 @@ from masterless_addons.systems.etcd.adapter import EtcdAdapter
 from tests.tui.screens.overview.simulated import SimulatedCluster
 from tests.tui.story import DEAD as DEAD_AT
 from tests.tui.story import scene_at
+from tests.tui.truth.late_observer import LateObserver, Schedule
 from tui.cli.text.status import summary_lines
 from tui.draw.frame import ScreenLink
 from tui.engines.poll import Poll, PolledNode, PolledState
@@ -124,3 +125,11 @@ def test_overview_omits_the_rooms_of_the_quiz_until_the_user_selects_one() -> No
     assert "room" not in banner("home", scene)
     assert "room" in banner("rooms", scene)
     assert "room" in banner("home", replace(scene, room="room-1"))
+
+
+def test_missing_replicas_precede_an_instability_that_is_over() -> None:
+    pauses = [("pause", "n2"), 2, ("resume", "n2"), 3] * 3
+    observer = LateObserver(Schedule([*pauses, 70, ("kill", "n3"), 5], nodes=3))
+    banner = verdict.brief_verdict(observer.dashboard(), observer.now, 200)
+    codes = [span.finding.code for span in banner.spans]
+    assert codes.index("replicas-reduced") < codes.index("unstable")
