@@ -26,6 +26,7 @@ from tui.screens.observed.recovery import (
 )
 from tui.screens.panels.stages import (
     ended_before_first_poll,
+    remaining_replicas,
     stage_state,
     stage_symbol,
     stage_texts,
@@ -226,7 +227,7 @@ def _paint_stage_title(
         "later": "muted",
         "skipped": "faint",
     }
-    role = roles[stage_state(stage)]
+    role = "warn" if remaining_replicas(scene, stage) else roles[stage_state(stage)]
     frame.text(row.x, row.y, str(index + 1), "faint")
     frame.text(row.x + 2, row.y, stage_symbol(scene, stage), role or "good")
     frame.text(row.x + 4, row.y, title, role, bold=stage.open)

@@ -8,7 +8,7 @@ from cluster.analysis.incidents.model import IncidentStage
 from tui.draw.frame import StyledVariants
 from tui.scene import Scene
 from tui.screens.panels.ring_state import master_role_name
-from tui.screens.panels.stages import suggest_remedy
+from tui.screens.panels.stages import remaining_replicas, suggest_remedy
 from tui.status.state.agreement import DEAD, REMOVED, member_agreement
 from tui.status.state.assessment import assess
 from tui.status.state.incident_accounts import (
@@ -82,6 +82,8 @@ def describe_stage_status(
     amount = amount and f"{amount} {verb}"
     if stage.missing:
         return [amount], "bad"
+    if remaining := remaining_replicas(scene, stage):
+        return [f"with only {remaining} replicas", f"{remaining} replicas"], "warn"
     if amount and has_partial_figures(incident, stage.name):
         amount = f"at least {amount}"
     else:

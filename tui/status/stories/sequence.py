@@ -388,9 +388,12 @@ class _OperationRowBuilder:
             size = "" if result.kind == "get" else f": {count}"
             labels = (f"◇ sloppy quorum{size}", "sloppy quorum", "◇ sloppy")
             return annotation_row(fact, "decision", labels, "warn", "Sloppy quorum", *text)
+        # "2 of 2" would suggest full replication, even if a removal has shrunk the ring.
+        size = counted(count, "node")
         if count < len(self._owners):
+            size = f"{count} of {len(self._owners)}"
             text += (f"{fact.node} doesn't wait for the remaining replicas.",)
-        labels = (f"✓ quorum: {count} of {max(count, len(self._owners))}", "✓ quorum")
+        labels = (f"✓ quorum: {size}", "✓ quorum")
         return annotation_row(fact, "decision", labels, "good", "Quorum", *text)
 
     def _untraced_replica_rows(
