@@ -38,7 +38,7 @@ RESULTS = {
     3: [DETECTION, MISSED, LOST, r"Anti-entropy compared the replicas, so"],
     4: [DETECTION, MISSED, LOST, r": a read\W+repair\."],
     5: [DETECTION, r"the rebuild without", r"the return of"],
-    6: [r"(?s)(?=.*\+n6).*the join of n6", r"n6 joined and took over"],
+    6: [r"(?s)(?=.*(\+n6|n6 ▇)).*the join of n6", r"n6 joined and took over"],
     7: [r"masterless .*Served|masterless.*\n.*Served"],
 }
 """For each experiment, the text by which a user recognizes the result of each key."""
@@ -103,8 +103,15 @@ async def read_result(run: ReaderRun, result: str, seconds: int) -> None:
 
 @pytest.mark.slow
 @pytest.mark.timeout(3600)  # The slowest reader needs two simulated hours.
-@pytest.mark.parametrize("size", SIZES)
-@pytest.mark.parametrize("seconds", [2, 60, pytest.param(300, marks=pytest.mark.sweep)])
+@pytest.mark.parametrize(
+    ("seconds", "size"),
+    [
+        *((seconds, size) for seconds in (2, 60) for size in SIZES),
+        *(pytest.param(300, size, marks=pytest.mark.sweep) for size in SIZES),
+        pytest.param(2, (170, 16), id="low"),
+        pytest.param(2, (95, 55), id="narrow"),
+    ],
+)
 async def test_reader_with_a_clicker_sees_every_result(seconds, size) -> None:
     run = ReaderRun(size, seed=seconds, rooms=4 if seconds == 2 else 0)
     witness = Witness(run)

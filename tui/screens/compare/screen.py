@@ -125,6 +125,8 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
     row_height = 1 if body.height < 23 else 2 if body.height < 36 else 3
     result_rows = 2 + (row_height > 1) + _COUNT * row_height if body.height >= 16 else 0
     strips, results = body.split_bottom(result_rows)
+    if not result_rows and width >= 2 * _TABLE_WIDTH:
+        strips, results = body.split_left(width // 2)
     _paint_availability(frame, scene, strips, comparison, ARCHITECTURES)
     _paint_results(frame, scene, results, comparison, row_height)
     return frame

@@ -35,6 +35,8 @@ from tui.view.memo import IdentityCache
 from tui.view.model import EventLine, NodeView
 
 _WIDE: Final = 100
+_LABEL_WIDTH: Final = 6
+"""Columns that the narrowest Peers panel has for a name."""
 _EVENTS_HEIGHT_MIN: Final = 4
 _ROWS: Final = IdentityCache[list[EventRow]](4)
 
@@ -51,6 +53,8 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
     # A node that has never responded doesn't know which system it belongs to.
     node = replace(scene.view.nodes[name], telling=engine_info(scene.view))
     paint_chrome(frame, scene, "node", name, summarize_node(scene.view, name, scene.now))
+    if engine_info(scene.view) is None:
+        scene = replace(scene, label_width=_LABEL_WIDTH)
     box = paint_card_panel(frame, scene, box, node)
     if node.processes:
         box, processes = box.split_bottom(

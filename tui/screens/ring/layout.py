@@ -58,16 +58,20 @@ def ring_layout(scene: Scene, body: Box) -> RingLayout:
 
 
 def _compact_layout(scene: Scene, body: Box) -> RingLayout:
-    """Place the picture, and if there is room, the replicas of each node."""
+    """Place the picture, and if there is room, the replicas of each node and the key lookup."""
     state = ring_state(scene)
     rows = min(len(state.states), 8) + 3
     if body.width >= _TWO_COLUMNS:
         picture, details = body.split_left(min(body.width * 11 // 20, 2 * body.height + 14))
     else:
         picture, details = body.split_bottom(rows if body.height >= rows + 13 else 0)
+    lookup = NOWHERE
+    fits_lookup = body.width >= _SIDE_COLUMN and body.height >= _LOOKUP_ROWS
+    if fits_lookup and state.has_band and scene.source != ON_STAGE:
+        lookup, details = details.split_left(details.width // 2)
     if state.has_slices:
-        return RingLayout(picture, ownership=details)
-    return RingLayout(picture, details=details)
+        return RingLayout(picture, lookup, ownership=details)
+    return RingLayout(picture, lookup, details=details)
 
 
 def _layout_beside_slices(scene: Scene, body: Box) -> RingLayout:

@@ -55,8 +55,11 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
 
 
 def _paint_compact_layout(frame: Frame, scene: Scene, layout: RingLayout) -> None:
-    layout = paint_explanations(frame, scene, layout, join=None)
+    offer = scores_offer(scene, layout)
+    layout = paint_explanations(frame, scene, layout, last_join_result(scene.view, scene.now))
     location = highlighted_location(scene)
+    if layout.lookup.height:
+        paint_lookup_panel(frame, scene, layout.lookup, marked_location(scene), offer)
     if layout.picture.height:
         paint_band_panel(frame, scene, layout.picture, None, location=location)
     if layout.ownership.height:
