@@ -21,6 +21,11 @@ def comparison_wait_suffix(
     """Return a remark in parentheses, or nothing unless the stage has a long wait for a comparison."""
     if stage.wait_code != "tree-comparison":
         return ""
+    return comparison_time_suffix(view, now - incident.stage("back").ended)
+
+
+def comparison_time_suffix(view: ClusterView, waited_us: int) -> str:
+    """Return the remark for a node that returned `waited_us` ago, or nothing if rounds are frequent."""
     profiles = {node.profile for node in view.nodes.values()}
     periods = [
         each.repair.exchange_period_us for each in PROFILES.values() if each.profile in profiles
@@ -29,7 +34,7 @@ def comparison_wait_suffix(
     first = interval // 4
     if first < _NOTICEABLE_US:
         return ""
-    if now - incident.stage("back").ended < first + _NOTICEABLE_US:
+    if waited_us < first + _NOTICEABLE_US:
         return f" (usually up to {first // SECOND} s)"
     # The first comparison preceded the end of Catch up, or skipped keys that were being written.
     return f" (up to {interval // (60 * SECOND)} min per round)"

@@ -17,6 +17,7 @@ from tui.scene import Scene
 from tui.screens.chrome.timeline import paint_timeline_row
 from tui.screens.panels.forecast import upcoming_events
 from tui.screens.registry import paint_screen
+from tui.status.health.verdict import verdict
 
 pytestmark = pytest.mark.wording
 
@@ -42,6 +43,7 @@ def test_anti_entropy_under_lan_takes_the_stated_time() -> None:
     observer = LateObserver(Schedule(steps, nodes=3, config=LAN))
     text = overview(Scene(observer.dashboard(), observer.now), 120, 36)
     in_banner, in_panel = map(int, re.findall(r"usually up to (\d+) s", text))
+    assert f"up to {in_banner} s" in verdict(observer.status(), observer.now).full_text
     stage = observer.dashboard(40).incidents[-1].stage("trees clean")
     assert in_banner == in_panel == pytest.approx((stage.ended - stage.began) / SECOND, abs=3)
 
