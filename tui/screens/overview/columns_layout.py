@@ -47,6 +47,7 @@ from tui.screens.overview.ring_panel import paint_owners_panel
 from tui.screens.panels.ownership import paint_ownership_panel, paint_quiet_ownership
 from tui.screens.panels.ring_state import highlighted_key_location, ring_state
 from tui.screens.recovery.panel import paint_recovery_panel, recovery_panel_height
+from tui.screens.recovery.strip import TWO_LINES_ROWS
 from tui.screens.ring.band_panel import draw_slices_panel, paint_band_panel
 from tui.status.state.masters import architecture_of
 from tui.view.text_width import text_width
@@ -71,13 +72,14 @@ _LOW_ROWS: Final = range(RECOVERY_FROM_ROWS + 1, 18)
 _LOW_LEGEND_WIDTH: Final = 24
 _TALL_WIDTHS: Final = range(80, 107)
 """Widths at which the side of the columns is too narrow for Events."""
-_TALL_FROM_ROWS: Final = 48
+_TALL_FROM_ROWS: Final = 49
 _TALL_RING: Final = Box(0, 0, 44, 20)
 _ROWS_BEFORE_TABLE: Final = 22 + 6 + 5
 """Rows of the columns with a whole write, of the longest advice, and of Recovery."""
 _TABLE_ROWS_MIN: Final = 8
 _TABLE_FRAME_ROWS: Final = 3
 """Rows of the table's border and axis."""
+_STRIP_ROWS: Final = 2
 _LABEL_WIDTH_MIN: Final = 5
 _NOWHERE: Final = Box(0, 0, 0, 0)
 
@@ -131,9 +133,11 @@ def _divide_low_window(scene: Scene, body: Box, steps: Sequence[Wordings]) -> _A
 
 def _divide_window(scene: Scene, body: Box, steps: Sequence[Wordings]) -> _Areas:
     rows, has_ring = _window_rows(scene, body), architecture_of(scene.view) == "masterless"
+    is_tall = body.width in _TALL_WIDTHS and rows >= _TALL_FROM_ROWS
     others: list[PlacedPanel] = []
     if body.height >= RECOVERY_FROM_ROWS:
-        others.append(place_recovery(scene, body, steps))
+        strip_rows = TWO_LINES_ROWS if is_tall else _STRIP_ROWS
+        others.append(place_recovery(scene, body, steps, strip_rows=strip_rows))
         body = body.split_bottom(others[0][1].height)[0]
     has_advice = bool(steps) and _fits_advice(body)
     ring = events = _NOWHERE
@@ -141,7 +145,7 @@ def _divide_window(scene: Scene, body: Box, steps: Sequence[Wordings]) -> _Areas
     if not has_ring:
         if body.height >= _COLUMNS_ROOMY_ROWS + _EVENTS_MIN.height:
             body, events = body.split_top(_COLUMNS_ROOMY_ROWS)
-    elif body.width in _TALL_WIDTHS and rows >= _TALL_FROM_ROWS:
+    elif is_tall:
         top, body = body.split_top(_TALL_RING.height)
         ring, events = top.split_left(_TALL_RING.width)
         table_rows = _table_rows(scene, rows - top.height)
@@ -161,15 +165,18 @@ def _divide_window(scene: Scene, body: Box, steps: Sequence[Wordings]) -> _Areas
     return _Areas(body, others, ring, table_rows=table_rows)
 
 
-def place_recovery(scene: Scene, body: Box, steps: Sequence[Wordings]) -> PlacedPanel:
+def place_recovery(
+    scene: Scene, body: Box, steps: Sequence[Wordings], *, strip_rows: int = _STRIP_ROWS
+) -> PlacedPanel:
     """Place the Recovery panel. It has an operator's first step, unless the steps have a panel."""
-    rows = 5 if body.height >= 26 else 4
+    rows = strip_rows + 3 if body.height >= 26 else 4
+    paint = partial(paint_recovery_panel, strip_rows=strip_rows)
     if not steps:
         rows = recovery_panel_height(scene, body.width, rows)
-        return paint_recovery_panel, body.split_bottom(rows)[1]
+        return paint, body.split_bottom(rows)[1]
     has_panel = _fits_advice(body.split_bottom(rows)[0])
     lines = [] if has_panel else first_step_lines(scene, steps, body.width - 4)
-    return partial(paint_recovery_panel, step=lines), body.split_bottom(rows + len(lines[1:]))[1]
+    return partial(paint, step=lines), body.split_bottom(rows + len(lines[1:]))[1]
 
 
 def _fits_advice(area: Box) -> bool:
