@@ -18,6 +18,7 @@ from tests.tui.screens.overview.layout_checks import Drawing, misplaced_labels
 from tests.tui.screens.overview.simulated import InspectedCluster, SimulatedCluster, cards
 from tests.tui.story import DEAD
 from tests.tui.truth.late_observer import LateObserver, Schedule
+from tests.tui.truth.owner_checks import panel_text
 from tui.scene import Scene
 from tui.screens.events.stage_groups import without_other_incidents
 from tui.screens.overview.diagnosis_panel import paint_diagnosis_sheet
@@ -26,6 +27,7 @@ from tui.screens.overview.screen import paint
 from tui.screens.overview.step_rows import BLANK
 from tui.screens.panels.event_list import merged_event_rows
 from tui.screens.panels.followed import followed_copies
+from tui.screens.registry import paint_screen
 from tui.status.details.advice import operator_advice
 from tui.status.details.write_steps import is_counted_copy
 from tui.status.health.verdict import brief_verdict
@@ -53,7 +55,8 @@ def test_dead_node_leaves_four_views_a_hinted_write_and_the_steps() -> None:
     for size in SIZES:
         text = text_of(scene, size)
         assert len(re.findall("[╭├] [2-5] [RM]", text)) == 4
-        assert re.search(rf"\b{partition}\W+" + r"\W+".join(drawn.replicas), text)
+        ring = panel_text(paint_screen("home", scene, *size), "2 Ring")
+        assert re.search(rf"\b{partition}\W+" + r"\W+".join(drawn.replicas), ring)
         assert scene.view.nodes[NodeId("n3")].gossip in text
         assert "leaves the ring" in text
         assert ("forget" in text) == (size == (120, 36))
