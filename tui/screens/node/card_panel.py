@@ -57,8 +57,9 @@ def paint_card_panel(frame: Frame, scene: Scene, box: Box, node: NodeView) -> Re
         legend=[[("y", "accent"), (f" copies the {address}", "muted")]] * can_copy,
     )
     if has_card and inner.height >= card_rows:
-        short = short_node_labels(scene, card_width - 2)[node.name]
-        label = first_fitting([node.name], card_width - 2) or short
+        label = short_node_labels(scene, card_width - 2)[node.name]
+        if node.engine_info is None:
+            label = first_fitting([node.name], card_width - 2) or label
         column = Column((node.name,), label, inner.x + gutter, card_width)
         layout = ColumnLayout(Box(inner.x, 0, max(0, gutter - 1), 0), (column,), ())
         height = card_rows + 2 * (inner.height >= card_rows + 2)
