@@ -18,6 +18,7 @@ from cluster.facts import (
     SuspicionConfirmed,
     SuspicionRaised,
     TreeCompared,
+    WindowTried,
 )
 from cluster.values.members import MemberState, NodeId
 from cluster.values.snapshot import RingTable
@@ -53,6 +54,8 @@ def classify_event(fact: Fact, reporter: NodeView | None) -> EventKindAndNode:
             return EventKindAndNode("probe", payload.target)
         case FaultInjected() | FaultHealed():
             return _classify_fault(payload, "link" if payload.subject == fact.node else "fault")
+        case WindowTried():
+            return EventKindAndNode("window.try", payload.subject)
         case RingChanged():
             return _classify_ring(payload.ring)
         case HintStored():

@@ -12,7 +12,7 @@ from tui.draw.frame import Frame
 BAR = re.compile(
     r"(?P<mark>✕?) ?(?P<name>n\d+) +(?P<bar>[▇✕+▒╌]*) +(?:(?P<done>\d+)/)?(?P<count>\d+)"
 )
-REST = re.compile(r"(\d+) more(?:, (\d+)(?:–(\d+))? each)?")
+REST = re.compile(r"(\d+) more(?: nodes?)?(?:[,:] (\d+)(?:–(\d+))?)?")
 KEY_ROW = re.compile(r"(\S+) → partition (\d+)(.*)", re.DOTALL)
 TABLE_ROW = re.compile(r"^ (n\d+) +([■·✕◆◌ ]+)$", re.MULTILINE)
 
@@ -42,7 +42,7 @@ def bar_faults(cluster: WatchedCluster, ring: str, before: dict[str, set[int]]) 
     if not bars or not bars.keys() <= owned.keys() or len(hidden) != (int(rest[1]) if rest else 0):
         yield f"the bars of {list(bars)} and their last line don't cover {list(owned)}"
         return
-    if rest and rest[2] and (int(rest[2]), int(rest[3] or rest[2])) != (min(hidden), max(hidden)):
+    if rest and (rest[2], rest[3] or rest[2]) != (str(min(hidden)), str(max(hidden))):
         yield f"{rest[0]!r} stands for {hidden}"
     lengths = {name: max(len(owned[name]), len(before.get(name, ()))) for name in bars}
     scale = max(len(bar["bar"]) for bar in bars.values()) / max(lengths.values())

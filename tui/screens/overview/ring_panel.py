@@ -27,6 +27,7 @@ from tui.view.text_width import text_width
 _BESIDE_WIDTH_MIN: Final = 22
 """Columns that the legend needs beside the band."""
 _LEGEND_ROWS: Final = 2
+_BORDER_MARGINS: Final = 3
 _BAND_ROWS_MIN: Final = 11
 """Height of the band below which the legend gives up its rows, and moves to the border."""
 _PANELS: Final = IdentityCache[Frame](4)
@@ -101,4 +102,5 @@ def _paint_legend(
             line = [*line, ("  ", ""), *marks.pop(0)]
         lines.append(line)
     paint_legend_lines(frame, box, lines)
-    return [*marks, *(short_entry(scene, entry) for entry in reversed(omitted))]
+    room = 0 if marks else box.width - _BORDER_MARGINS
+    return [*marks, *(short_entry(scene, entry, room) for entry in reversed(omitted))]

@@ -15,9 +15,11 @@ def _texts_after_count(entry: LegendEntry, *, names_unit: bool) -> list[str]:
     return [*(f" {text}" for text in entry.sentences(names_unit=names_unit)), f": {entry.short}"]
 
 
-def short_entry(scene: Scene, entry: LegendEntry) -> StyledText:
-    counts = [f"{entry.partitions}{text}" for text in _texts_after_count(entry, names_unit=False)]
-    text = min(entry.statements or counts, key=text_width)
+def short_entry(scene: Scene, entry: LegendEntry, width: int = 0) -> StyledText:
+    """Return an entry for the border. Its wording is the best one within `width`, or the shortest."""
+    counts = [f"{entry.partitions}{text}" for text in _texts_after_count(entry, names_unit=True)]
+    texts = entry.statements or counts
+    text = first_fitting(texts, width - len("## ")) or min(texts, key=text_width)
     return [legend_swatch(entry.arc, scene.glyphs), (f" {text}", "muted")]
 
 

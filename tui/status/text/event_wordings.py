@@ -182,6 +182,10 @@ WORDINGS: Final[dict[str, EventWording]] = {
         "{nodes} stopped rooms that ran twice", per_subject=False, briefs=("{nodes} stopped rooms",)
     ),
     "rooms.opened": EventWording("{nodes} opened rooms"),
+    "window.try": EventWording(
+        briefs=("{subject} serves no clients", "{subject} isn't serving"),
+        good_news=("{subject} serves clients", "{subject} is serving"),
+    ),
     "load.count": EventWording(bad_news=("Some writes are unreadable", "Writes are unreadable")),
 }
 

@@ -8,11 +8,14 @@ from functools import cache
 import pytest
 from msgspec.structs import replace
 
+from cluster.facts import Fact, WindowTried
 from tests.tui.screens.overview.simulated import InspectedCluster, SimulatedCluster, figures
 from tests.tui.truth.owner_checks import BAR, panel_text
+from tui.fold.fold import fold
 from tui.scene import Scene
 from tui.screens.panels.cluster_picture.summary import summarise_cluster
 from tui.screens.registry import paint_screen
+from tui.view.model import OBSERVER
 
 pytestmark = pytest.mark.wording
 
@@ -57,6 +60,14 @@ def test_events_shortens_all_names_instead_of_cutting_a_sentence(size) -> None:
         assert not ("db-eu" in events and re.search(r" [abc]-0", events))
 
 
+def test_events_has_a_short_sentence_for_a_closed_http_port() -> None:
+    scene = failure(CITIES)[4]
+    refusal = WindowTried(CITIES[0], "refuses connections")
+    view = fold(scene.view, [Fact(OBSERVER, 1, 1, scene.now, scene.now, refusal, (), "inferred")])
+    events = panel_text(paint_screen("home", replace(scene, view=view), 120, 36), "6 Events")
+    assert re.search("serves no clients|isn't serving *$", events, re.MULTILINE)
+
+
 @pytest.mark.parametrize("size", [(160, 45), (120, 45)])
 def test_the_table_stays_through_a_failure_and_displaces_nothing(size) -> None:
     for second, scene in enumerate(failure(ZONED)):
@@ -88,6 +99,12 @@ def test_the_ring_is_amber_after_one_of_three_nodes_is_removed() -> None:
 def test_the_legend_names_only_the_numbers_of_replicas_that_occur() -> None:
     scene = SimulatedCluster(7, partitions=64, replicas=5).run("kill n2", 2).scene
     assert "have 4 of 5 replicas up" in text_of(scene, (120, 36))
+
+
+def test_the_forecast_names_no_more_nodes_than_replicas() -> None:
+    """One of n2's partitions gains two nodes, because a second replica moves to balance the load."""
+    scene = SimulatedCluster(7, partitions=8, profile="interactive").run("kill n2", 5).scene
+    assert "its 3 replicas are rebuilt on other nodes" in text_of(scene, (160, 45))
 
 
 def test_selected_failed_and_new_nodes_keep_their_bars() -> None:
