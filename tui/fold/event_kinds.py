@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from cluster.facts import (
     Fact,
@@ -34,6 +34,13 @@ class EventKindAndNode(NamedTuple):
     decided: bool = False
 
 
+_KINDS_WITH_SUBJECT: Final = {
+    SuspicionRaised: "suspect",
+    SuspicionConfirmed: "confirmed",
+    WindowTried: "window.try",
+}
+
+
 def classify_event(fact: Fact, reporter: NodeView | None) -> EventKindAndNode:
     """Classify an event for the event log: return its kind and the node that it is about.
 
@@ -46,16 +53,12 @@ def classify_event(fact: Fact, reporter: NodeView | None) -> EventKindAndNode:
             kind = _membership_event_kind(payload, reporter)
             decided = fact.basis == "reported" and not informant(fact.node, payload.reporter)
             return EventKindAndNode(kind, payload.claim.name, decided=decided)
-        case SuspicionRaised():
-            return EventKindAndNode("suspect", payload.subject)
-        case SuspicionConfirmed():
-            return EventKindAndNode("confirmed", payload.subject)
+        case SuspicionRaised() | SuspicionConfirmed() | WindowTried():
+            return EventKindAndNode(_KINDS_WITH_SUBJECT[type(payload)], payload.subject)
         case ProbeMissed():
             return EventKindAndNode("probe", payload.target)
         case FaultInjected() | FaultHealed():
             return _classify_fault(payload, "link" if payload.subject == fact.node else "fault")
-        case WindowTried():
-            return EventKindAndNode("window.try", payload.subject)
         case RingChanged():
             return _classify_ring(payload.ring)
         case HintStored():
