@@ -8,6 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.config import DEMO
+from tests.tui.screens.overview.simulated import InspectedCluster
 from tests.tui.truth.late_observer import LateObserver, Schedule
 from tui.cli.plain_log import AdviceLog
 from tui.cli.text.present import member_lines, opening_lines
@@ -47,6 +48,13 @@ def test_each_cell_matches_the_ring_of_its_node(nodes: int, partitions: int, ste
             assert [int(values.get(cell, cell)) for cell in cells] == expected
         if observer.split_sides:
             assert " ".join(row.split()[0] for row in rows[:7]) == "side n1 n4 side n2 n3 n5"
+
+
+def test_long_names_are_shortened_before_partitions_share_a_column() -> None:
+    names = tuple(f"ip-10-0-{number}-17.ec2.internal" for number in range(3))
+    scene = InspectedCluster(names, nodes=3, partitions=64).scene
+    lines = opening_lines(scene.view, scene.now, "ascii", 82)
+    assert sum("#" * 64 in line for line in lines) == 3
 
 
 def test_tour_draws_64_partitions() -> None:

@@ -13,6 +13,7 @@ from tui.view.format import (
     format_stopwatch,
     latency,
     short_number,
+    with_labels,
 )
 
 
@@ -86,3 +87,14 @@ def test_names_are_shortened_to_their_distinct_part() -> None:
     }
     assert [*abbreviate_names(["depot@10.77.0.1", "depot@10.77.0.2"], 8).values()] == [".1", ".2"]
     assert [*abbreviate_names(["r27001", "r27003"], 5).values()] == ["27001", "27003"]
+
+
+def test_names_of_several_kinds_keep_the_part_in_which_they_differ() -> None:
+    stores = [f"prod-eu-west-1-{word}-storage.example.co.uk" for word in ("alpha", "omega")]
+    labels = abbreviate_names(["7", "cache", *stores], 5)
+    assert list(labels.values()) == ["7", "cache", "alpha", "omega"]
+
+
+def test_a_name_that_could_be_a_word_stays_in_a_sentence() -> None:
+    labels = {"replica": "re…ca", "replica-2": "r2"}
+    assert with_labels("replica-2 lost a replica", labels) == "r2 lost a replica"

@@ -4,12 +4,12 @@
     n1         █·██·███·█·██··██·█·██·█
     n2 (dead)  ·✕✕·✕✕··✕✕✕·✕✕✕··✕·✕✕·✕·
 
-Names are never shortened. If the partitions don't fit beside them, each column counts several.
+Names are shortened only if that gives each partition a column. Otherwise, a column counts several.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from math import ceil
 from typing import Final
 
@@ -17,7 +17,7 @@ from cluster.values.members import NodeId
 from cluster.values.snapshot import RingTable
 from tui.cli.text.layout import format_table
 from tui.scene import Scene
-from tui.screens.panels.ring_state import ring_state
+from tui.screens.panels.ring_state import ring_state, short_node_labels
 from tui.screens.panels.slice_table import BARS
 from tui.screens.panels.sliced_ring import ReplicaState, replica_symbol, sliced_ring
 from tui.view.text_width import text_width
@@ -39,13 +39,10 @@ _Cells = dict[NodeId, list[str]]
 def ownership_table(scene: Scene, ring: RingTable, width: int) -> list[str]:
     """Return a legend and a row for each owner. No line starts with a space."""
     state = ring_state(scene)
-    labels = {
-        name: name if node.healthy else f"{name} ({node.label})"
-        for name, node in state.states.items()
-        if name in state.owned
-    }
-    room = width - max(map(text_width, (_HEADING, *labels.values()))) - _GAP
-    span = 1
+    labels, short_labels = _labels(scene, {}), _labels(scene, short_node_labels(scene))
+    if _room(labels, width) < ring.partitions <= _room(short_labels, width):
+        labels = short_labels
+    room, span = _room(labels, width), 1
     while span < ring.partitions and ceil(ring.partitions / span) * _cell_width(span) > room:
         span *= 2
     starts = range(0, ring.partitions, span)
@@ -63,6 +60,20 @@ def ownership_table(scene: Scene, ring: RingTable, width: int) -> list[str]:
     if state.sides:
         legend.append("Each side of the split is drawn with the ring that it uses.")
     return [line.rstrip() for line in (*format_table(rows), *legend)]
+
+
+def _labels(scene: Scene, short_names: Mapping[str, str]) -> dict[NodeId, str]:
+    """Return the name of each owner, with its state unless it is healthy."""
+    state = ring_state(scene)
+    return {
+        name: short_names.get(name, name) + ("" if node.healthy else f" ({node.label})")
+        for name, node in state.states.items()
+        if name in state.owned
+    }
+
+
+def _room(labels: dict[NodeId, str], width: int) -> int:
+    return width - max(map(text_width, (_HEADING, *labels.values()))) - _GAP
 
 
 def _cell_width(span: int) -> int:

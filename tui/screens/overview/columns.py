@@ -11,7 +11,7 @@ from tui.scene import Scene
 from tui.screens.overview.pictured_nodes import PicturedNodes, present_nodes
 from tui.screens.panels.parts import filtered_nodes
 from tui.screens.panels.ring_state import fitting_node_labels, ring_state, short_node_labels
-from tui.view.text_width import clip, text_width
+from tui.view.text_width import text_width
 
 PITCH_MIN: Final = 8
 """Cells of the narrowest column, including the gap before its card."""
@@ -123,16 +123,10 @@ def lay_out_columns(
 
 
 def _column_labels(scene: Scene, width: int) -> dict[str, str]:
-    """Return distinct labels. Names without distinct abbreviations are numbered in their order."""
     labels = fitting_node_labels(scene, width)
     if max(map(text_width, labels.values()), default=0) > width:
-        labels = short_node_labels(scene, width)
-    if all(text_width(label) <= width + 1 for label in labels.values()):
-        return labels
-    return {
-        name: f"{clip(name, width - len(str(number)) - 1)}#{number}"
-        for number, name in enumerate(labels, 1)
-    }
+        return short_node_labels(scene, width)
+    return labels
 
 
 def _gutter_and_pitch(width: int, count: int) -> tuple[int, int]:

@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from cluster.values.members import NodeId
 from tui.screens.overview.columns import ColumnLayout
 from tui.screens.overview.step_labels import (
     is_hint_arrow,
@@ -22,6 +20,7 @@ from tui.status.details.write_steps import (
     most_important,
     shorter_forms,
 )
+from tui.view.format import with_labels
 
 BLANK: Final = Step()
 _TALL_FROM: Final = 18
@@ -91,13 +90,13 @@ def _with_column_labels(layout: ColumnLayout, step: Step) -> Step:
     columns = {each.nodes[0]: each for each in layout.columns if not each.counts_others}
     if has_client([step]) or all(name == each.short_label for name, each in columns.items()):
         return step
-    names = re.compile(rf"(?<!\S)({'|'.join(map(re.escape, columns))})(?![\w.-])")
+    labels: dict[str, str] = {name: each.label for name, each in columns.items()}
+    short_labels: dict[str, str] = {name: each.short_label for name, each in columns.items()}
 
     def shorten(texts: tuple[str, ...]) -> tuple[str, ...]:
         variants: list[str] = []
         for text in texts:
-            variants.append(names.sub(lambda name: columns[NodeId(name[0])].label, text))
-            variants.append(names.sub(lambda name: columns[NodeId(name[0])].short_label, text))
+            variants += [with_labels(text, labels), with_labels(text, short_labels)]
         return tuple(dict.fromkeys(variants))
 
     return step._replace(

@@ -107,6 +107,20 @@ def test_the_forecast_names_no_more_nodes_than_replicas() -> None:
     assert "its 3 replicas are rebuilt on other nodes" in text_of(scene, (160, 45))
 
 
+def test_names_without_a_distinct_abbreviation_have_one_number_in_all_panels() -> None:
+    names = ("a", *(f"{'x' * 20}{letter}{'x' * 20}" for letter in "ab"))
+    frame = paint_screen("home", failure(names)[0], 120, 36)
+    for title in ("2 Ring", "3 Membership"):
+        assert re.findall(r"#\d", panel_text(frame, title))[:2] == ["#2", "#3"]
+
+
+def test_no_copy_is_drawn_for_a_partition_without_a_replica() -> None:
+    cluster = SimulatedCluster(3, partitions=2, replicas=1).run("kill n1", 12)
+    messages = panel_text(paint_screen("home", cluster.scene, 170, 50), "4 Messages")
+    assert "no reachable replica" in messages
+    assert "copy" not in messages
+
+
 def test_selected_failed_and_new_nodes_keep_their_bars() -> None:
     cluster = SimulatedCluster(10, partitions=64).run(5, "add", 2, "kill n9", 2)
     frame = paint_screen("home", replace(cluster.scene, selected="n10"), 80, 24)

@@ -83,7 +83,7 @@ def transfer_example(stage: Stage) -> list[Step]:
     transfers = [each for each in stage.reports("transferred") if each.peer]
     if rows := example_rows(key_repairs(stage)):
         return rows
-    if not transfers:
+    if not transfers or stage.record.missing:  # A source might have had no replica to send.
         return []
     is_join = stage.episode.id.kind == "join"
     shown = [each for each in transfers if is_join and each.node == stage.subject] or transfers[:1]
@@ -122,7 +122,8 @@ def transfer_total(stage: Stage) -> list[Step]:
         return [note(copied, f"{count} started{reason}", count, role="warn", at=at)]
     text = f"{copied.nodes[0]} copied {count}" if len(copied.nodes) == 1 else f"{count} copied"
     if not stage.is_complete:
-        return [note(copied, f"{text} so far", count, at=at)]
+        progress = f"{text} so far" if copied.count else "replicas are being copied"
+        return [note(copied, progress, count, at=at)]
     variants = [f"✓ {text}", f"✓ {count}"]
     if stage.record.name == "rebuilt" and stage.subject and 0 < stage.record.count < copied.count:
         # The stage counts only the lost replicas, but a ring change moves others too.
