@@ -34,6 +34,14 @@ def test_every_view_says_2_of_3_after_a_removal(opened_s: int, facts_max: int) -
             assert "✓ Converged" not in text
 
 
+def test_the_death_of_a_drained_node_takes_no_replica_away() -> None:
+    observer = LateObserver(Schedule([], nodes=3))
+    observer.world.ask("n3", DrainCommand(on=True), lambda _response: None)
+    observer.play([5, *REMOVAL])
+    for view in (observer.dashboard(), observer.status()):
+        assert assess(view, observer.now).health.wanted == 2
+
+
 @pytest.mark.parametrize(
     ("schedule", "commands", "replicas"),
     [

@@ -95,6 +95,11 @@ def test_names_of_several_kinds_keep_the_part_in_which_they_differ() -> None:
     assert list(labels.values()) == ["7", "cache", "alpha", "omega"]
 
 
+def test_pods_of_two_replica_sets_keep_their_suffixes() -> None:
+    pods = ["cart-7d9f8b6c5d-hb7wn", "cart-7d9f8b6c5d-x2k4p", "cart-5c6b7f9d84-qzlm2"]
+    assert list(abbreviate_names(pods, 8).values()) == ["hb7wn", "x2k4p", "qzlm2"]
+
+
 def test_a_name_that_could_be_a_word_stays_in_a_sentence() -> None:
     labels = {"replica": "re…ca", "replica-2": "r2"}
     assert with_labels("replica-2 lost a replica", labels) == "r2 lost a replica"

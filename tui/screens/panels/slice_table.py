@@ -16,6 +16,7 @@ from tui.draw.node_box import KEY_MARK
 from tui.draw.panel import INVERTED, Box, RemainingBox, first_fitting, paint_panel
 from tui.scene import Scene
 from tui.screens.panels.parts import paint_wall_row
+from tui.screens.panels.ring_move import move_texts
 from tui.screens.panels.ring_state import (
     choose_rows_by_side,
     ring_state,
@@ -144,8 +145,7 @@ def _paint_border(
     if assess(scene.view, scene.now).divided:
         legend.append([(BARS[scene.glyphs], "warn"), (" stored on several sides", "muted")])
     if move is not None and move.replicas:
-        moved = f"{move.replicas} of {total}"
-        status, role = [f"{moved} replicas moved", f"{moved} moved"], "accent"
+        status, role = move_texts(scene, move), "accent"
         if explains_marks:
             legend.append([("+", REPLICA_ROLES["new"]), (" moved here", "muted")])
             legend.append([("-", "title"), (" moved away", "muted")])

@@ -96,6 +96,18 @@ def test_the_ring_is_amber_after_one_of_three_nodes_is_removed() -> None:
     assert "have 2 of 3" in panel_text(paint_screen("home", scene, 120, 36), "2 Ring")
 
 
+def test_the_ring_tab_counts_the_removed_replica() -> None:
+    text = "\n".join(paint_screen("ring", failure(PODS)[-1], 160, 45).lines())
+    assert "N = 3" in text
+    assert "N = 2" not in text
+
+
+def test_the_ring_tab_has_one_figure_for_a_join() -> None:
+    scene = SimulatedCluster(5, partitions=8).run("add", 3).scene
+    text = "\n".join(paint_screen("ring", scene, 120, 36).lines())
+    assert set(re.findall(r"(\d+) of 24", text)) == {"4"}
+
+
 def test_the_legend_names_only_the_numbers_of_replicas_that_occur() -> None:
     scene = SimulatedCluster(7, partitions=64, replicas=5).run("kill n2", 2).scene
     assert "have 4 of 5 replicas up" in text_of(scene, (120, 36))
