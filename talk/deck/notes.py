@@ -21,12 +21,23 @@ _KEY_PRESS: Final = re.compile(
 class Passage(NamedTuple):
     """The notes of one step."""
 
-    text: str
-    """The spoken words, without stage directions."""
+    markdown: str
+    """The paragraphs as the author wrote them, without stage directions."""
     parts: tuple[tuple[int, int], ...]
     """The paragraph and the index in `split_speech_and_key_presses` of each part of the passage."""
     next_action: str = ""
     """The reminder in the key press that ends the passage."""
+
+    @property
+    def paragraphs(self) -> tuple[str, ...]:
+        """The spoken words as plain text."""
+        text = re.sub(r"(?m)^More: ", "", self.markdown)
+        return split_paragraphs(re.sub(r"`([^`]+)`", r"\1", text))
+
+    @property
+    def text(self) -> str:
+        """The spoken words on one line."""
+        return " ".join(self.paragraphs)
 
 
 def step_count(slide: Slide) -> int:
@@ -64,18 +75,19 @@ def passages(slide: Slide) -> list[Passage]:
         for index, part in enumerate(split_speech_and_key_presses(paragraph)):
             parts.append((number, index))
             if index % 2 and part.startswith("Space"):
-                found.append(Passage(_spoken(text), tuple(parts), part.partition(":")[2].strip()))
+                next_action = part.partition(":")[2].strip()
+                found.append(Passage(strip_stage_directions(text), tuple(parts), next_action))
                 text, parts = "", []
             else:
                 text += f"[{part}]" if index % 2 else part
         text += "\n\n"
-    found.append(Passage(_spoken(text), tuple(parts)))
+    found.append(Passage(strip_stage_directions(text), tuple(parts)))
     if len(found) == step_count(slide):
         return found
     all_parts = tuple(part for passage in found for part in passage.parts)
     if len(found) == 1 and len(set(slide.note_steps)) > 1:
         return _passages_between_pauses(slide, all_parts)
-    return [Passage(_spoken(slide.notes), all_parts)] * step_count(slide)
+    return [Passage(strip_stage_directions(slide.notes), all_parts)] * step_count(slide)
 
 
 def _passages_between_pauses(slide: Slide, all_parts: tuple[tuple[int, int], ...]) -> list[Passage]:
@@ -88,7 +100,7 @@ def _passages_between_pauses(slide: Slide, all_parts: tuple[tuple[int, int], ...
     for key_presses in range(step_count(slide)):
         revealed = max(0, key_presses - holds_before_text)
         if numbers := [n for n, step in enumerate(slide.note_steps) if step == revealed]:
-            text = _spoken("\n\n".join(paragraphs[number] for number in numbers))
+            text = strip_stage_directions("\n\n".join(paragraphs[number] for number in numbers))
             passage = Passage(text, tuple(part for part in all_parts if part[0] in numbers))
         found.append(passage)
     return found
@@ -96,8 +108,3 @@ def _passages_between_pauses(slide: Slide, all_parts: tuple[tuple[int, int], ...
 
 def passage_after(slide: Slide, key_presses: int) -> Passage:
     return passages(slide)[: key_presses + 1][-1]
-
-
-def _spoken(notes: str) -> str:
-    text = re.sub(r"(?m)^More: ", "", strip_stage_directions(notes))
-    return re.sub(r"`([^`]+)`", r"\1", " ".join(text.split()))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 from typing import Final
 
 from talk.deck.notes import passage_after, passages, step_count
@@ -24,7 +25,8 @@ def notes_height(stage: SlideScene, width: int, height: int) -> int:
     """Return the rows of the notes. All steps of a slide get the same number, so its picture stays still."""
     if stage.notes_page is None or stage.questions:
         return 0
-    longest = max(len(wrap(each.text, _line_width(width))) for each in passages(stage.slide))
+    line_width = _line_width(width)
+    longest = max(len(_wrap(each.paragraphs, line_width)) for each in passages(stage.slide))
     return max(_ROWS_MIN, min(longest, height - ROOMY - FOOT))
 
 
@@ -33,16 +35,19 @@ def notes_pages(stage: SlideScene, width: int, height: int) -> list[list[str]]:
     continues on the next one.
     """
     rows, line_width = notes_height(stage, width, height), _line_width(width)
-    text = passage_after(stage.slide, stage.key_presses).text or _NO_NOTES
-    page_texts: list[str] = []
-    for sentence in _SENTENCE.findall(text):
-        if page_texts and len(wrap(page_texts[-1] + sentence, line_width)) <= rows:
-            page_texts[-1] += sentence
-        else:
-            page_texts.append(sentence)
+    page_texts: list[list[str]] = [[]]
+    for paragraph in passage_after(stage.slide, stage.key_presses).paragraphs or (_NO_NOTES,):
+        page_texts[-1].append("")
+        for sentence in _SENTENCE.findall(paragraph):
+            *earlier, current = page_texts[-1]
+            longer = [*earlier, current + sentence]
+            if len(_wrap(longer, line_width)) <= rows:
+                page_texts[-1] = longer
+            else:
+                page_texts.append([sentence])
     pages: list[list[str]] = []
-    for page_text in page_texts:
-        lines = wrap(page_text, line_width)
+    for paragraphs in page_texts:
+        lines = _wrap(paragraphs, line_width)
         pages += [lines[first : first + rows] for first in range(0, len(lines), rows)]
     return pages
 
@@ -69,6 +74,11 @@ def paint_notes(frame: Frame, stage: SlideScene, rows: int) -> StyledText:
     room = frame.width - 2 * LEFT - sum(text_width(text) for text, _ in (*space, *keys))
     action = fit(action, room - 1) + " "
     return [*space, (action, "title"), ("─" * (room - text_width(action)), "rule"), *keys]
+
+
+def _wrap(paragraphs: Sequence[str], width: int) -> list[str]:
+    """Wrap paragraphs, with a blank line between them."""
+    return [line for text in paragraphs if text for line in ("", *wrap(text, width))][1:]
 
 
 def _line_width(width: int) -> int:

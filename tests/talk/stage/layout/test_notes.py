@@ -73,4 +73,12 @@ def test_unmarked_notes_follow_the_pauses_that_separate_them() -> None:
 
 
 def test_optional_paragraph_is_shown_without_its_marker() -> None:
-    assert notes_and_keys(scene_with("One.\n\n  More: Two."))[0][0] == "One. Two."
+    assert notes_and_keys(scene_with("One.\n\n  More: Two."))[0] == ["One.", "", "Two."]
+
+
+def test_notes_keep_their_paragraphs_on_every_page() -> None:
+    scene = scene_with("One.\n  Two.\n\n  Three.\n\n  Four. [Space] Five.\n\n  Six.")
+    pages = [notes_and_keys(replace(scene, notes_page=page))[0] for page in range(2)]
+    assert pages == [["One. Two.", "", "Three."], ["Four.", "", ""]]
+    assert notes_and_keys(scene, 120, 36)[0] == ["One. Two.", "", "Three.", "", "Four."]
+    assert notes_and_keys(replace(scene, key_presses=1))[0] == ["Five.", "", "Six."]
