@@ -208,6 +208,14 @@ async def test_escape_skips_unless_it_cancels_an_entry(speaker: Speaker) -> None
     assert [await speaker.press(key) for key in ("close", "skip", "close")] == [2, 3, 4]
 
 
+async def test_escape_closes_the_notes_before_it_skips(speaker: Speaker) -> None:
+    assert await speaker.press("notes 4 close") == 1
+    assert speaker.app.slide_scene().notes_page == 0
+    assert await speaker.press("close") == 1
+    assert speaker.app.slide_scene().notes_page is None
+    assert [await speaker.press(keys) for keys in ("close", "notes skip")] == [2, 3]
+
+
 @pytest.mark.parametrize("way_back", ["backward", "space space"])
 @pytest.mark.parametrize(("keys", "following"), [("space", 2), ("space space", 3)])
 async def test_talk_continues_after_a_question_without_skipping_a_demonstration(
