@@ -360,6 +360,11 @@ class Slide(Struct, frozen=True):
         return diagram in steps and (not self.diagrams or None in steps[: steps.index(diagram)])
 
     @property
+    def is_generated_title(self) -> bool:
+        """Whether the slide was generated from the front matter, which is on line 1."""
+        return self.centred and self.line == 1
+
+    @property
     def shows_agenda(self) -> bool:
         """Whether one of the slide's diagrams lists the parts of the talk."""
         return any(diagram.kind == "agenda" for diagram in diagrams_of(self))
