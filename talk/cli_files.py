@@ -139,11 +139,13 @@ def print_deck_syntax_reference() -> ExitStatus:
 
 def print_slides(deck: Deck, start_index: int, *, is_bundled: bool = False) -> ExitStatus:
     """Print the slides as plain text, starting at index `start_index`."""
-    from talk.transcript import load_bundled_results, transcript_lines
+    from talk.transcript import load_bundled_pictures, load_bundled_results, transcript_lines
 
     width = min(TEXT_WIDTH, get_terminal_size().columns)
     results = load_bundled_results() if is_bundled else {}
-    return print_result([*transcript_lines(deck, start_index, width, results), NO_TERMINAL_HINT])
+    pictures = load_bundled_pictures() if is_bundled else {}
+    lines = transcript_lines(deck, start_index, width, results, pictures)
+    return print_result([*lines, NO_TERMINAL_HINT])
 
 
 def lint_warnings(deck: Deck) -> list[LintWarning]:

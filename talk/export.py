@@ -1,9 +1,9 @@
 """`talk --export`: save the talk as an HTML page or a Livebook notebook.
 
-The page is a handout with a section for each slide. Text, code, tables and claims are HTML, and only
-the live diagrams are SVG. Scenes are collected while the deck is checked, and rendered at the end,
-when the animations that are computed in the background are ready. An animated diagram has `FRAMES`
-frames.
+The page is a handout with a section for each slide, which follows the slide's steps. Text, code,
+tables and claims are HTML, and only the live diagrams are SVG. Scenes are collected while the deck
+is checked, and rendered at the end, when the animations that are computed in the background are
+ready. An animated diagram has `FRAMES` frames.
 """
 
 from __future__ import annotations
@@ -22,13 +22,12 @@ from msgspec.structs import replace
 
 from talk import cli_files
 from talk.check import DeckReport, SlideReport
-from talk.deck.lint import strip_stage_directions
-from talk.deck.model import Act, Diagram, Slide
+from talk.deck.model import Diagram, Hold, Slide
 from talk.deck.titles import deck_title, slide_title, with_heading_as_title
 from talk.deck.vocabulary import MESH, WAVES
 from talk.handout.text import footnotes_html, notes_html, slide_text_html, table_html
 from talk.notebook import render_notebook
-from talk.picture_check import capture_slide_scene
+from talk.picture_check import capture_slide_scene, describe_missing_picture
 from talk.pictures.animations import (
     ANIMATED_KINDS,
     FLOOD,
@@ -46,6 +45,7 @@ from talk.results import WrittenResult, result_caption, written_results
 from talk.stage.claims import PREDICTED, status_symbol
 from talk.stage.painting import SlideScene, paint_slide
 from talk.stage.performance import RunningTalk
+from talk.written_steps import WrittenStep, written_steps
 from tui.cli.output import say
 from tui.draw.frame import Frame
 from tui.draw.svg import frame_to_svg
@@ -70,6 +70,8 @@ class Screenshot(Struct, frozen=True):
     state.
     """
     caption: str
+    key_presses: int = 0
+    """Number of key presses on the slide that lead to the step."""
 
 
 class _Moment(Struct, frozen=True):
@@ -77,23 +79,8 @@ class _Moment(Struct, frozen=True):
 
     slide_index: int
     stage: SlideScene
-    actions: tuple[Act, ...]
-    """The actions that the slide has performed so far."""
-
-    def is_superseded_by(self, later: _Moment) -> bool:
-        """Return whether the next step shows everything that this step shows."""
-        before, after = self.stage.live, later.stage.live
-        if self.slide_index != later.slide_index or before is None or after is None:
-            return False
-        if before.subject == "conflict" and before != after:
-            return False  # Before its first arrow, this diagram draws the netsplit instead.
-        if "arrows" in before.options:  # The speaker reveals this diagram arrow by arrow.
-            return (before.kind, before.subject) == (after.kind, after.subject)
-        if before != after or self.stage.caption != later.stage.caption:
-            return False
-        if self.stage.scene.frozen or later.stage.scene.frozen:
-            return self.stage.scene.frozen and later.stage.scene.frozen
-        return not self.actions or self.actions == later.actions
+    progress: tuple[object, ...]
+    """A value that changes when a cue does more than wait for a key press, or a claim is decided."""
 
 
 class ScreenshotCollector:
@@ -125,29 +112,34 @@ class ScreenshotCollector:
         stage = capture_slide_scene(performance, utc_offset_us=self._zone_us)
         director = performance.director
         steps = (step for run in director.runs for step in run.cue.steps[: run.at])
-        moment = _Moment(
-            director.place, stage, tuple(step for step in steps if isinstance(step, Act))
-        )
-        if self._moments and self._moments[-1].is_superseded_by(moment):
-            self._moments.pop()
-        self._moments.append(moment)
+        step_count = sum(not isinstance(step, Hold) for step in steps)
+        progress = (director.place, step_count, *(result.state for result in stage.results))
+        if not self._moments or self._moments[-1].progress != progress:
+            self._moments.append(_Moment(director.place, _with_own_data(stage), progress))
 
     def render_screenshots(self) -> list[Screenshot]:
         """Render the saved diagram states as screenshots.
 
-        Each diagram, caption and frozen state gets a screenshot. So does the effect of each
-        action that the speaker pauses on, such as a kill before the restart.
+        A step has none if it only reveals text, keeps the previous picture, or waits for its own.
         """
         shots: list[Screenshot] = []
+        previous: tuple[int, tuple[str, ...]] | None = None
         for moment in self._moments:
             index, stage = moment.slide_index, moment.stage
-            if stage.live is None:
-                continue
-            scenes = self._animation_scenes(_diagram_only_scene(stage))
-            frames = _collapse_blank_rows([paint_slide(scene, *self._size) for scene in scenes])
-            images = tuple(frame_to_svg(frame, self._palette) for frame in frames)
-            shots.append(Screenshot(index, stage.step, images, stage.caption))
+            images = self._render_frames(stage)
+            if images and (index, images) != previous:
+                shots.append(
+                    Screenshot(index, stage.step, images, stage.caption, stage.key_presses)
+                )
+            previous = index, images
         return shots
+
+    def _render_frames(self, stage: SlideScene) -> tuple[str, ...]:
+        if stage.live is None or describe_missing_picture(stage):
+            return ()
+        scenes = self._animation_scenes(_diagram_only_scene(stage))
+        frames = _collapse_blank_rows([paint_slide(scene, *self._size) for scene in scenes])
+        return tuple(frame_to_svg(frame, self._palette) for frame in frames)
 
     def _animation_scenes(self, stage: SlideScene) -> Iterator[SlideScene]:
         live = stage.live
@@ -178,6 +170,17 @@ class ScreenshotCollector:
         if diagram.kind == FLOOD:
             return max((c.pulses[-1].at_us for c in self.flood), default=0) * SLOW_MOTION_FACTOR
         return QUIZ_US
+
+
+def _with_own_data(stage: SlideScene) -> SlideScene:
+    """Copy the tables that the talk keeps filling, so that a picture shows nothing of later steps."""
+    playing = replace(
+        stage.playing,
+        pair_records=dict(stage.playing.pair_records),
+        examples=dict(stage.playing.examples),
+        room_counts=dict(stage.playing.room_counts),
+    )
+    return replace(stage, playing=playing)
 
 
 def _diagram_only_scene(stage: SlideScene) -> SlideScene:
@@ -307,18 +310,33 @@ def _slide_section_html(
 
 def _slide_body_html(report: SlideReport, shots: Sequence[Screenshot], *, with_notes: bool) -> str:
     slide = report.slide
-    spoken = strip_stage_directions(slide.notes) if with_notes else ""
     shots = [shot for shot in shots if shot.slide_index == slide.number - 1]
-    return "".join(
-        (
-            _subtitle_html(slide.subtitle),
-            slide_text_html(slide),
-            *map(_figure_html, shots),
-            _results_html(report, shots),
-            footnotes_html(slide),
-            f'<aside aria-label="Speaker notes">{notes_html(spoken)}</aside>\n' if spoken else "",
+    parts = [_subtitle_html(slide.subtitle)]
+    first_key_press = 0
+    for step in written_steps(slide, with_notes=with_notes):
+        key_presses = range(first_key_press, step.key_presses + 1)
+        first_key_press = key_presses.stop
+        step_shots = [shot for shot in shots if shot.key_presses in key_presses]
+        notes = notes_html(step.notes) if step.notes else ""
+        html = "".join(
+            (
+                slide_text_html(replace(slide, blocks=step.blocks)),
+                _captions_html(step, report, shots if step_shots else ()),
+                *map(_figure_html, step_shots),
+                _results_html(report) if step.has_results else "",
+                f'<aside aria-label="Speaker notes">{notes}</aside>\n' if notes else "",
+            )
         )
-    )
+        parts.append(f'<div class="step">{html}</div>\n' if html else "")
+    return "".join((*parts, footnotes_html(slide)))
+
+
+def _captions_html(step: WrittenStep, report: SlideReport, shots: Sequence[Screenshot]) -> str:
+    """Return the captions that a step displayed during the check, except those below `shots`."""
+    performed = [each for run in report.runs for each in run.cue.steps[: run.at]]
+    pictured = {shot.caption for shot in shots}
+    texts = [each.text for each in step.captions if each in performed and each.text not in pictured]
+    return f'<p class="caption">{escape(" ".join(texts))}</p>\n' if texts else ""
 
 
 def _subtitle_html(text: str) -> str:
@@ -336,14 +354,12 @@ def _figure_html(shot: Screenshot) -> str:
     return f"<figure{kind}>{region}{caption}</figure>\n"
 
 
-def _results_html(report: SlideReport, shots: Sequence[Screenshot]) -> str:
+def _results_html(report: SlideReport) -> str:
     """Return the slide's results. If a caption states the result, list only the failed claims."""
-    results, caption = written_results(report), result_caption(report.slide)
-    html = ""
-    if caption:
+    results = written_results(report)
+    if result_caption(report.slide):
         results = [result for result in results if result.has_failed]
-        if all(shot.caption != caption for shot in shots):  # The last step shows no diagram.
-            html = f"<p>{escape(caption)}</p>\n"
+    html = ""
     for source, group in groupby(results, lambda result: result.source):
         head = f"<tr><th></th><th>Results ({escape(source)})</th></tr>"
         html += table_html(head, map(_result_row_html, group), "claims")

@@ -20,13 +20,12 @@ from textwrap import indent
 from typing import Final
 
 from talk.check import DeckReport, SlideReport
-from talk.deck.lint import strip_stage_directions
 from talk.deck.markdown import join_lines
-from talk.deck.model import Block, Slide, Style, StyledRun
+from talk.deck.model import Block, Style, StyledRun
 from talk.deck.titles import deck_title, with_heading_as_title
 from talk.report import summary_line
 from talk.results import texts_by_source, written_results
-from talk.transcript import demonstration_sections
+from talk.transcript import Section, slide_contents
 
 ELIXIR: Final = ("elixir", "ex", "exs")
 FORCE_MARKDOWN: Final = '<!-- livebook:{"force_markdown":true} -->'
@@ -53,7 +52,7 @@ def render_notebook(report: DeckReport, *, seed: int, with_notes: bool = False) 
         parts.append(_code_cell((project / "try" / "setup.exs").read_text("utf-8")))
     used_scripts: set[Path] = set()
     for slide in report.slides:
-        if not _is_generated_title(slide.slide):
+        if not slide.slide.is_generated_title:
             parts += _slide_markdown_parts(slide, deck.parts, used_scripts, with_notes=with_notes)
     if project is not None and (project / "MEASURED.md").exists():
         parts.append(_demote_headings((project / "MEASURED.md").read_text("utf-8")))
@@ -101,19 +100,27 @@ def _demote_headings(text: str) -> str:
 # --- slides ----------------------------------------------------------------------------------------
 
 
-def _is_generated_title(slide: Slide) -> bool:
-    """Return whether a slide was generated from the front matter, which is on line 1."""
-    return slide.centred and slide.line == 1
-
-
 def _slide_markdown_parts(
     report: SlideReport, agenda: Sequence[str], used_scripts: set[Path], *, with_notes: bool
 ) -> Iterator[str]:
     slide = with_heading_as_title(report.slide)
     yield f"## {slide.title or f'Slide {slide.number}'}"
     yield _escape_markdown(slide.subtitle)
+    results = texts_by_source(written_results(report))
+    for content in slide_contents(slide, agenda, results, {}, with_notes=with_notes):
+        if isinstance(content, Section):
+            escaped = content._replace(items=[_escape_markdown(item) for item in content.items])
+            yield f"**{_escape_markdown(content.title)}**" if content.title else ""
+            yield "\n".join(escaped.marked_items("*"))
+        elif isinstance(content, tuple):
+            yield from _block_parts(content, used_scripts)
+        elif isinstance(content, str):
+            yield content
+
+
+def _block_parts(blocks: Iterable[Block], used_scripts: set[Path]) -> Iterator[str]:
     items: list[str] = []
-    for block in slide.blocks:
+    for block in blocks:
         if block.kind in ("item", "number"):
             items.append(_format_list_item(block))
             continue
@@ -125,14 +132,6 @@ def _slide_markdown_parts(
             used_scripts.add(cell)
             yield _code_cell(cell.read_text("utf-8"))
     yield "\n".join(items)
-    if slide.shows_agenda:
-        numbered = enumerate(map(_escape_markdown, agenda), start=1)
-        yield "\n".join(f"{number}. {part}" for number, part in numbered)
-    for section in demonstration_sections(slide, texts_by_source(written_results(report))):
-        escaped = section._replace(items=[_escape_markdown(item) for item in section.items])
-        yield f"**{_escape_markdown(section.title)}**"
-        yield "\n".join(escaped.marked_items("*"))
-    yield strip_stage_directions(slide.notes) if with_notes else ""
 
 
 def _format_block(block: Block) -> str:

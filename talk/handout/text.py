@@ -11,6 +11,7 @@ from typing import Final
 from talk.deck.markdown import join_lines
 from talk.deck.model import Block, Slide, Style, StyledRun, line_text
 from talk.pictures.code import highlight_syntax
+from talk.written_steps import with_all_highlights
 from tui.draw.themes import SYNTAX
 
 _TAGS: Final[dict[Style, str]] = {
@@ -202,9 +203,7 @@ def table_html(head: str, rows: Iterable[str], css_class: str = "") -> str:
 
 def _code_html(block: Block) -> str:
     """Return the HTML for a code block, marking the lines that the slide highlights at any step."""
-    marked = {number for group in block.highlights for number in group}
-    if len(marked) == len(block.lines):
-        marked = set()
+    marked = with_all_highlights(block).highlighted_lines(block.step) or frozenset()
     lines: list[str] = []
     for number, spans in enumerate(
         highlight_syntax(tuple(map(line_text, block.lines)), block.language), 1

@@ -95,8 +95,8 @@ def test_fault_is_exported_as_well_as_the_recovery() -> None:
     )
     collector = ScreenshotCollector(100, 30)
     asyncio.run(check_deck(deck, SimulatedBackend(1), lambda _slide: None, on_step=collector))
-    killed, recovered = (shot.frames[0] for shot in collector.render_screenshots())
-    assert killed.count("✕") > recovered.count("✕")
+    healthy, killed, recovered = (shot.frames[0] for shot in collector.render_screenshots())
+    assert healthy.count("✕") == recovered.count("✕") < killed.count("✕")
 
 
 FILMS = """\

@@ -11,8 +11,15 @@ import masterless
 from talk.cli import bundled_outline
 from talk.deck.model import Say
 from talk.stage.rehearsal_format import slide_names
-from talk.transcript import load_bundled_results
-from tests.talk.recorded_results import extract_results
+from talk.transcript import (
+    TextPicture,
+    load_bundled_pictures,
+    load_bundled_results,
+    transcript_lines,
+)
+from talk.written_steps import written_steps
+from tests.talk.recorded_results import extract_from_recording
+from tests.talk.small_decks import read
 
 pytestmark = pytest.mark.wording
 OWN_DECK = """\
@@ -74,7 +81,25 @@ def test_own_deck_has_no_notes_and_no_results_of_the_bundled_talk(capsys, tmp_pa
     assert not re.search("private|a label|Recorded results", text)
 
 
+def test_each_stored_picture_ends_a_demonstration_and_is_printed(capsys, monkeypatch) -> None:
+    monkeypatch.setenv("COLUMNS", "80")
+    deck, pictures, text = bundled_outline().deck, load_bundled_pictures(), printed_words(capsys)
+    slides = dict(zip(slide_names(deck.slides), deck.slides, strict=True))
+    assert len(pictures) > len(slides) // 2
+    for name, by_step in pictures.items():
+        final = {step.key_presses for step in written_steps(slides[name]) if step.final_diagram}
+        assert set(by_step) <= final, "run: python -m tests.talk.recorded_results"
+        assert all(" ".join(" ".join(each.lines).split()) in text for each in by_step.values())
+
+
+@pytest.mark.parametrize(("width", "is_printed"), [(63, True), (62, False)])
+def test_picture_is_omitted_if_its_lines_would_break(width: int, is_printed: bool) -> None:
+    line, deck = "x" * 60, read(OWN_DECK)
+    pictures = {deck.slides[0].title: {0: TextPicture("", (line,))}}
+    assert (line in "".join(transcript_lines(deck, 0, width, {}, pictures))) == is_printed
+
+
 @pytest.mark.slow
 async def test_stored_results_are_those_of_the_recording() -> None:
-    expected = await extract_results()
-    assert load_bundled_results() == expected, "run: python -m tests.talk.recorded_results"
+    stored = (load_bundled_results(), load_bundled_pictures())
+    assert stored == await extract_from_recording(), "run: python -m tests.talk.recorded_results"
