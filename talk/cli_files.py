@@ -174,7 +174,7 @@ def lint_deck_file(path: Path) -> ExitStatus:
     if there was an error or a warning.
     """
     from cluster.experiments.pairs.model import PAIRS
-    from talk.deck.lint import speaking_time_summary
+    from talk.deck.lint import missing_separator_note, speaking_time_summary
     from talk.deck.misspellings import find_misspellings
     from talk.deck.parser import find_deck_errors, open_deck
     from talk.stage.measures import MEASURES
@@ -185,7 +185,8 @@ def lint_deck_file(path: Path) -> ExitStatus:
         raise CommandError("\n".join(map(str, errors)), EXIT_INVALID_DECK)
     deck = open_deck(str(path), measures=known, experiment_names=pairs)
     warnings = lint_warnings(deck)
-    lines = [*map(str, warnings), *find_misspellings(deck)] or [f"{deck.path}: no problems found"]
+    notes = [*find_misspellings(deck), *filter(None, [missing_separator_note(deck)])]
+    lines = [*map(str, warnings), *notes] or [f"{deck.path}: no problems found"]
     print_result([*lines, *filter(None, [speaking_time_summary(deck)])])
     return EXIT_FAILURE if warnings else EXIT_OK
 

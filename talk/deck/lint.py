@@ -62,6 +62,8 @@ A single character is a key only between sentences. Within one, `[1]` is a citat
 """
 _DIRECTION: Final = re.compile(r"(?:^|(?<=[.!?\"”])\s+)\([A-Z][^()]*[.!?\"”]\)")
 """Pattern for a stage direction: whole sentences in parentheses."""
+UNSEPARATED_HEADINGS_MIN: Final = 3
+"""Number of headings from which a deck's only slide is probably meant to be several slides."""
 AGREEMENT: Final = ("views", "rings")
 WITHOUT_CLUSTER: Final = ("play", "beam")
 """The actions that don't use the slide's cluster."""
@@ -120,6 +122,27 @@ def _check_empty_slide(slide: Slide) -> Iterator[LintWarning]:
         yield LintWarning(
             slide.line, "the last pause on this slide reveals nothing; remove it", "empty"
         )
+
+
+def missing_separator_note(deck: Deck) -> str:
+    """Return advice for a deck whose headings are all on one slide, or else an empty string.
+
+    Other tools start a slide at each heading. This isn't a warning, because a deck that has passed
+    `--lint` must keep its exit status.
+    """
+    slides = [slide for slide in deck.slides if not slide.is_generated_title]
+    if len(slides) != 1:
+        return ""
+    (slide,) = slides
+    headings = [block for block in slide.blocks if block.kind == "heading" and not block.column]
+    count = len(headings) + bool(slide.title)
+    if count < UNSEPARATED_HEADINGS_MIN:
+        return ""
+    second = headings[0 if slide.title else 1]
+    return (
+        f"{slide.path}:{second.line}: note: all {count} headings are on one slide, because the deck "
+        "has no separator; put a line with <!-- end_slide --> above each heading that starts a new slide"
+    )
 
 
 def _check_word_count(slide: Slide) -> Iterator[LintWarning]:

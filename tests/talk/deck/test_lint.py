@@ -2,11 +2,16 @@
 
 from __future__ import annotations
 
+import re
+from pathlib import Path
+
 import pytest
 
+from talk.cli_files import lint_deck_file
 from talk.deck.lint import (
     LintWarning,
     lint,
+    missing_separator_note,
     presenterm_warnings,
     speaking_time_summary,
     strip_stage_directions,
@@ -194,3 +199,18 @@ def test_warnings_have_this_wording() -> None:
     text = " ".join(c.message for c in complaints(GOOD + fenced("life", "nodes"), bare))
     assert "unknown language “life”; did you mean live?" in text
     assert "no fallback if a wait times out on slide 2" in text
+
+
+@pytest.mark.parametrize("heading", ["## Heading\n", "Heading\n===\n"])
+@pytest.mark.parametrize("front_matter", ["", "---\ntitle: A deck\n---\n"])
+def test_headings_without_a_separator_get_advice_that_works(
+    heading: str, front_matter: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    path, slide = tmp_path / "deck.md", f"{heading}\nWords.\n\n"
+    path.write_text(front_matter + slide * 30)
+    lint_deck_file(path)
+    (separator,) = re.findall(r"<!-- \w+ -->", capsys.readouterr().out.splitlines()[-1])
+    obeyed = read(front_matter + f"{separator}\n".join([slide] * 30))
+    assert len(obeyed.slides) == 30 + bool(front_matter)
+    assert not missing_separator_note(obeyed)
+    assert not missing_separator_note(read(front_matter + slide * 2))
