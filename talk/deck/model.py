@@ -365,11 +365,6 @@ class Slide(Struct, frozen=True):
         return self.centred and self.line == 1
 
     @property
-    def shows_agenda(self) -> bool:
-        """Whether one of the slide's diagrams lists the parts of the talk."""
-        return any(diagram.kind == "agenda" for diagram in diagrams_of(self))
-
-    @property
     def is_static(self) -> bool:
         """Whether the slide has only static content and so doesn't need a cluster."""
         return not (self.diagrams or self.cues or self.claims)
