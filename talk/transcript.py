@@ -210,5 +210,6 @@ def _stated_figures(diagram: Diagram) -> list[str]:
         unit = bar.unit.strip()
         space = "" if unit.startswith("%") else " "
         figure = f"{bar.value:,.15g}{space}{unit}".rstrip()
-        figures.append(f"{bar.label}: {figure}" if bar.label else figure)
+        label = bar.label or diagram.options.get("text", "").replace("_", " ")
+        figures.append(f"{label}: {figure}" if label else figure)
     return figures

@@ -7,6 +7,7 @@ its picture and its passage of the notes. The steps come from the deck alone, so
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from typing import Final
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -14,6 +15,9 @@ from msgspec.structs import replace
 from talk.deck.model import Block, Diagram, Hold, Say, Show, Slide, Step
 from talk.deck.notes import passages
 from talk.stage.layout.scene import displayed_blocks
+
+STATEMENTS: Final = frozenset({"agenda", "outcomes", "result"})
+"""The diagrams that show only what the deck states, and therefore belong to no demonstration."""
 
 
 class WrittenStep(Struct, frozen=True):
@@ -25,7 +29,7 @@ class WrittenStep(Struct, frozen=True):
     new_diagrams: tuple[Diagram, ...]
     """The diagrams that the step displays for the first time."""
     final_diagram: Diagram | None
-    """The diagram, if it ends a demonstration because the next step hides it or leaves the slide."""
+    """The diagram, if it ends a demonstration because code, a statement or another slide follows."""
     notes: str
     """The passage, as Markdown. A passage that several steps share belongs to the last of them."""
     has_results: bool
@@ -58,7 +62,7 @@ def written_steps(slide: Slide, *, with_notes: bool = False) -> list[WrittenStep
         new_diagrams = tuple(diagram for diagram in shown if diagram not in seen_diagrams)
         seen_diagrams += new_diagrams
         is_last = index + 1 == len(screens)
-        is_final = is_last or screens[index + 1].diagram is None
+        is_final = _demonstrates(screen) and (is_last or not _demonstrates(screens[index + 1]))
         step = WrittenStep(
             key_presses=index,
             blocks=_without_orphaned_indent(blocks),
@@ -81,6 +85,10 @@ def with_all_highlights(block: Block) -> Block:
     marked = sorted({number for group in block.highlights for number in group})
     is_selective = 0 < len(marked) < len(block.lines)
     return replace(block, highlights=(tuple(marked),) if is_selective else ())
+
+
+def _demonstrates(screen: _Screen) -> bool:
+    return screen.diagram is not None and screen.diagram.kind not in STATEMENTS
 
 
 def _screens(slide: Slide) -> Iterator[_Screen]:
@@ -130,10 +138,10 @@ def _first_step_of_each_block(slide: Slide, screens: Sequence[_Screen]) -> list[
 
 
 def _step_with_results(slide: Slide, screens: Sequence[_Screen]) -> int:
-    """Return the last step with a picture, so that later code isn't credited with the results."""
-    with_diagram = [index for index, screen in enumerate(screens) if screen.diagram is not None]
-    if slide.alternates_code_and_diagram and with_diagram:
-        return with_diagram[-1]
+    """Return the last demonstration's end, so that later code isn't credited with the results."""
+    demonstrating = [index for index, screen in enumerate(screens) if _demonstrates(screen)]
+    if slide.alternates_code_and_diagram and demonstrating:
+        return demonstrating[-1]
     return len(screens) - 1
 
 

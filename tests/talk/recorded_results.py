@@ -46,8 +46,8 @@ SIZE = (76, 20)
 """Columns and rows of a picture. With its margin, it fits a terminal of 80 columns."""
 ROOMS_SIZE = (76, 16)
 """With more rows, one node's rooms take several lines, and only colour shows whose they are."""
-OMITTED_VIEWS = {*ANIMATED_KINDS, "cluster", "ring", "phone", "agenda", "outcomes"}
-"""The views that need colour or motion, and those whose content the piped talk prints as a list."""
+OMITTED_VIEWS = {*ANIMATED_KINDS, "cluster", "ring", "phone"}
+"""The views that need colour or motion."""
 FILLER_ROW = re.compile(r"[ │┆╎]*(█[ │┆╎]*)?|( +██)+ *|[ ▄]*|[ ▀]*")
 """Pattern for a row that only continues vertical lines, or rounds the edge of a bar."""
 MARK_IN_LEGEND = re.compile(r"██ ([^\w\s](?: \S+)+)")

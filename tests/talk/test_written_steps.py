@@ -77,7 +77,7 @@ def test_steps_are_those_of_the_stage() -> None:
         TITLE
         + "A\n<!-- pause -->\nB\n\n"
         + fenced("cue", 'on key\nsay "four"\nhold\nhide\nsay "five"')
-        + fenced("cue", 'on enter\nsay "one"\nhold\nshow agenda\nsay "two"')
+        + fenced("cue", 'on enter\nsay "one"\nhold\nshow architecture\nsay "two"')
         + fenced("cue", 'on key\nshow phone\nsay "six"')
     )
     on_stage: dict[str, int] = {}
@@ -131,3 +131,9 @@ def test_list_stays_whole_unless_notes_divide_it() -> None:
     )
     last = re.findall(r'<div class="step">(.*?)<aside', checked(read(divided))[1], re.DOTALL)[-1]
     assert [item.text for item in Xml.fromstring(last).iterfind("li")] == ["c", "d"]
+
+
+def test_stated_figures_do_not_displace_the_final_picture() -> None:
+    cue = fenced("cue", "on key\nshow outcomes A=1%,2% source=a_test")
+    steps = written_steps(read(TITLE + fenced("live", "matrix") + cue).slides[0])
+    assert [step.key_presses for step in steps if step.final_diagram] == [0]
