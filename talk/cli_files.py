@@ -139,11 +139,13 @@ def print_deck_syntax_reference() -> ExitStatus:
 
 def print_slides(deck: Deck, start_index: int, *, is_bundled: bool = False) -> ExitStatus:
     """Print the slides as plain text, starting at index `start_index`."""
-    from talk.transcript import load_bundled_results, transcript_lines
+    from talk.transcript import load_bundled_pictures, load_bundled_results, transcript_lines
 
     width = min(TEXT_WIDTH, get_terminal_size().columns)
     results = load_bundled_results() if is_bundled else {}
-    return print_result([*transcript_lines(deck, start_index, width, results), NO_TERMINAL_HINT])
+    pictures = load_bundled_pictures() if is_bundled else {}
+    lines = transcript_lines(deck, start_index, width, results, pictures)
+    return print_result([*lines, NO_TERMINAL_HINT])
 
 
 def lint_warnings(deck: Deck) -> list[LintWarning]:
@@ -172,7 +174,7 @@ def lint_deck_file(path: Path) -> ExitStatus:
     if there was an error or a warning.
     """
     from cluster.experiments.pairs.model import PAIRS
-    from talk.deck.lint import speaking_time_summary
+    from talk.deck.lint import missing_separator_note, speaking_time_summary
     from talk.deck.misspellings import find_misspellings
     from talk.deck.parser import find_deck_errors, open_deck
     from talk.stage.measures import MEASURES
@@ -183,7 +185,8 @@ def lint_deck_file(path: Path) -> ExitStatus:
         raise CommandError("\n".join(map(str, errors)), EXIT_INVALID_DECK)
     deck = open_deck(str(path), measures=known, experiment_names=pairs)
     warnings = lint_warnings(deck)
-    lines = [*map(str, warnings), *find_misspellings(deck)] or [f"{deck.path}: no problems found"]
+    notes = [*find_misspellings(deck), *filter(None, [missing_separator_note(deck)])]
+    lines = [*map(str, warnings), *notes] or [f"{deck.path}: no problems found"]
     print_result([*lines, *filter(None, [speaking_time_summary(deck)])])
     return EXIT_FAILURE if warnings else EXIT_OK
 
