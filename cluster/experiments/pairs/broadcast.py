@@ -164,9 +164,7 @@ PER_SUBSCRIBER: Final = ExperimentDefinition(
 # don't use these protocols.
 
 LINKS_EACH: Final = 3
-"""Maximum average number of links per peer. Each link has two ends, so a peer has up to six
-neighbours.
-"""
+"""Maximum ratio of links to peers. Each link has two ends, so a peer has up to six links."""
 TICK_S: Final = 15
 """Seconds between Erlang's keepalive ticks on an idle link by default (net_ticktime 60 s, intensity
 4).
@@ -201,8 +199,8 @@ def compare_mesh_and_overlay(run: ExperimentRun, peer_count: int = PEERS) -> Exp
                 of=(peer_count, "peers"),
             ),
             check_bound(
-                "partial views need at most three links per peer on average",
-                (result.links, "<=", LINKS_EACH * peer_count, "links"),
+                "with partial views, a peer has at most six links on average",
+                (round(2 * result.links / peer_count, 1), "<=", 2 * LINKS_EACH, "links per peer"),
                 of=(peer_count, "peers"),
             ),
             check_bound(

@@ -49,9 +49,10 @@ PULSE_US: Final = 50 * MS
 # timed out. A bounded mailbox rejects the excess immediately, and serves the accepted requests in
 # time.
 #
-# A third run sends the same load to a `masterless` cluster, to show the effect of sharding. The
-# mailbox length comes from the master's metrics reports. Disks are slow in all three runs, which
-# keeps the number of requests small enough to simulate in a few seconds.
+# A third run sends the same load to a `masterless` cluster. It says nothing about sharding, because
+# a single such node also serves the whole load: it doesn't wait for one write before it starts the
+# next. The mailbox length comes from the master's metrics reports. Disks are slow in all three runs,
+# which keeps the number of requests small enough to simulate in a few seconds.
 
 IN_TIME_US: Final = SECOND
 """Maximum 99th percentile latency of accepted requests with a bounded queue, in microseconds."""
@@ -253,8 +254,8 @@ def _measure_overload(
 ONE_QUEUE: Final = ExperimentDefinition(
     "one-queue",
     5,
-    "Don't funnel everything through one process.",
-    "Do shard the work, bound every mailbox, and reject the excess early.",
+    "Don't let the mailbox of a busy process grow without limit.",
+    "Do bound every mailbox, and reject the excess early.",
     run_queue_experiment,
 )
 

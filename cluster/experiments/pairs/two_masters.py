@@ -273,6 +273,6 @@ TWO_MASTERS: Final = ExperimentDefinition(
     "two-masters",
     4,
     "Don't fail over on a timeout alone.",
-    "Do elect each master by majority, for a numbered term.",
+    "Do require a majority for each election and each write.",
     run_split_brain_experiment,
 )

@@ -14,12 +14,12 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from cluster.config import SECOND
-from cluster.experiments import PAIR_NAMES
+from cluster.config import DEMO, SECOND
+from cluster.experiments import PAIR_MODULES, PAIR_NAMES
 from cluster.experiments.pairs.broadcast import compare_mesh_and_overlay
 from cluster.experiments.pairs.detection.asking_all import NO_PROBES, PERIOD_US
-from cluster.experiments.pairs.detection.missed_heartbeat import HEARTBEAT, PAUSE_US
-from cluster.experiments.pairs.detection.own_link import ALONE
+from cluster.experiments.pairs.detection.missed_heartbeat import HEARTBEAT, PAUSE_US, SUSPICION
+from cluster.experiments.pairs.detection.own_link import ALONE, AT_ONCE, INDIRECT
 from cluster.experiments.pairs.harness import QUIET
 from cluster.experiments.pairs.model import (
     PAIRS,
@@ -196,6 +196,7 @@ def test_sparse_overlay_reaches_all_peers_in_order() -> None:
     mesh, few = values(outcome, "links")
     assert mesh == 200 * 199 / 2
     assert 200 < few <= 600
+    assert outcome.claims[1].measured == pytest.approx(2 * few / 200, abs=0.05)  # Two ends each.
     most_at_one = values(outcome, "busiest-peer-copies")
     assert most_at_one[0] == 199
     assert most_at_one[1] <= 6
@@ -229,7 +230,7 @@ def test_disk_loss_loses_writes_with_w_1_but_not_with_w_2() -> None:
 
 
 @pytest.mark.slow
-def test_strict_write_to_all_owners_times_out_while_a_sloppy_quorum_succeeds() -> None:
+def test_write_to_all_owners_times_out_while_two_of_three_succeed() -> None:
     record = judged(run_experiment("one-down", SEED))
     assert values(record, "acknowledged") == (0, 100)
     wrong, right = values(record, "slowest-response")
@@ -282,6 +283,35 @@ def test_deploy_by_kill_loses_in_memory_state_and_deploy_by_drain_does_not() -> 
     assert values(record, "lost-with-checkpoints") == (0, 0)
     ran = values(record, "rooms-stopped")
     assert values(record, "rooms-handed-over") == (0, ran[1])
+
+
+# --- the techniques that the pairs credit ----------------------------------------------------------
+
+TECHNIQUES = {
+    "two of three": ("one-down", "MOST_PRIMARIES", 3),
+    "hints": ("one-down", "QUIET", replace(QUIET, data=replace(QUIET.data, hint_window_us=0))),
+    "indirect probes": ("own-link", "INDIRECT", AT_ONCE),
+    "suspicion": ("missed-heartbeat", "SUSPICION", HEARTBEAT),
+    "trees": ("hints-alone", "QUIET", replace(QUIET, repair=replace(QUIET.repair, tree_leaves=1))),
+    "load limit": ("one-token", "DEMO", replace(DEMO, ring=replace(DEMO.ring, load_slack=99))),
+    "partitions": ("one-token", "DEMO", replace(DEMO, ring=replace(DEMO.ring, partitions=8))),
+}
+"""For each technique: its pair, a constant of the pair's module, and a value that removes it."""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("technique", TECHNIQUES)
+def test_pair_fails_without_the_technique_that_it_credits(
+    technique: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    name, constant, value = TECHNIQUES[technique]
+    monkeypatch.setattr(f"cluster.experiments.pairs.{PAIR_MODULES[name]}.{constant}", value)
+    assert not run_experiment(name, SEED).passed
+
+
+def test_detection_pairs_differ_only_in_the_technique_that_they_credit() -> None:
+    assert replace(INDIRECT, indirect_probes=0) == AT_ONCE
+    assert SUSPICION.membership.evict_after_us == HEARTBEAT.membership.evict_after_us
 
 
 # --- records, and the command that shows them ------------------------------------------------------

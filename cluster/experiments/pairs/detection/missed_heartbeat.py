@@ -1,8 +1,9 @@
 """Pair 1: a process is paused for two seconds, with and without a suspicion period.
 
 In the wrong variant, a node that doesn't respond within one probe period (300 ms) is marked as
-dead and removed from the ring. In the right variant, which is the demo's configuration, a suspect
-has a few seconds to refute the suspicion with a higher incarnation, and keeps its partitions.
+dead. In the right variant, a suspect has a few seconds to refute the suspicion with a higher
+incarnation. Both variants remove a dead node from the ring at once, because the demo's delay before
+a removal would keep the partitions in place even without a suspicion period.
 
 Both variants use indirect probes, which don't help because a paused process responds to no node.
 A replica counts as moved when it is written to a disk that didn't have it before.
@@ -36,15 +37,16 @@ KEYS: Final = 1_000
 PAUSE_US: Final = 2 * SECOND
 AFTER_US: Final = 5 * SECOND
 """Microseconds to keep observing after the pause, so that all earlier suspicions have ended."""
+SUSPICION: Final = replace(QUIET, membership=replace(QUIET.membership, evict_after_us=0))
+"""Configuration in which a node is removed from the ring as soon as its suspicion expires."""
 HEARTBEAT: Final = replace(
-    QUIET,
+    SUSPICION,
     membership=replace(
-        QUIET.membership,
+        SUSPICION.membership,
         suspicion="fixed",
         suspicion_min_us=0,
         suspicion_max_us=0,
         crash_suspicion_us=0,
-        evict_after_us=0,
     ),
 )
 """Configuration in which one missed probe marks a node as dead and removes it from the ring."""
@@ -70,7 +72,7 @@ def run_node_pause_experiment(run: ExperimentRun) -> ExperimentResult:
     one uses a plain timeout, and the other first marks the node as suspect.
     """
     timeout = _measure_pause(ExperimentCluster(run, "wrong", NODES, HEARTBEAT), run.seed)
-    suspicion = _measure_pause(ExperimentCluster(run, "right", NODES), run.seed)
+    suspicion = _measure_pause(ExperimentCluster(run, "right", NODES, SUSPICION), run.seed)
     others = (NODES - 1, "other nodes")
     return ExperimentResult(
         wrong=(

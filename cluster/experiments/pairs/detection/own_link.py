@@ -2,8 +2,8 @@
 
 The wrong variant uses only direct probes, and marks a node as dead after one missed probe. An
 intermediate variant adds a suspicion period, so the suspect refutes repeatedly while the link
-stays broken. The right variant asks three other nodes to probe the target (SWIM's ping-req), and
-raises no suspicion at all.
+stays broken. The right variant differs from the wrong one only in that it asks three other nodes
+to probe the target (SWIM's ping-req). It raises no suspicion at all.
 
 Acks are counted on arrival. An ack is direct if the target itself sent it, and indirect
 otherwise.
@@ -39,6 +39,7 @@ ALONE: Final = replace(ASKING, indirect_probes=0)
 AT_ONCE: Final = replace(
     ALONE, suspicion="fixed", suspicion_min_us=0, suspicion_max_us=0, crash_suspicion_us=0
 )
+INDIRECT: Final = replace(AT_ONCE, indirect_probes=ASKING.indirect_probes)
 
 
 class BrokenLinkResult(Struct):
@@ -64,7 +65,7 @@ def run_broken_link_experiment(run: ExperimentRun) -> ExperimentResult:
     """
     direct = _measure_broken_link(run, "wrong", AT_ONCE)
     with_suspicion = _measure_broken_link(run, "wrong", ALONE)
-    indirect = _measure_broken_link(run, "right", ASKING)
+    indirect = _measure_broken_link(run, "right", INDIRECT)
     possible_deaths = (2 * (NODES - 1), "observer-node pairs")
     missed = (indirect.missed, "pings missed")
     return ExperimentResult(

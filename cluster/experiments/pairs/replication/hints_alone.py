@@ -112,8 +112,8 @@ def run_stale_replica_experiment(run: ExperimentRun) -> ExperimentResult:
                 of=(trees.roots, "roots compared"),
             ),
             check_bound(
-                "anti-entropy: at most ten leaves of keys are exchanged per peer",
-                (trees.keys_listed, "<=", 2 * CHANGED * trees.largest_leaf, "keys exchanged"),
+                "anti-entropy: the trees narrow the comparison to a tenth of the keys",
+                (trees.keys_listed, "<=", REPAIR_KEYS // 10, "keys exchanged"),
                 of=(REPAIR_KEYS, "keys"),
             ),
             check_bound(

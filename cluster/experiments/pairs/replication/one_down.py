@@ -1,9 +1,9 @@
-"""Pair 10: writes while one of three owners is down, with a strict and a sloppy quorum.
+"""Pair 10: writes while one of three owners is down, with a write quorum of three and of two.
 
 The wrong variant requires all three primary owners for every write (`pw=3`). While one is down,
-every write times out with an unknown outcome. The right variant uses the demo's sloppy quorum
-with W=2. A fallback node stores a hint and delivers it when the owner returns. Anti-entropy is
-disabled in both variants, so only hints can repair the owner.
+every write times out with an unknown outcome. The right variant requires two of them (`pw=2`), so
+a fallback node never counts towards the quorum. That node stores a hint, and delivers it when the
+owner returns. Anti-entropy is disabled in both variants, so only hints can repair the owner.
 
 The writes start at the moment of the kill, before any node has detected it.
 """
@@ -40,6 +40,7 @@ deadline.
 HANDOFF_TIMEOUT_US: Final = 5 * SECOND
 """Microseconds after the restart within which all hints must be delivered."""
 ALL_PRIMARIES: Final = QUIET.ring.replicas
+MOST_PRIMARIES: Final = QUIET.data.write_quorum
 
 
 class OwnerDownResult(Struct):
@@ -64,18 +65,18 @@ class OwnerDownResult(Struct):
 
 def run_replica_down_experiment(run: ExperimentRun) -> ExperimentResult:
     """Run an experiment that writes while one replica node is down. It compares requiring all
-    replicas to acknowledge a write with using a sloppy quorum.
+    replicas to acknowledge a write with requiring two of the three.
     """
-    strict = _write_with_replica_down(run, "wrong", ALL_PRIMARIES)
-    sloppy = _write_with_replica_down(run, "right", 0)
+    unanimous = _write_with_replica_down(run, "wrong", ALL_PRIMARIES)
+    majority = _write_with_replica_down(run, "right", MOST_PRIMARIES)
     writes = (KEYS, "writes")
     return ExperimentResult(
-        wrong=_hint_metrics(strict),
+        wrong=_hint_metrics(unanimous),
         right=(
-            *_hint_metrics(sloppy),
+            *_hint_metrics(majority),
             Metric(
                 "time from restart to the last hint delivery",
-                sloppy.handoff_us // MS,
+                majority.handoff_us // MS,
                 "ms",
                 code="handoff-time",
             ),
@@ -83,28 +84,28 @@ def run_replica_down_experiment(run: ExperimentRun) -> ExperimentResult:
         claims=(
             check_bound(
                 "all replicas required: no write succeeds while one is down",
-                (strict.acknowledged, "==", 0, "acknowledged"),
+                (unanimous.acknowledged, "==", 0, "acknowledged"),
                 of=writes,
             ),
             check_bound(
-                "sloppy quorum: every write is acknowledged",
-                (sloppy.acknowledged, "==", KEYS, "acknowledged"),
+                "two of three: every write is acknowledged",
+                (majority.acknowledged, "==", KEYS, "acknowledged"),
                 of=writes,
             ),
             check_bound(
-                "sloppy quorum: a hint is stored for every write",
-                (sloppy.hints, ">=", KEYS, "hints"),
+                "hinted handoff: a hint is stored for every write",
+                (majority.hints, ">=", KEYS, "hints"),
                 of=writes,
             ),
             check_bound(
-                "sloppy quorum: all hints are delivered within 5 s of the restart",
-                (sloppy.undelivered, "==", 0, "hints left"),
-                of=(sloppy.hints, "hints"),
+                "hinted handoff: all hints are delivered within 5 s of the restart",
+                (majority.undelivered, "==", 0, "hints left"),
+                of=(majority.hints, "hints"),
             ),
             check_bound(
-                "sloppy quorum: the restarted node has every write that it missed",
-                (sloppy.stored, "==", KEYS, "keys on its disk"),
-                of=(sloppy.delivered, "hints delivered"),
+                "hinted handoff: the restarted node has every write that it missed",
+                (majority.stored, "==", KEYS, "keys on its disk"),
+                of=(majority.delivered, "hints delivered"),
             ),
         ),
     )
@@ -145,9 +146,7 @@ def _write_with_replica_down(
     world.watchers.append(on_fact)
     cluster.kill(owner)
     killed_at = world.now
-    description = (
-        f"all {primary_quorum} replicas required" if primary_quorum else "sloppy quorum, W=2"
-    )
+    description = f"{primary_quorum} of {ALL_PRIMARIES} replicas required"
     cluster.log_step(f"{owner} is killed; clients write {KEYS} keys that it owns ({description})")
     puts = (PutRequest(key, b"v" + key, pw=primary_quorum) for key in keys)
     answers = cluster.send_batch(zip(cycle(cluster.expected), puts), concurrency=KEYS)
@@ -185,7 +184,7 @@ def _stores_value(cluster: ExperimentCluster, owner: NodeId, key: bytes) -> bool
 ONE_DOWN: Final = ExperimentDefinition(
     "one-down",
     10,
-    "Don't reject writes while one replica is down.",
-    "Do use a sloppy quorum with hinted handoff.",
+    "Don't wait for all three replicas.",
+    "Do wait for two (W=2), and keep a hint for the third.",
     run_replica_down_experiment,
 )

@@ -169,6 +169,6 @@ WRITE_ONE: Final = ExperimentDefinition(
     "write-one",
     9,
     "Don't acknowledge a write that is on only one disk.",
-    "Do use write and read quorums with R + W > N.",
+    "Do wait until two nodes have stored it (W=2).",
     run_disk_loss_experiment,
 )
