@@ -13,6 +13,7 @@
 #   audit                     read every acknowledged answer back; fails if a room doesn't respond
 #
 # A command is done when the cluster has settled. The script prints the events of `stage.exs`.
+# `sees` lists the peers in the :pg group, and `handed NODE ROOM` reports a finished handoff.
 # The launcher runs the players of `workload.exs` and their audit (`talk.stage.beam.players`).
 defmodule Final do
   import Cluster, only: [say: 1, now: 0, ms: 1]
@@ -151,15 +152,28 @@ defmodule Final do
   # --- observation ------------------------------------------
 
   defp poll(name) do
-    with peers when is_list(peers) <- on(name, Node, :list, []),
+    with nodes when is_list(nodes) <- on(name, Quiz.Placement, :reachable, []),
          local when is_list(local) <- on(name, Rooms, :local, []) do
-      peers = peers |> Enum.map(&short/1) |> Enum.sort()
+      peers = Enum.sort(Enum.map(nodes, &short/1) -- [name])
       rooms = Enum.filter(@rooms, &List.keymember?(local, &1, 0))
       {old_peers, old_rooms} = get(:views)[name] || {nil, nil}
       if peers != old_peers, do: say(Enum.join(["sees", name | peers], " "))
       if rooms != old_rooms, do: say(Enum.join(["runs", name | rooms], " "))
+      for {room, pid} <- local, room not in (old_rooms || []), do: await_hand_off(room, pid)
       update(:views, &Map.put(&1, name, {peers, rooms}))
     end
+  end
+
+  # A room exits normally only after its home has confirmed the answers.
+  defp await_hand_off(room, pid) do
+    spawn(fn ->
+      monitor = Process.monitor(pid)
+
+      receive do
+        {:DOWN, ^monitor, :process, _, :normal} -> say("handed #{short(node(pid))} #{room}")
+        {:DOWN, ^monitor, :process, _, _reason} -> :ok
+      end
+    end)
   end
 
   defp home(side), do: short(Quiz.Placement.home(@duplicated, Enum.map(side, &node_name/1)))

@@ -53,6 +53,10 @@ class Players(Workload):
         await super().stop()
         await self.driver.stop()
 
+    def target_nodes(self) -> list[NodeId]:
+        """Return all nodes. Like the model's pinned players, a dead node's players keep trying it."""
+        return list(self.driver.lab.nodes.names())
+
     async def audit_sides(self, names: Sequence[str]) -> None:
         """Read every answer through one node of each side. Raise `LabError` if some reads fail."""
         self._sides = [NodeId(f"{name}@{self.driver.lab.beam.host}") for name in names]

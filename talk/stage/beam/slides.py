@@ -43,7 +43,8 @@ class BeamSlideController:
     that a later slide can audit the answers that they acknowledged.
 
     A slide that merges a room has five more nodes. Their start takes enough CPU time to delay another
-    cluster's probes, so they don't start before the last earlier slide with claims has ended.
+    cluster's probes, so they don't start before the last earlier slide with claims has ended. A slide
+    with the profile `lesson` doesn't delay them, because its suspicions outlast such a delay.
     """
 
     def __init__(self, deck: Deck, *, use_real_nodes: bool, real_time: bool) -> None:
@@ -79,7 +80,7 @@ class BeamSlideController:
         self._merge_slides = {
             place for place, each in enumerate(commands) if not each.isdisjoint(BEAM_MERGE_ACTS)
         }
-        self._has_claims = [bool(slide.claims) for slide in deck.slides]
+        self._needs_cpu = [_has_timed_claims(slide) for slide in deck.slides]
         self._comparing = [shows_detection_times(slide) for slide in deck.slides]
         self._timing = [c and not a for c, a in zip(self._comparing, self._acting, strict=True)]
         """For each slide, whether it shows the comparison without injecting its own faults."""
@@ -155,7 +156,7 @@ class BeamSlideController:
     def _prepare_merge_nodes(self, slide_index: int) -> None:
         """Start or reset the nodes if a merge is the next demonstration. Otherwise, stop them."""
         for index in range(slide_index, slide_index + 1 + AHEAD):
-            if index in self._merge_slides and not any(self._has_claims[slide_index:index]):
+            if index in self._merge_slides and not any(self._needs_cpu[slide_index:index]):
                 self._enqueue_task(self._merging, self._merging.reset_nodes)
                 return
         if self._merging in self._tasks:
@@ -225,6 +226,10 @@ class BeamSlideController:
         await cancel_and_wait(*self._tasks.values())
         clusters = (self._earlier, self._timed, self._final, self._merging)
         await asyncio.gather(*(cluster.stop() for cluster in clusters))
+
+
+def _has_timed_claims(slide: Slide) -> bool:
+    return bool(slide.claims) and (slide.need is None or slide.need.profile != "lesson")
 
 
 def shows_detection_times(slide: Slide) -> bool:

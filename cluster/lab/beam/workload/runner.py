@@ -151,12 +151,16 @@ class Workload:
             self.outcomes[node] = NodeOutcomes(node)
         return self.outcomes[node]
 
+    def target_nodes(self) -> list[NodeId]:
+        """Return the nodes through which the next writes are sent."""
+        return self.driver.running_nodes()
+
     async def _keep_writing(self) -> None:
         loop = asyncio.get_running_loop()
         due = loop.time()
         rng = Random(self.first_id)
         while True:
-            nodes = self.driver.running_nodes()
+            nodes = self.target_nodes()
             for stopped in self.outcomes.keys() - nodes:
                 self.outcomes[stopped].stop_measuring(clock.now())
             targets = [self._outcomes_of(node) for node in nodes]

@@ -28,7 +28,7 @@ def test_problem_precedes_the_code_and_the_heal_keeps_all_answers(size: tuple[in
     assert set(re.findall(r"\bn\d\b", split + healed + steps[0].slide.notes)) == {"n1", "n5"}
 
 
-async def test_nodes_never_run_during_the_claims_of_another_slide() -> None:
+async def test_nodes_never_run_during_the_timed_claims_of_another_slide() -> None:
     deck = deck_at(Path(BUNDLED_DECK))
     controller = BeamSlideController(deck, use_real_nodes=False, real_time=False)
     running: list[int] = []
