@@ -63,7 +63,7 @@ Z ### ..# .#. #.. ###
 ' # # . . .
 / ..# ..# .#. #.. #..
 + ... .#. ### .#. ...
-% #..# ...# .##. #... #..#
+% ##..# ##.#. ..#.. .#.## #..##
 """
 _LETTERS: Final = {line[0]: line[2:].split() for line in _CAPITAL_BITMAPS.split("\n") if line}
 _SPACE: Final = 2

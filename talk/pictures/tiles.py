@@ -27,6 +27,11 @@ def supports_half_blocks(scene: Scene) -> bool:
     return scene.colour and scene.glyphs != "ascii"
 
 
+def text_role_on(fill: str) -> str:
+    """Return the colour role in which text is legible on a background."""
+    return _TEXT_ON_FILL.get(fill, "badge")
+
+
 def restrict_to_glyph_set(frame: Frame, glyphs: GlyphSet) -> Frame:
     """Replace a frame's non-ASCII characters in place if `glyphs` is ASCII. Return the frame."""
     for chars in frame.chars if glyphs == "ascii" else ():
@@ -44,9 +49,12 @@ def paint_centred(
 
 def paint_legend(frame: Frame, y: int, entries: Sequence[StyledText]) -> None:
     """Draw a centred row of legend entries. The last entries are omitted if they don't fit."""
+    text_columns = sum(text_width(text) for entry in entries for text, _ in entry)
+    spare_columns, gaps = frame.width - text_columns, len(entries) - 1
+    gap = "  " if 2 * gaps <= spare_columns < 3 * gaps else "   "
     parts: StyledText = []
     for entry in entries:
-        longer = [*parts, ("   " if parts else "", ""), *entry]
+        longer = [*parts, (gap if parts else "", ""), *entry]
         if sum(text_width(text) for text, _ in longer) > frame.width:
             break
         parts = longer
@@ -66,9 +74,12 @@ def paint_tile(
     """Draw a filled tile with centred lines of text.
 
     A tile of three or more rows leaves half a row free above and below, so that stacked tiles don't
-    touch. With `joins_lines`, the lines are joined if they fit in one row.
+    touch. A tile of four rows leaves its last row free instead, so that it has a middle row. With
+    `joins_lines`, the lines are joined if they fit in one row.
     """
     inner = box.inset(0, 1) if box.height >= 3 else box
+    if box.height == 4:
+        inner = box = box._replace(height=3)
     for y in range(inner.y, inner.bottom):
         frame.text(box.x, y, " " * box.width, bg=fill)
     if inner != box and half_blocks:
@@ -76,7 +87,7 @@ def paint_tile(
         frame.text(box.x, box.bottom - 1, "▀" * box.width, fill)
     if joins_lines:
         lines = _joined_if_fitting(lines, box.width)
-    _paint_lines(frame, inner, lines, text_role or _TEXT_ON_FILL.get(fill, "badge"), fill)
+    _paint_lines(frame, inner, lines, text_role or text_role_on(fill), fill)
 
 
 def paint_outline(frame: Frame, box: Box, lines: Sequence[str], style: str) -> None:

@@ -8,7 +8,6 @@ from typing import Final
 from cluster.values.steps import ANY, Fate, StepMessage
 from talk.stage.evidence import UNKNOWN, ClusterStats, MeasuredValue
 from talk.stage.measures import MEASURES, Measure, MeasureArgs
-from tui.status.state.coverage import most_common_ring
 from tui.status.state.placement import write_and_read_quorums
 from tui.view.key_operation import KeyOperation
 
@@ -68,19 +67,6 @@ def _count_kills_and_pauses(evidence: ClusterStats, _args: MeasureArgs) -> Measu
     return MeasuredValue(evidence.since.counts["stops"], 1)
 
 
-def _percent_replicas_moved(evidence: ClusterStats, _args: MeasureArgs) -> MeasuredValue:
-    rings = [most_common_ring(view.nodes, view.at) for view in (evidence.since.view, evidence.view)]
-    before, after = (
-        {(number, ring.members[i]) for number, owners in enumerate(ring.owners) for i in owners}
-        if ring is not None
-        else set[tuple[int, str]]()
-        for ring in rings
-    )
-    if not before or not after:
-        return UNKNOWN
-    return MeasuredValue(100 * len(after - before) / len(after), len(after), "replicas")
-
-
 def _count_messages(
     outcomes: tuple[Fate, ...], evidence: ClusterStats, args: MeasureArgs
 ) -> MeasuredValue:
@@ -104,7 +90,6 @@ KEY_MEASURES: Final = (
     Measure("unacknowledged", (), "", "reads of this step that returned an unacknowledged write", _count_reads_of_unacked_writes),
     Measure("custom-quorums", (), "", "requests of this step that changed R or W", _count_quorum_overrides, noun="request(s)", preposition="in"),
     Measure("stops", (), "", "times that a node was killed or paused", _count_kills_and_pauses, noun="stop(s)", preposition="in"),
-    Measure("moved", (), "%", "share of partition replicas that moved to another node", _percent_replicas_moved),
 )  # fmt: skip
 LESSON_MEASURES: Final = MEASURES | {measure.name: measure for measure in KEY_MEASURES}
 """All measures that the claims of a lesson can use, by name."""

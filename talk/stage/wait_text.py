@@ -23,6 +23,7 @@ _RISING: Final = {
     "discarded": "a node to discard its writes",
     "finished": "the next stage of the recovery",
     "handed-over": "rooms to be handed over",
+    "homes": "{0} to take its partitions",
     "kill-signals": "a node to send a kill signal",
     "masters": "the nodes to choose a master",
     "members": "the list of members to change",

@@ -59,7 +59,7 @@ async def test_each_main_slide_of_the_recording_can_be_entered_directly(deck: De
 
 
 @pytest.mark.slow
-async def test_final_demonstration_labels_the_kill_and_the_gap_in_its_lane(deck: Deck) -> None:
+async def test_final_demonstration_counts_the_killed_nodes_players_as_refused(deck: Deck) -> None:
     index = next(i for i, slide in enumerate(deck.slides) if slide.title.startswith("Kill a node,"))
     scenes: list[SlideScene] = []
     await check_deck(
@@ -72,9 +72,9 @@ async def test_final_demonstration_labels_the_kill_and_the_gap_in_its_lane(deck:
     for size in ((80, 24), (100, 30)):
         lines = paint_slide(scenes[-1], *size).lines()
         assert any("n3 killed" in line for line in lines)
-        lane, legend = (line for line in lines if "···" in line)
-        assert lane.split()[0] == "n3"
-        assert "node down" in legend
+        assert not any("node down" in line for line in lines)
+        refused = dict(re.findall(r"(n\d) .* (\d+) refused", "\n".join(lines)))
+        assert max(refused, key=lambda node: int(refused[node])) == "n3"
 
 
 @pytest.mark.slow

@@ -87,7 +87,7 @@ def test_no_slide_needs_many_key_presses() -> None:
 
 def test_membership_ring_messages_recovery_and_comparison_have_a_main_slide() -> None:
     diagrams = [diagram for slide in main_slides() for diagram in diagrams_of(slide)]
-    assert {"matrix", "owners", "story", "outcomes"} <= {diagram.kind for diagram in diagrams}
+    assert {"matrix", "wheel", "story", "outcomes"} <= {diagram.kind for diagram in diagrams}
     assert set(STORY_STAGES) <= {diagram.subject for diagram in diagrams if diagram.kind == "story"}
 
 
@@ -102,7 +102,7 @@ def test_final_design_is_drawn_only_on_slides_without_a_demonstration() -> None:
         for slide in main_slides()
     }
     assert drawn[17] == drawn[19] == drawn[23] == []
-    assert drawn[16] == ["home", "join"]
+    assert drawn[16] == ["home"]
     assert drawn[30] == ["masterless"]
 
 

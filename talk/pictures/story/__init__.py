@@ -3,5 +3,6 @@
 Each step has one focus, which is a wide arrow and the cards that it changes, or the ring. Everything
 else is dim. Blue is the followed answer, amber is a hint or a refusal,
 red is a failure, and white is the current stage. `steps` chooses the messages, `columns` and `arrows`
-draw the nodes and those messages, `split` the outcome of a write, and `picture` the ring and the stages.
+draw the nodes and those messages, `split` the views and the outcome of a split, and `picture`
+arranges them with the ring and the stages.
 """

@@ -29,6 +29,8 @@ VALUE_WIDTH: Final = 24
 """Cells that are reserved for a measured value, so that a claim doesn't move when it arrives."""
 VALUE_MIN: Final = 16
 """Minimum width of a measured value beside its claim, in cells."""
+ROOMY_WIDTH: Final = 94
+"""Width from which a blank row separates the claims from the caption."""
 _URGENCY: Final = {"broken": 0, "unknown": 1, "pending": 2, "held": 3}
 
 
@@ -113,7 +115,8 @@ def lay_out_claims(
     value_max = width - 2 - (text_column + 2 if is_table else 0)
     values = [_format_value(result, stage.scene.now, value_max) for result in claims]
     value_column = max([VALUE_WIDTH, *map(text_width, values)])
-    lines: list[Line] = []
+    has_gap = bool(claims and stage.caption) and is_table and width >= ROOMY_WIDTH
+    lines = blank_lines(1 if has_gap else 0)
     for result, value in zip(claims, values, strict=True):
         ink = CellStyle(status_style(result), bold=True)
         mark = Span(status_symbol(result, ascii_only=stage.scene.glyphs == "ascii") + " ", ink)

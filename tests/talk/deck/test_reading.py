@@ -184,7 +184,8 @@ def test_every_picture_kind_is_parsed(name: str) -> None:
     subjects["[FOCUS]"] = "hints"
     subject = subjects.get(kind.synopsis, "")
     assert bool(subject) == bool(kind.synopsis)
-    options = {"source": "9", "Standby": "50%,10%"} if name == "outcomes" else {"source": "9"}
+    required = {"outcomes": {"Standby": "50%,10%"}, "result": {"figure": "16%"}}
+    options = {"source": "9"} | required.get(name, {})
     text = " ".join((name, subject, *(f"{key}={value}" for key, value in options.items())))
     (live,) = read(fenced("live", f"{text} place=whole")).slides[0].diagrams
     assert live == Diagram(name, subject, options, "whole", 2)

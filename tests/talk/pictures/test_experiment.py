@@ -8,42 +8,26 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from talk.check import check_deck
 from talk.cli import BUNDLED_DECK
 from talk.deck.model import is_in_main_sequence, slide_actions
-from talk.picture_check import capture_slide_scene
 from talk.pictures.schematics.final_design import SMALL_SIDE
 from talk.stage.painting import SlideScene, paint_slide
-from talk.stage.simulated import SimulatedBackend
-from tests.talk.pictures.slide_steps import SEED, body_text, deck_at, steps_of
-from tests.talk.small_decks import read
+from tests.talk.pictures.slide_steps import body_text, deck_at, run_changed_slide, steps_of
 
 LOST, REFUSED, KEPT = "Two masters", "In a netsplit, the minority", "Without a master"
 QUORUM, DRAIN = "Don't say", "Drain a node"
-DECK_TEXT = Path(BUNDLED_DECK).read_text("utf-8")
 BOTH_SIZES = pytest.mark.parametrize("size", [(120, 36), (80, 24)])
 Size = tuple[int, int]
 
 
 def stories(title: str) -> list[SlideScene]:
-    return [step for step in steps_of(title) if step.live and step.live.kind == "story"]
+    """Return the steps that show the nodes' cards."""
+    steps = [step for step in steps_of(title) if step.live and step.live.kind == "story"]
+    return [step for step in steps if step.live.subject != "views"]
 
 
 def nodes_with_large_b(step: SlideScene, size: Size) -> list[str]:
     return re.findall(r"(n\d) B\b", paint_slide(step, *size).words)
-
-
-async def run_changed_slide(title: str, old: str, new: str) -> tuple[list[str], list[SlideScene]]:
-    """Run a bundled slide with a pattern replaced. Return its failed measures and its steps."""
-    slide = DECK_TEXT[DECK_TEXT.index(f"\n{title}") :].partition("<!-- end_slide -->")[0]
-    scenes: list[SlideScene] = []
-    report = await check_deck(
-        read(re.sub(old, new, re.sub(r"(?s)<!--.*?-->|```file.*?```", "", slide))),
-        SimulatedBackend(SEED),
-        lambda _report: None,
-        on_step=lambda talk: scenes.append(capture_slide_scene(talk)),
-    )
-    return [each.claim.predicate.measure for each in report.slides[-1].failed_claims], scenes
 
 
 def test_every_split_of_five_nodes_has_the_same_small_side() -> None:
@@ -115,6 +99,8 @@ def test_quorum_is_reached_before_the_third_replica_has_the_answer(size: Size) -
     [
         (QUORUM, [0, 1, 2, 3, 4]),
         (KEPT, []),
+        ("Pick a node", [1]),
+        ("The obvious fix", []),
         ("Suspect a silent node", [1, 2]),
         ("A node that was down", [1, 4, 5]),
     ],
@@ -143,7 +129,7 @@ async def test_claims_notice_a_wrong_script(title: str, old: str, new: str, meas
     "node", ["n3", *(pytest.param(f"n{n}", marks=pytest.mark.slow) for n in (1, 2, 4, 5))]
 )
 async def test_kill_moves_only_the_tiles_of_the_dead_node(node: str) -> None:
-    _, (before, after) = await run_changed_slide("Pick a node", "n3", node)
+    _, (before, _, after) = await run_changed_slide("Pick a node", "n3", node)
     for size in ((120, 36), (100, 30), (80, 24)):
         lines = zip(*(paint_slide(step, *size).lines() for step in (before, after)), strict=True)
         rows = [(old, new) for old, new in lines if "room-" in old and node not in old]

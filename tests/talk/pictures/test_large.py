@@ -76,7 +76,7 @@ def test_dead_node_has_a_dashed_curve_and_no_rate() -> None:
 def test_newly_opened_room_is_highlighted_briefly() -> None:
     assert not on(tiles(rooms_at(CALM, fallen)), "accent")
     assert on(tiles(rooms_at(EMPTYING, fallen)), "accent")
-    assert "just started here" in "".join(tiles(rooms_at(EMPTYING, fallen)).lines())
+    assert "restarted here" in "".join(tiles(rooms_at(EMPTYING, fallen)).lines())
     assert not on(tiles(rooms_at(HOME_AGAIN + 7 * SECOND, fallen)), "accent")
 
 

@@ -16,7 +16,7 @@ from talk.pictures.story.steps import catch_up_steps
 from talk.stage.painting import SlideScene, paint_slide
 from talk.stage.simulated import SimulatedBackend
 from tests.talk.deck.writing import fenced, read
-from tests.talk.pictures.slide_steps import SEED, body_text, steps_of
+from tests.talk.pictures.slide_steps import SEED, body_text, steps_of, text_on_fill
 from tests.tui.picture import assert_known_roles
 from tui.draw.frame import style_by_id
 from tui.status.details.pictures import hints
@@ -26,16 +26,6 @@ MASTER, SPLIT, RECOVERY = "Put one node in charge", "Two masters", "A node that 
 QUORUM, KEPT = "Don't say", "Without a master"
 BOTH_SIZES = pytest.mark.parametrize("size", [(120, 36), (80, 24)])
 Size = tuple[int, int]
-
-
-def text_on_fill(step: SlideScene, size: Size, fill: str) -> list[str]:
-    """Return the texts in the slide's body that have a background colour."""
-    frame = paint_slide(step, *size)
-    rows = [
-        "".join(c if style_by_id(ink).bg == fill else "|" for c, ink in zip(*row, strict=True))
-        for row in zip(frame.chars[:-2], frame.inks[:-2], strict=True)
-    ]
-    return [text.strip() for row in rows for text in row.split("|") if re.search(r"\w", text)]
 
 
 def wide_arrow(step: SlideScene, size: Size, label: str) -> tuple[str, str]:
@@ -64,7 +54,7 @@ def test_worker_refuses_the_write_before_the_lanes_appear(size: Size) -> None:
 
 @BOTH_SIZES
 def test_both_masters_acknowledge_a_write_on_their_side_of_the_wall(size: Size) -> None:
-    text = body_text(steps_of(SPLIT)[2], *size)
+    text = body_text(steps_of(SPLIT)[3], *size)
     assert re.search(r"MASTER.* █ .*MASTER", text)
     assert re.search(r"Got it.* █ .*Got it", text)
     assert re.search(r"no B +no B +█", text)
@@ -73,13 +63,14 @@ def test_both_masters_acknowledge_a_write_on_their_side_of_the_wall(size: Size) 
 
 
 def test_heal_marks_the_nodes_that_lost_the_answer() -> None:
-    assert text_on_fill(steps_of(SPLIT)[3], (80, 24), "bad")[:-1] == ["B is lost"] * 2
+    assert text_on_fill(steps_of(SPLIT)[4], (80, 24), "bad")[:-1] == ["B is lost"] * 2
 
 
 @BOTH_SIZES
 def test_recovery_highlights_one_stage_for_each_key_press(size: Size) -> None:
     stages = ["".join(text_on_fill(step, size, "selection")) for step in steps_of(RECOVERY)]
-    assert stages == ["", "Suspect › Dead", "", "Hinted handoff", "Catch up", "Anti-entropy"]
+    ring = "Suspect › Dead" if size == (120, 36) else ""  # A small slide has only the ring.
+    assert stages == ["", "Suspect › Dead", ring, "Hinted handoff", "Catch up", "Anti-entropy"]
 
 
 @BOTH_SIZES
@@ -117,6 +108,25 @@ def test_small_slide_gives_the_ring_with_the_dead_node_its_own_step(notes_page: 
     assert text_on_fill(step, (80, 24), "node.bg") == []
 
 
+def test_only_the_rings_own_step_marks_every_slice_of_the_dead_node() -> None:
+    marked = [text_on_fill(step, (120, 36), "bad").count("✕n2") for step in steps_of(RECOVERY)]
+    assert marked == [0, 1, 5, 1, 0, 0]
+
+
+@BOTH_SIZES
+def test_each_node_shows_its_view_in_the_column_of_its_card(size: Size) -> None:
+    _, views, cards, *_ = steps_of(SPLIT)
+    lines = body_text(views, *size).splitlines()
+    rows = [
+        re.findall(r"n\d (alive|dead)", line) for line in lines if re.search("n\\d alive", line)
+    ]
+    large, small = ["alive"] * 3 + ["dead"] * 2, ["dead"] * 3 + ["alive"] * 2
+    assert rows == [large] * 3 + [small] * 2
+    headers = (re.search(r".*n1 .* n5.*", body_text(step, *size))[0] for step in (views, cards))
+    seen, drawn = ([x.start() for x in re.finditer(r"n\d|█", header)] for header in headers)
+    assert seen == pytest.approx(drawn, abs=3)
+
+
 @pytest.mark.parametrize("architecture", ["masterless", "failover", "majority"])
 async def test_forwarded_write_is_not_taken_for_the_next_write(architecture: str) -> None:
     nodes = ["n3", "n1", "n4", "n2", "n5"]
@@ -135,7 +145,7 @@ async def test_forwarded_write_is_not_taken_for_the_next_write(architecture: str
 
 
 def test_check_notices_a_write_without_arrows() -> None:
-    step = steps_of(SPLIT)[2]
+    step = steps_of(SPLIT)[3]
     assert not describe_missing_picture(step)
     assert describe_missing_picture(replace(step, playing=replace(step.playing, writes=())))
 
@@ -144,7 +154,7 @@ def test_check_notices_a_write_without_arrows() -> None:
 @pytest.mark.parametrize(
     ("title", "labels"),
     [
-        (SPLIT, ["", "", "answer B", "B is lost", ""]),
+        (SPLIT, ["", "n4 dead", "", "answer B", "B is lost", ""]),
         (KEPT, ["1 of 3 replicas", "sloppy quorum", "hint B", "Placement.reachable"]),
         (RECOVERY, ["", "4 nodes declared n2", "✕n2", "answer B", "hint B", "needed a repair"]),
     ],

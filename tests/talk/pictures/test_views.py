@@ -15,6 +15,7 @@ from talk.stage.claims import format_measurement
 from talk.stage.examples import SequenceExamples
 from talk.stage.painting import SlideScene, paint_slide
 from tests.talk.pictures.slide_steps import RECOVERY, WRITE, body_text, steps_of
+from tests.talk.pictures.wheel_labels import wheel_labels
 from tests.tui.narrator import names, table
 from tests.tui.screens.ring_scenes import cluster_of
 from tui.screens.panels.cluster_picture.description import describe_cluster
@@ -67,7 +68,9 @@ def test_hints_are_delivered_by_the_fallback_that_stored_the_slides_answer() -> 
 
 
 def test_recovery_reveals_one_stage_at_a_time() -> None:
-    figure_rows = [body_text(step).rpartition("Suspect")[2] for step in steps_of(RECOVERY)]
+    figure_rows = [
+        re.findall(".*Suspect.*", body_text(step, 120))[-1] for step in steps_of(RECOVERY)
+    ]
     revealed = [len(re.findall("[✓▸]", row)) for row in figure_rows]
     assert list(dict.fromkeys(revealed)) == list(range(8))
     assert [row for row in figure_rows if "Converged" in row] == figure_rows[-1:]
@@ -96,14 +99,8 @@ def test_bars_of_claims_name_their_total() -> None:
 
 
 def slices_of(scene: SlideScene) -> list[list[str]]:
-    """Return the names in each slice. A column of names has one slice in each half of the ring."""
-    lines = [line[:55] for line in body_text(scene).splitlines()]
-    spoke = next(y for y, line in enumerate(lines) if "⠤⠤⠤" in line)
-    slices = {}
-    for y, line in enumerate(lines):
-        for name in re.finditer(r"[ +]n\d", line):
-            slices.setdefault((name.start(), y < spoke), []).append(name[0])
-    return [names for _, names in sorted(slices.items())]
+    """Return the names in each slice. A new replica has a plus, and any other has a space."""
+    return [[name.rjust(3) for name in names] for names in wheel_labels(scene, 8, (100, 30))]
 
 
 def test_ring_shows_three_owners_of_each_partition_and_the_replicas_that_moved() -> None:
@@ -138,8 +135,8 @@ def large_values(scene: SlideScene) -> dict[str, set[str]]:
 @pytest.mark.parametrize(
     ("title", "step", "nodes", "values"),
     [
-        (STANDBY, 2, "n4 n5", {"B"}),
-        (STANDBY, 3, "", {"B"}),
+        (STANDBY, 3, "n4 n5", {"B"}),
+        (STANDBY, 4, "", {"B"}),
         (RING, 0, "n2 n3 n4", {"B"}),
         (RING, 1, "n5", {"B"}),
         (MERGE, -1, "n2 n4 n5", {"B", "C"}),
