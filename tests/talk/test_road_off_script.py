@@ -85,7 +85,7 @@ def assert_slide_is_true(talk: RunningTalk) -> None:
 
 def test_slides_about_beam_nodes_or_drawings_have_no_dashboard() -> None:
     main = [number for number in WITH_CLUSTER if is_in_main_sequence(DECK.slides[number - 1])]
-    assert main == [2, 5, 7, 8, 9, 10, 13, 18, 19, 20, 21, 22, 23, 31]
+    assert main == [2, 5, 7, 8, 9, 10, 13, 16, 18, 19, 20, 21, 22, 23, 31]
 
 
 @pytest.mark.wording
@@ -143,13 +143,15 @@ async def test_first_kill_is_true_for_every_node(digit: str) -> None:
         assert [name for name, node in talk.view.nodes.items() if node.process == "gone"] == [
             chosen
         ]
+        app.action_press("space")
+        await finish_step(app)
         assert_slide_is_true(talk)
 
 
 async def test_recording_restarts_a_slide_whose_node_was_chosen() -> None:
     async with open_slide(2, SimulatedBackend(1)) as app:
         app.performance.recording = recording()
-        for key in ("4", "space", "recording", "space"):
+        for key in ("4", "space", "recording", "space", "space"):
             app.action_press(key)
             await finish_step(app)
         assert app.performance.director.slide.number == 2
