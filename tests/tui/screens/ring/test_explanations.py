@@ -86,7 +86,11 @@ def test_result_and_its_marks_stay_even_in_a_stored_view() -> None:
     scene = scene_after("add", 12)
     text = shown(scene, view=msgpack.decode(msgpack.encode(scene.view), type=ClusterView))
     assert RESULT in text
-    assert (text.count("+ new"), text.count("n6 received 4 of 24"), text.count("W = 2")) == (5, 1, 1)
+    assert (text.count("+ new"), text.count("n6 received 4 of 24"), text.count("W = 2")) == (
+        5,
+        1,
+        1,
+    )
 
 
 @pytest.mark.parametrize(
