@@ -75,6 +75,8 @@ class RoomView(Struct, frozen=True):
     """The last `TRAIL_MAX` facts about the room, oldest first and without checkpoints."""
     keep: str = ""
     """The room's durability mode, or an empty string if no snapshot has reported it."""
+    started_on: NodeId = NOBODY
+    """The node whose instance started for the reason `why`, if known."""
 
 
 RoomMoveKind = Literal["handoff", "death", "merge"]

@@ -161,3 +161,15 @@ def test_pictures_stay_inside_any_terminal(title: str) -> None:
                 assert [len(row) for row in frame.chars] == [width] * height
                 if step.live is not None and step.live.kind != "result":
                     assert_known_roles(frame)
+
+
+def test_a_room_that_outlives_its_duplicate_has_not_restarted() -> None:
+    before, _, after = steps_of("Can there be two copies of my process")
+    stayed = {
+        int(name[5:])
+        for name, room in before.scene.view.rooms.by_name.items()
+        if after.scene.view.rooms.by_name[name].instances[0].node == room.instances[0].node
+    }
+    marked = set(numbers_on_fill(after, (120, 36), "accent"))
+    assert stayed
+    assert not stayed & marked
