@@ -24,6 +24,7 @@ from cluster.messages import (
     RoomResponse,
     WriteResponse,
 )
+from cluster.values.key_pages import KeyCoverage, KeyPage
 from cluster.values.members import Address, NodeId
 from cluster.values.pipelines import FlowEntry, StageRow
 from cluster.values.room_jobs import RoomJob, WorkerNotice
@@ -178,6 +179,8 @@ Response = (
     | ReadResponse
     | RoomResponse
     | ClusterRooms
+    | KeyPage
+    | KeyCoverage
     | RoomJob
     | WorkerNotice
     | KnownPipelines

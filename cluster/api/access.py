@@ -4,7 +4,7 @@ A token file has one token per line, preceded by its scope:
 
     read 3q2-7wEjRkZUdE9uZVRva2Vu       read keys, rooms, topics and the cluster's status
     write 9Yx0c2VjcmV0LXRva2VuLXR3bw    also change keys, rooms and topics
-    admin pX1hbm90aGVyLXRva2VuLTMhIQ    also make nodes leave, drain or join, and inject faults
+    admin pX1hbm90aGVyLXRva2VuLTMhIQ    also list keys, make nodes leave, drain or join, and inject faults
 
 `hurt` is the original name of the `admin` scope. Token files may use either name.
 """

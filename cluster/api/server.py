@@ -24,7 +24,14 @@ from urllib.parse import unquote_to_bytes
 from aiohttp import HttpVersion10, HttpVersion11, WSCloseCode, web
 from aiohttp.http_exceptions import LineTooLong
 
-from cluster.api import routes_admin, routes_kv, routes_monitoring, routes_rooms, routes_streams
+from cluster.api import (
+    routes_admin,
+    routes_keys,
+    routes_kv,
+    routes_monitoring,
+    routes_rooms,
+    routes_streams,
+)
 from cluster.api.access import AccessTokens
 from cluster.api.http import (
     JSON_LINES,
@@ -354,6 +361,7 @@ reserve counts requests, because a leaking client would also use up a reserve of
 """
 ROUTES: Final = (
     *routes_kv.ROUTES,
+    *routes_keys.ROUTES,
     *routes_rooms.ROUTES,
     *routes_streams.ROUTES,
     *routes_admin.ROUTES,

@@ -21,9 +21,17 @@ from cluster.client.failover import (
     parse_addresses,
 )
 from cluster.client.heartbeat import HEARTBEAT_LINE, deadline_after
-from cluster.client.operations import SUCCESS, Durability, Element, Key, TopicReader, ValueType
+from cluster.client.operations import (
+    SUCCESS,
+    Durability,
+    Element,
+    Key,
+    OnProgress,
+    TopicReader,
+    ValueType,
+)
 from cluster.client.protocol import HttpReply, Request, TransportError
-from cluster.client.results import Message, ReadResult, RoomResult, WriteResult
+from cluster.client.results import KeyList, Message, ReadResult, RoomResult, WriteResult
 
 if TYPE_CHECKING:
     from ssl import SSLContext
@@ -86,6 +94,21 @@ class AsyncClient:
     async def get(self, key: Key, *, r: int | None = None) -> ReadResult:
         """Read a key from `r` replicas (default: the cluster's read quorum)."""
         return await self._run(operations.get(self._nodes, key, r))
+
+    async def keys(
+        self,
+        prefix: Key = "",
+        *,
+        here: bool = False,
+        partial: bool = False,
+        on_progress: OnProgress | None = None,
+    ) -> KeyList:
+        """List the keys that start with `prefix`. See `Client.keys`."""
+        return await self._run(
+            operations.keys(
+                self._nodes, prefix, here=here, partial=partial, on_progress=on_progress
+            )
+        )
 
     async def put(
         self,

@@ -190,6 +190,15 @@ class Failover:
             pause_s = min(2 * pause_s, PAUSE_MAX_S)
 
 
+def read_from_node(address: str, request: Request) -> Operation[HttpReply]:
+    """Send a read to one particular node, once."""
+    result = yield SendAttempt(address, request)
+    assert result is not None
+    if isinstance(result, HttpReply) and result.status == 200:
+        return result
+    raise _error_for_attempt(address, result, (200,), is_write=False)
+
+
 def _with_header(request: Request, name: str, value: str) -> Request:
     return request._replace(headers={**(request.headers or {}), name: value})
 

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import json
 from binascii import a2b_base64
-from typing import Any, Final, NamedTuple
+from collections.abc import Iterable
+from typing import Any, Final, Literal, NamedTuple
 
 from cluster.client.errors import ConflictError
 from cluster.client.protocol import HttpReply
@@ -93,7 +94,7 @@ class WriteResult(KeyResult):
     """The acknowledgement of a write that is stored on a quorum of replicas."""
 
     missed_read_quorum: bool = False
-    """Whether a delete proceeded without a read quorum. A value that it couldn't read might survive."""
+    """Whether the read before a put or a delete had no quorum. A value that it missed might survive."""
 
     @property
     def siblings(self) -> int:
@@ -104,6 +105,38 @@ class WriteResult(KeyResult):
 
     def __repr__(self) -> str:
         return f"WriteResult(key={self.key!r}, replicas={self.replicas}, siblings={self.siblings})"
+
+
+GapCode = Literal[
+    "nodes-unread", "no-master", "masters-differ", "options-differ", "replicas-incomplete",
+    "data-lost", "corrupt", "changed",
+]  # fmt: skip
+
+
+class ListGap(NamedTuple):
+    """The reason why a list might lack keys, or include deleted keys."""
+
+    code: GapCode
+    detail: str
+
+
+class KeyList(list[str | bytes]):
+    """Keys in the order of their bytes. A key is `bytes` only if it isn't valid UTF-8."""
+
+    def __init__(
+        self, keys: Iterable[str | bytes], gap: ListGap | None, unread: dict[str, str]
+    ) -> None:
+        super().__init__(keys)
+        self.complete = gap is None
+        """Whether the list is exact for the keys that were written with the default quorum and didn't
+        change during the scan.
+        """
+        self.reason: GapCode | None = None if gap is None else gap.code
+        """A stable code for the cause of an incomplete list, such as "nodes-unread"."""
+        self.detail = "" if gap is None else gap.detail
+        """The cause of an incomplete list in words."""
+        self.unread = unread
+        """The members that weren't read, with the reason for each. A complete list can have some."""
 
 
 class RoomResult:

@@ -17,9 +17,17 @@ from cluster.client.failover import (
     parse_addresses,
 )
 from cluster.client.heartbeat import HEARTBEAT_LINE, deadline_after
-from cluster.client.operations import SUCCESS, Durability, Element, Key, TopicReader, ValueType
+from cluster.client.operations import (
+    SUCCESS,
+    Durability,
+    Element,
+    Key,
+    OnProgress,
+    TopicReader,
+    ValueType,
+)
 from cluster.client.protocol import HttpReply, Request, TransportError
-from cluster.client.results import Message, ReadResult, RoomResult, WriteResult
+from cluster.client.results import KeyList, Message, ReadResult, RoomResult, WriteResult
 from cluster.client.transport import LineStream, Transport
 
 if TYPE_CHECKING:
@@ -78,6 +86,27 @@ class Client:
     def get(self, key: Key, *, r: int | None = None) -> ReadResult:
         """Read a key from `r` replicas (default: the cluster's read quorum)."""
         return self._run(operations.get(self._nodes, key, r))
+
+    def keys(
+        self,
+        prefix: Key = "",
+        *,
+        here: bool = False,
+        partial: bool = False,
+        on_progress: OnProgress | None = None,
+    ) -> KeyList:
+        """List the keys that start with `prefix`. The scan reads every record on every node, so use
+        it for inspection, and not in an application's requests. It needs the `admin` scope.
+
+        An incomplete list raises `RequestError`, unless `partial` is set. With `here`, the list has
+        only the records at the client's first address, which might be stale. `on_progress` receives
+        the number of partitions that have been read, and their total number.
+        """
+        return self._run(
+            operations.keys(
+                self._nodes, prefix, here=here, partial=partial, on_progress=on_progress
+            )
+        )
 
     def put(
         self,

@@ -16,7 +16,7 @@ from cluster.outbox import Outbox
 from cluster.store.operations import OpenOperations, Operation
 from cluster.values.members import MemberState, NodeId
 from cluster.values.snapshot import VotingState
-from cluster.values.versions import has_value
+from cluster.values.versions import Versions, has_value
 
 
 class ForwardedRequests:
@@ -130,3 +130,10 @@ class ForwardingPolicy:
 
     def queued(self) -> int:
         return 0
+
+    def listing_obstacle(self) -> str:
+        return ""
+
+    def committed_versions(self, key: bytes, stored: Versions) -> Versions:
+        del key
+        return stored

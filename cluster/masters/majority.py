@@ -109,7 +109,7 @@ from cluster.store.operations import OpenOperations, Operation
 from cluster.store.policy import NO_KEYS, KeyPositions, PolicyMessage
 from cluster.values.members import NOBODY, NodeId
 from cluster.values.snapshot import FollowedMaster, VotingState
-from cluster.values.versions import scan_position
+from cluster.values.versions import Versions, scan_position
 
 _STALL_PERIODS = 5
 """Timer delay, in heartbeat intervals, above which the node assumes that it was paused itself."""
@@ -234,6 +234,18 @@ class Majority(ForwardingPolicy):
     def voting_state(self) -> VotingState:
         """Return this node's role in elections."""
         return replace(self._election.voting_state(), blocked_keys=len(self._blocked))
+
+    def listing_obstacle(self) -> str:
+        if self._blocked or self._writes.unconfirmed:
+            return "it is the master, but can't serve some keys yet"
+        is_follower = self._master and not self._elected
+        is_voter = self._out.name in self._election.voters
+        if is_voter and is_follower and not self._election.may_ack_master(self._master):
+            return "it is still copying the master's data"  # It might have forgotten a later term.
+        return ""
+
+    def committed_versions(self, key: bytes, stored: Versions) -> Versions:
+        return self._writes.without_pending_writes(key, stored)
 
     # --- timers -------------------------------------------------------------------------------
 

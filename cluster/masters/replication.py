@@ -280,6 +280,11 @@ class MasterWrites:
             return pending.last
         return self._latest_value(partition, key)
 
+    def without_pending_writes(self, key: bytes, stored: Versions) -> Versions:
+        """Return the latest committed value of a key whose record has already been read."""
+        pending = self._keys.get(key)
+        return stored if pending is None else pending.last
+
     def _latest_value(self, partition: int, key: bytes) -> Versions:
         if key in self.unstored:
             return self.unstored[key].record.versions

@@ -7,14 +7,14 @@ from __future__ import annotations
 
 from typing import Final
 
-from cluster.api import routes_kv, routes_rooms
+from cluster.api import routes_keys, routes_kv, routes_rooms
 from cluster.api.http import ApiContext, HttpError, HttpRequest, HttpResponse, ServedNode
 from cluster.client.protocol import HttpReply, Request
 
 ROUTES: Final = tuple(
     route
-    for route in (*routes_kv.ROUTES, *routes_rooms.ROUTES)
-    if route.path in ("/kv/KEY", "/rooms/NAME", "/rooms")
+    for route in (*routes_kv.ROUTES, *routes_keys.ROUTES, *routes_rooms.ROUTES)
+    if route.path in ("/kv/KEY", "/keys", "/keys/coverage", "/rooms/NAME", "/rooms")
 )
 
 

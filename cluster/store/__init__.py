@@ -29,7 +29,8 @@ replica that it doesn't own only after every owner has the data (`misplaced`). I
 of a deleted key only after every member has confirmed the delete (`tombstones`). If a partition
 has to start empty, the cluster records the loss (`losses`).
 
-`policy` and `conditions` connect the store to the architectures that have a master.
+`policy` and `conditions` connect the store to the architectures that have a master. `listing` serves
+the pages from which a client builds a list of keys.
 
 docs/guide/read-the-code.md follows a write, a read and a hint through this package.
 

@@ -25,6 +25,7 @@ from cluster.messages import (
 from cluster.store.operations import Operation
 from cluster.values.members import NodeId
 from cluster.values.snapshot import NO_MASTER, FollowedMaster, VotingState
+from cluster.values.versions import Versions
 
 KeyPositions = frozenset[tuple[int, bytes]]
 """Keys as (partition, scan position), which identifies a key even if its record is unreadable."""
@@ -114,6 +115,16 @@ class Policy(Protocol):
         """Return the number of requests in the master's queue."""
         ...
 
+    def listing_obstacle(self) -> str:
+        """Return why a list of keys can't rely on this node's records or on its `rule`, or an empty
+        string.
+        """
+        ...
+
+    def committed_versions(self, key: bytes, stored: Versions) -> Versions:
+        """Return the versions that this node may reveal, given those on its disk."""
+        ...
+
 
 class Masterless:
     """The policy of the `masterless` architecture, in which any node coordinates any operation."""
@@ -161,3 +172,10 @@ class Masterless:
 
     def queued(self) -> int:
         return 0
+
+    def listing_obstacle(self) -> str:
+        return ""
+
+    def committed_versions(self, key: bytes, stored: Versions) -> Versions:
+        del key
+        return stored

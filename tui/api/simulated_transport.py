@@ -56,7 +56,7 @@ class SimulatedTransport(Transport):
 
     def send(self, address: str, request: Request) -> HttpReply:
         with SIMULATION_LOCK:
-            name = address.rpartition(":")[0]
+            name = self._name_at(address)
             if not self._world.takes(name):
                 raise TransportError(name, "refused", ConnectionRefusedError(), sent=False)
             node = _SimulatedNode(self._gate, name, self._run_until, self._timeout_s)
@@ -68,6 +68,14 @@ class SimulatedTransport(Transport):
         raise AssertionError(
             "a request handler awaited an operation that the simulator does not support"
         )
+
+    def _name_at(self, address: str) -> str:
+        """Return the node at a client's address, or at an address that a node has advertised."""
+        name = address.rpartition(":")[0]
+        if name in self._world.hosts:
+            return name
+        hosts = self._world.hosts.values()
+        return next((host.name for host in hosts if host.http_address == address), name)
 
     def open_stream(self, address: str, request: Request) -> tuple[HttpReply, None]:
         return self.send(address, request), None
