@@ -206,4 +206,4 @@ def _run_fault_action(
     try:
         return run_async(apply_fault())
     except LabError as refused:
-        raise CommandError(f"{refused}.", EXIT_USAGE) from None
+        raise CommandError(f"{str(refused).removesuffix('.')}.", EXIT_USAGE) from None
