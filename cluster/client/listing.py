@@ -39,6 +39,7 @@ from cluster.client.protocol import Request
 from cluster.client.results import KeyList, ListGap
 from cluster.undecodable import UNDECODABLE
 from cluster.values.key_pages import KeyCoverage, KeyCursor, KeyEntry, KeyPage
+from cluster.values.members import natural_sort_key
 from cluster.values.versions import Versions, has_value, merge
 
 PASSES_MAX: Final = 4
@@ -137,7 +138,10 @@ class _Members:
                 unread[name] = self._unread.get(name, reason)
         unread |= {name: each.obstacle for name, each in responses.items() if each.obstacle}
         nodes = {name: each for name, each in responses.items() if not each.obstacle}
-        return Census(next(iter((nodes or responses).values())), nodes, unread)
+        first = next(iter((nodes or responses).values()))
+        return Census(
+            first, nodes, {name: unread[name] for name in sorted(unread, key=natural_sort_key)}
+        )
 
     def fetch(
         self, name: str, path: str, response_type: type[_Response]

@@ -52,6 +52,11 @@ def escape_key(text: str) -> str:
     return "".join(map(_escape_character, text))
 
 
+def escape_stored_key(key: str | bytes) -> str:
+    """Escape a key of a `KeyList`, which is `bytes` if it isn't valid UTF-8."""
+    return escape_key(key if isinstance(key, str) else key.decode("utf-8", "surrogateescape"))
+
+
 def is_text(text: str) -> bool:
     """Return whether prompts and links accept the text. It can have special spaces and joiners."""
     return _NOT_TEXT.search(text) is None

@@ -27,6 +27,7 @@ password.
 class ConfiguredAddress(str):
     """The address of a cluster in config.toml, with the route that every command must take."""
 
+    name: str
     via: str | None
     maps: tuple[str, ...]
 
@@ -48,9 +49,19 @@ def address(text: str) -> str:
                 raise CommandError(
                     f"{settings_path()}, cluster {text}: {error}", EXIT_USAGE
                 ) from None
+            stored.name = text
             stored.via, stored.maps = settings().clusters[text].via, settings().clusters[text].maps
             return stored
     return _parse_address(text)
+
+
+def address_to_type(parsed: str) -> str:
+    """Return the argument with which another command reaches a node in the same way."""
+    from cluster.api.http_client import is_tls_enabled
+
+    if isinstance(parsed, ConfiguredAddress):
+        return parsed.name
+    return f"https://{parsed}" if is_tls_enabled() else parsed
 
 
 def _parse_address(text: str) -> str:

@@ -122,27 +122,15 @@ def _find_own_cluster(prog: str, command: str) -> tuple[OwnCluster, str]:
     address = _verified_address(cluster)
     if address is None:
         raise CommandError(
-            f"no ADDRESS was given, and no node of {_describe(cluster)} responds. Restart or resume "
+            f"no ADDRESS was given, and no node of {describe_cluster(cluster)} responds. Restart or resume "
             "one of its nodes, and try again.",
             EXIT_USAGE,
         )
-    warn(f"Using {_describe(cluster)} at {address}.")
+    warn(f"Using {describe_cluster(cluster)} at {address}.")
     return cluster, address
 
 
-def address_option_advice() -> str:
-    """Return the `--at` option for each of the user's clusters, for a command that never defaults."""
-    from tui.sources.own_clusters import running_clusters
-
-    choices = [
-        f"For {_describe(cluster)}, add: --at {cluster.nodes[0].http_address}"
-        for cluster in running_clusters()
-        if cluster.nodes
-    ]
-    return "\n  ".join(choices) or "Add the HTTP address of any node: --at HOST:PORT"
-
-
-def _describe(cluster: OwnCluster) -> str:
+def describe_cluster(cluster: OwnCluster) -> str:
     return f"your `{cluster.command}` cluster (process {cluster.pid})"
 
 

@@ -61,9 +61,11 @@ CERTIFICATE_FOR_OTHER_ADDRESS: Final = (62, 64)
 
 
 @contextmanager
-def connect(address: str, timeout_s: float = REQUEST_TIMEOUT_S) -> Generator[Client]:
+def connect(
+    address: str, timeout_s: float = REQUEST_TIMEOUT_S, *, reports_progress: bool = False
+) -> Generator[Client]:
     """Yield a client for one node. The client doesn't retry, and its errors are raised as
-    `CommandError`.
+    `CommandError`. A slow block prints a notice in a terminal, unless it `reports_progress` itself.
     """
     if "://" in address:
         raise CommandError(
@@ -78,7 +80,8 @@ def connect(address: str, timeout_s: float = REQUEST_TIMEOUT_S) -> Generator[Cli
         client = Client(
             address, token=read_env_token(), tls=is_tls_enabled(), timeout=timeout_s, retry_for=0
         )
-    interactive = timeout_s > SHORT_TIMEOUT_S and is_ansi_terminal(sys.stderr)
+    needs_notice = timeout_s > SHORT_TIMEOUT_S and not reports_progress
+    interactive = needs_notice and is_ansi_terminal(sys.stderr)
     try:
         with client, print_notice_if_slow(address) if interactive else nullcontext():
             yield client

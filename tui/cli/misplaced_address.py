@@ -13,9 +13,10 @@ from collections.abc import Callable
 from typing import Final
 
 from tui.cli.argument_types import address
-from tui.cli.default_address import address_option_advice
+from tui.cli.default_address import describe_cluster
 from tui.cli.errors import CommandError
 from tui.cli.parser import Parser, UsageError
+from tui.cli.shell_words import shell_command
 
 ParserFactory = Callable[[list[str]], Parser]
 _WRITING_COMMANDS: Final = ("kv", "room", "flow")
@@ -24,18 +25,33 @@ _SAMPLE_ADDRESS: Final = "127.0.0.1:7500"
 
 
 def missing_address_error(arguments: list[str], create_parser: ParserFactory) -> UsageError | None:
-    """Return an error with the option to add, or None unless a write lacks only its address."""
+    """Return an error with the completed command, or None unless a write lacks only its address."""
     if len(arguments) < 2 or arguments[0] not in _WRITING_COMMANDS:
         return None
     if _looks_like_address(arguments[1]):
         return None
     end = arguments.index("--") if "--" in arguments else len(arguments)
-    completed = [*arguments[:end], "--at", _SAMPLE_ADDRESS, *arguments[end:]]
-    prog = _command_that_takes_address(_SAMPLE_ADDRESS, completed, create_parser(completed))
+
+    def with_address(at: str) -> list[str]:
+        return [*arguments[:end], "--at", at, *arguments[end:]]
+
+    completed = with_address(_SAMPLE_ADDRESS)
+    parser = create_parser(completed)
+    prog = _command_that_takes_address(_SAMPLE_ADDRESS, completed, parser)
     if prog is None:
         return None
+    from tui.sources.own_clusters import running_clusters
+
     reason = "an address is required, because the command can change a cluster"
-    return UsageError(prog, f"{reason}. {address_option_advice()}")
+    advice: list[str] = []
+    for cluster in running_clusters():
+        if cluster.nodes:
+            advice.append(f"For {describe_cluster(cluster)}, run:")
+            advice.append(shell_command(parser.prog, with_address(cluster.nodes[0].http_address)))
+    if not advice:
+        advice.append("Replace HOST:PORT with the HTTP address of any node, and run:")
+        advice.append(shell_command(parser.prog, with_address("HOST:PORT")))
+    return UsageError(prog, reason, advice)
 
 
 def misplaced_address_error(

@@ -44,12 +44,14 @@ COMMAND_FOR_WORD: Final = {
     "get": "kv get",
     "heal": "fault heal",
     "health": "status",
+    "keys": "kv list",
     "lesson": "learn",
     "lessons": "learn",
     "manual": "help",
     "present": "talk",
     "presentation": "talk",
     "put": "kv put",
+    "set": "kv put",
     "slide": "talk",
     "slides": "talk",
     "tutorial": "learn",
@@ -63,17 +65,21 @@ def _suggest_harmless(word: str, candidates: Iterable[str]) -> str:
 
 
 class UsageError(SystemExit):
-    """The arguments are invalid. `prog` is the command whose help explains them."""
+    """The arguments are invalid. `prog` is the command whose help explains them, and `advice` has
+    further lines, so that a command to paste is alone on its line.
+    """
 
-    def __init__(self, prog: str, message: str) -> None:
+    def __init__(self, prog: str, message: str, advice: Sequence[str] = ()) -> None:
         super().__init__(EXIT_USAGE)
         self.prog = prog
         self.message = message
+        self.advice = advice
 
 
-def report_usage_error(prog: str, message: str) -> ExitStatus:
+def report_usage_error(prog: str, message: str, advice: Sequence[str] = ()) -> ExitStatus:
     """Print an error that points to the help of the command `prog`, and return the exit status."""
     warn(f"{prog}: {message.removesuffix('.')} (see {prog} --help)")
+    warn("\n".join(advice))
     return EXIT_USAGE
 
 
@@ -97,6 +103,8 @@ class Parser(OptionParser):
 
     takes_any_text = False
     """Whether an unknown option counts as a positional argument."""
+    command_for_word: Mapping[str, str] = {}
+    """Suggestions for words that users expect to be subcommands."""
     _positional_alias: argparse.Action | None = None
     _mixes = False
     _arguments: tuple[str, ...] = ()
@@ -150,8 +158,8 @@ class Parser(OptionParser):
         choices = [str(choice) for choice in action.choices or ()]
         if choices and value not in choices:
             suggestion = _suggest_harmless(str(value), choices)
-            if action.metavar == "COMMAND" and str(value).lower() in COMMAND_FOR_WORD:
-                suggestion = f"did you mean {COMMAND_FOR_WORD[str(value).lower()]}?"
+            if expected := self.command_for_word.get(str(value).lower()):
+                suggestion = f"did you mean {expected}?"
             if suggestion:
                 raise argparse.ArgumentError(action, f"invalid choice {value!r}; {suggestion}")
         super()._check_value(action, value)
@@ -170,7 +178,7 @@ class Parser(OptionParser):
             return super().parse_args(args, namespace)
         except UsageError as error:
             reported = explain() or error
-            report_usage_error(reported.prog, reported.message)
+            report_usage_error(reported.prog, reported.message, reported.advice)
             raise
 
     def parse_known_args(self, args: Any = None, namespace: Any = None) -> Any:
@@ -243,6 +251,7 @@ class Commands:
     def __init__(self, root_parser: Parser, arguments: Sequence[str]) -> None:
         self.called = arguments
         self.top = root_parser
+        root_parser.command_for_word = COMMAND_FOR_WORD
         self.parsers: dict[str, Parser] = {}
         self._commands: Any = root_parser.add_subparsers(
             title="commands", metavar="COMMAND", required=True, parser_class=Parser

@@ -20,9 +20,14 @@ class ProgressBar:
         self._is_visible = False
 
     def show(self, done: int, total: int, label: str) -> None:
+        filled = done * BAR // total
+        self.show_text(
+            f"{'█' * filled}{'░' * (BAR - filled)} {done} of {total} {self._unit}  {label}"
+        )
+
+    def show_text(self, line: str) -> None:
+        """Show a line in the bar's place, for example while the total is unknown."""
         if self._is_terminal:
-            filled = done * BAR // total
-            line = f"{'█' * filled}{'░' * (BAR - filled)} {done} of {total} {self._unit}  {label}"
             print(f"\r\x1b[K{line}", end="", file=sys.stderr, flush=True)
             self._is_visible = True
 

@@ -15,10 +15,12 @@ from cluster.errors import ExitStatus
 from cluster.input_limits import parse_json
 from tui.cli.argument_types import (
     address,
+    address_to_type,
     parse_header_value,
     parse_replica_count,
     read_standard_input,
 )
+from tui.cli.commands.kv_list import add_list_arguments
 from tui.cli.default_address import DEFAULT_ADDRESS_HELP, default_to_own_cluster
 from tui.cli.errors import (
     EXIT_FAILURE,
@@ -32,7 +34,15 @@ from tui.cli.http_requests import connect
 from tui.cli.options import ADDRESS_HELP, add_node_address_option
 from tui.cli.output import ignore_broken_pipe, print_result, warn
 from tui.cli.parser import Commands, Parser
-from tui.cli.text.kv import KvResponse, kv_json, kv_stderr_lines, kv_stdout_bytes
+from tui.cli.shell_words import shell_command
+from tui.cli.text.kv import (
+    FollowUpCommands,
+    KvResponse,
+    kv_json,
+    kv_stderr_lines,
+    kv_stdout_bytes,
+    kv_terminal_lines,
+)
 
 if TYPE_CHECKING:
     from cluster.client.results import KeyResult
@@ -50,6 +60,10 @@ _SUBCOMMAND_HELP: Final = {
     "delete": "Delete a key",
     "update": "Update a CRDT value, such as a counter, set or map",
 }
+_DEFAULT_TYPE: Final = "text/plain"
+_REPEATED_VALUE_CHARACTERS_MAX: Final = 200
+_LIST_HELP: Final = "List the stored keys, by reading every record on every node"
+_VERB_FOR_WORD: Final = {"set": "put", "keys": "list", "ls": "list", "scan": "list"}
 _CONTEXT_HELP: Final = {
     "put": "Causal context printed by an earlier get. The write replaces only the versions that this get returned (default: keep all existing versions)",
     "delete": "Causal context printed by an earlier get, whose versions are deleted (default: read the key first)",
@@ -57,9 +71,10 @@ _CONTEXT_HELP: Final = {
 
 
 def add_kv_command(commands: Commands) -> None:
-    command = commands.add("kv", None, "Read, write and delete keys in the key-value store")
+    command = commands.add("kv", None, "Read, write, delete and list keys in the key-value store")
+    command.command_for_word = _VERB_FOR_WORD
     verbs = command.add_subparsers(
-        metavar="get|put|delete|update", required=True, parser_class=Parser
+        metavar="get|put|delete|update|list", required=True, parser_class=Parser
     )
     for verb, summary in _SUBCOMMAND_HELP.items():
         sub = verbs.add_parser(verb, help=summary, description=f"{summary}.")
@@ -71,8 +86,8 @@ def add_kv_command(commands: Commands) -> None:
             sub.add_argument(
                 "--type",
                 type=parse_header_value,
-                default="text/plain",
-                help="Content type of the value (default: text/plain)",
+                default=_DEFAULT_TYPE,
+                help=f"Content type of the value (default: {_DEFAULT_TYPE})",
             )
         # The CRDT types are slow to import.
         if verb == "update" and commands.called[:2] == ["kv", "update"]:
@@ -96,13 +111,17 @@ def add_kv_command(commands: Commands) -> None:
             help=f"Number of nodes that must {role} (default: a majority of the replicas)",
         )
         if verb in _CONTEXT_HELP:
-            sub.add_argument(
-                "--context",
-                type=parse_header_value,
-                default="" if verb == "put" else None,
-                help=_CONTEXT_HELP[verb],
-            )
+            _add_context_options(sub, verb)
         sub.add_flag("--json", "Print the response as JSON, including the replicas that responded")
+    add_list_arguments(verbs.add_parser("list", help=_LIST_HELP, description=f"{_LIST_HELP}."))
+
+
+def _add_context_options(parser: argparse.ArgumentParser, verb: str) -> None:
+    versions = parser.add_mutually_exclusive_group()
+    if verb == "put":
+        help_text = "Read the key first, and replace the values that it has"
+        versions.add_argument("--replace", action="store_true", help=help_text)
+    versions.add_argument("--context", type=parse_header_value, help=_CONTEXT_HELP[verb])
 
 
 def _add_crdt_update_options(parser: argparse.ArgumentParser) -> None:
@@ -201,8 +220,8 @@ def _is_valid_causal_context(text: str) -> bool:
 
 
 def _send_kv_request(args: argparse.Namespace) -> KeyResult:
-    """Send the request. Without `--context`, a put replaces no existing version, and a delete removes
-    the versions that the client reads first.
+    """Send the request. Without `--context`, a delete and a put with `--replace` supersede the
+    versions that the client reads first. Any other put replaces no existing version.
     """
     from cluster.client.errors import ClientError
 
@@ -218,9 +237,8 @@ def _send_kv_request(args: argparse.Namespace) -> KeyResult:
     with connect(args.at) as client:
         try:
             if args.verb == "put":
-                return client.put(
-                    key, body, context=args.context, content_type=args.type, w=args.quorum
-                )
+                context = None if args.replace else args.context or ""
+                return client.put(key, body, context=context, content_type=args.type, w=args.quorum)
             if args.verb == "delete":
                 return client.delete(key, context=args.context, w=args.quorum)
         except ClientError as error:
@@ -255,15 +273,65 @@ def _print_result(args: argparse.Namespace, result: KeyResult) -> ExitStatus:
     if args.json:
         print_result(kv_json(response))
     else:
-        with ignore_broken_pipe():
-            sys.stdout.buffer.write(kv_stdout_bytes(response, for_terminal=sys.stdout.isatty()))
-            sys.stdout.flush()
-        warn("\n".join(kv_stderr_lines(response, args.prog, args.key, args.at)))
+        if sys.stderr.isatty():
+            notes = kv_terminal_lines(response, _follow_up_commands(args))
+        else:
+            notes = kv_stderr_lines(response, args.prog, args.key, args.at)
+        _print_value_and_notes(kv_stdout_bytes(response, for_terminal=sys.stdout.isatty()), notes)
     if isinstance(result, WriteResult) and result.missed_read_quorum:
+        advice = "repeat the delete if it exists"
+        if args.verb == "put":
+            advice = "repeat the put if it has siblings"
         warn(
             "warning: the read quorum was unavailable, so any value that could not be read might "
-            "survive. Check the key when reads succeed again, and repeat the delete if it exists."
+            f"survive. Check the key when reads succeed again, and {advice}."
         )
     if status == 404:
         warn(f"{args.prog}: key {args.key!r} not found: {parse_json(body)['detail']}")
     return EXIT_FAILURE if status == 404 else EXIT_OK
+
+
+def _print_value_and_notes(value: bytes, notes: list[str]) -> None:
+    """Print a value unchanged, and keep the notes off its last line."""
+    text = "\n".join(notes)
+    if text and value and not value.endswith(b"\n"):
+        if _do_outputs_share_a_file():
+            text = f"\n{text}"
+        elif sys.stderr.isatty():  # A pipe might print the value in the same terminal.
+            warn(text)
+            text = ""
+    with ignore_broken_pipe():
+        sys.stdout.buffer.write(value)
+        sys.stdout.flush()
+    warn(text)
+
+
+def _do_outputs_share_a_file() -> bool:
+    try:
+        return os.path.sameopenfile(sys.stdout.fileno(), sys.stderr.fileno())
+    except OSError:  # A stream has no file descriptor.
+        return False
+
+
+def _follow_up_commands(args: argparse.Namespace) -> FollowUpCommands:
+    """Return the commands that read and overwrite the key. After a put, they repeat its value, unless
+    that is too long or came from standard input.
+    """
+
+    def command(verb: str, arguments: list[str], options: list[str]) -> str:
+        options = [*options, "--at", address_to_type(args.at)]
+        if any(word.startswith("-") for word in arguments):
+            return shell_command(args.prog, ["kv", verb, *options, "--", *arguments])
+        return shell_command(args.prog, ["kv", verb, *arguments, *options])
+
+    value, options = "VALUE", ["--replace"]
+    if args.verb == "put":
+        if args.value != "-" and len(args.value) <= _REPEATED_VALUE_CHARACTERS_MAX:
+            value = args.value
+        if args.type != _DEFAULT_TYPE:
+            options += ["--type", args.type]
+        if args.quorum is not None:
+            options += ["-w", str(args.quorum)]
+    return FollowUpCommands(
+        command("get", [args.key], []), command("put", [args.key, value], options)
+    )

@@ -3,10 +3,20 @@
 from __future__ import annotations
 
 import json
-from typing import Any, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from cluster.input_limits import parse_json
 from tui.terminal import strip_control_bytes
+
+_ACTION_OF_VERB: Final = {
+    "get": "read from",
+    "put": "saved on",
+    "update": "update saved on",
+    "delete": "deletion saved on",
+}
+_NOT_DELETED: Final = (
+    "A value was not deleted, because a deletion removes only the versions that were read before it"
+)
 
 
 class KvResponse(NamedTuple):
@@ -18,6 +28,13 @@ class KvResponse(NamedTuple):
     """JSON that lists the replicas that took part in the request."""
     context: str
     body: bytes
+
+
+class FollowUpCommands(NamedTuple):
+    """Commands for the key of a request, which the user can paste."""
+
+    get: str
+    replace: str
 
 
 def kv_json(response: KvResponse) -> str:
@@ -66,8 +83,8 @@ def _sibling_line(sibling: dict[str, Any]) -> str:
 def kv_stderr_lines(
     response: KvResponse, prog: str = "masterless", key: str = "KEY", address: str = "ADDRESS"
 ) -> list[str]:
-    """Return the lines for standard error: the quorum details, the causal context and advice on
-    resolving siblings.
+    """Return the lines for a redirected standard error, which scripts read: the quorum details, the
+    causal context and advice on resolving siblings.
     """
     from shlex import quote
 
@@ -86,16 +103,42 @@ def kv_stderr_lines(
         notes.append(f"quorum: {response.proof}")
     if response.context and response.status != 300:
         notes.append(f"context: {response.context}")
-    if response.verb in ("put", "delete") and response.body:
-        remaining = parse_json(response.body).get("siblings", 0) - (response.verb == "put")
-        if remaining > 0:
-            outcome = (
-                "The new value was stored as a sibling of the existing value, because a write "
-                "replaces only the versions in its --context"
-                if response.verb == "put"
-                else "A value was not deleted, because a deletion removes only the versions that "
-                "were read before it"
-            )
-            notes.append(f"{outcome}. To see the current values, run:")
-            notes.append(command_line("get", quote(key), f"--at {address}"))
+    if _count_surviving_values(response):
+        outcome = (
+            "The new value was stored as a sibling of the existing value, because a write "
+            "replaces only the versions in its --context"
+            if response.verb == "put"
+            else _NOT_DELETED
+        )
+        notes.append(f"{outcome}. To see the current values, run:")
+        notes.append(command_line("get", quote(key), f"--at {address}"))
     return notes
+
+
+def kv_terminal_lines(response: KvResponse, commands: FollowUpCommands) -> list[str]:
+    """Return the lines for standard error in a terminal, which give the outcome in words."""
+    from cluster.values.members import natural_sort_key
+
+    replicas = sorted(parse_json(response.proof)["replicas"], key=natural_sort_key)
+    notes = [f"quorum: {_ACTION_OF_VERB[response.verb]} {', '.join(replicas)}"]
+    if response.context:
+        notes.append(f"context: {response.context}")
+    survivors = _count_surviving_values(response)
+    if response.status == 300:
+        notes.append(
+            "The key has concurrent values (siblings). To replace them all with VALUE, run:"
+        )
+        notes.append(commands.replace)
+    elif survivors and response.verb == "put":
+        notes.append("The key keeps its earlier values as siblings. To keep only this value, run:")
+        notes.append(commands.replace)
+    elif survivors:
+        notes += [f"{_NOT_DELETED}. To see the current values, run:", commands.get]
+    return notes
+
+
+def _count_surviving_values(response: KvResponse) -> int:
+    """Return the number of earlier values that a put or a delete has not superseded."""
+    if response.verb not in ("put", "delete") or not response.body:
+        return 0
+    return max(0, parse_json(response.body).get("siblings", 0) - (response.verb == "put"))

@@ -1,0 +1,73 @@
+"""The `kv list` command. It writes keys to standard output, and everything else to standard error."""
+
+from __future__ import annotations
+
+import argparse
+import os
+import shlex
+import sys
+
+from cluster.errors import ExitStatus
+from tui.cli.argument_types import address, address_to_type
+from tui.cli.default_address import DEFAULT_ADDRESS_HELP, default_to_own_cluster
+from tui.cli.errors import EXIT_FAILURE, EXIT_OK, OptionError
+from tui.cli.http_requests import connect
+from tui.cli.options import ADDRESS_HELP
+from tui.cli.output import print_result, warn
+from tui.cli.parser import CommandHandler, Parser
+from tui.cli.progress import ProgressBar
+from tui.cli.shell_words import shell_command
+
+
+def add_list_arguments(parser: Parser) -> None:
+    parser.add_argument(
+        "prefix",
+        nargs="?",
+        default="",
+        metavar="PREFIX",
+        help="Start of the keys to list (default: all keys, except those of rooms under room/)",
+    )
+    help_text = f"{ADDRESS_HELP} {DEFAULT_ADDRESS_HELP}"
+    parser.add_argument("--at", type=address, metavar="ADDRESS", help=help_text)
+    parser.add_flag("--here", "List only the records of the node at --at, which might be stale")
+    parser.add_flag("--json", "Print the list as JSON, including whether it is complete")
+    parser.set_defaults(run=kv_list_command)
+    default_to_own_cluster(parser, "at", _words_before_address)
+    run: CommandHandler = parser.get_default("run")
+
+    def require_node_for_here(args: argparse.Namespace) -> ExitStatus:
+        if args.here and args.at is None:
+            raise OptionError("--here requires --at with the HTTP address of the node to list")
+        return run(args)
+
+    parser.set_defaults(run=require_node_for_here)
+
+
+def _words_before_address(args: argparse.Namespace) -> list[str]:
+    return [shlex.quote(args.prefix), "--at"] if args.prefix else ["--at"]
+
+
+def kv_list_command(args: argparse.Namespace) -> ExitStatus:
+    from tui.cli.text.key_list import key_lines, key_list_json, key_list_notes
+
+    bar = ProgressBar("partitions")
+    try:
+        with connect(args.at, reports_progress=True) as client:
+            bar.show_text("Contacting the nodes. Press Ctrl-C to cancel.")
+            keys = client.keys(
+                os.fsencode(args.prefix),
+                here=args.here,
+                partial=True,
+                on_progress=lambda done, total: bar.show(done, total, "Ctrl-C cancels"),
+            )
+    finally:
+        bar.clear()
+    if args.json:
+        print_result(key_list_json(keys))
+    else:
+        if keys:
+            print_result(key_lines(keys))
+        status_command = shell_command(args.prog, ["status", address_to_type(args.at)])
+        notes = key_list_notes(keys, status_command, here=args.here, in_words=sys.stderr.isatty())
+        warn("\n".join(notes))
+    return EXIT_OK if keys.complete else EXIT_FAILURE

@@ -1,0 +1,53 @@
+"""Advice for `kill` and `down`, which users expect to be commands. A signal does their work."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from tui.cli.default_address import describe_cluster
+from tui.cli.parser import UsageError
+
+if TYPE_CHECKING:
+    from tui.sources.own_clusters import OwnCluster
+
+
+def process_command_error(arguments: list[str], prog: str) -> UsageError | None:
+    """Return an error with the signal to send, or None unless the command is `kill` or `down`."""
+    if arguments[:1] not in (["kill"], ["down"]):
+        return None
+    from tui.sources.own_clusters import running_clusters
+
+    if arguments[0] == "down":
+        return _down_error(prog, running_clusters())
+    return _kill_error(prog, arguments[1:], running_clusters())
+
+
+def _down_error(prog: str, clusters: list[OwnCluster]) -> UsageError:
+    message = (
+        "there is no `down` command. Press Ctrl-C in the terminal of `up`, or q in the demo. "
+        "That also deletes the cluster's data, unless you started it with --data"
+    )
+    advice: list[str] = []
+    for cluster in clusters:
+        if cluster.command == "up":
+            advice += [
+                f"To stop {describe_cluster(cluster)} from here, run:",
+                f"kill {cluster.pid}",
+            ]
+    return UsageError(prog, message, advice)
+
+
+def _kill_error(prog: str, words: list[str], clusters: list[OwnCluster]) -> UsageError:
+    message = (
+        "there is no `kill` command. In the demo, select a node and press k. Otherwise, run "
+        "`kill -9` with the node's process ID, which `up` prints"
+    )
+    names = [word for word in words if word != "-9"]
+    advice: list[str] = []
+    for cluster in clusters:
+        pids = {str(node.name): node.pid for node in cluster.nodes}
+        # Any other word might be the address of another cluster that uses the same names.
+        if names and pids.keys() >= set(names):
+            advice.append(f"To kill {', '.join(names)} of {describe_cluster(cluster)}, run:")
+            advice.append(" ".join(["kill -9", *(str(pids[name]) for name in names)]))
+    return UsageError(prog, message, advice)

@@ -1,0 +1,47 @@
+"""Text and JSON output of `kv list`."""
+
+from __future__ import annotations
+
+import json
+from base64 import b64encode
+
+from cluster.client.results import KeyList
+from cluster.values.key_names import escape_stored_key
+from tui.view.format import counted
+
+
+def key_lines(keys: KeyList) -> list[str]:
+    """Return one line per key. A line break or a control character in a key is escaped."""
+    return [escape_stored_key(key) for key in keys]
+
+
+def key_list_json(keys: KeyList) -> str:
+    return json.dumps(
+        {
+            "complete": keys.complete,
+            "reason": keys.reason,
+            "detail": keys.detail,
+            "unread": keys.unread,
+            "keys": [key for key in keys if isinstance(key, str)],
+            "binary_keys": [b64encode(key).decode() for key in keys if isinstance(key, bytes)],
+        }
+    )
+
+
+def key_list_notes(keys: KeyList, status_command: str, *, here: bool, in_words: bool) -> list[str]:
+    """Return the lines for standard error. Without `in_words`, a list without problems has none."""
+    notes = [f"{name} was not read: {why.rstrip('.')}." for name, why in keys.unread.items()]
+    count = counted(len(keys), "key")
+    if not keys.complete:
+        notes.append(
+            f"The list of {count} is INCOMPLETE, because {keys.detail}. It might lack keys, or "
+            "include deleted keys. Try again when the cluster has recovered. To see its state, run:"
+        )
+        notes.append(status_command)
+    elif keys.unread:
+        notes.append(f"{count}. The other nodes have every write that reached the default quorum.")
+    elif in_words:
+        notes.append(
+            f"{count} on this node, whose records might be stale." if here else f"{count}."
+        )
+    return notes
