@@ -49,7 +49,7 @@ _HORIZONTAL: Final[dict[ScreenName, tuple[str, ...]]] = {
 }
 _SHORT_LABELS: Final[dict[Action, str]] = {
     "write": "write", "add": "add", "replay": "replay", "find": "find", "live": "live", "zoom": "zoom",
-    "return": "undo",
+    "return": "undo", "list_keys": "list",
 }  # fmt: skip
 _PAIRS: Final[dict[Action, Action]] = {
     "step_back": "step_on", "previous_mark": "next_mark", "slower": "faster",
@@ -174,7 +174,16 @@ def _shortcut_priorities(scene: Scene, screen: ScreenName) -> dict[Action, int]:
     if screen == "key" and engine_info(scene.view) is not None:
         return {"find": 1, "replay": 6, **time}
     if screen == "key":
-        return {"find": 1, "write": 1, "only": 3, "start": 4, "kill": 5, "replay": 6, **time}
+        return {
+            "find": 1,
+            "list_keys": 1,
+            "write": 1,
+            "only": 3,
+            "start": 4,
+            "kill": 5,
+            "replay": 6,
+            **time,
+        }
     selected = scene.selected is not None
     down = node_to_restart(scene.view, scene.selected) is not None
     has_fault = down or has_cut_links(scene.view)

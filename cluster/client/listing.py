@@ -275,7 +275,7 @@ class KeyScan:
 
     def _result(self, gap: ListGap | None, census: Census) -> KeyList:
         keys = sorted(unquote_to_bytes(key) for keys in self._keys.values() for key in keys)
-        return KeyList(map(_to_text_if_valid, keys), gap, census.unread)
+        return KeyList(keys, gap, census.unread)
 
 
 def _live_keys(entries: list[KeyEntry]) -> set[str]:
@@ -293,10 +293,3 @@ def _has_value(copies: list[KeyEntry]) -> bool:
         return has_value(reduce(merge, (_decode_versions(copy.versions) for copy in copies)))
     except UNDECODABLE:
         raise RequestError("a node returned invalid versions of a key", "protocol") from None
-
-
-def _to_text_if_valid(key: bytes) -> str | bytes:
-    try:
-        return key.decode()
-    except UnicodeDecodeError:
-        return key

@@ -123,10 +123,8 @@ class ListGap(NamedTuple):
 class KeyList(list[str | bytes]):
     """Keys in the order of their bytes. A key is `bytes` only if it isn't valid UTF-8."""
 
-    def __init__(
-        self, keys: Iterable[str | bytes], gap: ListGap | None, unread: dict[str, str]
-    ) -> None:
-        super().__init__(keys)
+    def __init__(self, keys: Iterable[bytes], gap: ListGap | None, unread: dict[str, str]) -> None:
+        super().__init__(map(_to_text_if_valid, keys))
         self.complete = gap is None
         """Whether the list is exact for the keys that were written with the default quorum and didn't
         change during the scan.
@@ -137,6 +135,13 @@ class KeyList(list[str | bytes]):
         """The cause of an incomplete list in words."""
         self.unread = unread
         """The members that weren't read, with the reason for each. A complete list can have some."""
+
+
+def _to_text_if_valid(key: bytes) -> str | bytes:
+    try:
+        return key.decode()
+    except UnicodeDecodeError:
+        return key
 
 
 class RoomResult:

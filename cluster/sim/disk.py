@@ -10,7 +10,8 @@ writes queued behind it. A corrupt record reads as absent until it is rewritten.
 from __future__ import annotations
 
 from bisect import bisect_right, insort
-from collections.abc import Iterator
+from collections.abc import Generator, Iterator
+from contextlib import contextmanager
 from functools import lru_cache
 from typing import Final
 
@@ -231,6 +232,15 @@ class Disk:
         if partition_records is None or (self._corrupt and self._is_corrupt(partition, key)):
             return None
         return partition_records.get(key)
+
+    @contextmanager
+    def without_reporting_corruption(self) -> Generator[None]:
+        """Let an observer read records, without the node learning that some of them are corrupt."""
+        reported, self._reported = self._reported, set(self._corrupt)
+        try:
+            yield
+        finally:
+            self._reported = reported
 
     def _is_corrupt(self, partition: int, key: bytes) -> bool:
         """Return whether a record is corrupt and has not been rewritten since."""

@@ -36,6 +36,17 @@ async def serve(node: ServedNode, request: Request) -> HttpReply:
     return HttpReply(response.status, headers, response.body)
 
 
+def serve_without_event_loop(node: ServedNode, request: Request) -> HttpReply:
+    """Like `serve`, for a node whose `request` method never suspends."""
+    try:
+        serve(node, request).send(None)
+    except StopIteration as end:
+        return end.value
+    raise AssertionError(
+        "a request handler awaited an operation that the simulator does not support"
+    )
+
+
 async def _dispatch_to_handler(node: ServedNode, request: HttpRequest) -> HttpResponse:
     if len(request.body) > node.config.data.value_bytes_max:
         limit = f"a body has at most {node.config.data.value_bytes_max} bytes"

@@ -17,7 +17,7 @@ from cluster.client.transport import Transport
 from cluster.config import SECOND
 from cluster.effects import Response
 from cluster.inputs import Request as NodeRequest
-from cluster.sim.http_routes import serve
+from cluster.sim.http_routes import serve_without_event_loop
 from cluster.sim.stepping.gate import MessageGate
 
 SIMULATION_LOCK: Final = RLock()
@@ -60,14 +60,7 @@ class SimulatedTransport(Transport):
             if not self._world.takes(name):
                 raise TransportError(name, "refused", ConnectionRefusedError(), sent=False)
             node = _SimulatedNode(self._gate, name, self._run_until, self._timeout_s)
-            coroutine = serve(cast("ServedNode", node), request)
-            try:
-                coroutine.send(None)
-            except StopIteration as end:
-                return end.value
-        raise AssertionError(
-            "a request handler awaited an operation that the simulator does not support"
-        )
+            return serve_without_event_loop(cast("ServedNode", node), request)
 
     def _name_at(self, address: str) -> str:
         """Return the node at a client's address, or at an address that a node has advertised."""

@@ -48,7 +48,10 @@ class KeyValueControls:
         self.write_count = 0
         self.quorums = Quorums()
         self.inspector = KeyInspector(
-            state.request_repaint, options.read_replicas, is_browser_viewer=options.remote
+            state.request_repaint,
+            options.read_replicas,
+            is_browser_viewer=options.remote,
+            list_keys=options.list_keys,
         )
         self.operations = KeyOperationRunner(options.store, self._on_operation)
 

@@ -5,7 +5,8 @@ also makes quorum reads as a client would, but only while they have nothing to r
 dashboard never does. Nothing is polled for a recording, an external system or a moment in the past.
 
 A browser viewer never queries a node. With the page's token, it asks the main dashboard to do so.
-Without the token, it shows only what the facts say about the key that the main dashboard follows.
+Without the token, it shows only what the facts say about the key that the main dashboard follows. It
+never gets the list of stored keys (`key_browser`).
 """
 
 from __future__ import annotations
@@ -25,9 +26,11 @@ from cluster.undecodable import UNDECODABLE
 from cluster.values.key_names import escape_key, is_text
 from cluster.values.members import Address, NodeId
 from cluster.values.versions import ReplicaJson
+from tui.dashboard.key_browser import KeyBrowser, ListKeys
 from tui.line_editor import ENTERS, TypedLine, apply_edit_key, insert_text
 from tui.scene import Scene
 from tui.screens.observed.following import adjacent_item
+from tui.sources.http_keys import list_stored_keys
 from tui.status.details.busiest_keys import rank_keys
 from tui.status.details.key_detail import (
     key_hash_partition_and_owners,
@@ -37,7 +40,7 @@ from tui.status.state.coverage import most_common_ring
 from tui.status.state.masters import architecture_of
 from tui.status.text.external_systems import unavailable_reason
 from tui.view.followed_key import FollowedKey
-from tui.view.key_inspection import KeyCopy, KeyInspection, KeyReadResult, ListedKey
+from tui.view.key_inspection import KeyCopy, KeyInspection, KeyReadResult, ListedKey, StoredKeys
 from tui.view.key_operation import truncate_label
 from tui.view.model import ClusterView, NodeView
 
@@ -76,11 +79,14 @@ class KeyInspector:
         read_replicas: ReadReplicas | None = None,
         *,
         is_browser_viewer: bool = False,
+        list_keys: ListKeys | None = None,
     ) -> None:
         self.seen = KeyInspection()
         self._changed = on_change
         self._read_replicas = read_replicas
         self._can_query = read_replicas is not None or not is_browser_viewer
+        self._has_list = not is_browser_viewer and (list_keys is not None or read_replicas is None)
+        self._browser = KeyBrowser(list_keys or list_stored_keys, self._on_list_changed)
         self._task: asyncio.Task[None] | None = None
         self._view = ClusterView()
         self._now = 0
@@ -101,7 +107,9 @@ class KeyInspector:
         if text is None:
             return None
         hint = "enter follows it, esc cancels"
-        if not text and self.seen.offered:
+        if (stored := self.seen.stored) is not None and self._is_listing:
+            hint = _describe_list_shortcuts(stored)
+        elif not text and self.seen.offered:
             hint = f"down inserts {truncate_label(escape_key(self.seen.offered[0]))}, esc cancels"
         return TypedLine("/", text, len(text), prompt="Find key: ", hint=hint)
 
@@ -111,7 +119,36 @@ class KeyInspector:
         self._refresh_list()
         self._changed()
 
+    @property
+    def can_list(self) -> bool:
+        """Whether the nodes can be asked for their keys now."""
+        return self._has_list and not self.seen.why_not
+
+    @property
+    def key_to_enter(self) -> str:
+        """The key that Enter would follow, or an empty string."""
+        row = None if self.seen.stored is None else self.seen.stored.selected_row
+        if row is None:
+            return self.seen.typing or ""
+        return row.key if row.kind == "whole" else ""
+
+    def open_list(self) -> None:
+        """Open the prompt above the list of stored keys, and start the scan."""
+        self._browser.open(self._view, self.seen.key)
+        self.open_prompt()
+        self._on_list_changed()
+
+    def _close_list(self) -> None:
+        if self.seen.stored is not None:
+            self._browser.close()
+            self.seen = replace(self.seen, typing=None, stored=None)
+
+    def _on_list_changed(self) -> None:
+        self.seen = replace(self.seen, stored=self._browser.stored)
+        self._changed()
+
     def show_key(self, key: str) -> None:
+        self._close_list()
         offered = self.seen.offered
         self._followed = list(dict.fromkeys((key, *self._followed)))[: OFFERED_MAX // 4]
         if key != self.seen.key:
@@ -126,6 +163,7 @@ class KeyInspector:
     def forget_choices(self) -> None:
         """Show the key that the source observes again."""
         self._cancel_polling()
+        self._close_list()
         self._followed, self.seen = [], KeyInspection()
 
     def adjacent_key(self, step: int) -> str:
@@ -137,11 +175,17 @@ class KeyInspector:
         and the tab has no stored key to show.
         """
         before = self.seen.typing or ""
+        if self._is_listing:
+            if self._browser.try_move_selection(key) or (key in ENTERS and not self.key_to_enter):
+                return True
+            if key in ENTERS:
+                before = self.key_to_enter
         if key in ("up", "down"):
             text = adjacent_item(self.seen.offered, before, 1 if key == "down" else -1) or before
         else:
             text = self._text_after_keypress(before, key, character)
         self.seen = replace(self.seen, typing=None if key in ENTERS else text)
+        self._narrow_list()
         if key in ENTERS and text:
             self.show_key(text)
         self._changed()
@@ -150,6 +194,20 @@ class KeyInspector:
     def paste(self, text: str) -> None:
         if (line := self.prompt_line) is not None:
             self.seen = replace(self.seen, typing=insert_text(line, text).text)
+            self._narrow_list()
+
+    @property
+    def _is_listing(self) -> bool:
+        """Whether the arrows and Enter apply to the stored keys. After a failed scan, they apply to
+        the busiest keys.
+        """
+        return self.seen.stored is not None and not self.seen.stored.error
+
+    def _narrow_list(self) -> None:
+        if self.seen.typing is None:
+            self._close_list()
+        else:
+            self._browser.narrow(self.seen.typing)
 
     def _refresh_list(self) -> None:
         """List the shown key, then the busiest keys, and then the keys that the user followed before."""
@@ -183,6 +241,8 @@ class KeyInspector:
         """
         self._view, self._quorum_reads = scene.view, scene.writable
         self._now = scene.now
+        if not tab_open:
+            self._close_list()
         is_outdated = not self._followed and self.seen.key != scene.view.followed.key
         if tab_open and (not self._tab_open or not self.seen.offered or is_outdated):
             self._init_keys_tab(scene)
@@ -231,7 +291,9 @@ class KeyInspector:
         """
         if not self._followed:
             key = scene.view.followed.key
-            self.seen = KeyInspection(key, self.seen.typing, self.seen.why_not)
+            self.seen = KeyInspection(
+                key, self.seen.typing, self.seen.why_not, stored=self.seen.stored
+            )
         self.seen = replace(self.seen, copies=(), readings=())
         self._refresh_list()
 
@@ -241,6 +303,7 @@ class KeyInspector:
             self._task = None
 
     async def stop(self) -> None:
+        await self._browser.stop()
         if self._task is not None:
             self._task.cancel()
             await asyncio.wait([self._task])
@@ -271,6 +334,15 @@ class KeyInspector:
             reads = (_quorum_read(node.name, node.window, key, r) for r in dict.fromkeys(quorums))
             readings = await asyncio.gather(*reads)
         self.seen = replace(self.seen, readings=tuple(readings))
+
+
+def _describe_list_shortcuts(stored: StoredKeys) -> str:
+    row = stored.selected_row
+    if row is None:
+        return "esc cancels"
+    if row.kind != "whole":
+        return "only kv get can read a binary key, esc closes"
+    return "↑↓ select, enter opens it, esc closes"
 
 
 def _observed_copies(followed: FollowedKey) -> tuple[KeyCopy, ...]:

@@ -121,6 +121,12 @@ class Shortcuts:
     def open_key_search(self) -> None:
         self.keys.inspector.open_prompt()
 
+    def open_key_list(self) -> None:
+        if self.keys.inspector.can_list:
+            self.keys.inspector.open_list()
+        else:
+            self.state.show_notice("Only the live dashboard of demo, inspect or sim can list keys.")
+
     def replay_failure(self) -> None:
         notice = self._replay.start(self.feed.playback, self.feed.view, self.feed.live_time())
         self.state.show_notice(notice)

@@ -1,12 +1,37 @@
-"""Performs the user's reads and writes on real nodes, through their HTTP API."""
+"""Performs the user's reads, writes and scans on real nodes, through their HTTP API."""
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from typing import Final
+
 from msgspec.structs import replace
 
+from cluster.client.errors import ClientError, OutcomeUnknownError, RequestError
+from cluster.client.results import KeyList
+from cluster.text_files import SecretError
 from cluster.values.members import NodeId
 from tui.view.key_operation import KeyOperation, format_stored_value
 from tui.view.model import ClusterView
+
+LIST_TIMEOUT_S: Final = 3.0
+"""Timeout of each request of a scan, in seconds."""
+
+
+async def list_stored_keys(view: ClusterView, on_progress: Callable[[int, int], None]) -> KeyList:
+    """List all keys, starting from the nodes that the dashboard is connected to. Raises RequestError."""
+    from cluster.api.http_client import is_tls_enabled, read_env_token
+    from cluster.client.async_client import AsyncClient
+
+    seeds = [node.window for node in view.nodes.values() if node.connected and node.window]
+    try:
+        client = AsyncClient(
+            seeds, token=read_env_token(), tls=is_tls_enabled(), timeout=LIST_TIMEOUT_S
+        )
+    except (SecretError, ValueError) as error:
+        raise RequestError(str(error).removesuffix(".")) from None
+    async with client:
+        return await client.keys(partial=True, on_progress=on_progress)
 
 
 class HttpKeyStore:
@@ -20,7 +45,6 @@ class HttpKeyStore:
     async def perform(self, operation: KeyOperation, view: ClusterView) -> KeyOperation:
         # Import the client here, so that loading it doesn't delay the dashboard's first frame.
         from cluster.api.http_client import is_tls_enabled, read_env_token
-        from cluster.client.errors import ClientError, OutcomeUnknownError
         from cluster.client.tracing import TracingClient
 
         node = view.nodes.get(operation.node)

@@ -11,7 +11,7 @@ from typing import Literal
 import msgspec
 from msgspec import Struct
 
-from cluster.values.key_names import escape_key
+from cluster.values.key_names import escape_key, is_text
 from cluster.values.members import NodeId
 from cluster.values.versions import ReplicaJson
 
@@ -70,6 +70,34 @@ class KeyRanking(Struct, frozen=True):
     """Whether the keys are merely recent, because none stands out and the user has to choose one."""
 
 
+class StoredKeys(Struct, frozen=True):
+    """The progress or the result of a scan of all keys."""
+
+    scanned: int = 0
+    partitions: int = 0
+    """The number of partitions to scan, or 0 until the nodes have responded."""
+    error: str = ""
+    """The reason why the scan has failed."""
+    keys: tuple[bytes, ...] | None = None
+    """The sorted keys, or None if the scan hasn't finished."""
+    gap: str = ""
+    """The reason why the list is incomplete."""
+    unread: tuple[str, ...] = ()
+    first: int = 0
+    end: int = 0
+    """`first` and `end` are the range of the keys that start with the text of the prompt."""
+    selected: int = 0
+
+    def row(self, index: int) -> ListedKey:
+        assert self.keys is not None
+        text = self.keys[index].decode("utf-8", "surrogateescape")
+        return ListedKey(text) if is_text(text) else ListedKey(escape_key(text), "masked")
+
+    @property
+    def selected_row(self) -> ListedKey | None:
+        return self.row(self.selected) if self.first < self.end else None
+
+
 class KeyInspection(Struct, frozen=True):
     """The latest query results for one key."""
 
@@ -88,6 +116,8 @@ class KeyInspection(Struct, frozen=True):
     """The list as it was last refreshed, including the keys that the user has followed."""
     chosen_at: int = 0
     """The time at which the user last chose, read or wrote the key, or 0 for the demo's key."""
+    stored: StoredKeys | None = None
+    """The list of stored keys, or None unless the user has opened it."""
 
     @property
     def awaits_choice(self) -> bool:

@@ -7,6 +7,7 @@ from typing import Literal
 import msgspec
 from msgspec import Struct
 
+from cluster.client.results import ListGap
 from cluster.config import (
     ArchitectureName,
     ProfileName,
@@ -71,6 +72,27 @@ class ObserveKey(Struct, frozen=True, tag="observe"):
     key: str
 
 
+class ListKeys(Struct, frozen=True, tag="keys"):
+    """A command to begin or continue a scan of all keys. It doesn't affect the simulation."""
+
+    begins: bool
+    within_us: int
+    """Approximate limit on real time, after which the response reports the progress."""
+
+
+class KeyListStatus(Struct, frozen=True):
+    """The progress or the result of `ListKeys`."""
+
+    scanned: int = 0
+    partitions: int = 0
+    keys: list[bytes] | None = None
+    """The sorted keys, or None if the scan hasn't finished."""
+    gap: ListGap | None = None
+    unread: dict[str, str] = {}
+    error: str = ""
+    """The reason why the scan has failed."""
+
+
 class AdvanceTime(Struct, frozen=True, tag="play"):
     """A command that advances the simulation."""
 
@@ -119,7 +141,15 @@ class Replay(Struct, frozen=True, tag="replay"):
 
 
 SimCommand = (
-    Setup | Replay | AdvanceTime | StepOnce | Rewind | ReplicaQuery | ObserveKey | UserAction
+    Setup
+    | Replay
+    | AdvanceTime
+    | StepOnce
+    | Rewind
+    | ReplicaQuery
+    | ObserveKey
+    | ListKeys
+    | UserAction
 )
 
 
@@ -157,3 +187,5 @@ class SimResponse(Struct, frozen=True):
     """The result of a `ReplicaQuery`."""
     stepping: StepState | None = None
     """The state of step mode, or None if it is off."""
+    key_list: KeyListStatus | None = None
+    """The result of `ListKeys`."""

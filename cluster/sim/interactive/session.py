@@ -52,6 +52,8 @@ from cluster.sim.clients.quiz import QuizClients
 from cluster.sim.faults import FaultEpisodeInjector, node_names
 from cluster.sim.interactive.commands import (
     AdvanceTime,
+    KeyListStatus,
+    ListKeys,
     ObserveKey,
     RejectionCode,
     Replay,
@@ -63,6 +65,7 @@ from cluster.sim.interactive.commands import (
     UserAction,
 )
 from cluster.sim.interactive.followed_key import BackgroundWrites, CopyObserver
+from cluster.sim.interactive.key_listing import SimulatedKeyScan
 from cluster.sim.interactive.manual_faults import FaultRefusedError, ManualFaults
 from cluster.sim.interactive.manual_requests import (
     ManualRequest,
@@ -459,6 +462,7 @@ class WatchSession:
         self._rewind_target = 0
         """Target time of the rewind. New actions are rejected until it is reached."""
         self._restarted = True
+        self._key_scan: SimulatedKeyScan | None = None
 
     @property
     def simulation(self) -> InteractiveSim:
@@ -490,6 +494,8 @@ class WatchSession:
                 return replace(
                     self._build_response(), stored=stored_versions(self.simulation.world, command)
                 )
+            case ListKeys():
+                return replace(self._build_response(), key_list=self._list_keys(command))
             case ObserveKey(key):
                 self._keys_to_replay = []
                 self._observe_key(key)
@@ -499,6 +505,16 @@ class WatchSession:
                 self._world = InteractiveSim(self.simulation.setup)
                 self._replay_queue, self._rewind_target, self._restarted = done, to, True
         return self._build_response()
+
+    def _list_keys(self, command: ListKeys) -> KeyListStatus:
+        """Advance the scan. It begins again if a rewind has replaced the simulation."""
+        world, scan = self.simulation.world, self._key_scan
+        if command.begins or scan is None or scan.world is not world:
+            scan = self._key_scan = SimulatedKeyScan(world)
+        status = scan.advance(command.within_us)
+        if status.keys is not None or status.error:
+            self._key_scan = None
+        return status
 
     def _observe_key(self, key: str) -> None:
         choice = (self.simulation.world.now, key)

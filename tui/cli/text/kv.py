@@ -119,7 +119,8 @@ def kv_terminal_lines(response: KvResponse, commands: FollowUpCommands) -> list[
     """Return the lines for standard error in a terminal, which give the outcome in words."""
     from cluster.values.members import natural_sort_key
 
-    replicas = sorted(parse_json(response.proof)["replicas"], key=natural_sort_key)
+    replicas: list[str] = list(parse_json(response.proof)["replicas"])
+    replicas.sort(key=natural_sort_key)
     notes = [f"quorum: {_ACTION_OF_VERB[response.verb]} {', '.join(replicas)}"]
     if response.context:
         notes.append(f"context: {response.context}")

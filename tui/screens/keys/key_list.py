@@ -63,7 +63,11 @@ def paint_key_list(
         subtitle = "estimated share of requests" if has_shares else "no key stands out"
         inner = paint_panel(frame, box, "Busiest keys", subtitle=subtitle)
     if rows:
-        _paint_rows(frame, scene, inner, rows, inspection.typing or inspection.key)
+        selected = inspection.typing or inspection.key
+        if inspection.stored is not None and not inspection.stored.error:
+            selected = ""  # The selection is among the stored keys.
+        position = next((number for number, row in enumerate(rows) if row.key == selected), None)
+        paint_key_rows(frame, scene, inner, rows, position)
     else:
         frame.text(inner.x, inner.y, fit(_empty_list_text(scene), inner.width), "muted")
     return rest
@@ -71,17 +75,29 @@ def paint_key_list(
 
 def _empty_list_text(scene: Scene) -> str:
     if engine_info(scene.view) is None:
-        return "No request was traced in the last seconds."
+        offers_list = scene.can_list_keys and scene.takes_keys and scene.inspection.typing is None
+        advice = " Press l to list the stored keys." if offers_list else ""
+        return f"No request was traced in the last seconds.{advice}"
     return "Press / to look up a key." if scene.takes_keys else "No key was looked up."
 
 
-def _paint_rows(frame: Frame, scene: Scene, box: Box, rows: list[ListedKey], selected: str) -> None:
-    position = next((number for number, row in enumerate(rows) if row.key == selected), 0)
-    first = max(0, position - box.height + 1)
+def paint_key_rows(
+    frame: Frame,
+    scene: Scene,
+    box: Box,
+    rows: list[ListedKey],
+    selected: int | None,
+    *,
+    is_full_width: bool = False,
+) -> None:
+    """Paint as many rows as fit, including the row at the index `selected`."""
+    first = max(0, (selected or 0) - box.height + 1)
     widest = max(text_width(row.label + _REMARKS[row.kind]) for row in rows) + 2
     key_width = min(widest, max(box.width // 2, box.width - _SHARE_WIDTH - _REPLICAS_WIDTH_MIN))
+    if is_full_width:
+        key_width = box.width
     for y, row in enumerate(rows[first : first + box.height], box.y):
-        is_selected = row.key == selected
+        is_selected = first + y - box.y == selected
         remark = _REMARKS[row.kind]
         cut = shorten if row.kind == "whole" else truncate_label
         name = cut(row.label, max(2, key_width - 2 - len(remark)))
