@@ -14,7 +14,7 @@ from collections import Counter
 from collections.abc import Callable, Generator
 from contextlib import contextmanager, suppress
 from random import Random
-from typing import Final, get_args
+from typing import Final, Protocol, get_args
 from unittest.mock import patch
 
 from cluster.client.errors import ClusterError, OutcomeUnknownError, RequestError
@@ -53,6 +53,20 @@ def before_each_request(action: Callable[[int, str, Request], None]) -> Generato
         yield
 
 
+class Cluster(Protocol):
+    """The interface that `Simulation` and `LocalCluster` share."""
+
+    @property
+    def nodes(self) -> tuple[str, ...]: ...
+    def client(self, *nodes: str, timeout: float = ..., retry_for: float = ...) -> Client: ...
+    def kill(self, node: str) -> None: ...
+    def start(self, node: str) -> None: ...
+    def split(self, *nodes: str) -> None: ...
+    def heal(self) -> None: ...
+    def add(self) -> str: ...
+    def wait_until_ready(self) -> None: ...
+
+
 class Ledger:
     """The keys whose last change was acknowledged. Each key is written once, and deleted at most once."""
 
@@ -89,9 +103,7 @@ class Ledger:
 class Trial:
     """One cluster with its ledger. `tally` counts the lists by their result."""
 
-    def __init__(
-        self, cluster: Simulation | LocalCluster, kind: ArchitectureName, seed: int
-    ) -> None:
+    def __init__(self, cluster: Cluster, kind: ArchitectureName, seed: int) -> None:
         self._cluster, self._kind, self._rng = cluster, kind, Random(seed)
         self._ledger = Ledger()
         self._down: list[str] = []
@@ -101,14 +113,17 @@ class Trial:
         self.tally: Counter[str] = Counter()
 
     def run(self, rounds: int) -> Counter[str]:
+        self.run_rounds(rounds)
+        self.repair()
+        self.check_final_state()
+        return self.tally
+
+    def run_rounds(self, rounds: int) -> None:
         self._change_keys(60)
         for _ in range(rounds):
             self._change_faults()
             self._change_keys(12)
             self._list_keys(interrupt_at=self._rng.choice((0, self._rng.randint(1, 25))))
-        self._repair()
-        self._check_final_state()
-        return self.tally
 
     def _wait(self) -> None:
         """Let the cluster react for a random time. Simulated waits can outlast a node's removal."""
@@ -185,13 +200,13 @@ class Trial:
             self._ledger.live.pop(key, None)
             self._ledger.uncertain.add(key)
 
-    def _repair(self) -> None:
+    def repair(self) -> None:
         self._cluster.heal()
         while self._down:
             self._cluster.start(self._down.pop())
         self._cluster.wait_until_ready()
 
-    def _check_final_state(self) -> None:
+    def check_final_state(self) -> None:
         """Check that the recovered cluster has a complete list, and that reads agree with it."""
         with self._cluster.client() as client:
             listed = client.keys(partial=True)

@@ -3,13 +3,9 @@
 from __future__ import annotations
 
 import asyncio
-import io
 import json
 import subprocess
 import sys
-import tarfile
-from collections.abc import Generator
-from contextlib import contextmanager
 from pathlib import Path
 from time import monotonic
 from typing import Any
@@ -17,57 +13,17 @@ from typing import Any
 import pytest
 
 from cluster.values.members import Address
-from tests.compat.support import Node, extract_all
-from tests.loopback import free_address
+from tests.compat.release_nodes import LATEST_RELEASE, Nodes, nodes_in, source
+from tests.compat.support import Node
 from tests.real.hosts import STARTED_WITHIN_S, Clients, until_whole
 
 ROOT = Path(__file__).parents[2]
 RELEASES = sorted(path.parent.name for path in Path(__file__).parent.glob("*/disks.tar.gz"))
-LATEST_RELEASE = "9d1e5068"
 OLDER_RELEASES = [release for release in RELEASES if release != LATEST_RELEASE]
 NAMES = ("n1", "n2", "n3")
 WRITES_MIN = 100
 MAJORITY = ("--architecture", "majority", "--founders", ",".join(NAMES))
 FAILOVER = ("--architecture", "failover", "--founders", ",".join(NAMES))
-
-
-def source(release: str, path: Path) -> Path:
-    """Extract the source code of a release."""
-    packed = subprocess.run(
-        ("git", "-C", ROOT, "archive", release, "cluster"), capture_output=True, check=False
-    )
-    if packed.returncode:
-        pytest.skip(f"NOT TESTED: an upgrade from {release} needs the history of this repository")
-    with tarfile.open(fileobj=io.BytesIO(packed.stdout)) as files:
-        extract_all(files, path)
-    return path
-
-
-class Nodes:
-    """Node processes that keep their data directories and addresses across releases."""
-
-    def __init__(self, path: Path) -> None:
-        self._path = path
-        self.running: dict[str, subprocess.Popen[bytes]] = {}
-        self.places: dict[str, dict[str, Any]] = {}
-
-    def start(self, name: str, program: Path, *options: str) -> None:
-        place = self.places.get(name) or {"gossip": free_address(), "window": free_address()}
-        others = [known["gossip"] for other, known in self.places.items() if other != name]
-        command = [sys.executable, "-m", "cluster", "--stdin-guard", "--name", name, *options]
-        command += ["--data", str(self._path / name), "--gossip", place["gossip"]]
-        command += ["--window", place["window"], *(("--join", *others) if others else ())]
-        process = subprocess.Popen(
-            command, cwd=program, stdin=subprocess.PIPE, stdout=subprocess.PIPE
-        )
-        self.running[name] = process
-        assert process.stdout is not None
-        self.places[name] = json.loads(process.stdout.readline())
-
-    def end(self, name: str) -> None:
-        process = self.running.pop(name)
-        process.terminate()
-        process.communicate(timeout=60)
 
 
 class TypedValues:
@@ -95,17 +51,6 @@ class TypedValues:
         for node in map(self._node, NAMES):
             assert self._increments <= node.json("/kv/count")["value"] <= self._attempts
             assert self._elements <= set(node.json("/kv/set")["value"])
-
-
-@contextmanager
-def nodes_in(path: Path) -> Generator[Nodes]:
-    nodes = Nodes(path)
-    try:
-        yield nodes
-    finally:
-        for process in nodes.running.values():
-            process.kill()
-            process.communicate()
 
 
 def masterless(*words: str) -> subprocess.CompletedProcess[str]:

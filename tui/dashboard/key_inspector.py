@@ -341,7 +341,7 @@ def _describe_list_shortcuts(stored: StoredKeys) -> str:
     if row is None:
         return "esc cancels"
     if row.kind != "whole":
-        return "only kv get can read a binary key, esc closes"
+        return "a binary key can't be opened, esc closes"
     return "↑↓ select, enter opens it, esc closes"
 
 
