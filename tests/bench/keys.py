@@ -44,13 +44,13 @@ class Held(Struct):
     memory_mb: float
 
 
-async def fill(data: Path, keys: int, size: int) -> None:
+async def fill(data: Path, keys: int, size: int, name: NodeId = NAME) -> None:
     """Fill a data directory with test keys in the node's storage format, committing them in
     batches.
     """
     loop = asyncio.get_running_loop()
     partitions = LAN.ring.partitions
-    store = Store(data, NAME, "bench", partitions)
+    store = Store(data, name, "bench", partitions)
     written = asyncio.Event()
     store.start(
         loop.call_soon,

@@ -41,7 +41,7 @@ class SecuredCluster:
         self.programs: dict[str, Path] = {}
 
     def address(self, node: str) -> str:
-        return self._nodes.places[node]["window"]
+        return f"https://{self._nodes.places[node]['window']}"
 
     def environment(self, scope: str) -> dict[str, str]:
         return {"SSL_CERT_FILE": str(self._chain), "MASTERLESS_TOKEN": TOKENS[scope]}

@@ -50,6 +50,7 @@ class ScriptedScans:
 async def go_live(app: MasterlessApp, pilot: Pilot[int]) -> None:
     """Make the dashboard treat its prepared facts as those of a running cluster."""
     await see(pilot, lambda: app.feed.ended)
+    app.feed.apply_all_facts()
     app.feed.ended = False
     app.paint(app.feed.live_time())
 
