@@ -585,6 +585,82 @@ paths:
             application/json:
               schema:
                 $ref: '#/components/schemas/Error'
+  /keys:
+    get:
+      operationId: readKeyPage
+      summary: Get one page of this node's own records.
+      description: The node reads about 64 KiB of records in hash order, so a page can be empty before the last
+        page. To list a cluster's keys, use `kv list` or a Python client.
+      security:
+      - token:
+        - admin
+      - {}
+      parameters:
+      - name: prefix
+        in: query
+        required: false
+        description: The start of the keys to return, percent-encoded. The records of rooms match only a prefix
+          that starts with `room/`.
+        schema:
+          type: string
+      - name: partition
+        in: query
+        required: false
+        description: 'The partition at which the page starts, from `next` (default: 0).'
+        schema:
+          type: string
+      - name: after
+        in: query
+        required: false
+        description: The key after which the page starts, from `next`.
+        schema:
+          type: string
+      responses:
+        '200':
+          description: The body lists the records without their values, including those of deleted keys.
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/KeyPage'
+        '400':
+          description: 'The request failed. Error codes: `bad number`.'
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/Error'
+        '413':
+          description: 'The request failed. Error codes: `key too long`.'
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/Error'
+        default:
+          description: The request failed for a general reason, such as a missing token or a malformed header.
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/Error'
+  /keys/coverage:
+    get:
+      operationId: readKeyCoverage
+      summary: Get the evidence from which a client decides whether a list is complete.
+      security:
+      - token:
+        - admin
+      - {}
+      responses:
+        '200':
+          description: The body describes the node's members, master and partitions.
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/KeyCoverage'
+        default:
+          description: The request failed for a general reason, such as a missing token or a malformed header.
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/Error'
   /rooms:
     get:
       operationId: listRooms
@@ -1478,6 +1554,130 @@ components:
       - deleted
       - replica
       - written_at
+    KeyPage:
+      type: object
+      properties:
+        node:
+          type: string
+          description: The name of the node.
+        keys:
+          type: array
+          items:
+            $ref: '#/components/schemas/KeyEntry'
+          description: The matching records.
+        next:
+          type:
+          - object
+          - 'null'
+          description: The `partition` and `after` of the next page, or null after the last page.
+      required:
+      - node
+      - keys
+      - next
+    KeyEntry:
+      type: object
+      properties:
+        key:
+          type: string
+          description: The key, percent-encoded.
+        partition:
+          type: integer
+          description: The key's partition.
+        deleted:
+          type: boolean
+          description: Whether this node's record has no value.
+        versions:
+          type: string
+          description: The record's versions without their values, in Base64 of the nodes' wire format.
+      required:
+      - key
+      - partition
+      - deleted
+      - versions
+    KeyCoverage:
+      type: object
+      properties:
+        node:
+          type: string
+          description: The name of the node.
+        epoch:
+          type: integer
+          description: The node's boot epoch.
+        cluster:
+          type: string
+          description: The cluster's name and identity.
+        architecture:
+          type: string
+          description: The node's architecture.
+        partitions:
+          type: integer
+          description: The number of partitions.
+        replicas:
+          type: integer
+          description: The number of owners of a partition in the node's ring.
+        write_quorum:
+          type: integer
+          description: The default write quorum.
+        members:
+          type: object
+          description: The HTTP address of each member that might store keys, or an empty string if it has left.
+        obstacle:
+          type: string
+          description: The reason why a list can't rely on this node, or an empty string.
+        master:
+          type: string
+          description: The master that the node follows, or an empty string.
+        term:
+          type: integer
+          description: The node's term.
+        leads:
+          type: boolean
+          description: Whether the node acts as master.
+        voters:
+          type: array
+          items:
+            type: string
+          description: The voters of a `majority` cluster.
+        complete:
+          type: array
+          items:
+            type: integer
+          description: The partitions of which the node has a complete replica.
+        damaged:
+          type: array
+          items:
+            type: integer
+          description: The partitions with a corrupt record.
+        lost:
+          type: array
+          items:
+            type: integer
+          description: The partitions that might have lost writes.
+        handed_over:
+          type: object
+          description: For each partition, the number of records that the process has dropped as a non-owner.
+        reaped:
+          type: object
+          description: For each partition, the number of records that the process has dropped as an owner.
+      required:
+      - node
+      - epoch
+      - cluster
+      - architecture
+      - partitions
+      - replicas
+      - write_quorum
+      - members
+      - obstacle
+      - master
+      - term
+      - leads
+      - voters
+      - complete
+      - damaged
+      - lost
+      - handed_over
+      - reaped
     Update:
       type: object
       properties:

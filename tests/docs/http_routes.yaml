@@ -11,6 +11,9 @@ parameters:
   w: {in: query, type: quorum, text: "The number of replicas that must store the write on disk (default: 2)."}
   pw: {in: query, type: quorum, text: "The number of acknowledgements that must come from the key's own replicas rather than from fallback nodes."}
   here: {in: query, values: ["1"], text: "Returns this node's local record as JSON without contacting other nodes. The status is 200 even if the node has no record. You can't combine this parameter with `r` or `pr`."}
+  prefix: {in: query, text: "The start of the keys to return, percent-encoded. The records of rooms match only a prefix that starts with `room/`."}
+  partition: {in: query, text: "The partition at which the page starts, from `next` (default: 0)."}
+  after: {in: query, text: "The key after which the page starts, from `next`."}
   type: {in: query, required: true, values: crdt, text: The CRDT type of the value.}
   act: {in: query, values: act, text: "The action to perform (default: `call`)."}
   behaviour: {in: query, text: "The room type, for `act=open` only (default: `quiz`)."}
@@ -86,6 +89,19 @@ operations:
       schema: Update
     responses: *write_responses
     errors: [bad key, empty key, key too long, bad number, bad type, bad update, quorum fixed, quorum too large, reserved key, does not fit, changed, no conditions, quorum not reached, no quorum, no master, leaving, wrong options, unknown]
+  GET /keys:
+    id: readKeyPage
+    summary: Get one page of this node's own records.
+    text: The node reads about 64 KiB of records in hash order, so a page can be empty before the last page. To list a cluster's keys, use `kv list` or a Python client.
+    parameters: [prefix, partition, after]
+    responses:
+      200: {text: "The body lists the records without their values, including those of deleted keys.", schema: KeyPage}
+    errors: [bad number, key too long]
+  GET /keys/coverage:
+    id: readKeyCoverage
+    summary: Get the evidence from which a client decides whether a list is complete.
+    responses:
+      200: {text: "The body describes the node's members, master and partitions.", schema: KeyCoverage}
   GET /rooms:
     id: listRooms
     summary: List the rooms in the cluster.
@@ -237,6 +253,34 @@ schemas:
     deleted: [boolean, Whether the sibling is a deletion.]
     replica: [string, The replica that first accepted the write.]
     written_at: [integer, "The time of the write, in microseconds since the Unix epoch."]
+  KeyPage:
+    node: [string, The name of the node.]
+    keys: ["[KeyEntry]", The matching records.]
+    next: [object|null, "The `partition` and `after` of the next page, or null after the last page."]
+  KeyEntry:
+    key: [string, "The key, percent-encoded."]
+    partition: [integer, The key's partition.]
+    deleted: [boolean, Whether this node's record has no value.]
+    versions: [string, "The record's versions without their values, in Base64 of the nodes' wire format."]
+  KeyCoverage:
+    node: [string, The name of the node.]
+    epoch: [integer, The node's boot epoch.]
+    cluster: [string, The cluster's name and identity.]
+    architecture: [string, The node's architecture.]
+    partitions: [integer, The number of partitions.]
+    replicas: [integer, The number of owners of a partition in the node's ring.]
+    write_quorum: [integer, The default write quorum.]
+    members: [object, "The HTTP address of each member that might store keys, or an empty string if it has left."]
+    obstacle: [string, "The reason why a list can't rely on this node, or an empty string."]
+    master: [string, "The master that the node follows, or an empty string."]
+    term: [integer, The node's term.]
+    leads: [boolean, Whether the node acts as master.]
+    voters: ["[string]", The voters of a `majority` cluster.]
+    complete: ["[integer]", The partitions of which the node has a complete replica.]
+    damaged: ["[integer]", The partitions with a corrupt record.]
+    lost: ["[integer]", The partitions that might have lost writes.]
+    handed_over: [object, "For each partition, the number of records that the process has dropped as a non-owner."]
+    reaped: [object, "For each partition, the number of records that the process has dropped as an owner."]
   Update:
     add: ["any?", "The amount to add to a counter, or an array of elements to add to a set."]
     remove: ["any?", "An array of elements to remove from a set, or the name of a field to remove from a map."]
