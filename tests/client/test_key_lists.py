@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from cluster.client.protocol import Request
 from cluster.config import DEMO, SECOND, ArchitectureConfig, ArchitectureName, RingConfig
-from cluster.facts import CopiesDropped, Fact, TombstonesReaped
+from cluster.facts import Fact, TombstonesReaped
 from cluster.store.ring import partition_of
 from cluster.values.members import NodeId
 from masterless import KeyList, OutcomeUnknownError, RequestError, Simulation
@@ -105,9 +105,9 @@ def test_scan_repairs_nothing_and_merges_both_sides_of_a_split() -> None:
 @pytest.mark.slow
 def test_split_that_heals_between_any_two_requests_hides_no_key() -> None:
     """The fallback nodes hand their copies to owners that the scan has already read."""
+    config = replace(DEMO, ring=RingConfig(partitions=10))
     for at in count(1):
-        facts: list[Fact] = []
-        cluster = Simulation(5, seed=1, config=SMALL, on_fact=facts.append)
+        cluster = Simulation(5, seed=1, config=config)
         cluster.split("n4", "n5")
         cluster.run(5)
         for key in KEYS:
@@ -120,7 +120,8 @@ def test_split_that_heals_between_any_two_requests_hides_no_key() -> None:
         listed = list_with_event(cluster, "n1", at, heal)
         if listed is None:
             break
-        assert any(isinstance(fact.payload, CopiesDropped) for fact in facts)
+        kept = {key for node in ("n4", "n5") for key in cluster.client(node).keys(here=True)}
+        assert kept < set(KEYS), "some keys must have left both nodes that accepted them"
         assert (listed, listed.complete) == (KEYS, True), at
     assert at > 15
 
@@ -197,6 +198,24 @@ def test_second_failover_master_is_reported_and_lists_its_own_keys() -> None:
     assert cluster.client("n1").keys(here=True) == KEYS
     cluster.pause("n3")
     assert cluster.client("n1").keys(partial=True).reason == "nodes-unread"
+
+
+def test_empty_failover_master_is_not_believed_until_it_has_merged_its_followers() -> None:
+    cluster = cluster_with_keys("failover", 3)
+    cluster.kill("n2")
+    cluster.kill("n3")
+    cluster.wipe("n1")
+    cluster.start("n1")
+    cluster.run(10)
+    client = cluster.client("n1")
+    assert not client.keys(partial=True).complete
+    cluster.start("n2")
+    cluster.start("n3")
+    deadline = cluster.now + 30
+    while not (listed := client.keys(partial=True)).complete:
+        assert cluster.now < deadline
+        cluster.run(0.01)
+    assert listed == KEYS
 
 
 def test_deposed_majority_master_is_not_believed() -> None:

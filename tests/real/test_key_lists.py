@@ -13,6 +13,7 @@ import pytest
 
 from cluster.client.protocol import Request
 from cluster.config import ArchitectureName
+from cluster.store.ring import partition_of
 from masterless import AsyncClient, Client, LocalCluster, RequestError
 from tests.api.certificates import certificate
 from tests.client.key_ledger import ARCHITECTURES, NODES, Trial, before_each_request, run_trial
@@ -201,11 +202,18 @@ def test_split_that_heals_during_the_scan_hides_no_key() -> None:
             writer.put(key, "value", context="")
         pages: list[str] = []
 
+        def has_handed_over(node: str) -> bool:
+            with cluster.client(node) as client:
+                coverage = client.request("GET", "/keys/coverage").json()
+                stored = [str(key).encode() for key in client.keys(here=True)]
+            partitions = {partition_of(key, coverage["partitions"]) for key in stored}
+            return len(stored) < len(keys) and partitions <= set(coverage["complete"])
+
         def heal_before_the_fallback_nodes(_number: int, address: str, request: Request) -> None:
             if request.path.startswith("/keys?") and address == cluster.address("n4") and not pages:
                 pages.append(request.path)
                 cluster.heal()
-                wait_until(lambda: len(writer.keys(here=True)) < 150, 120)
+                wait_until(lambda: has_handed_over("n4") and has_handed_over("n5"), 120)
 
         with before_each_request(heal_before_the_fallback_nodes):
             listed = cluster.client("n1").keys(partial=True)
