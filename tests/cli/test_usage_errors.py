@@ -50,7 +50,9 @@ def test_misplaced_address_shows_the_correct_command(
 def test_other_arguments_are_not_taken_for_a_misplaced_address(
     capsys: pytest.CaptureFixture[str], typed: str
 ) -> None:
-    assert "Run:" not in usage_error(capsys, typed)
+    with pytest.raises(SystemExit) as raised:
+        masterless.main(typed.split())
+    assert (raised.value.code, "Run:" in capsys.readouterr().err) == (2, False)
 
 
 @pytest.mark.parametrize("typed", [f"drain n3 --at {AT}", f"drain n3 {AT}", f"drain {AT} n3"])
