@@ -7,14 +7,14 @@ from __future__ import annotations
 
 from typing import Final
 
-from cluster.api import routes_kv, routes_rooms
+from cluster.api import routes_keys, routes_kv, routes_rooms
 from cluster.api.http import ApiContext, HttpError, HttpRequest, HttpResponse, ServedNode
 from cluster.client.protocol import HttpReply, Request
 
 ROUTES: Final = tuple(
     route
-    for route in (*routes_kv.ROUTES, *routes_rooms.ROUTES)
-    if route.path in ("/kv/KEY", "/rooms/NAME", "/rooms")
+    for route in (*routes_kv.ROUTES, *routes_keys.ROUTES, *routes_rooms.ROUTES)
+    if route.path in ("/kv/KEY", "/keys", "/keys/coverage", "/rooms/NAME", "/rooms")
 )
 
 
@@ -34,6 +34,17 @@ async def serve(node: ServedNode, request: Request) -> HttpReply:
         **response.headers,
     }
     return HttpReply(response.status, headers, response.body)
+
+
+def serve_without_event_loop(node: ServedNode, request: Request) -> HttpReply:
+    """Like `serve`, for a node whose `request` method never suspends."""
+    try:
+        serve(node, request).send(None)
+    except StopIteration as end:
+        return end.value
+    raise AssertionError(
+        "a request handler awaited an operation that the simulator does not support"
+    )
 
 
 async def _dispatch_to_handler(node: ServedNode, request: HttpRequest) -> HttpResponse:
