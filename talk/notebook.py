@@ -22,6 +22,7 @@ from typing import Final
 from talk.check import DeckReport, SlideReport
 from talk.deck.markdown import join_lines
 from talk.deck.model import Block, Style, StyledRun
+from talk.deck.notes import split_paragraphs
 from talk.deck.titles import deck_title, with_heading_as_title
 from talk.report import summary_line
 from talk.results import texts_by_source, written_results
@@ -33,7 +34,7 @@ FORCE_MARKDOWN: Final = '<!-- livebook:{"force_markdown":true} -->'
 cell.
 """
 BAR: Final = "&#124;"
-_SPECIAL: Final = re.compile(r"([\\`*_<>\[\]|])|^(#+ |[-+] |\d+[.)] )")
+_SPECIAL: Final = re.compile(r"^(\d+)(?=[.)] )|[\\`*_<>\[\]|]|^(?:#+ |[-+] )")
 _STYLED: Final[dict[Style, str]] = {"strong": "**", "em": "*", "code": "`", "strike": "~~"}
 
 
@@ -41,7 +42,7 @@ def render_notebook(report: DeckReport, *, seed: int, with_notes: bool = False) 
     """Return the contents of the `.livemd` notebook for a checked deck."""
     deck = report.deck
     project = _find_mix_project(block for slide in deck.slides for block in slide.blocks)
-    parts = [f"# {deck_title(deck)}"]
+    parts = [f"# {deck_title(deck)}"]  # Livebook shows titles verbatim, so they aren't escaped.
     if project is not None:
         parts.append(_code_cell(_elixir_modules_source(project)))
     parts.append("## " + (deck.sub_title or "Claims and measurements"))
@@ -115,7 +116,15 @@ def _slide_markdown_parts(
         elif isinstance(content, tuple):
             yield from _block_parts(content, used_scripts)
         elif isinstance(content, str):
-            yield content
+            yield from map(_note_to_markdown, split_paragraphs(content))
+
+
+def _note_to_markdown(paragraph: str) -> str:
+    """Escape a paragraph of the notes. As in the handout, only text in backticks has a style."""
+    parts = re.split(r"(`[^`]+`)", paragraph)
+    return "".join(
+        part if index % 2 else _escape_markdown(part) for index, part in enumerate(parts)
+    )
 
 
 def _block_parts(blocks: Iterable[Block], used_scripts: set[Path]) -> Iterator[str]:
@@ -156,7 +165,7 @@ def _format_block(block: Block) -> str:
 def _format_list_item(block: Block) -> str:
     mark = f"{block.number}." if block.kind == "number" else "*"
     text = _line_to_markdown(join_lines(block.lines), iter(block.links))
-    return f"{'  ' * block.depth}{mark} {text}"
+    return f"{'    ' * block.depth}{mark} {text}"
 
 
 def _line_to_markdown(runs: Sequence[StyledRun], urls: Iterator[str]) -> str:
@@ -173,7 +182,8 @@ def _line_to_markdown(runs: Sequence[StyledRun], urls: Iterator[str]) -> str:
 
 def _escape_markdown(text: str) -> str:
     """Escape the characters that Markdown would interpret as markup."""
-    return _SPECIAL.sub(lambda match: f"\\{match[0]}", text)
+    # The backslash follows the number of a would-be list item, because it can't escape a digit.
+    return _SPECIAL.sub(lambda match: f"{match[1]}\\" if match[1] else f"\\{match[0]}", text)
 
 
 def _format_table(rows: Sequence[Sequence[str]]) -> str:

@@ -7,6 +7,7 @@ import re
 from xml.etree import ElementTree as Xml
 
 import pytest
+from markdown_it import MarkdownIt
 
 from talk.check import DeckReport, check_deck
 from talk.deck.model import Deck
@@ -137,3 +138,14 @@ def test_stated_figures_do_not_displace_the_final_picture() -> None:
     cue = fenced("cue", "on key\nshow outcomes A=1%,2% source=a_test")
     steps = written_steps(read(TITLE + fenced("live", "matrix") + cue).slides[0])
     assert [step.key_presses for step in steps if step.final_diagram] == [0]
+
+
+def test_notebook_keeps_notes_as_text_and_lists_nested() -> None:
+    notes = (
+        "<!--\nspeaker_note: |\n  A <script> and `Vec<T>`\n\n  ## No section\n\n  1. No list\n-->"
+    )
+    report, _ = checked(read(f"{TITLE}1. outer\n   - inner\n\n{notes}\n"))
+    html = MarkdownIt().render(render_notebook(report, seed=1, with_notes=True))
+    assert "<p>A &lt;script&gt; and <code>Vec&lt;T&gt;</code></p>" in html
+    assert "<p>## No section</p>\n<p>1. No list</p>" in html
+    assert re.search(r"outer\s*<ul>", html)
