@@ -50,6 +50,11 @@ class TextPager:
         self._page = page - 1
         return True
 
+    def return_from(self, later: SlideScene, stage: SlideScene) -> None:
+        """Show the last page, if a backward key has led to an earlier step."""
+        if (stage.slide.number, stage.step) != (later.slide.number, later.step):
+            self._page = self._last_page(stage)
+
     def _last_page(self, stage: SlideScene) -> int:
         return max((area.page_count for area in self._lay_out(stage)), default=1) - 1
 

@@ -2,7 +2,11 @@
 
 from __future__ import annotations
 
-from typing import Final
+from collections.abc import Sequence
+from itertools import accumulate
+from typing import Final, TypeVar
+
+from msgspec.structs import replace
 
 from talk.deck.model import Block
 from talk.stage.layout.lines import Line, Span, blank_lines, line_width, wrap
@@ -16,6 +20,7 @@ CELL_MIN: Final = 6
 """Width below which a column isn't narrowed, in cells."""
 HEADS: Final = {"Don't": "bad", "Don’t": "bad", "Do": "good"}
 """Colour role of a column of a table or a slide, by its heading."""
+_Cell = TypeVar("_Cell")
 
 
 def style_for_do_dont_heading(heading: str) -> str:
@@ -29,7 +34,8 @@ def lay_out_table(block: Block, width: int, spacing: int) -> list[Line]:
     """Lay out a table with `spacing` blank lines between its rows.
 
     Each column is as wide as its longest cell. If the table exceeds `width`, the widest columns are
-    narrowed and their text is wrapped.
+    narrowed and their text is wrapped. The columns that still don't fit continue in a further table,
+    which repeats the first column.
     """
     if not block.rows:
         return []
@@ -39,6 +45,11 @@ def lay_out_table(block: Block, width: int, spacing: int) -> list[Line]:
     widths = [min(width, max(text_width(row[column]) for row in texts)) for column in range(count)]
     while sum(widths) + GAP_MIN * (count - 1) > width and max(widths) > CELL_MIN:
         widths[widths.index(max(widths))] -= 1
+    fitting = sum(end <= width + GAP_MIN for end in accumulate(each + GAP_MIN for each in widths))
+    if 1 < fitting < count:
+        first = lay_out_table(_with_columns(block, range(fitting)), width, spacing)
+        rest = lay_out_table(_with_columns(block, [0, *range(fitting, count)]), width, spacing)
+        return [*first, *blank_lines(1), *rest]
     gap = max(GAP_MIN, min(GAP_MAX, (width - sum(widths)) // max(1, count - 1)))
     roles = [style_for_do_dont_heading(heading) for heading in texts[0]]
     aligns = [*block.aligns, *[""] * count]
@@ -59,6 +70,18 @@ def lay_out_table(block: Block, width: int, spacing: int) -> list[Line]:
         if number == 0:
             lines.append([Span("─" * min(width, line_width(lines[-1])), CellStyle("border"))])
     return lines
+
+
+def _with_columns(block: Block, columns: Sequence[int]) -> Block:
+    def pick(row: Sequence[_Cell]) -> tuple[_Cell, ...]:
+        return tuple(row[column] for column in columns if column < len(row))
+
+    return replace(
+        block,
+        rows=tuple(map(pick, block.rows)),
+        cells=tuple(map(pick, block.cells)),
+        aligns=pick(block.aligns),
+    )
 
 
 def _cell_style(role: str, row: int, column: int) -> CellStyle:

@@ -22,6 +22,7 @@ LONG_SLIDES = {
     "centred": f"<!-- jump_to_middle -->\nTitle\n===\nSubtitle\n---\n{PARAGRAPHS}",
     "code": fenced("sh", "\n".join(WORDS)),
     "table": "| a |\n|---|\n" + "".join(f"| {word} |\n" for word in WORDS),
+    "wide table": f"| {' | '.join(WORDS)} |\n{'|---' * len(WORDS)}|\n",
     "above a diagram": ITEMS + fenced("live", "agenda place=below"),
     "beside a diagram": ITEMS + fenced("live", "ring"),
     "footnotes": "".join(f"a[^{n}] " for n in range(25))
@@ -79,6 +80,18 @@ async def test_clicker_turns_the_pages_in_both_directions() -> None:
         assert [word for page in pages for word in page] == WORDS
         assert [await reader.press("pageup"), await reader.press("pageup")] == pages[1::-1]
         assert await reader.press("f5") == []
+
+
+@pytest.mark.parametrize("name", ["paragraphs", "pauses"])
+async def test_backward_keys_reach_every_word_from_the_next_slide(name: str) -> None:
+    async with reading(LONG_SLIDES[name]) as reader:
+        while reader.slide_number == 1:
+            await reader.press("pagedown")
+        seen = await reader.press("pageup")
+        assert WORDS[-1] in seen
+        for _ in range(6):
+            seen += await reader.press("pageup")
+        assert set(seen) == set(WORDS)
 
 
 async def test_presenter_view_announces_the_rest_of_the_text() -> None:
