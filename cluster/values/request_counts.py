@@ -39,6 +39,8 @@ class RequestCounter:
         """Number of normal responses."""
         self.errors: dict[_Reason, ErrorCount] = {}
         self.write_failed_at = 0
+        self.unsaved_writes = 0
+        """The part of `OperationRates.puts` that ended with an error of any class."""
 
     def count_error(
         self,
@@ -51,6 +53,7 @@ class RequestCounter:
         is_write: bool = False,
     ) -> None:
         """Count a response that has an error code. The code can come from any release of a peer."""
+        self.unsaved_writes += is_write
         kind = error_class(code, is_new_room=is_new_room)
         if kind == "normal":
             self.served[service] += 1
@@ -134,6 +137,7 @@ class RecentIntervals:
         self._round_trips_us: deque[int] = deque(maxlen=count)
         self._latest_commit_us = 0
         self._write_failed_at = 0
+        self._write_saved_at = 0
 
     def add_requests(self, now: int, rates: OperationRates, counter: RequestCounter) -> None:
         keys, rooms = rates.key_requests, counter.valid_requests("rooms")
@@ -142,6 +146,8 @@ class RecentIntervals:
         self._rooms.add(now, rooms.tried, rooms.failed)
         self._errors.extend((now, error) for error in counter.errors.values())
         self._write_failed_at = counter.write_failed_at or self._write_failed_at
+        if rates.puts > counter.unsaved_writes:
+            self._write_saved_at = now
 
     def add_delays(self, lag_us: int, commit_us: int, round_trips_us: Iterable[int]) -> None:
         """Record the delays of an interval. `commit_us` is 0 if the disk was idle."""
@@ -167,6 +173,7 @@ class RecentIntervals:
             latest_commit_us=self._latest_commit_us,
             shortest_round_trip_us=min(self._round_trips_us) if has_round_trips else None,
             write_failed_at=self._write_failed_at,
+            write_saved_at=self._write_saved_at,
         )
 
     def _leading_errors(self, now: int) -> tuple[ErrorCount, ...]:

@@ -148,14 +148,25 @@ def bucket_midpoint_us(bucket: int) -> float:
     return low + ((1 << shift) - 1) / 2
 
 
-def percentile_us(histogram: DurationBuckets, percent: int) -> float:
-    """Return a percentile of a duration histogram in microseconds, or -1 if the histogram is empty."""
+def bucket_end_us(bucket: int) -> int:
+    """Return the longest duration in a histogram bucket, in microseconds."""
+    shift = max(0, (bucket >> _PRECISION_BITS) - 1)
+    return ((bucket + 1 - (shift << _PRECISION_BITS)) << shift) - 1
+
+
+def percentile_bucket(histogram: DurationBuckets, percent: int) -> int:
+    """Return the bucket that contains a percentile, or -1 if the histogram is empty."""
     rank = (sum(histogram.values()) * percent - 1) // 100
     for bucket in sorted(histogram):
         rank -= histogram[bucket]
         if rank < 0:
-            return bucket_midpoint_us(bucket)
-    return -1.0
+            return bucket
+    return -1
+
+
+def percentile_us(histogram: DurationBuckets, percent: int) -> float:
+    """Return a percentile of a duration histogram in microseconds, or -1 if the histogram is empty."""
+    return bucket_midpoint_us(percentile_bucket(histogram, percent))
 
 
 class ValidRequests(Struct, frozen=True, array_like=True, gc=False):
@@ -250,6 +261,8 @@ class RecentOperations(Struct, frozen=True, array_like=True, gc=False):
     """Duration of the fastest recent ping to any peer, or None if too few were measured."""
     write_failed_at: int = 0
     """Time at which a valid write last failed, on the node's clock. 0 for earlier releases."""
+    write_saved_at: int = 0
+    """End of the last interval in which a write succeeded. 0 for earlier releases."""
 
     @property
     def key_requests(self) -> ValidRequests:

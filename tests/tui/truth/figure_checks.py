@@ -117,6 +117,11 @@ class FigureJudge(NamedTuple):
         end = end_of_last_second(self.scene.now)
         sources = list(self.scene.view.nodes) if figure.source == ALL else [figure.source]
         kind, _, percent = figure.quantity.partition(" p")
+        if percent and figure.source != ALL:  # A node's figure is the end of a histogram's bucket.
+            reports = (ended for _, ended in self.ledger.reported[figure.source])
+            end = max(ended for ended in reports if ended <= self.scene.now)
+            ms = self.ledger.latency_ms(sources, kind, end, int(percent), 10 * SECOND)
+            return None if ms is None else (0.95 * ms - 0.06, 1.18 * ms + 0.06)
         if percent:  # A histogram's error is at most one sixteenth, and the figure is rounded.
             ms = self.ledger.latency_ms(sources, kind, end, int(percent))
             return None if ms is None else (0.88 * ms - 0.06, 1.12 * ms + 0.06)

@@ -57,11 +57,13 @@ class Ledger:
                 covered += overlap / SECOND
         return count, covered
 
-    def latency_ms(self, nodes: Iterable[str], kind: str, end: int, percent: int) -> float | None:
+    def latency_ms(
+        self, nodes: Iterable[str], kind: str, end: int, percent: int, span_us: int = SECOND
+    ) -> float | None:
         times: list[int] = []
         for node in nodes:
             for began, ended in self.reported[node]:
-                if end - SECOND < ended <= end:
+                if end - span_us < ended <= end:
                     times += self.durations(node, f"timed {kind}", began, ended)
         return sorted(times)[ceil(len(times) * percent / 100) - 1] / 1_000 if times else None
 

@@ -15,6 +15,7 @@ from cluster.messages import PutRequest
 from cluster.report import NodeStatusReporter
 from cluster.sim.clients import quiz
 from cluster.sim.simulator import START
+from tests.tui.screens.overview.simulated import InspectedCluster
 from tests.tui.truth.figure_checks import (
     FigureJudge,
     Painted,
@@ -26,6 +27,7 @@ from tests.tui.truth.figure_ledger import CLIENTS, CountedCluster
 from tests.tui.truth.late_observer import LateObserver, Schedule
 from tui.scene import Scene, StageSelection
 from tui.screens.metrics.plot_contents import build_charts
+from tui.screens.panels.followed import retained_traces
 from tui.screens.registry import paint_screen
 
 SIZES = (120, 36), (80, 24), (200, 55)
@@ -328,3 +330,14 @@ def test_inspected_overview_has_each_nodes_failures_and_latency(size: tuple[int,
     for name, ms in latencies.items():
         low, high = judge.true_range(Painted("home", name, "ops p99", ms))
         assert low <= ms <= high
+
+
+@pytest.mark.slow
+def test_the_row_p99_covers_the_request_that_is_drawn_below_it() -> None:
+    cluster = InspectedCluster(answers_per_s=3, profile="lan").run(12)
+    for _ in range(40):
+        scene = cluster.run(1).scene
+        frame = paint_screen("home", scene, 120, 36)
+        (drawn_ms,) = re.findall(r" of \S+ \(([\d.]+) ms\)", "\n".join(frame.lines()))
+        row = row_of_columns("\n".join(frame.lines()), "p99")
+        assert row[retained_traces(scene).playing.about] >= float(drawn_ms)

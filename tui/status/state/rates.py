@@ -3,17 +3,27 @@
 A quantity has one value for each second of the clock, and its current figure is the value of the last
 complete second. A figure and the end of its chart are therefore equal. Its scope is the workload's
 clients, one node, or the nodes that report. None means that nothing was measured.
+
+`current_latency` is the exception. It covers ten seconds, because one second has too few requests
+for a node's percentile.
 """
 
 from __future__ import annotations
 
-from collections import Counter
+from bisect import bisect_right
 from collections.abc import Callable, Iterable, Sequence
 from itertools import product
+from operator import attrgetter
 from typing import Final, Literal
 
 from cluster.config import SECOND
-from cluster.values.snapshot import DurationBuckets, percentile_us
+from cluster.values.snapshot import (
+    RECENT_US,
+    DurationBuckets,
+    bucket_end_us,
+    percentile_bucket,
+    percentile_us,
+)
 from tui.status.state.agreement import is_live
 from tui.view.clients import WriteSample
 from tui.view.format import LATENCY_MIN_US, latency, short_number
@@ -29,6 +39,7 @@ Rate = Callable[[Sample], float]
 _SERIES: Final = IdentityCache[Series](128)
 _TOTALS: Final = IdentityCache[list[Series]](128)
 _PERCENTILES: Final = IdentityCache[float | None](512)
+_CURRENT_LATENCIES: Final = IdentityCache[float | None](64)
 
 
 def complete_slots(now: int, number: int = 1, width_us: int = SECOND) -> TimeSlots:
@@ -159,7 +170,20 @@ def latency_series(
 def current_latency(
     nodes: Iterable[NodeView], now: int, percent: int, kinds: tuple[RequestKind, ...] = ALL_KINDS
 ) -> float | None:
-    return latency_series(nodes, complete_slots(now), percent, kinds)[0]
+    """Return a percentile of the window in which the running nodes count their failed requests. The
+    figure is the end of its histogram bucket, so that no request within the percentile exceeds it.
+    """
+    histories = [node.samples for node in nodes if node.samples and is_live(node, now)]
+
+    def compute() -> float | None:
+        recent: list[Sample] = []
+        for samples in histories:
+            first = bisect_right(samples, samples[-1].at - RECENT_US, key=attrgetter("at"))
+            recent += samples[first:]
+        merged = _merged_times(recent, kinds)
+        return bucket_end_us(percentile_bucket(merged, percent)) / 1_000 if merged else None
+
+    return _CURRENT_LATENCIES.get_for_all(histories, (percent, kinds), compute)
 
 
 def slot_latency(
@@ -170,14 +194,19 @@ def slot_latency(
     """
 
     def compute() -> float | None:
-        merged = Counter[int]()
-        for slot in filter(None, slots):
-            for sample, kind in product(slot.samples, kinds):
-                if sample.at <= slot.ended:
-                    merged.update(_times_without_refusals(sample, kind))
+        samples = (e for slot in filter(None, slots) for e in slot.samples if e.at <= slot.ended)
+        merged = _merged_times(samples, kinds)
         return percentile_us(merged, percent) / 1_000 if merged else None
 
     return _PERCENTILES.get_for_all(slots, (percent, kinds), compute)
+
+
+def _merged_times(samples: Iterable[Sample], kinds: tuple[RequestKind, ...]) -> DurationBuckets:
+    merged: DurationBuckets = {}
+    for sample, kind in product(samples, kinds):
+        for bucket, count in _times_without_refusals(sample, kind).items():
+            merged[bucket] = merged.get(bucket, 0) + count
+    return merged
 
 
 def _times_without_refusals(sample: Sample, kind: RequestKind) -> DurationBuckets:

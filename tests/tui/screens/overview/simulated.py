@@ -70,9 +70,8 @@ class InspectedCluster(SimulatedCluster):
     def __init__(self, names: tuple[str, ...] = (), unreadable: str = "", **options: Any) -> None:
         self._names = {f"n{number}": name for number, name in enumerate(names, 1)}
         self._unreadable = unreadable
-        super().__init__(
-            background_writes=False, answers_per_s=12, profile="interactive", **options
-        )
+        options = {"answers_per_s": 12, "profile": "interactive"} | options
+        super().__init__(background_writes=False, **options)
 
     def observed(self, fact: Fact) -> Fact | None:
         if fact.node == self._unreadable or isinstance(
