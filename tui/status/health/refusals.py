@@ -104,12 +104,31 @@ def has_failing_writes(view: ClusterView, now: int, name: NodeId) -> bool:
     failed_at = node.recent.write_failed_at - node.clock_ahead_us
     if not node.recent.write_failed_at or failed_at < now - RECENT_US // 2:
         return False
+    # A node sends its writes to the former master until it takes over.
+    changed_at = max(_last_detection_at(view, name), leading_since(view, name))
+    return failed_at > changed_at + DEMO.data.operation_timeout_us
+
+
+def has_saved_writes(view: ClusterView, now: int, span_us: int) -> bool:
+    """Return whether a write has succeeded in the last `span_us`, and since the membership changed.
+    A success is out of date once only failures have followed it for half of the nodes' window.
+    """
+    nodes = [view.nodes[name] for name in member_agreement(view, now).observers]
+    saved_at = failed_at = 0
+    changed_at = view.marks[-1].at if view.marks else 0
+    for node in nodes:
+        saved_at = max(saved_at, node.recent.write_saved_at - node.clock_ahead_us)
+        failed_at = max(failed_at, node.recent.write_failed_at - node.clock_ahead_us)
+        changed_at = max(changed_at, _last_detection_at(view, node.name))
+    settled_at = changed_at + DEMO.data.operation_timeout_us
+    return saved_at > max(settled_at, now - span_us, failed_at - RECENT_US // 2)
+
+
+def _last_detection_at(view: ClusterView, name: NodeId) -> int:
+    """Return the time at which a node last began to suspect a peer that is still absent, or 0."""
     opinions = view.casebook.lives.node(name).opinions.values()
     absent = [each for each in opinions if each.reports_failure]
-    detections = [each.suspected_at or each.since for each in absent]
-    # A node sends its writes to the former master until it takes over.
-    detections.append(leading_since(view, name))
-    return failed_at > max(detections) + DEMO.data.operation_timeout_us
+    return max((each.suspected_at or each.since for each in absent), default=0)
 
 
 def currently_failing_nodes(view: ClusterView, now: int, service: RequestService) -> list[NodeView]:

@@ -79,4 +79,4 @@ def test_full_disks_stop_only_new_data(*, is_full: bool) -> None:
     facts = [world.call(node.name, SnapshotQuery()) for node in world.live()]
     findings = assess_health(fold(ClusterView(), facts), facts[-1].at).findings
     (effect,) = (each for each in findings if each.subcode == "writes-fail")
-    assert effect.short == ("Writes of new data fail" if is_full else "All writes fail")
+    assert effect.short == ("Writes that need space fail" if is_full else "All writes fail")

@@ -3,12 +3,16 @@
 from __future__ import annotations
 
 import pytest
+from msgspec.structs import replace
 
 from cluster.api.http_client import HANGS
 from cluster.config import MS, SECOND
 from cluster.facts import Fact, WindowTried
+from cluster.values.snapshot import ValidRequests
 from tests.tui.screens.overview.simulated import SimulatedCluster
-from tests.tui.truth.drill.watch import Scenario, WatchedCluster
+from tests.tui.truth.drill.cluster import DrillCluster, Vantage
+from tests.tui.truth.drill.watch import SAMPLES_PER_S, Scenario, WatchedCluster
+from tests.tui.truth.late_observer import Schedule
 from tui.fold.fold import fold
 from tui.status.health.findings import assess_health
 from tui.status.health.verdict import brief_verdict, verdict
@@ -80,3 +84,67 @@ def test_no_verdict_repeats_a_sentence() -> None:
     for text in (*texts, verdict(cluster.view, cluster.now).full_text):
         sentences = f"{text} ".split(". ")
         assert len(sentences) == len(set(sentences)), text
+
+
+@pytest.mark.parametrize("architecture", ["masterless", "majority"])
+def test_full_disks_are_no_outage_while_they_save_writes(architecture) -> None:
+    cluster = DrillCluster(Schedule((), 3, architecture), has_traffic=True)
+
+    def report_with_full_disks():
+        view = cluster.view_from(Vantage("all"))
+        full = {"refused_at": cluster.now, "refusal": "the disk is full", "disk_full": True}
+        nodes = {name: replace(node, **full) for name, node in view.nodes.items()}
+        return assess_health(replace(view, nodes=nodes), cluster.now)
+
+    cluster.simulation.run(3)
+    assert not cluster.failed_at
+    report = report_with_full_disks()
+    assert (report.state, report.effect.kind) == ("DEGRADED", "some-fail")
+    assert [alarm.code for alarm in report.alarms] == ["writes-refused"]
+    for name in cluster.running:
+        cluster.do("fill", name)
+    cluster.simulation.run(8)
+    report = report_with_full_disks()
+    assert (report.state, report.effect.kind) == ("UNAVAILABLE", "writes-fail")
+
+
+@pytest.mark.wording
+def test_only_a_write_after_the_lost_quorum_refutes_that_all_writes_fail() -> None:
+    cluster = DrillCluster(Schedule((), 3))
+    cluster.simulation.client("n1").put("earlier", "saved")
+    cluster.play([("kill", "n2"), ("kill", "n3"), 4])
+    assert "All requests" in verdict(cluster.status(), cluster.now).full_text
+    cluster.simulation.client("n1").put("later", "saved", w=1)
+    cluster.play([1])
+    text = verdict(cluster.status(), cluster.now).full_text
+    assert ("All " in text, "with the default quorum fail" in text) == (False, True)
+
+
+def test_failures_at_one_node_are_no_outage_while_another_node_serves() -> None:
+    cluster = WatchedCluster(Scenario("none", nodes=3))
+    cluster.watch(12)
+    states = []
+    for failing in (["n2"], ["n1", "n2", "n3"]):
+        nodes = dict(cluster.view.nodes)
+        for name in failing:
+            recent = replace(nodes[name].recent, valid=ValidRequests(20, 10, 5))
+            nodes[name] = replace(nodes[name], recent=recent)
+        report = assess_health(replace(cluster.view, nodes=nodes), cluster.now)
+        assert report.find_alarm("operations-fail")
+        states.append(report.state)
+    assert states == ["DEGRADED", "UNAVAILABLE"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("is_read", [False, True])
+@pytest.mark.parametrize("names", [("n4", "n5"), ("n4",)])
+def test_nodes_that_are_silent_again_are_not_back(names, is_read) -> None:
+    cluster = WatchedCluster(Scenario("none"))
+    cluster.cut_uplink(names, 8, is_read=is_read)
+    cluster.watch(6)
+    assert cluster.samples[-1].report.entries[0].is_good_news
+    cluster.samples.clear()
+    cluster.cut_uplink(names, 8, is_read=is_read)
+    # No report can show the outage before a probe has timed out.
+    for sample in cluster.samples[3 * SAMPLES_PER_S :]:
+        assert not any(entry.is_good_news for entry in sample.report.entries), sample.banner.text

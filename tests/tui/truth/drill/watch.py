@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from itertools import permutations
+from itertools import permutations, product
 from random import Random
 from typing import Final, NamedTuple
 
@@ -109,6 +109,8 @@ class WatchedCluster(DrillCluster):
         """The nodes that a right headline names."""
         self.failed_writes = 0
         self._delivery, self._delivered = Delivery(self.world), len(self._facts)
+        self._cut_off: tuple[str, ...] = ()
+        self._held: list[Fact] = []
         self._write(0)
         self.watch(4)
         assert self.samples[-1].report.state == "HEALTHY", self.samples[-1].banner
@@ -141,6 +143,9 @@ class WatchedCluster(DrillCluster):
 
     def _receive(self, *observations: Fact) -> None:
         facts, self._delivered = self._facts[self._delivered :], len(self._facts)
+        facts = [*self._held, *facts]
+        self._held = [fact for fact in facts if fact.node in self._cut_off]
+        facts = [fact for fact in facts if fact.node not in self._cut_off]
         arrived = self._delivery.deliver([*facts, *observations])
         self.view = fold(self.view, [fact for fact in arrived if fact.node != LAB])
 
@@ -156,6 +161,15 @@ class WatchedCluster(DrillCluster):
             if peer != name:
                 self.world.network.cut(name, peer)
         self.watch(seconds)
+        self.world.network.heal()
+
+    def cut_uplink(self, names: tuple[str, ...], seconds: float, *, is_read: bool) -> None:
+        """Separate some hosts from their peers, and from the observer unless it `is_read`."""
+        for name, peer in product(names, set(self.simulation.nodes).difference(names)):
+            self.world.network.cut(name, peer)
+        self._cut_off = () if is_read else names
+        self.watch(seconds)
+        self._cut_off = ()
         self.world.network.heal()
 
     def run_fault(self, seconds: int = FAULT_S) -> WatchedCluster:

@@ -1,8 +1,8 @@
 """Decides whether requests work. Every finding and every output takes that from `client_effect`.
 
 The outcome for a node follows from the assessment of its side, so an idle cluster has one too.
-Measured failures overrule it. Measured successes don't, because they cover only some keys, and a
-workload that retries on other nodes hides the failures of one node.
+Measured failures overrule it. Measured successes refute only that all writes fail, because they cover
+only some keys, and a workload that retries on other nodes hides the failures of one node.
 """
 
 from __future__ import annotations
@@ -14,11 +14,13 @@ from cluster.analysis.percentages import format_percent
 from cluster.config import SECOND
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
+from cluster.values.snapshot import RECENT_US
 from tui.status.health.checks.network import nodes_without_tcp_quorum
 from tui.status.health.refusals import (
     SPAN_US,
     MeasuredFailures,
     has_failing_writes,
+    has_saved_writes,
     measured_failures,
 )
 from tui.status.health.statements import SHORT_NAMES_MAX, info_finding
@@ -151,6 +153,8 @@ def _decide_effect(assessment: Assessment) -> ClientEffect:
     else:
         effect = _partial_outage(assessment, scope, do_writes_succeed=len(writing) == len(outcomes))
         effect = effect or _effect_without_outage(assessment, failures, scope)
+    if effect.kind in ("writes-fail", "none-served") and not unconnected:
+        effect = _with_saved_writes(assessment, effect, scope)
     short = effect.short or effect.text
     return effect._replace(short=short, outcomes=outcomes, writing=tuple(writing), scope=scope)
 
@@ -172,6 +176,25 @@ def _current_failures(assessment: Assessment) -> MeasuredFailures | None:
     if failures and (failures.is_frequent or not assessment.is_calm or assessment.has_faulty_links):
         return failures
     return None
+
+
+def _with_saved_writes(assessment: Assessment, outage: ClientEffect, scope: str) -> ClientEffect:
+    """Correct an outage of all writes if some succeed. A full disk can have room in the pages that it
+    uses, and a client of a masterless cluster can ask for a smaller quorum.
+    """
+    # No report says when a disk began to fail, so only a fresh success refutes an error.
+    has_disk_error = assessment.refusing and not _do_only_full_disks_stop_writes(assessment)
+    span_us = SPAN_US if has_disk_error else RECENT_US
+    if not has_saved_writes(assessment.view, assessment.now, span_us):
+        return outage
+    if assessment.refusing and not assessment.most_unreadable:
+        text = "Some writes succeed, but others can fail"
+        return ClientEffect("some-fail", text, shortest=_WRITES_CAN_FAIL)
+    if assessment.architecture != "masterless":
+        return outage
+    requests = "Writes" if outage.kind == "writes-fail" else "Requests"
+    text = f"{requests}{scope} with the default quorum fail"
+    return outage._replace(text=text, short=text, shortest=_SOME_WRITES_FAIL)
 
 
 def _total_outage(nodes: list[NodeId], scope: str) -> ClientEffect:
@@ -214,7 +237,7 @@ def _partial_outage(
     if not any(side.writable for side in sides):
         short = f"All writes{scope} fail"
         if _do_only_full_disks_stop_writes(assessment):
-            short = f"Writes of new data{scope} fail"
+            short = f"Writes{scope} that need space fail"
         text = f"{short}, and so do {reads}" if unreadable else short
         return ClientEffect("writes-fail", text, short, shortest="Writes fail" if scope else short)
     if any(len(side.writable) < total for side in sides):

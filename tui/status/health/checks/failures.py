@@ -21,15 +21,21 @@ from tui.status.health.statements import (
     drop_none,
     info_finding,
     pending_hints_finding,
+    sorted_nodes,
 )
-from tui.status.state.agreement import MemberViews
+from tui.status.state.agreement import RECENT_REPORT_US, MemberViews
 from tui.status.state.assessment import Assessment
 from tui.status.state.diagnoses import ABSENT
 from tui.status.state.incident_accounts import incident_accounts, unresolved_incidents
 from tui.status.state.node_states import node_states
-from tui.status.state.system import LINKS_MISSING, down_since_first_poll, nodes_reported_by_adapter
+from tui.status.state.system import (
+    LINKS_MISSING,
+    down_since_first_poll,
+    is_inspected,
+    nodes_reported_by_adapter,
+)
 from tui.status.text.incident_summary import incident_state_label
-from tui.view.format import counted, duration
+from tui.view.format import counted, duration, with_verb
 
 RECOVERED_US: Final = 10_000_000
 """Microseconds for which the verdict mentions a finished incident, unless something newer happens.
@@ -51,6 +57,46 @@ def check_failures(assessment: Assessment) -> list[Finding]:
         if network is None or not network.stage("back").began:
             return []  # `check_links` reports the fault itself.
         return [info_finding("node-returning", "The network is healed", subcode="merging")]
+    silent: list[NodeId] = []
+    current: list[Incident] = []
+    for incident in incidents:
+        if names := _nodes_silent_again(assessment, incident):
+            silent += names
+        else:
+            current.append(incident)
+    findings = _describe_incidents(assessment, current) if current else []
+    if silent:
+        text = f"{with_verb(sorted_nodes(silent), 'is', 'are')} not responding"
+        findings.insert(0, info_finding("node-failed", text, subcode="silent", nodes=silent))
+    return findings
+
+
+def _nodes_silent_again(assessment: Assessment, incident: Incident) -> list[NodeId]:
+    """Return the inspected nodes that have returned from an incident, but that their peers or the
+    observer no longer hear. A new incident begins only once such a node is declared dead.
+    """
+    view, membership = assessment.view, assessment.membership
+    returned_at = incident.stage("back").ended
+    if incident.ended or not returned_at or not is_inspected(view):
+        return []
+    if has_failed_again(view, incident, assessment.down):
+        return []
+    names: list[NodeId] = []
+    for name in filter(membership.subjects.__contains__, incident.subjects):
+        opinions, reported_at = membership.subjects[name], view.nodes[name].reported_at
+        if name in membership.suspicions:  # It still reports, so a single accuser proves nothing.
+            is_silent = 2 * len(membership.suspicions[name]) > opinions.observers
+        elif name in membership.observers:
+            is_silent = opinions.accusers > 0 and reported_at < assessment.now - RECENT_REPORT_US
+        else:
+            has_stopped_reporting = reported_at > returned_at and not view.nodes[name].departed
+            is_silent = opinions.accusers > 0 or has_stopped_reporting
+        if is_silent:
+            names.append(name)
+    return names
+
+
+def _describe_incidents(assessment: Assessment, incidents: Sequence[Incident]) -> list[Finding]:
     if len(incidents) > 1:
         hints = pending_hints_finding(
             sum(assessment.hints.values()), is_sample=assessment.view.sample is not None

@@ -128,9 +128,10 @@ def check_disks(assessment: Assessment) -> Iterator[Finding]:
         text, short = _disk_texts(view, names)
         impact = member_state_text("refusing", names)
         if is_outage:
-            impact = (
-                f"{client_effect(assessment).short}: {failing_disks_text(names, len(names))} writes"
-            )
+            effect = client_effect(assessment)
+            impact = f"{effect.short}: {failing_disks_text(names, len(names))} writes"
+            if effect.kind == "some-fail" and has_full_disk(view.nodes[names[0]]):
+                text = short  # The nodes do store some writes.
         yield Finding(
             code, impact, nodes=tuple(names), subcode="refusing", summary=text, short=short
         )
