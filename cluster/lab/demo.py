@@ -449,12 +449,19 @@ class UpCommand:
         exit_reason = self._lab.nodes.get(payload.subject).exit_reason
         self._warn(f"{payload.subject} (process {payload.pid}) exited: {exit_reason}")
         if running := self._lab.http_addresses_by_node():
-            exited = ", ".join(name for name in self._lab.nodes.names() if name not in running)
-            self._warn(f"to restart {exited} (this signal stops nothing), run: {restart_command()}")
+            exited = [name for name in self._lab.nodes.names() if name not in running]
+            if names := ", ".join(name for name in exited if not self._was_forgotten(name)):
+                self._warn(
+                    f"to restart {names} (this signal stops nothing), run: {restart_command()}"
+                )
         else:
             self._warn("all nodes have exited. Run the same command again to restart them.")
             self._all_exited = True
             self._stopping.set()
+
+    def _was_forgotten(self, name: NodeId) -> bool:
+        failure = self._lab.nodes.get(name).failure
+        return failure is not None and failure.error == "forgotten"
 
 
 def _format_ready_line(ready: StartedNode, *, json: bool) -> str:
