@@ -16,6 +16,7 @@ from cluster.analysis.incidents.model import Incident, IncidentStage
 from cluster.values.findings import ROUTE_FAILED, Finding
 from cluster.values.members import NodeId
 from cluster.values.observed import NodeRecovery
+from tui.recording.failed_requests import FailureRun
 from tui.recording.timeline import FactTimeline
 from tui.recording.unstable_periods import PeriodCollector, UnstablePeriod
 from tui.status.health.findings import assess_health
@@ -86,6 +87,7 @@ class RecordedHistory(Struct):
     has_alarms: bool = True
     """Whether the source shows alarms. If it doesn't, the impact is unknown."""
     unstable_periods: list[UnstablePeriod] = []
+    failure_runs: list[FailureRun] = []
 
     def period_index(self, incident: Incident) -> int | None:
         """Return the index of the unstable period that is listed in place of an incident."""
@@ -147,6 +149,8 @@ def read_history(
     periods = collector.periods(history.view, history.end_us, history.incidents)
     # The first snapshots also show the periods that ended before the recording.
     history.unstable_periods = [p for p in periods if p.instability.last_at >= timeline.begin_us]
+    listed_periods = [each.instability for each in history.unstable_periods]
+    history.failure_runs = collector.failures.runs(history.end_us, listed_periods)
     problems = (impact for impact in history.impacts if id(impact) in listed)
     history.problems = [impact for impact in problems if not _is_symptom(history, impact)]
     return history

@@ -13,12 +13,13 @@ from msgspec import Struct
 from cluster.analysis.incidents.member_views import ObservedCluster
 from cluster.analysis.incidents.model import Incident
 from cluster.config import SECOND
-from cluster.facts import Fact, PulseReported
+from cluster.facts import Fact
 from cluster.values.link_evidence import GAP_US
 from cluster.values.members import NodeId
+from tui.recording.failed_requests import FailureCollector
 from tui.status.health.checks.instability import instability_text
 from tui.status.state.incident_accounts import account_of
-from tui.status.state.stability import Instability, Lapse, lapses_of, unstable_periods
+from tui.status.state.stability import Instability, Lapse, involves, lapses_of, unstable_periods
 from tui.view.format import counted
 from tui.view.model import ClusterView
 
@@ -53,8 +54,10 @@ class UnstablePeriod(Struct, frozen=True):
         return any((each.subjects, each.began) == identity for each in self.symptoms)
 
 
-def effects_text(failed_requests: int, symptoms: int) -> str:
+def effects_text(failed_requests: int, symptoms: int = 0, code: str = "") -> str:
     text = f"The nodes recorded {counted(failed_requests, 'failed request')}, not counting clients' timeouts."
+    if code:
+        text += f" The leading error was `{code}`."
     if symptoms:
         noun = "false alarm or brief outage" if symptoms == 1 else "false alarms or brief outages"
         text += f" The period includes {symptoms:,} {noun}, which --json lists."
@@ -64,15 +67,12 @@ def effects_text(failed_requests: int, symptoms: int) -> str:
 class PeriodCollector:
     def __init__(self) -> None:
         self._lapses: dict[tuple[int, int, tuple[NodeId, ...]], Lapse] = {}
-        self._failures: list[tuple[int, int]] = []
-        """The time and the count of each report with failed requests."""
+        self.failures = FailureCollector()
         self._collected_at = 0
 
     def add(self, facts: Iterable[Fact], cluster: ObservedCluster, now: int) -> None:
         """Take the next facts, and the state of the cluster after them."""
-        for fact in facts:
-            if isinstance(fact.payload, PulseReported) and fact.payload.rates.key_requests.failed:
-                self._failures.append((fact.at, fact.payload.rates.key_requests.failed))
+        self.failures.add(facts, cluster)
         if now >= self._collected_at + _SETTLED_US:
             self._collected_at = now
             self._keep(each for each in lapses_of(cluster) if each.ended < now - _SETTLED_US)
@@ -92,7 +92,7 @@ class PeriodCollector:
         remaining = [each for each in incidents if _is_minor(account_of(view, now, each))]
         periods: list[UnstablePeriod] = []
         for found in unstable_periods(view, lapses):
-            failed = sum(count for at, count in self._failures if found.was_active_at(at))
+            failed = self.failures.count_during(found)
             symptoms = [each for each in remaining if _is_symptom(found, each, lapses)]
             remaining = [each for each in remaining if each not in symptoms]
             periods.append(UnstablePeriod(found, found.held_until <= now, failed, symptoms))
@@ -122,7 +122,7 @@ def _is_symptom(period: Instability, incident: Incident, lapses: Sequence[Lapse]
     for lapse in lapses:
         is_concurrent = lapse.began < until and lapse.ended > incident.began
         if is_concurrent and not set(lapse.nodes).isdisjoint(incident.subjects):
-            is_explained = lapse.involves(period.nodes) if period.nodes else len(lapse.nodes) > 1
-            if not is_explained:
+            is_own = involves(lapse.nodes, period.kind, period.nodes)
+            if not (is_own if period.nodes else len(lapse.nodes) > 1):
                 return False
     return True

@@ -101,6 +101,8 @@ def test_json_has_the_documented_keys() -> None:
         "older_failures",
         "loss",
         "unstable_periods",
+        "failure_runs",
+        "remembered_since",
     } == set(report)
     promised = {"subject", "epoch", "fault", "open", "summary", "began", "ended", "took_us"}
     assert promised <= set(report["incidents"][0])

@@ -427,7 +427,7 @@ def incidents_command(args: argparse.Namespace) -> ExitStatus:
     else:
         failures, now = query_failure_history(args.address)
         history = incidents.history_of_running_nodes(failures, now)
-        report = incidents.build_incidents_document(failures, now)
+        report = incidents.build_incidents_document(failures, now, history)
         notes = ["Only a recording shows the impact.", *incidents.missing_history_lines(report)]
     if getattr(args, "markdown", False):  # Programs of earlier releases build `args` without it.
         from tui.cli.text.incident_report import incident_report

@@ -22,6 +22,7 @@ from cluster.values.findings import UNRELIABLE_LINKS
 from tui.cli.text.layout import wrap_lines
 from tui.cli.text.pictures import WIDTH, stage_as_text, text_scene
 from tui.engines.grouping import group_pairs
+from tui.recording.failed_requests import FailureRun
 from tui.recording.history import (
     Impact,
     RecordedHistory,
@@ -61,8 +62,8 @@ REPEATS_MIN: Final = 3
 _OUTAGE_CODES: Final = ("queries-refused", "too-few-owners", "member-away")
 """The alarms of a node that stalls, which can end before any peer marks the node as failed."""
 _UNKNOWN_IMPACT: Final = (
-    "Unknown. The nodes don't store their alarms, so this report can't show whether requests "
-    "failed or data was at risk."
+    "Unknown. The nodes don't store their alarms, so this report can't show whether data was "
+    "at risk. Any failed requests have a section of their own."
 )
 _MARKUP: Final = re.compile(r"[\\`*\[\]<>|~&$]|\b_+|_+\b")
 _CREDENTIALS: Final = re.compile(r"(?<=://)[^\s/@:]*:\S*@|(?<=\S)\?[\w-]+=\S*")
@@ -100,19 +101,26 @@ def incident_report(history: RecordedHistory, notes: Sequence[str]) -> list[str]
             lines += _summary(history, kind, alike)
             omitted += [each for each in alike if each is not worst and not each.is_open]
     sections = [(each.began, _section(history, each)) for each in episodes if each not in omitted]
-    sections += [(each.began, _period_section(history, each)) for each in history.unstable_periods]
+    for period in history.unstable_periods:
+        effects = effects_text(period.failed_requests, len(period.symptoms))
+        sections.append((period.began, _period_section(history, period, period.title, effects)))
+    for run in history.failure_runs:
+        effects = effects_text(run.failed_requests, code=_escape(run.code))
+        sections.append((run.began, _period_section(history, run, run.summary, effects)))
     for _, section in sorted(sections, key=lambda each: each[0]):
         lines += section
     return lines if sections else [*lines, "", "No incidents recorded."]
 
 
-def _period_section(history: RecordedHistory, period: UnstablePeriod) -> Iterator[str]:
+def _period_section(
+    history: RecordedHistory, period: UnstablePeriod | FailureRun, title: str, effects: str
+) -> Iterator[str]:
     end = _date_and_time(period.ended) if period.ended else "not over yet"
     length = duration((period.ended or history.end_us) - period.began)
-    yield from ("", f"## {_escape(period.title)}", "")
+    yield from ("", f"## {_escape(title)}", "")
     yield f"- **Start:** {_date_and_time(period.began)}"
     yield from (f"- **End:** {end}", f"- **Duration:** {length}")
-    yield from ("", effects_text(period.failed_requests, len(period.symptoms)))
+    yield from ("", effects)
 
 
 def _episodes(history: RecordedHistory) -> list[_Episode]:

@@ -29,11 +29,13 @@ from cluster.analysis.incidents.model import (
 )
 from cluster.facts import FactId, SnapshotTaken
 from cluster.values.members import NodeId
+from cluster.values.snapshot import RECENT_US
 from tui.cli.cluster_queries import FailureHistory
 from tui.cli.text.incident_report import REPEATS_MIN, displayed_stages
 from tui.cli.text.layout import format_table, format_time
 from tui.fold.fold import fold
 from tui.fold.outcomes import reported_as_missing, with_missing_data
+from tui.recording.failed_requests import FailureRun
 from tui.recording.history import (
     Impact,
     RecordedHistory,
@@ -62,7 +64,7 @@ from tui.status.text.incident_summary import (
 )
 from tui.status.text.older_failures import absent_without_incident, older_failure_texts
 from tui.status.text.stage_text import DeclaredTitles, describe_stage_blocker, stage_title
-from tui.view.format import counted, duration, joined
+from tui.view.format import counted, duration, joined, with_verb
 from tui.view.model import ClusterView
 
 State = Literal["pending", "open", "done", "overtaken", "skipped"]
@@ -199,6 +201,9 @@ class IncidentsDocument(Struct, frozen=True):
     active_alarms: list[str] = []
     """The impact of each alarm that is active now, or was at the end of a recording."""
     unstable_periods: list[UnstablePeriodDocument] = []
+    failure_runs: list[FailureRun] = []
+    remembered_since: dict[NodeId, int] = {}
+    """Time of each running node's oldest event. A node's earlier failed requests are unknown."""
 
 
 def _incidents_of(history: FailureHistory, collector: PeriodCollector) -> list[Incident]:
@@ -219,13 +224,15 @@ def history_of_running_nodes(history: FailureHistory, now: int) -> RecordedHisto
     view = with_former_masters(fold(empty, history.facts), history.facts)
     collector = PeriodCollector()
     incidents = _incidents_of(history, collector)
+    periods = collector.periods(with_launcher(view), now, incidents)
     return RecordedHistory(
         view,
         now,
         incidents,
         events=timeline_events(view),
         has_alarms=False,
-        unstable_periods=collector.periods(with_launcher(view), now, incidents),
+        unstable_periods=periods,
+        failure_runs=collector.failures.runs(now, [each.instability for each in periods]),
     )
 
 
@@ -252,14 +259,19 @@ def recorded_incidents_document(history: RecordedHistory, damage: str) -> Incide
         damage=damage,
         active_alarms=[each.impact for each in history.problems if not each.ended],
         unstable_periods=_period_documents(history),
+        failure_runs=history.failure_runs,
     )
 
 
-def build_incidents_document(history: FailureHistory, now: int) -> IncidentsDocument:
-    """Build the document for `incidents --json` from the nodes' event history."""
+def build_incidents_document(
+    history: FailureHistory, now: int, recorded: RecordedHistory | None = None
+) -> IncidentsDocument:
+    """Build the document for `incidents --json` from the nodes' event history. `recorded` is the
+    result of `history_of_running_nodes`, if the caller has it.
+    """
     view = fold(ClusterView(), [f for f in history.facts if isinstance(f.payload, SnapshotTaken)])
     secret = find_secret_mismatch(view, member_agreement(view, now), now)
-    recorded = history_of_running_nodes(history, now)
+    recorded = recorded or history_of_running_nodes(history, now)
     # The last reports can be seconds old, because the command has waited for silent nodes.
     health = assess_health(recorded.view, recorded.view.at)
     incidents = _listed_accounts(recorded)
@@ -281,6 +293,8 @@ def build_incidents_document(history: FailureHistory, now: int) -> IncidentsDocu
         loss=" ".join(f"{finding.impact}." for finding in discard_findings(view, now)),
         active_alarms=[each.impact for each in health.problems],
         unstable_periods=_period_documents(recorded),
+        failure_runs=recorded.failure_runs,
+        remembered_since={name: _remembered_since(history, name) for name in history.reporting},
     )
 
 
@@ -304,8 +318,11 @@ def _might_be_split(incident: Incident, history: FailureHistory) -> bool:
         return False
     if not incident.subject or not incident.stage("back").began:
         return False
-    remembered_from = history_start(f for f in history.facts if f.node == incident.subject)
-    return not 0 < remembered_from <= incident.began
+    return not 0 < _remembered_since(history, incident.subject) <= incident.began
+
+
+def _remembered_since(history: FailureHistory, name: NodeId) -> int:
+    return history_start(fact for fact in history.facts if fact.node == name)
 
 
 def _listed_accounts(history: RecordedHistory) -> list[IncidentAccount]:
@@ -401,6 +418,9 @@ def incidents_text(
     for index, period in enumerate(document.unstable_periods):
         effects = effects_text(period.failed_requests, sum(i.part_of == index for i in listed))
         entries.append((period.began, [_period_heading(period, document.at), f"  {effects}"]))
+    for run in document.failure_runs:
+        effects = effects_text(run.failed_requests, code=run.code)
+        entries.append((run.began, [_period_heading(run, document.at), f"  {effects}"]))
     listed = [each for each in listed if each.part_of is None]
     for incident in listed:
         rows = _timeline_rows(incident, stage_titles, is_brief=is_brief)
@@ -416,8 +436,10 @@ def incidents_text(
         lines += [*format_table([["from", "until", "impact"], *cells]), ""]
     if document.unstable_periods:
         lines.append(f"{counted(len(document.unstable_periods), 'unstable period')} recorded.")
+    if document.failure_runs:
+        lines.append(f"{counted(len(document.failure_runs), 'run')} of failed requests recorded.")
     if not listed:
-        if not document.unstable_periods:
+        if not entries:
             lines.append("No node failures recorded." if impacts else "No incidents recorded.")
     elif document.open:
         still_open = sum(incident.open for incident in listed)
@@ -429,7 +451,7 @@ def incidents_text(
     return lines + missing_history_lines(document)
 
 
-def _period_heading(period: UnstablePeriodDocument, now: int) -> str:
+def _period_heading(period: UnstablePeriodDocument | FailureRun, now: int) -> str:
     length = duration((period.ended or now) - period.began)
     if not period.ended:
         return f"{period.summary}, for {length} so far"
@@ -465,9 +487,8 @@ def missing_history_lines(document: IncidentsDocument) -> list[str]:
     if document.older_failures:
         history_us = document.at - document.history_begins_at
         lines.append(older_failure_texts(document.older_failures, history_us)[0])
-    elif document.history_begins_at and not (document.incidents or document.unstable_periods):
-        age = duration(document.at - document.history_begins_at)
-        lines.append(f"The history began {age} ago. A node loses its history when it restarts.")
+    if document.history_begins_at:
+        lines.append(_memory_text(document))
     listed = [each for each in document.incidents if each.part_of is None]
     if names := sorted_nodes({each.subject for each in listed if each.might_be_split}):
         lines.append(
@@ -485,6 +506,18 @@ def missing_history_lines(document: IncidentsDocument) -> list[str]:
         for name, count in document.forgotten.items()
     ]
     return lines
+
+
+def _memory_text(document: IncidentsDocument) -> str:
+    """Say how far back the nodes remember, and name those that remember notably less."""
+    longest_us = document.at - document.history_begins_at
+    text = f"The nodes remember the last {duration(longest_us)}"
+    spans_us = {name: document.at - since for name, since in document.remembered_since.items()}
+    if shorter := sorted_nodes(n for n, us in spans_us.items() if us < longest_us - RECENT_US):
+        shortest = duration(min(spans_us.values()))
+        extent = "only" if len(shorter) == 1 else "as little as"
+        text += f", but {with_verb(shorter, 'remembers', 'remember')} {extent} {shortest}"
+    return f"{text}. A node loses its history when it restarts."
 
 
 def _timeline_rows(

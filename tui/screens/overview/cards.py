@@ -82,7 +82,8 @@ def header_style(scene: Scene, nodes: PicturedNodes, column: Column) -> CellStyl
     """Return the style of a column's name, which has the colour of the node's state."""
     if column.counts_others or not nodes.is_known:
         return _NEUTRAL_HEADER
-    condition = nodes.states[column.nodes[0]].condition
+    state = nodes.states[column.nodes[0]]
+    condition = "doubtful" if state.is_unstable else state.condition
     if condition == "down" and not scene.colour:
         return CellStyle("bad", "", bold=True)
     return CellStyle("title" if condition == "up" else "badge", FILLS[condition], bold=True)
@@ -131,6 +132,8 @@ def _copy_rows(scene: Scene, copy: NodeCopy, width: int) -> list[CardRow]:
 def _title(scene: Scene, column: Column, state: NodeState) -> str:
     label = column.label
     groups = [[f"{label} {state.note}".strip()], [label]]
+    if state.is_unstable and state.healthy:
+        groups.insert(1, [f"{SETS[scene.glyphs].suspect} {label}"])
     if not state.healthy:
         symbol = state.glyph(scene.glyphs)
         groups = [_titles_with_state(scene, label, state), [f"{symbol} {label}", symbol + label]]

@@ -7,15 +7,17 @@ from msgspec.structs import replace
 
 from cluster.config import SECOND
 from cluster.values.link_evidence import ENTRIES_MAX, Stall
+from tests.tui.screens.overview.simulated import card_regions, cards
 from tests.tui.truth.drill.cluster import Vantage
+from tests.tui.truth.drill.listing import Recorded, listing
 from tests.tui.truth.drill.watch import SAMPLES_PER_S, Scenario, WatchedCluster
 from tests.tui.truth.outputs import banner_of
 from tui.cli.text import incidents
 from tui.cli.text.incident_report import incident_report
 from tui.cli.text.status_report import build_status
+from tui.draw.frame import style_by_id
+from tui.draw.node_box import FILLS
 from tui.fold.fold import fold
-from tui.recording.history import RecordedHistory, read_history
-from tui.recording.timeline import FactTimeline
 from tui.scene import Scene
 from tui.screens.panels.stages import scene_incident
 from tui.screens.registry import paint_screen
@@ -28,41 +30,9 @@ from tui.status.state.stability import (
     recent_periods,
     unstable_periods,
 )
-from tui.view.model import LAB, ClusterView
-from tui.view.pack import ChunkFacts
+from tui.view.model import ClusterView
 
 slow = pytest.mark.slow
-
-
-class Recorded(FactTimeline):
-    """The facts of the nodes, from the first snapshots on."""
-
-    def __init__(self, cluster: WatchedCluster) -> None:
-        super().__init__()
-        self._cluster, self._known = cluster, len(cluster._facts)
-        self._first = cluster._snapshots()
-        self.begin_us = cluster.now
-
-    def stop(self) -> RecordedHistory:
-        later = (each for each in self._cluster._facts[self._known :] if each.node != LAB)
-        facts = [*self._first, *later]
-        self._chunk = ChunkFacts(facts, [max(each.at, self.begin_us) for each in facts])
-        self.starts, self.times, self.count = [0], [self.begin_us], len(facts)
-        self.end_us = self._cluster.now
-        return read_history(self)
-
-    def read_chunk(self, chunk: int) -> ChunkFacts:
-        return self._chunk
-
-
-def listing(cluster: WatchedCluster) -> tuple[incidents.IncidentsDocument, list[str], list[str]]:
-    """Return the JSON of `incidents`, and the headings of its text and of its Markdown."""
-    failures = cluster.failure_history()
-    history = incidents.history_of_running_nodes(failures, cluster.now)
-    document = incidents.build_incidents_document(failures, cluster.now)
-    text = incidents.incidents_text(incidents.document_for_text(document, history))
-    sections = [line for line in incident_report(history, []) if line.startswith("## ")]
-    return document, [line for line in text if line[2:3] == ":"], sections
 
 
 def mentioned(cluster: WatchedCluster) -> list[list[str]]:
@@ -157,6 +127,44 @@ def test_failures_at_an_unstable_node_are_no_outage_and_are_not_dismissed() -> N
     }
 
 
+@slow
+def test_a_period_does_not_hide_discarded_writes() -> None:
+    cluster = WatchedCluster(Scenario("flap", 8, "n1", nodes=3, architecture="failover"))
+    cluster.run_fault(48).simulation.run(60)
+    document, headings, sections = listing(cluster)
+    (period,) = document.unstable_periods
+    losses = [each for each in document.incidents if each.discarded]
+    assert losses
+    for loss in losses:
+        assert not loss.open
+        assert period.began - 2 * SECOND <= loss.began <= period.ended
+        assert loss.part_of is None
+    assert len(headings) == 1 + len(losses)
+    assert len(sections) > 1
+
+
+@slow
+@pytest.mark.parametrize("is_read", [False, True])
+def test_a_group_behind_a_flapping_uplink_is_named_and_marked(is_read) -> None:
+    cluster = WatchedCluster(Scenario("none"))
+    for _ in range(3):
+        cluster.cut_uplink(("n4", "n5"), 8, is_read=is_read)
+        cluster.watch(14)
+    leading = cluster.samples[-1].report.entries[0].finding
+    assert (leading.code, leading.subcode) == ("contact-unstable", "group")
+    assert leading.nodes == ("n4", "n5")
+    (period,) = listing(cluster)[0].unstable_periods
+    assert (period.kind, period.nodes) == ("group", ("n4", "n5"))
+    for size in ((120, 36), (80, 24)):
+        frame = paint_screen("home", Scene(cluster.view, cluster.now), *size)
+        titles = {name: rows[0] for name, rows in cards(frame).items()}
+        assert {name for name, title in titles.items() if title != name} == {"n4", "n5"}
+        fills = {
+            n: style_by_id(frame.inks[r.y][r.x + 1]).bg for n, r in card_regions(frame).items()
+        }
+        assert {name for name, fill in fills.items() if fill != FILLS["up"]} == {"n4", "n5"}
+
+
 def outage(start_s: int, *cut_off: str, length_s: int = 8) -> list[Lapse]:
     others = {"n1", "n2", "n3", "n4", "n5"}.difference(cut_off)
     ends = (tuple(sorted((name, peer))) for name in cut_off for peer in others)
@@ -174,11 +182,23 @@ def loss(name: str, start_s: int, end_s: int) -> list[Lapse]:
         (outage(10, "n4") + outage(120, "n4"), []),
         (outage(10, "n2") + outage(30, "n4"), []),
         (outage(10, "n1", "n2") + outage(60, "n1", "n3") + outage(110, "n1", "n4"), []),
-        (outage(10, "n1", "n2") + outage(60, "n1", "n2") + outage(110, "n1", "n2"), [()]),
+        (outage(10, "n1", "n2") + outage(60, "n1", "n2") + outage(110, "n1", "n2"), [("n1", "n2")]),
+        (loss("n4", 10, 40) + loss("n5", 10, 40), [("n4", "n5")]),
+        (loss("n3", 10, 40) + loss("n4", 10, 40) + loss("n5", 10, 40), [()]),
         (loss("n2", 10, 200) + loss("n4", 200, 232), [("n2",), ("n4",)]),
         (loss("n2", 10, 40) + loss("n2", 100, 130), [("n2",)]),
     ],
-    ids=["flap", "rare", "two nodes", "three splits", "one split", "moving loss", "returning loss"],
+    ids=[
+        "flap",
+        "rare",
+        "two nodes",
+        "three splits",
+        "one split",
+        "two lossy",
+        "most lossy",
+        "moving loss",
+        "returning loss",
+    ],
 )
 def test_only_related_lapses_form_a_period(lapses, subjects) -> None:
     assert [each.nodes for each in unstable_periods(ClusterView(), lapses)] == subjects
