@@ -33,7 +33,7 @@ from cluster.values.members import Address, Claim, MemberState, NodeId
 from tui.cli.errors import NoAnswerError, OverloadError
 from tui.fold.fold import fold
 from tui.routes.opening import current_tunnel
-from tui.sources.live import has_usable_http_address, is_port_forwarded
+from tui.sources.live import has_usable_http_address, is_port_forwarded, with_access
 from tui.sources.routed import check_route_to_members, locate_members
 from tui.view.model import OBSERVER, ClusterView
 
@@ -90,7 +90,11 @@ def fetch_cluster_view(
             [*clock_offsets, *failing.values(), *lost, *route], start=1
         )
     ]
-    return fold(ClusterView(), facts), at
+    first = snapshots[0].fact.payload if snapshots else None
+    is_forwarded = isinstance(first, SnapshotTaken) and is_port_forwarded(
+        address, first.http_address
+    )
+    return with_access(fold(ClusterView(), facts), is_forwarded=is_forwarded), at
 
 
 def _diagnose_route(

@@ -18,7 +18,7 @@ from cluster.analysis.masters import MasterSpan
 from cluster.facts import Fact, FactsLost, MasterChosen, WritesDiscarded
 from cluster.values.members import NodeId
 from tui.fold.fold import fold
-from tui.sources.live import FactSink, LiveSource
+from tui.sources.live import FactSink, LiveSource, with_access
 from tui.sources.own_clusters import with_launcher
 from tui.view.model import ClusterView
 
@@ -38,7 +38,8 @@ class SourceWithHistory:
             # The streams open first, so that no fact falls between the history and the streams.
             live.start()
             history = await live.fetch_history()
-            self._on_first_view(with_launcher(await first_view(history, live.drain())))
+            view = with_launcher(await first_view(history, live.drain()))
+            self._on_first_view(with_access(view, is_forwarded=live.is_forwarded))
             await live.run(sink)
         finally:
             await live.close()

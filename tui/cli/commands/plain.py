@@ -30,7 +30,7 @@ from tui.sources.demo import DemoSource
 from tui.sources.demo_script import TIMEOUT_S, DemoScript, ScriptTarget
 from tui.sources.followed_demo import FollowedDemo, demo_news
 from tui.sources.history import first_view
-from tui.sources.live import FactSink, LiveSource, now_us
+from tui.sources.live import FactSink, LiveSource, now_us, with_access
 from tui.sources.own_clusters import ClusterListing, OwnCluster, with_launcher
 from tui.sources.polled import ExternalClusterSource, open_fact_source
 from tui.status.health.cluster_state import cluster_state
@@ -157,7 +157,8 @@ async def _inspect(
                 while not _has_first_reports(source, feed.view):
                     await asyncio.sleep(PERIOD_S)
                     streamed += feed.update()
-        feed.view = with_launcher(feed.view)
+        is_forwarded = isinstance(source, LiveSource) and source.is_forwarded
+        feed.view = with_access(with_launcher(feed.view), is_forwarded=is_forwarded)
         stream.print_verdict(feed.view, feed.now)
         _print_opening(print_line, feed, glyphs)
         advice = AdviceLog(partial(_print_note, print_line))

@@ -21,6 +21,7 @@ from tui.status.state.assessment import assess
 from tui.status.state.coverage import most_common_ring
 from tui.status.state.masters import architecture_of
 from tui.status.state.node_states import node_states
+from tui.status.text.commands import any_address, own_command
 from tui.view.format import counted, joined, with_verb
 from tui.view.model import ClusterView, NodeView
 
@@ -381,8 +382,9 @@ def unread_transfers_warning(view: ClusterView, now: int) -> str:
     unread = [name for name, state in states.items() if name not in read and state.word != "left"]
     if not unread:
         return ""
+    command = own_command("status", any_address(view, now))
     return (
-        f"Cannot read the transfers and hints of {', '.join(unread)}. Run `status` for the cause."
+        f"Cannot read the transfers and hints of {', '.join(unread)}. Run {command} for the cause."
     )
 
 

@@ -14,7 +14,7 @@ from tui.draw.frame import Frame, StyledText
 from tui.draw.panel import Box, paint_panel
 from tui.scene import Scene
 from tui.screens.overview.diagnosis_panel import needs_operator
-from tui.screens.panels.wrapping import wrap
+from tui.screens.panels.wrapping import wrap_step
 from tui.screens.recovery.lasting import lasting_advice
 from tui.status.details.advice_step import applicable_steps
 from tui.status.details.discards import discard_advice
@@ -58,9 +58,7 @@ def _lines(steps: Sequence[Wordings], width: int, rows: int) -> list[str]:
     """Return the leading steps that fit, each in its longest form that does."""
     lines: list[str] = []
     for wordings in steps:
-        forms = (
-            wrap(text, max(1, width - len(_MARK)), break_on_hyphens=False) for text in wordings
-        )
+        forms = (wrap_step(text, max(1, width - len(_MARK))) for text in wordings)
         fitting = next((form for form in forms if len(lines) + len(form) <= rows), None)
         if fitting is None:
             break

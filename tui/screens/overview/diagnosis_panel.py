@@ -28,7 +28,7 @@ from tui.screens.panels.links import link_for_finding
 from tui.screens.panels.members_table import node_details
 from tui.screens.panels.parts import filtered_nodes
 from tui.screens.panels.ring_state import short_node_labels
-from tui.screens.panels.wrapping import wrap
+from tui.screens.panels.wrapping import wrap_step
 from tui.screens.sheets.sheet import paint_scrolling_popup, wrap_styled
 from tui.status.details.advice import advice_steps, operator_advice
 from tui.status.details.discards import discard_findings
@@ -221,7 +221,7 @@ def _wrap_paragraph(
     """Wrap a text, with `prefix` before its first line and the other lines indented."""
     indent = len(prefix[0])
     room = max(1, width - indent)
-    for number, line in enumerate(wrap(_add_wrap_points(text, room), room, break_on_hyphens=False)):
+    for number, line in enumerate(wrap_step(_add_wrap_points(text, room), room)):
         parts = [(" " * indent, "") if number else prefix, (line.replace("( ", "("), role)]
         yield _DiagnosisRow(parts, target, number > 0)
 

@@ -14,6 +14,7 @@ from tui.view.text_width import clip, is_narrow, text_width, to_cells
 T = TypeVar("T")
 _UNIT_SPACE: Final = re.compile(r"(?<=\d) (?=(?:ms|s|min|h|[kMG]?B|%)(?![\w-]))")
 _NO_BREAK_SPACE: Final = "\N{NO-BREAK SPACE}"
+_COMMAND: Final = re.compile(r"`[^`]*`\S*")
 _FILLER: Final = "\0"
 _SENTENCE_END: Final = re.compile(r"[.;] ")
 _CLAUSE_END: Final = re.compile(r", (?!\S+(?:,| and| or) )|: | \(")
@@ -34,6 +35,17 @@ def wrap(
 ) -> list[str]:
     """Wrap the text like `textwrap.wrap`, but keep each number on the same line as its unit."""
     return list(_wrap(text, width, max_lines, placeholder, break_on_hyphens))
+
+
+def wrap_step(text: str, width: int) -> list[str]:
+    """Wrap a piece of advice. A command in backticks stays on one line if it fits, so that it can be
+    copied without a panel's border.
+    """
+
+    def join_words(command: re.Match[str]) -> str:
+        return command[0].replace(" ", _NO_BREAK_SPACE) if len(command[0]) <= width else command[0]
+
+    return wrap(_COMMAND.sub(join_words, text), width, break_on_hyphens=False)
 
 
 @lru_cache(maxsize=128)

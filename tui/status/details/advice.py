@@ -10,6 +10,7 @@ from typing import Final
 
 from cluster.api.http_client import REFUSES
 from cluster.client.routing import silence_causes
+from cluster.config import SECOND
 from cluster.membership.founders import permanent_member_error
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
@@ -18,7 +19,7 @@ from tui.status.details.discards import discard_advice
 from tui.status.health.checks.members import member_state_text
 from tui.status.health.checks.slow_nodes import STALL_CAUSES, reports_stalls
 from tui.status.health.findings import assess_health
-from tui.status.health.statements import ACCEPT_LOSS, sorted_nodes
+from tui.status.health.statements import sorted_nodes
 from tui.status.state.agreement import member_agreement
 from tui.status.state.assessment import Assessment, assess
 from tui.status.state.coverage import has_left
@@ -28,9 +29,19 @@ from tui.status.state.masters import architecture_of
 from tui.status.state.node_states import node_states
 from tui.status.state.stability import has_unstable_link
 from tui.status.state.system import engine_info, is_inspected
+from tui.status.text.commands import (
+    PLACEHOLDER,
+    accept_loss_command,
+    address_of,
+    gossip_ports_text,
+    majority_address,
+    own_command,
+)
 from tui.view.format import capitalized, duration, format_ring_share, joined
 from tui.view.model import DEMO_LAUNCHERS, ClusterView, Launcher, NodeView
 
+_DETECTION_US: Final = 10 * SECOND
+"""Microseconds within which the peers suspect a node that has stopped."""
 _HOW_TO_RESTART: Final = "with the same data directory, and read its log if it doesn't return"
 
 
@@ -104,7 +115,8 @@ def _storage_advice(assessment: Assessment) -> Iterator[AdviceStep]:
             text = f"Check the disk of {name} (`dmesg`, `iostat -x`), and restart its host if the disk stays hung."
             yield AdviceStep(text, action="repair-disk", nodes=[name])
         elif diagnosis == "drained" and side is not None and not side.writable:
-            text = f"{name} is drained, and stores no writes. To use it again, run `drain --undo {node.window}`."
+            command = own_command("drain", "--undo", address_of(assessment.view, name))
+            text = f"{name} is drained, and stores no writes. To use it again, run {command}."
             yield AdviceStep(text, action="undo-drain", nodes=[name])
 
 
@@ -112,6 +124,10 @@ def _unread_advice(assessment: Assessment) -> Iterator[AdviceStep]:
     view = assessment.view
     names = [name for name in assessment.nodes_with("unread") if not view.nodes[name].window_fails]
     names = [name for name in names if not has_unstable_link(view, assessment.now, (name,))]
+    # A node that has just stopped reporting had a route. Its peers will soon show whether it has failed.
+    names = [
+        name for name in names if view.nodes[name].reported_at < assessment.now - _DETECTION_US
+    ]
     if names and is_inspected(view) and not view.launcher:
         addresses = ", ".join(view.nodes[name].window or name for name in names)
         check = f"Check that no firewall blocks the client port of {joined(names)}"
@@ -176,7 +192,7 @@ def _recovery_advice(
     to_restart = sorted_nodes(silent + exited + (lost if can_restart else []))
     yield from _restart_advice(assess(view, now), to_restart)
     if emptied and not has_master:
-        yield from _empty_disk_advice(alarms, sorted_nodes(emptied))
+        yield from _empty_disk_advice(assess(view, now), alarms, sorted_nodes(emptied))
     if not lost:
         return
     for node in assess(view, now).live_nodes:
@@ -228,7 +244,7 @@ def _split_advice(
     """Return the likely causes of a split that no check explains, each with a way to check it."""
     for name in member_agreement(view, now).observers:
         if view.nodes[name].faults:
-            command = f"`fault heal --everywhere --at {view.nodes[name].window}`"
+            command = own_command("fault", "heal", "--everywhere", "--at", address_of(view, name))
             return AdviceStep(
                 f"{symptom}. Injected faults are the likely cause. To end them, run {command}.",
                 (f"To end the injected faults, run {command}.", f"Run {command}."),
@@ -240,20 +256,21 @@ def _split_advice(
         return AdviceStep(f"{symptom}. {step}", (step,))
     addresses = ", ".join(view.nodes[name].gossip for name in steady)
     test = f"TCP and UDP to {addresses} from another node"
+    firewall = f"a firewall on {gossip_ports_text(view, steady)}"
     return AdviceStep(
-        f"{symptom}. The likely causes are a firewall or a broken route (test {test}), a wrong "
+        f"{symptom}. The likely causes are {firewall} or a broken route (test {test}), a wrong "
         "gossip address (compare it with the node's real address), or a different secret (compare "
         "the files of --secret-file).",
         (
             f"Test {test}. Check the firewall, routes, gossip addresses and --secret-file.",
-            f"Test {test}.",
+            f"Test {test}, and check the firewall.",
             "Check the firewall, routes, gossip addresses and secret.",
         ),
     )
 
 
 def _empty_disk_advice(
-    alarms: Sequence[Finding], emptied: Sequence[NodeId]
+    assessment: Assessment, alarms: Sequence[Finding], emptied: Sequence[NodeId]
 ) -> Iterator[AdviceStep]:
     yield AdviceStep(
         f"Check the mounts and the --data option of {joined(emptied)} for the old data."
@@ -265,7 +282,9 @@ def _empty_disk_advice(
         is_destructive=True,
     )
     if not any(alarm.subcode in ("replicas-lost", "new-cluster") for alarm in alarms):
-        text = f"If the old disks are lost, run {ACCEPT_LOSS} to clear this alert."
+        text = (
+            f"If the old disks are lost, run {accept_loss_command(assessment)} to clear this alert."
+        )
         yield AdviceStep(text, is_destructive=True)
 
 
@@ -307,6 +326,8 @@ def _exited_nodes_of_up(assessment: Assessment) -> Sequence[NodeId]:
     """
     exited: list[NodeId] = []
     for name in assessment.view.restart_commands:
+        if name in assessment.view.forgotten:
+            continue  # Its process exits as soon as it meets a peer.
         node = assessment.view.nodes.get(name)
         is_gone = (
             node is None or has_left(node, assessment.membership) or node.window_fails == REFUSES
@@ -393,14 +414,25 @@ def _replacement_advice_with_master(
 
 def _forget_advice(assessment: Assessment, lost: Sequence[NodeId]) -> AdviceStep:
     condition = f"If {joined(lost, len(lost))} will never return"
-    text = f"{condition}, use `forget` with `--at ADDRESS {' '.join(lost)}`."
+    address = majority_address(assessment)
+    command = own_command("forget", "--at", address, operands=lost)
+    text = f"{condition}, run {command}."
     can_restart = all(_restart_command(assessment, name) for name in lost)
     step = AdviceStep(text, applies_now=not can_restart, is_destructive=True)
     if assessment.architecture == "majority":  # Only a node without a vote can be forgotten.
         return step._replace(text=f"{text} A forgotten node must not be running.")
     warning = "gives up every write that no other node has"
     text += f" That {warning}, and a node that is only cut off can still be accepting writes."
-    return step._replace(text=text, shorter=(text, f"{condition}, use `forget`, which {warning}."))
+    shorter = (
+        text,
+        f"{condition}, run {command}, which {warning}.",
+        f"{condition}, use `forget`, which {warning}.",
+    )
+    if address == PLACEHOLDER and assessment.view.access != "indirect":
+        text += (
+            " Choose the address yourself, because the cluster might be working on another side."
+        )
+    return step._replace(text=text, shorter=shorter)
 
 
 def _empty_start_warning(assessment: Assessment, lost: Sequence[NodeId]) -> str:

@@ -12,10 +12,11 @@ from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from tui.status.details.advice_step import AdviceStep
 from tui.status.health.findings import assess_health
-from tui.status.health.statements import ACCEPT_LOSS, sorted_nodes
+from tui.status.health.statements import sorted_nodes
 from tui.status.state.assessment import Assessment, assess
 from tui.status.state.diagnoses import ABSENT
 from tui.status.state.masters import followers
+from tui.status.text.commands import accept_loss_command, address_of, own_command
 from tui.view.format import joined
 from tui.view.model import ClusterView
 
@@ -44,7 +45,7 @@ def discard_advice(view: ClusterView, now: int) -> Iterator[AdviceStep]:
     if discard_findings(view, now):
         yield AdviceStep(
             "The discarded writes can't be recovered from the cluster. Have the clients repeat them, "
-            f"and then run {ACCEPT_LOSS}."
+            f"and then run {accept_loss_command(assessment)}."
         )
 
 
@@ -60,12 +61,13 @@ def _several_masters_warning(assessment: Assessment) -> AdviceStep:
         # A master that started without the data merges that of its followers.
         text = "Healing the network can discard acknowledged writes. First stop all clients."
         return AdviceStep(text, at_risk=list(assessment.view.nodes))
-    return AdviceStep(
+    warning = (
         f"Healing the network discards the writes made through {names} since the split, because "
         f"{winner} stays master. First stop the clients of {names}, or send them to {winner}, and "
-        f"copy the keys that you need from {others[0]}.",
-        at_risk=losers,
+        f"copy the keys that you need from {others[0]}."
     )
+    text = f"{warning} {_key_list(assessment, others[0])} lists them."
+    return AdviceStep(text, (text, warning), at_risk=losers)
 
 
 def _absent_master_warnings(assessment: Assessment) -> Iterator[AdviceStep]:
@@ -86,10 +88,16 @@ def _absent_master_warnings(assessment: Assessment) -> Iterator[AdviceStep]:
         text = (
             f"If {' or '.join(others)} is only cut off, it can be a second master. Healing the "
             f"network then discards the writes made through {joined(absent)}, so first stop the "
-            "clients there, and copy the keys that you need."
+            "clients there, and copy the keys that you need. On that side, "
+            f"{_key_list(assessment, others[0])} lists the keys of {others[0]}."
         )
         short = (
             f"A second master might serve {joined(absent)}. Healing the network would discard its "
             "writes, so first copy them."
         )
-        yield AdviceStep(text, (text, short), at_risk=absent)
+        with_command = f"{short} {_key_list(assessment, others[0])} lists its keys."
+        yield AdviceStep(text, (text, with_command, short), at_risk=absent)
+
+
+def _key_list(assessment: Assessment, name: NodeId) -> str:
+    return own_command("kv", "list", "--here", "--at", address_of(assessment.view, name))

@@ -11,8 +11,6 @@ from tui.view.format import counted
 
 SHORT_NAMES_MAX: Final = 3
 """The most nodes that a short text lists by name."""
-ACCEPT_LOSS: Final = "`forget --accept-loss --at ADDRESS`"
-"""The command with which an operator gives up data that no node can supply."""
 
 
 def info_finding(

@@ -11,12 +11,13 @@ from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from cluster.values.snapshot import RingTable
 from tui.status.health.checks.clients import client_effect
-from tui.status.health.statements import ACCEPT_LOSS, info_finding, sorted_nodes
+from tui.status.health.statements import info_finding, sorted_nodes
 from tui.status.state.assessment import Assessment
 from tui.status.state.client_writes import write_findings
 from tui.status.state.losses import has_forgotten, permanent_losses, write_audit_ran_before_recovery
 from tui.status.state.observed import ring_availability, ring_title
 from tui.status.state.system import traits_of
+from tui.status.text.commands import accept_loss_command
 from tui.view.format import counted, duration, joined, singular_or_plural
 
 COPYING_US: Final = 5_000_000
@@ -154,7 +155,7 @@ def check_lost_partitions(assessment: Assessment) -> Iterator[Finding]:
         names,
         subcode="replicas-lost",
         summary=f"{impact}: {cause}",
-        next_step=f"start {joined(names)} with the old data, or run {ACCEPT_LOSS}",
+        next_step=f"start {joined(names)} with the old data, or run {accept_loss_command(assessment)}",
     )
 
 
@@ -181,7 +182,7 @@ def check_stranded_partitions(assessment: Assessment) -> Iterator[Finding]:
         subcode="owners-removed",
         short=client_effect(assessment).short,
         summary=f"{impact}: {cause}",
-        next_step=f"start or reconnect {joined(names)} with the original data, or run {ACCEPT_LOSS} to give up those writes",
+        next_step=f"start or reconnect {joined(names)} with the original data, or run {accept_loss_command(assessment)} to give up those writes",
     )
 
 

@@ -11,13 +11,14 @@ from cluster.values.members import NodeId
 from tui.status.health.absences import absence_predicate
 from tui.status.health.checks.clients import client_effect
 from tui.status.health.checks.voters import blocked_election_finding
-from tui.status.health.statements import ACCEPT_LOSS, drop_none, info_finding, sorted_nodes
+from tui.status.health.statements import drop_none, info_finding, sorted_nodes
 from tui.status.state.agreement import MemberViews, is_live
 from tui.status.state.assessment import Assessment
 from tui.status.state.incident_accounts import incident_accounts
 from tui.status.state.masters import followers, last_ended_master_term, leaders, leading_since
 from tui.status.state.node_states import node_state
 from tui.status.state.system import is_inspected
+from tui.status.text.commands import accept_loss_command
 from tui.view.format import counted, duration, joined, with_verb
 from tui.view.model import ClusterView
 
@@ -289,5 +290,5 @@ def check_earlier_discards(assessment: Assessment) -> Iterator[Finding]:
         short,
         subcode="earlier",
         nodes=names,
-        detail=f"and will report that until you run {ACCEPT_LOSS}",
+        detail=f"and will report that until you run {accept_loss_command(assessment)}",
     )

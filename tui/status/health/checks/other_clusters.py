@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId, natural_sort_key
 from cluster.values.snapshot import OtherClusterNode, OtherClusterRelation
-from tui.status.health.statements import ACCEPT_LOSS, info_finding, sorted_nodes
+from tui.status.health.statements import info_finding, sorted_nodes
 from tui.status.state.assessment import Assessment
+from tui.status.text.commands import PLACEHOLDER, own_command
 from tui.view.format import joined, with_verb
 from tui.view.model import NodeView
+
+_MANUAL: Final = own_command("help", "troubleshooting")
 
 
 class _Separation(NamedTuple):
@@ -80,10 +83,10 @@ def _same_members(separation: _Separation, *, can_merge: bool) -> Finding:
         target = separation.reporters[0].window
         step += f"To merge the data, send `{body}` to POST /command at {target}. "
     else:
-        step += "To keep the data of both clusters, follow `help troubleshooting`. "
+        step += f"To keep the data of both clusters, follow {_MANUAL}. "
     step += (
         "To keep only one cluster's data instead, stop the other cluster with kill -9, and run "
-        f"{ACCEPT_LOSS} on the remaining one"
+        f"{own_command('forget', '--accept-loss', '--at', PLACEHOLDER)} on the remaining one"
     )
     if can_merge:
         step += ". To reuse a stopped node, give it a new data directory and --join a running node"
@@ -112,7 +115,6 @@ def _founded_twice(separation: _Separation) -> Finding:
         subcode="founded-twice",
         summary=f"{impact}: {cause}",
         short=impact,
-        next_step="keep all data directories, and choose a history as `help troubleshooting` "
-        "describes",
+        next_step=f"keep all data directories, and choose a history as {_MANUAL} describes",
         short_step="keep all data directories",
     )

@@ -14,6 +14,7 @@ from cluster.values.room_jobs import escape_unprintable
 from cluster.values.snapshot import RoomCode
 from tui.status.health.statements import SHORT_NAMES_MAX, build_alarm, drop_none, sorted_nodes
 from tui.status.state.assessment import Assessment
+from tui.status.text.commands import any_address, own_command
 from tui.view.format import counted, joined, singular_or_plural, with_verb
 
 ROOMS_NAMED_MAX: Final = 3
@@ -33,7 +34,7 @@ def check_room_code(assessment: Assessment) -> list[Finding]:
     return drop_none(
         _worker_failure_alarm(reports),
         _missing_room_kind_alarm(reports),
-        _quarantined_rooms_alarm(reports),
+        _quarantined_rooms_alarm(assessment, reports),
         _missing_rooms_file_alarm(reports),
         _rooms_file_mismatch_alarm(reports),
     )
@@ -99,23 +100,24 @@ def _missing_room_kind_alarm(reports: _RoomCodeByNode) -> Finding | None:
     )
 
 
-def _quarantined_rooms_alarm(reports: _RoomCodeByNode) -> Finding | None:
+def _quarantined_rooms_alarm(assessment: Assessment, reports: _RoomCodeByNode) -> Finding | None:
     affected = {name: code for name, code in reports.items() if code.quarantined_count}
     if not affected:
         return None
     names, count = sorted_nodes(affected), sum(code.quarantined_count for code in affected.values())
     rooms = sorted(room for code in affected.values() for room in code.quarantined)
     subject = counted(count, "room is", "rooms are")
+    command = own_command("rooms", any_address(assessment.view, assessment.now))
     return build_alarm(
         "application-stopped",
         "room-quarantined",
         names,
         impact=f"{subject} quarantined on {joined(names)}",
         cause=f"the code of {_format_example_names(rooms, count)} failed repeatedly",
-        next_step="run `masterless rooms` to see the error, fix the --rooms file, "
+        next_step=f"run {command} to see the error, fix the --rooms file, "
         "restart the nodes one at a time, and open the room again",
         short_text=f"{subject} quarantined on {joined(names, SHORT_NAMES_MAX)}",
-        short_step="`masterless rooms` shows the error",
+        short_step=f"{command} shows the error",
         link_screen="rooms",
     )
 

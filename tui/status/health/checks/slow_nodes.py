@@ -10,16 +10,21 @@ from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from tui.status.state.assessment import Assessment
 from tui.status.state.diagnoses import SLOW, compare_delay
+from tui.status.text.commands import ping_command
 from tui.view.format import duration, joined
 from tui.view.model import NodeView
 
 SLOW_COMMIT_US: Final = 250 * MS
 """Median duration from which commits are slow even if those of the peers are no faster."""
+_PINGS: Final = 10
 STALL_CAUSES: Final = "CPU load, a CPU limit or swapping"
 _SYMPTOMS_AND_STEPS: Final = {
     "process": ("its timers are late by", f"check the host of {{}} for {STALL_CAUSES}"),
     "disk": ("a commit takes", "check the disk of {} for errors and for other load (`iostat -x`)"),
-    "link": ("a ping takes", "check the network between {} and its peers (`ping`, `mtr`)"),
+    "link": (
+        "a ping takes",
+        "check the network between {} and its peers, as with {ping} on another host",
+    ),
 }
 
 
@@ -43,7 +48,7 @@ def check_slow_nodes(assessment: Assessment) -> Iterator[Finding]:
             cause,
             (name,),
             alarm=False,
-            next_step=step.format(name),
+            next_step=step.format(name, ping=ping_command(view, name, _PINGS)),
             subcode=part,
             summary=f"{impact}: {cause}",
         )

@@ -14,7 +14,6 @@ from cluster.values.findings import AlarmCode, Finding
 from cluster.values.members import NodeId
 from cluster.values.snapshot import VotingState
 from tui.status.health.statements import (
-    ACCEPT_LOSS,
     SHORT_NAMES_MAX,
     build_alarm,
     drop_none,
@@ -24,6 +23,7 @@ from tui.status.state.agreement import MemberViews
 from tui.status.state.assessment import Assessment
 from tui.status.state.coverage import is_serving
 from tui.status.state.masters import leaders
+from tui.status.text.commands import accept_loss_command, any_address, own_command
 from tui.view.format import counted, joined, singular_or_plural, with_verb
 from tui.view.model import ClusterView
 
@@ -109,7 +109,7 @@ def check_corrupt_records(assessment: Assessment) -> Iterator[Finding]:
             [name],
             impact=impact,
             cause="too few running voters have an intact record",
-            next_step=f"start or reconnect the other voters, or run {ACCEPT_LOSS}",
+            next_step=f"start or reconnect the other voters, or run {accept_loss_command(assessment)}",
             short_text=impact,
             short_step="start all voters",
         )
@@ -250,13 +250,14 @@ def _cannot_vote_alarm(view: ClusterView, electorate: _Electorate, now: int) -> 
     )
     if not names:
         return None
+    command = own_command("status", any_address(view, now), "--wait", "60")
     return build_alarm(
         electorate.risk_alarm_code,
         "founder-without-vote",
         names,
         impact=_voter_count_text(electorate),
         cause=f"{joined(names)} must copy the master's data before voting",
-        next_step="keep all founders running until `status --wait` exits with 0",
+        next_step=f"keep all founders running until {command} exits with 0",
         short_text=f"{with_verb(names, 'has', 'have', SHORT_NAMES_MAX)} no vote yet",
         short_step="don't stop another node until the copy is complete",
         link_screen="matrix",

@@ -1,0 +1,90 @@
+"""Writes the commands in advice, so that an operator can paste them into a shell.
+
+A command has a node's announced address, and never the address that the user typed, which can contain
+credentials. It has `ADDRESS` instead if the right node isn't known, or if that address might lead to
+another machine or another cluster.
+"""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Sequence
+from typing import Final
+
+from cluster.values.members import UNKNOWN_ADDRESS, NodeId
+from tui.names import PROGRAM
+from tui.status.state.agreement import member_agreement
+from tui.status.state.assessment import Assessment
+from tui.status.state.coverage import has_left
+from tui.status.state.stability import unstable_nodes
+from tui.view.model import ClusterView
+
+PLACEHOLDER: Final = "ADDRESS"
+
+
+def shell_command(*words: str, operands: Sequence[str] = ()) -> str:
+    """Return a command in backticks. The `operands` come last, and can start with a hyphen."""
+    if any(operand.startswith("-") for operand in operands):
+        words = (*words, "--")
+    return f"`{shlex.join([*words, *operands])}`"
+
+
+def own_command(*words: str, operands: Sequence[str] = ()) -> str:
+    """Return a command of this program, under the name that the user has typed."""
+    return shell_command(PROGRAM, *words, operands=operands)
+
+
+def address_of(view: ClusterView, name: NodeId) -> str:
+    """Return the argument with which a command reaches a node."""
+    address = view.nodes[name].window
+    if view.access == "indirect" or address in ("", UNKNOWN_ADDRESS):
+        return PLACEHOLDER
+    return f"https://{address}" if view.access == "https" else address
+
+
+def any_address(view: ClusterView, now: int) -> str:
+    """Return the address for a command that only reads the cluster."""
+    return _steadiest_address(view, now, member_agreement(view, now).observers)
+
+
+def majority_address(assessment: Assessment) -> str:
+    """Return the address for a command that gives up data. Most members must have reported from one
+    side, because the members that a minority has lost might be the working cluster.
+    """
+    view, membership = assessment.view, assessment.membership
+    if any(node.other_clusters for node in assessment.live_nodes):
+        return PLACEHOLDER
+    members = [node for node in view.nodes.values() if not has_left(node, membership)]
+    for side in assessment.sides:
+        reporting = [name for name in side.nodes if name in membership.observers]
+        if 2 * len(reporting) > len(members) and not side.is_new_cluster:
+            return _steadiest_address(view, assessment.now, reporting)
+    return PLACEHOLDER
+
+
+def accept_loss_command(assessment: Assessment) -> str:
+    """Return the command with which an operator gives up data that no node can supply."""
+    return own_command("forget", "--accept-loss", "--at", majority_address(assessment))
+
+
+def _steadiest_address(view: ClusterView, now: int, names: Sequence[NodeId]) -> str:
+    if not names:
+        return PLACEHOLDER
+    unstable = unstable_nodes(view, now)
+    name = min(names, key=lambda each: each in unstable or bool(view.nodes[each].window_fails))
+    return address_of(view, name)
+
+
+def gossip_ports_text(view: ClusterView, names: Sequence[NodeId]) -> str:
+    """Name the ports at which nodes receive their peers' packets, as in "gossip port 7400"."""
+    addresses = (view.nodes[name].gossip for name in names if name in view.nodes)
+    ports = sorted({address.rpartition(":")[2] for address in addresses if address})
+    if len(ports) > 1:
+        return f"gossip ports {', '.join(ports)}"
+    return f"gossip port {ports[0]}" if ports else "the gossip port"
+
+
+def ping_command(view: ClusterView, name: NodeId, seconds: int) -> str:
+    """Return the command that tests the path to a node's host for some time."""
+    host = view.nodes[name].gossip.rpartition(":")[0].strip("[]")
+    return shell_command("ping", "-c", str(seconds), operands=[host or "HOST"])
