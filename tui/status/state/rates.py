@@ -11,6 +11,7 @@ for a node's percentile.
 from __future__ import annotations
 
 from bisect import bisect_right
+from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
 from itertools import product
 from operator import attrgetter
@@ -202,10 +203,13 @@ def slot_latency(
 
 
 def _merged_times(samples: Iterable[Sample], kinds: tuple[RequestKind, ...]) -> DurationBuckets:
-    merged: DurationBuckets = {}
+    merged = defaultdict[int, int](int)
     for sample, kind in product(samples, kinds):
-        for bucket, count in _times_without_refusals(sample, kind).items():
-            merged[bucket] = merged.get(bucket, 0) + count
+        times = sample.rates.put_times if kind == "put" else sample.rates.get_times
+        if sample.rates.failed:
+            times = _times_without_refusals(sample, kind)
+        for bucket in times:
+            merged[bucket] += times[bucket]
     return merged
 
 
