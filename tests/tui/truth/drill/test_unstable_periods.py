@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
+from cluster.api.http_client import HANGS
 from cluster.config import SECOND
 from cluster.values.link_evidence import ENTRIES_MAX, Stall
 from tests.tui.screens.overview.simulated import card_regions, cards
@@ -18,6 +19,7 @@ from tui.cli.text.status_report import build_status
 from tui.draw.frame import style_by_id
 from tui.draw.node_box import FILLS
 from tui.fold.fold import fold
+from tui.routes.findings import suggest_route_finding
 from tui.scene import Scene
 from tui.screens.panels.stages import scene_incident
 from tui.screens.registry import paint_screen
@@ -163,6 +165,20 @@ def test_a_group_behind_a_flapping_uplink_is_named_and_marked(is_read) -> None:
             n: style_by_id(frame.inks[r.y][r.x + 1]).bg for n, r in card_regions(frame).items()
         }
         assert {name for name, fill in fills.items() if fill != FILLS["up"]} == {"n4", "n5"}
+
+
+@slow
+@pytest.mark.wording
+@pytest.mark.parametrize(("name", "is_lossy"), [("n4", True), ("n2", False)])
+def test_a_lost_probe_of_a_lossy_host_proves_no_outage_and_needs_no_route(name, is_lossy) -> None:
+    cluster = WatchedCluster(Scenario("flap", 4)).run_fault(24)
+    view = cluster.view_from(Vantage("all but one", frozenset([name])))
+    route = suggest_route_finding([view.nodes[name].window])
+    findings = assess_health(replace(view, troubles=(route,)), cluster.now).findings
+    assert (route in findings) != is_lossy
+    hanging = {**view.nodes, name: replace(view.nodes[name], window_fails=HANGS)}
+    alarm = assess_health(replace(view, nodes=hanging), cluster.now).find_alarm("http-fails")
+    assert ("might" in alarm.impact) == is_lossy
 
 
 def outage(start_s: int, *cut_off: str, length_s: int = 8) -> list[Lapse]:

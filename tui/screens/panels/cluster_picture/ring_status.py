@@ -89,6 +89,8 @@ def ring_status_label(scene: Scene, ring: RingTable, health: RingHealth) -> Styl
         word = led_word if ring.led else "below quorum"
         count, symbol, role = critical, glyphs.dead, "bad"
     elif assessment.refusing and not any(side.writable for side in assessment.sides):
+        if assess_health(scene.view, scene.now).effect.kind == "some-fail":
+            return [f"{glyphs.suspect} writes can fail", f"{glyphs.suspect} degraded"], "warn"
         return [f"{glyphs.dead} writes fail"], "bad"
     elif hides_failures(scene, drawn):
         return [f"{glyphs.dead} {REQUESTS_FAIL}"], "bad"

@@ -18,6 +18,7 @@ from tui.status.details.caption.moment import (
 )
 from tui.status.details.caption.values import SPLIT_BRAIN_RULE
 from tui.status.details.meaning import Meaning
+from tui.status.health.checks.clients import client_effect
 from tui.status.health.cluster_state import cluster_state
 from tui.status.state.sides import blocked_links
 from tui.view.format import counted, singular_or_plural
@@ -87,7 +88,8 @@ def suspected_node(moment: Moment) -> Caption | None:
 def failing_disk(moment: Moment) -> Caption | None:
     if not (refusing := moment.assessment.refusing):
         return None
-    first = f"The {singular_or_plural(refusing, 'disk', 'disks')} of {subject(refusing, 'rejects', 'reject')} writes."
+    writes = "some writes" if client_effect(moment.assessment).kind == "some-fail" else "writes"
+    first = f"The {singular_or_plural(refusing, 'disk', 'disks')} of {subject(refusing, 'rejects', 'reject')} {writes}."
     text = caption(
         "durable", "warn", (first, "Only a durable write, one on disk, counts as saved.")
     )
