@@ -156,6 +156,7 @@ def check_lost_partitions(assessment: Assessment) -> Iterator[Finding]:
         subcode="replicas-lost",
         summary=f"{impact}: {cause}",
         next_step=f"start {joined(names)} with the old data, or run {accept_loss_command(assessment)}",
+        short_step=f"start {joined(names)} with the old data",
     )
 
 
@@ -183,6 +184,7 @@ def check_stranded_partitions(assessment: Assessment) -> Iterator[Finding]:
         short=client_effect(assessment).short,
         summary=f"{impact}: {cause}",
         next_step=f"start or reconnect {joined(names)} with the original data, or run {accept_loss_command(assessment)} to give up those writes",
+        short_step=f"start or reconnect {joined(names)} with the original data",
     )
 
 
