@@ -16,7 +16,7 @@ from tui.cli.argument_types import address
 from tui.cli.default_address import describe_cluster
 from tui.cli.errors import CommandError
 from tui.cli.parser import Parser, UsageError
-from tui.cli.shell_words import shell_command
+from tui.view.shell_words import shell_command
 
 ParserFactory = Callable[[list[str]], Parser]
 _WRITING_COMMANDS: Final = ("kv", "room", "flow")

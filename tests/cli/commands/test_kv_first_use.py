@@ -20,8 +20,8 @@ from cluster.facts import Fact, ProcessObserved
 from cluster.values.members import Address, NodeId
 from masterless import Simulation
 from tests.tui.story import QUIET, scene_at
-from tui.cli.shell_words import shell_command
 from tui.sources.own_clusters import ClusterListing
+from tui.view.shell_words import shell_command
 
 AT = "127.0.0.1:1"
 

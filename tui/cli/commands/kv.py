@@ -34,7 +34,6 @@ from tui.cli.http_requests import connect
 from tui.cli.options import ADDRESS_HELP, add_node_address_option
 from tui.cli.output import ignore_broken_pipe, print_result, warn
 from tui.cli.parser import Commands, Parser
-from tui.cli.shell_words import shell_command
 from tui.cli.text.kv import (
     FollowUpCommands,
     KvResponse,
@@ -43,6 +42,7 @@ from tui.cli.text.kv import (
     kv_stdout_bytes,
     kv_terminal_lines,
 )
+from tui.view.shell_words import shell_command
 
 if TYPE_CHECKING:
     from cluster.client.results import KeyResult

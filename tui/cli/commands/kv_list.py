@@ -16,7 +16,7 @@ from tui.cli.options import ADDRESS_HELP
 from tui.cli.output import print_result, warn
 from tui.cli.parser import CommandHandler, Parser
 from tui.cli.progress import ProgressBar
-from tui.cli.shell_words import shell_command
+from tui.view.shell_words import shell_command
 
 
 def add_list_arguments(parser: Parser) -> None:

@@ -7,7 +7,6 @@ another machine or another cluster.
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Sequence
 from typing import Final
 
@@ -18,20 +17,21 @@ from tui.status.state.assessment import Assessment
 from tui.status.state.coverage import has_left
 from tui.status.state.stability import unstable_nodes
 from tui.view.model import ClusterView
+from tui.view.shell_words import shell_command
 
 PLACEHOLDER: Final = "ADDRESS"
 
 
-def shell_command(*words: str, operands: Sequence[str] = ()) -> str:
+def _quoted_command(program: str, *words: str, operands: Sequence[str] = ()) -> str:
     """Return a command in backticks. The `operands` come last, and can start with a hyphen."""
     if any(operand.startswith("-") for operand in operands):
         words = (*words, "--")
-    return f"`{shlex.join([*words, *operands])}`"
+    return f"`{shell_command(program, [*words, *operands])}`"
 
 
 def own_command(*words: str, operands: Sequence[str] = ()) -> str:
     """Return a command of this program, under the name that the user has typed."""
-    return shell_command(PROGRAM, *words, operands=operands)
+    return _quoted_command(PROGRAM, *words, operands=operands)
 
 
 def address_of(view: ClusterView, name: NodeId) -> str:
@@ -87,4 +87,4 @@ def gossip_ports_text(view: ClusterView, names: Sequence[NodeId]) -> str:
 def ping_command(view: ClusterView, name: NodeId, seconds: int) -> str:
     """Return the command that tests the path to a node's host for some time."""
     host = view.nodes[name].gossip.rpartition(":")[0].strip("[]")
-    return shell_command("ping", "-c", str(seconds), operands=[host or "HOST"])
+    return _quoted_command("ping", "-c", str(seconds), operands=[host or "HOST"])
