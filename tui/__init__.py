@@ -15,8 +15,9 @@ Each item imports only the items below it. pyproject.toml has the exact order.
 - `screens` and `engines`: one painter for each tab, and the interface to the adapters of external
   systems.
 - `routes`: the tunnels of `--via` and `--map`.
-- `footer`, `offers`, `commands` and `keys`: the actions that the user is offered, and can type or
-  press.
+- `footer`, `offers` and `commands`: the actions that the user is offered, and can type.
+- `explain`: chooses the picture and the caption for an episode or a moment, and the current chapter.
+- `keys`: the keyboard shortcuts.
 - `scene`: the input of a painter.
 - `recording` and `draw`: the `.rec` format with its timeline, and the drawing primitives, such as
   `Frame`.

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Final, NamedTuple
 
+from tui.explain.fork_picture import fork_picture
 from tui.keys import (
     BY_ACTION,
     controls_simulation,
@@ -20,7 +21,6 @@ from tui.names import Action, ScreenName
 from tui.offers.available import available_offers
 from tui.offers.model import Offer
 from tui.scene import Scene, WalkStop, has_stage_pictures
-from tui.status.details.fork_picture import fork_picture
 from tui.status.state.system import engine_info, reports_metric
 
 

@@ -13,9 +13,9 @@ from msgspec.structs import replace
 from cluster.values.key_names import is_about_key
 from cluster.values.members import NodeId
 from tui.draw.cluster_diagram import Arrow, ClusterDiagram
+from tui.explain.followed import highlighted_key, message_arrows, retained_traces
 from tui.scene import Scene
 from tui.screens.panels.cluster_picture.client import WAITING
-from tui.screens.panels.followed import highlighted_key, message_arrows, retained_traces
 from tui.status.details.key_copies import NO_COPIES, KeyCopies
 
 TRAVEL_S: Final = 1.3

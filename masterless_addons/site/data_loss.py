@@ -16,8 +16,8 @@ from cluster.sim.simulator import Host
 from cluster.store.ring import partition_of
 from cluster.values.members import NodeId
 from cluster.values.versions import Context
+from tui.explain.followed import followed_copies
 from tui.scene import Scene
-from tui.screens.panels.followed import followed_copies
 from tui.status.details.key_writes import version_id_of
 from tui.status.details.short_values import shortened
 from tui.view.followed_key import includes

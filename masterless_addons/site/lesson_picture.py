@@ -6,9 +6,9 @@ from cluster.values.members import NodeId
 from talk.pictures.lesson_focus import Focus, focus_copy
 from tui.draw.cluster_diagram import ClusterDiagram
 from tui.draw.node_box import NodeBox
+from tui.explain.followed import followed_copies
 from tui.scene import Scene
 from tui.screens.panels.cluster_picture.values import stored_value
-from tui.screens.panels.followed import followed_copies
 from tui.status.details.inspected_copies import stored_contexts
 from tui.status.details.key_detail import format_context
 from tui.status.state.masters import architecture_of

@@ -14,9 +14,9 @@ from cluster.values.members import MemberState, NodeId
 from masterless_addons.site.arrivals import hint_arrows
 from masterless_addons.site.story_player import StoryPlayer
 from tui.draw.cluster_diagram import Arrow
+from tui.explain.followed import followed_copies
 from tui.scene import Scene
 from tui.screens.panels.cluster_picture.summary import summarise_cluster
-from tui.screens.panels.followed import followed_copies
 from tui.status.details.key_copies import CopyState, KeyCopies, NodeCopy
 from tui.status.health.cluster_state import cluster_state
 from tui.view.format import counted, joined

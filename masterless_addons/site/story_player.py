@@ -18,8 +18,8 @@ from masterless_addons.site.arrivals import ArrivalDelay, request_arrows
 from masterless_addons.site.content import Card, highlight_data, plain_card
 from tui.dashboard.app import MasterlessApp
 from tui.draw.cluster_diagram import Arrow
+from tui.explain.followed import followed_copies
 from tui.scene import Scene
-from tui.screens.panels.followed import followed_copies
 from tui.sources.simulated import SLICE_S, SimSource
 from tui.status.details.key_copies import KeyCopies
 from tui.status.stories.story import SETTLED_US

@@ -29,6 +29,7 @@ from talk.pictures.overlay import BROADCAST_PLAYBACK_US, PAUSE_US
 from talk.pictures.slide import DiagramData, render_diagram
 from tui.draw.frame import Button, CellStyle, Frame, intern_style
 from tui.draw.panel import Box, fit, paint_panel
+from tui.explain.ring_state import highlighted_location
 from tui.names import Action
 from tui.offers.model import OFFER_TARGET, Offer
 from tui.scene import Scene
@@ -41,7 +42,6 @@ from tui.screens.chrome.verdict_bar import paint_health_summary
 from tui.screens.events.screen import paint_events_panel
 from tui.screens.overview.columns import width_for_all_nodes
 from tui.screens.panels.matrix_tiles import paint_matrix_panel
-from tui.screens.panels.ring_state import highlighted_location
 from tui.screens.panels.wrapping import fit_sentence, wrap
 from tui.screens.recovery.panel import paint_recovery_panel
 from tui.screens.ring.band_panel import paint_band_panel

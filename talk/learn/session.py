@@ -19,7 +19,7 @@ from talk.learn.state import LessonState, StepOutcome
 from talk.stage.claims import ClaimResult, describe_predicate, is_met
 from talk.stage.evidence import KeyActivity
 from talk.stage.performance import RunningTalk, SlideOutcome
-from tui.status.details.stale_reads import annotate_stale_read
+from tui.explain.stale_reads import annotate_stale_read
 from tui.status.state.agreement import live_observers
 from tui.view.key_operation import KeyOperation, Quorums
 

@@ -8,8 +8,8 @@ from msgspec.structs import replace
 
 from cluster.values.key_names import is_about_key
 from talk.deck.model import Diagram
+from tui.explain.followed import retained_traces
 from tui.scene import Scene
-from tui.screens.panels.followed import retained_traces
 from tui.status.details.key_copies import NodeCopy
 from tui.status.health.table import rule_for
 from tui.status.health.verdict import brief_verdict

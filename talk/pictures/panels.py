@@ -12,6 +12,13 @@ from talk.pictures.tiles import paint_centred
 from talk.pictures.views.clients import paint_client_lanes
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, paint_panel
+from tui.explain.followed import (
+    diagram_with_values,
+    message_arrows,
+    playing_trace_and_rows_played,
+)
+from tui.explain.ring_state import highlighted_key_location
+from tui.explain.stages import displayed_incident
 from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.messages.sequence_diagram import DiagramStyle, choose_lifelines, paint_diagram
@@ -22,14 +29,7 @@ from tui.screens.panels.cluster_picture.panel import (
     paint_cluster_diagram,
 )
 from tui.screens.panels.cluster_picture.summary import summarise_cluster
-from tui.screens.panels.followed import (
-    diagram_with_values,
-    message_arrows,
-    playing_trace_and_rows_played,
-)
 from tui.screens.panels.matrix_tiles import paint_matrix_panel
-from tui.screens.panels.ring_state import highlighted_key_location
-from tui.screens.panels.stages import displayed_incident
 from tui.screens.recovery.chart import paint_chart
 from tui.screens.recovery.panel import paint_incident_panel
 from tui.status.details.incident_stages import incident_stages

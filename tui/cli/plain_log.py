@@ -10,8 +10,8 @@ from cluster.runtime.node_log import BoundedLogFile
 from cluster.values.members import NodeId
 from tui.cli.text.layout import format_time
 from tui.cli.text.status import NUMBERS
+from tui.explain.lasting import lasting_advice
 from tui.scene import Scene
-from tui.screens.recovery.lasting import lasting_advice
 from tui.sources.live import now_us
 from tui.status.details.advice_step import applicable_steps
 from tui.status.health.cluster_state import cluster_state

@@ -13,9 +13,9 @@ from msgspec import Struct
 
 from cluster.config import MembershipConfig
 from cluster.values.members import MemberState
+from tui.explain.forecast import reported_config
 from tui.scene import Scene
 from tui.screens.members.gossip_tree import latest_membership_change
-from tui.screens.panels.forecast import reported_config
 
 NODES_MAX: Final = 4_096
 """Largest cluster size for which a forecast is computed, because the forecast has one entry per

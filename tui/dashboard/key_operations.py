@@ -16,11 +16,11 @@ from msgspec.structs import replace
 from cluster.runtime.tasks import TaskSet
 from cluster.values.key_names import is_text
 from cluster.values.members import NodeId
+from tui.explain.stale_reads import annotate_stale_read
 from tui.keys import is_isolated
 from tui.line_editor import LINE_MAX
 from tui.offers.data import WORKLOAD_PREFIX
 from tui.status.details.key_detail import key_hash_partition_and_owners
-from tui.status.details.stale_reads import annotate_stale_read
 from tui.status.state.coverage import most_common_ring
 from tui.view.key_operation import KeyOperation, KeyStore
 from tui.view.model import ClusterView

@@ -147,7 +147,7 @@ class Shortcuts:
                 self.keys.track_key(key)
             return
         if screen == "ring" and action in ("left", "right") and not self.feed.view.observed.rings:
-            from tui.screens.panels.ring_state import highlighted_partition
+            from tui.explain.ring_state import highlighted_partition
             from tui.screens.ring.rule_panel import marked_ranking
 
             scene = self.host.displayed_scene()

@@ -11,6 +11,7 @@ from cluster.runtime import clock
 from tui.dashboard.feed import FactFeed
 from tui.dashboard.selection import open_screen
 from tui.dashboard.state import DashboardState
+from tui.explain.stages import displayed_incident, scene_incident
 from tui.names import Action, ScreenName
 from tui.recording.playback import Player
 from tui.recording.stage_moments import (
@@ -21,7 +22,6 @@ from tui.recording.stage_moments import (
     walked_stages,
 )
 from tui.scene import Scene, WalkStop, can_walk
-from tui.screens.panels.stages import displayed_incident, scene_incident
 from tui.screens.recovery.stage_selection import selection_of
 from tui.status.state.incident_accounts import IncidentAccount, incident_accounts
 from tui.view.model import ClusterView

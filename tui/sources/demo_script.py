@@ -16,8 +16,8 @@ from cluster.errors import ExitStatus
 from cluster.lab.lab_facts import LabError
 from cluster.runtime import clock
 from cluster.values.fault_actions import FaultRequest, InvalidFaultError, requested_fault
+from tui.explain.forecast import upcoming_events
 from tui.scene import Scene
-from tui.screens.panels.forecast import upcoming_events
 from tui.sources.master_alias import MasterAlias
 from tui.status.health.cluster_state import cluster_state
 from tui.status.health.verdict import verdict

@@ -9,11 +9,11 @@ from talk.pictures.story.steps import DIM
 from talk.pictures.tiles import paint_centred, paint_tile, supports_half_blocks
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, first_fitting
+from tui.explain.write_steps import Step, most_important
 from tui.scene import Scene
 from tui.screens.overview.columns import ColumnLayout
 from tui.screens.overview.lifelines import paint_steps
 from tui.screens.overview.step_labels import Span, remark_label, spans_of
-from tui.status.details.write_steps import Step, most_important
 
 _HEAD: Final = ("█▄ ", "███", "█▀ ")
 _CROSS: Final = ("▀▄ ▄▀", "  █  ", "▄▀ ▀▄")

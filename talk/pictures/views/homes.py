@@ -25,8 +25,8 @@ from talk.pictures.views.wheel import (
 )
 from tui.draw.frame import Frame
 from tui.draw.panel import Box
+from tui.explain.ring_state import ring_state
 from tui.scene import Scene
-from tui.screens.panels.ring_state import ring_state
 
 SCORES_WIDTH_MIN: Final = 34
 POINTER_WIDTH: Final = 4

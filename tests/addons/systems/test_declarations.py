@@ -20,7 +20,7 @@ from tests.addons.systems.tables import TABLES
 from tests.tui.observed_cluster import NAMES, TEMPLATE, A, B, C, ObservedCluster, even_layout
 from tui.engines.diagnoses import Trait
 from tui.engines.registry import ENGINES
-from tui.screens.panels.stages import stage_texts, stage_titles
+from tui.explain.stages import stage_texts, stage_titles
 from tui.screens.ring.key_lookup import _key_lookup_steps
 from tui.status.health.alarms import alarms
 from tui.status.health.cluster_state import cluster_state

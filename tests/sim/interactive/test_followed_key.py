@@ -18,10 +18,10 @@ from cluster.values.fault_actions import FaultAction, parse_fault
 from cluster.values.members import NodeId
 from cluster.values.steps import StepCommand
 from tests.tui.draw.every_screen import paint
+from tui.explain.followed import retained_traces
 from tui.fold.fold import fold
 from tui.offers.faults import split_offers
 from tui.scene import Scene
-from tui.screens.panels.followed import retained_traces
 from tui.sources.simulated_keys import build_key_replicas
 from tui.status.details.key_copies import KeyCopies, NodeCopy, key_copies
 from tui.status.details.key_detail import key_history

@@ -16,11 +16,11 @@ from cluster.sim.interactive.session import WATCHED, WatchSession, sample_evenly
 from cluster.sim.simulator import FAULT_SOURCE, START
 from cluster.values.fault_actions import FaultAction, parse_fault
 from tests.sim.interactive.test_session import play
+from tui.explain.ring_state import sides_in_order
 from tui.fold.fold import fold
 from tui.scene import Scene
 from tui.screens.members.screen import paint as paint_matrix
 from tui.screens.panels.matrix_groups import group_nodes_to_fit
-from tui.screens.panels.ring_state import sides_in_order
 from tui.screens.registry import paint_screen
 from tui.screens.ring.screen import paint as paint_ring
 from tui.status.health.verdict import verdict

@@ -19,7 +19,7 @@ from talk.stage.performance import RunningTalk
 from talk.stage.recorded import open_recording
 from talk.stage.simulated import SimulatedBackend
 from tests.talk.small_decks import GOOD, read
-from tui.screens.panels.followed import playing_trace_and_rows_played
+from tui.explain.followed import playing_trace_and_rows_played
 from tui.status.stories.sequence import sequence_diagram_of
 from tui.status.stories.story import operation_kind
 

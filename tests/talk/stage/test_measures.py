@@ -18,8 +18,8 @@ from talk.pictures.story.steps import ScriptedWrite
 from talk.stage.evidence import UNKNOWN, ClusterStats, FactStatistics
 from talk.stage.measures import MEASURES
 from tests.talk.stage import stories
-from tui.status.details.meaning import Meaning
-from tui.status.details.write_steps import Step
+from tui.explain.meaning import Meaning
+from tui.explain.write_steps import Step
 from tui.view.model import ClusterView
 
 EMPTY = ClusterStats(ClusterView(), SECOND, FactStatistics(ClusterView(), SECOND))

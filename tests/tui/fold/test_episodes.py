@@ -13,10 +13,10 @@ from cluster.sim.interactive.session import WatchSession
 from cluster.sim.simulator import START
 from cluster.values.fault_actions import parse_fault
 from cluster.values.members import NodeId
+from tui.explain.pictures import stage_picture
 from tui.fold.episodes.reports import with_reports
 from tui.fold.fold import fold
 from tui.recording.reader import Recording
-from tui.status.details.pictures import stage_picture
 from tui.view.episodes.log import EpisodeLog, PackedEpisode
 from tui.view.episodes.model import (
     REPORTS_PER_KIND_MAX,

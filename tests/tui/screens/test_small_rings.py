@@ -11,10 +11,10 @@ from tests.tui.screens.overview.simulated import SimulatedCluster, figures
 from tui.cli.text.ring import ring_json, ring_text
 from tui.cli.text.status import status_text
 from tui.cli.text.status_report import build_status
+from tui.explain.ring_state import ring_state
 from tui.names import ScreenName
 from tui.screens.glossary.figures import describe_partitions, describe_room_count
 from tui.screens.panels.cluster_picture.summary import failed_nodes
-from tui.screens.panels.ring_state import ring_state
 from tui.screens.registry import paint_screen
 from tui.status.details.incident_stages import incident_stages
 from tui.status.state.coverage import most_common_ring

@@ -13,9 +13,9 @@ from cluster.values.findings import Finding
 from tests.tui.truth.late_observer import LateObserver, Schedule
 from tui.draw.frame import Frame, style_by_id
 from tui.draw.themes import DARK
+from tui.explain.claims import check_guarantees
 from tui.fold.fold import fold
 from tui.scene import Scene
-from tui.screens.panels.claims import check_guarantees
 from tui.screens.panels.cluster_picture.summary import summarise_cluster
 from tui.screens.registry import PAINTERS, paint_screen
 from tui.status.health.findings import assess_health

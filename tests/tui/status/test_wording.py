@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 
 from tests.tui.status.scenarios import SCENARIOS
+from tui.explain.forecast import upcoming_events
 from tui.scene import Scene
-from tui.screens.panels.forecast import upcoming_events
 from tui.status.details.next_steps import full_finding_text
 from tui.status.health.alarms import alarms
 from tui.status.health.verdict import verdict

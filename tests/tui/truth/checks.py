@@ -17,16 +17,16 @@ from cluster.values.members import NodeId
 from tests.tui.truth.run import Run
 from tests.tui.truth.sides_checks import sides_match_links
 from tests.tui.truth.skip_checks import unneeded_stages
+from tui.explain.claims import NO_WRITE_LOST, check_guarantees
+from tui.explain.forecast import upcoming_events
+from tui.explain.ring_state import ring_state
+from tui.explain.stages import displayed_incident, recent_incident, stage_state
 from tui.footer import footer_actions
 from tui.keys import BY_ACTION, node_to_restart, undo_fault_command
 from tui.names import ScreenName
 from tui.scene import Scene
-from tui.screens.panels.claims import NO_WRITE_LOST, check_guarantees
 from tui.screens.panels.cluster_picture.summary import summarise_cluster
-from tui.screens.panels.forecast import upcoming_events
 from tui.screens.panels.members_table import summarize_members
-from tui.screens.panels.ring_state import ring_state
-from tui.screens.panels.stages import displayed_incident, recent_incident, stage_state
 from tui.screens.registry import paint_screen
 from tui.status.details.incident_stages import incident_stages
 from tui.status.health.findings import assess_health

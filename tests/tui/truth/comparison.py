@@ -23,13 +23,13 @@ from tests.tui.truth.headline_checks import (
 )
 from tests.tui.truth.outputs import Outputs, banner_of, node_regions
 from tui.draw.frame import Frame, style_by_id
+from tui.explain.pictures import stage_picture
+from tui.explain.stages import displayed_incident
 from tui.scene import has_stage_pictures
 from tui.screens.overview.pictured_nodes import snapshot_nodes
 from tui.screens.panels.parts import filtered_nodes
-from tui.screens.panels.stages import displayed_incident
 from tui.screens.recovery.stage_selection import drawn_stage_index
 from tui.status.details.incident_stages import incident_stages
-from tui.status.details.pictures import stage_picture
 from tui.status.health.findings import assess_health
 from tui.status.health.table import rule_for
 from tui.status.health.verdict import brief_verdict, verdict

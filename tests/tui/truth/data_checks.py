@@ -24,10 +24,10 @@ from tests.tui.truth.verdict_checks import (
     rejecting_sides,
     totals,
 )
-from tui.screens.panels.claims import NO_WRITE_LOST, check_guarantees
+from tui.explain.claims import NO_WRITE_LOST, check_guarantees
+from tui.explain.forecast import RECONNECTED, upcoming_events
+from tui.explain.stages import displayed_incident, stage_state
 from tui.screens.panels.cluster_picture.summary import summarise_cluster
-from tui.screens.panels.forecast import RECONNECTED, upcoming_events
-from tui.screens.panels.stages import displayed_incident, stage_state
 from tui.status.details.incident_stages import incident_stages
 from tui.status.health.cluster_state import cluster_state
 from tui.status.health.verdict import brief_verdict

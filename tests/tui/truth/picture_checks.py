@@ -20,19 +20,19 @@ from tests.tui.truth.picture_judge import RULES, Judge, are_names_of
 from tests.tui.truth.run import REPORT_US
 from tests.tui.truth.schedules import Schedule
 from tests.tui.truth.wiretap import WiretappedRun
+from tui.explain.caption import explain_moment
+from tui.explain.caption.moment import Caption
+from tui.explain.chapters import current_chapter
+from tui.explain.followed import followed_copies
+from tui.explain.meaning import Meaning
+from tui.explain.pictures import join_or_drain_picture, stage_picture
+from tui.explain.pictures.model import StagePicture
+from tui.explain.write_steps import Link, Step, shorter_forms
 from tui.scene import Scene
-from tui.screens.overview.chapters import current_chapter
 from tui.screens.overview.pictured_story import pictured_story
-from tui.screens.panels.followed import followed_copies
-from tui.status.details.caption import explain_moment
-from tui.status.details.caption.moment import Caption
 from tui.status.details.incident_stages import incident_stages
 from tui.status.details.key_copies import snapshot_copies
-from tui.status.details.meaning import Meaning
-from tui.status.details.pictures import join_or_drain_picture, stage_picture
-from tui.status.details.pictures.model import StagePicture
 from tui.status.details.short_values import shortened
-from tui.status.details.write_steps import Link, Step, shorter_forms
 from tui.status.stories.sequence import CLIENT
 from tui.view.episodes.model import episode_id_of
 

@@ -36,7 +36,7 @@ from cluster.store.ring import partition_of
 from cluster.values.members import NodeId
 from tests.tui.truth.run import REPORT_US
 from tests.tui.truth.wiretap import Call, Message, Wiretap, values_of
-from tui.status.details.meaning import Meaning
+from tui.explain.meaning import Meaning
 
 _PROBE_US: Final = 5 * SECOND
 _JOIN_US: Final = 3 * SECOND

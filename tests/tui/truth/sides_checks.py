@@ -8,8 +8,8 @@ from typing import Final
 from cluster.config import SECOND
 from cluster.values.members import NodeId
 from tests.tui.truth.run import Run
+from tui.explain.ring_state import ring_state
 from tui.scene import Scene
-from tui.screens.panels.ring_state import ring_state
 from tui.status.state.assessment import assess
 
 SETTLED_US: Final = 4 * SECOND

@@ -6,8 +6,8 @@ from collections.abc import Iterator
 
 from cluster.analysis.incidents.model import Incident, StageName
 from tests.tui.truth.run import Run, Truth
+from tui.explain.stages import displayed_incident
 from tui.scene import Scene
-from tui.screens.panels.stages import displayed_incident
 from tui.status.state.incident_accounts import incident_accounts
 
 

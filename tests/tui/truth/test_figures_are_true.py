@@ -25,9 +25,9 @@ from tests.tui.truth.figure_checks import (
 )
 from tests.tui.truth.figure_ledger import CLIENTS, CountedCluster
 from tests.tui.truth.late_observer import LateObserver, Schedule
+from tui.explain.followed import retained_traces
 from tui.scene import Scene, StageSelection
 from tui.screens.metrics.plot_contents import build_charts
-from tui.screens.panels.followed import retained_traces
 from tui.screens.registry import paint_screen
 
 SIZES = (120, 36), (80, 24), (200, 55)

@@ -14,12 +14,12 @@ from tests.tui.truth.scenarios import Scenario
 from tests.tui.truth.schedules import Schedule
 from tests.tui.truth.walk_checks import DashboardRun, drawn_stop
 from tui.draw.frame import Frame
+from tui.explain.background import OTHER_CLIENTS
 from tui.names import ScreenName
 from tui.offers.faults import SLOW_MS
 from tui.scene import Scene
 from tui.screens.chrome.verdict_bar import paint_health_summary
 from tui.screens.registry import paint_screen
-from tui.status.details.background import OTHER_CLIENTS
 from tui.status.health import rooms
 from tui.status.health.findings import assess_health
 from tui.status.health.rooms import check_rooms

@@ -11,9 +11,9 @@ from cluster.facts import Fact, HintsDelivered, PartitionFilled, TreeCompared
 from tests.tui.truth.delivery import Delivery, StreamedCluster
 from tests.tui.truth.late_observer import LateObserver, Schedule
 from tests.tui.truth.picture_checks import Mark, marks_of
+from tui.explain.followed import followed_copies
+from tui.explain.pictures import stage_picture
 from tui.screens.overview.pictured_story import pictured_story
-from tui.screens.panels.followed import followed_copies
-from tui.status.details.pictures import stage_picture
 from tui.status.state.incident_accounts import incident_accounts
 from tui.view.model import ClusterView
 

@@ -18,10 +18,10 @@ from tests.tui.truth.picture_checks import PictureCheck
 from tests.tui.truth.picture_judge import RULES, Judge
 from tests.tui.truth.scenarios import Scenario
 from tests.tui.truth.schedules import Schedule, draw_schedule
+from tui.explain.meaning import MarkKind, Meaning
+from tui.explain.pictures import stage_picture
 from tui.fold.episodes import recorder, reports
 from tui.screens.overview.screen import paint
-from tui.status.details.meaning import MarkKind, Meaning
-from tui.status.details.pictures import stage_picture
 
 RESTART = Schedule(Scenario(("kill n4", 7, "start n4", 3), operations_per_s=20))
 

@@ -21,8 +21,8 @@ from tests.tui.truth.delivery import StreamedCluster
 from tests.tui.truth.figure_ledger import CLIENTS, CountedCluster
 from tests.tui.truth.number_checks import WatchedCluster
 from tests.tui.truth.wiretap import Wiretap
+from tui.explain.pictures import stage_picture
 from tui.screens.registry import paint_screen
-from tui.status.details.pictures import stage_picture
 from tui.status.state.incident_accounts import incident_accounts, unresolved_incidents
 
 PEERS = ("n1", "n2", "n4", "n5")

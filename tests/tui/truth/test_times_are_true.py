@@ -12,14 +12,14 @@ from cluster.sim.interactive.manual_requests import ManualRequest
 from cluster.values.members import MemberState, NodeId
 from tests.tui.truth.delivery import StreamedCluster
 from tests.tui.truth.figure_ledger import CountedCluster
+from tui.explain.caption import explain_moment
+from tui.explain.claims import check_guarantees
+from tui.explain.followed import followed_copies
+from tui.explain.forecast import upcoming_events
+from tui.explain.pictures import stage_picture
+from tui.explain.pictures.model import StagePicture
 from tui.screens.overview.pictured_story import pictured_story
 from tui.screens.overview.screen import paint
-from tui.screens.panels.claims import check_guarantees
-from tui.screens.panels.followed import followed_copies
-from tui.screens.panels.forecast import upcoming_events
-from tui.status.details.caption import explain_moment
-from tui.status.details.pictures import stage_picture
-from tui.status.details.pictures.model import StagePicture
 from tui.status.stories.story import operation_result
 
 

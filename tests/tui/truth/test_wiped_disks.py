@@ -15,11 +15,11 @@ from tests.tui.truth.scenario_run import ScenarioRun
 from tests.tui.truth.scenarios import Scenario
 from tui.cli.cluster_queries import FailureHistory
 from tui.cli.text.incidents import build_incidents_document, incidents_text
+from tui.explain.claims import check_read_write_guarantees
+from tui.explain.forecast import upcoming_events
 from tui.fold.fold import fold
 from tui.names import ScreenName
 from tui.scene import Scene
-from tui.screens.panels.claims import check_read_write_guarantees
-from tui.screens.panels.forecast import upcoming_events
 from tui.screens.registry import paint_screen
 from tui.status.text.incident_summary import headline
 

@@ -20,14 +20,14 @@ from tui.dashboard.frame_widget import FrameView
 from tui.dashboard.options import DEFAULT_OPTIONS, DashboardOptions
 from tui.draw.panel import Box
 from tui.draw.themes import initial_appearance
+from tui.explain.caption.moment import Caption
+from tui.explain.followed import followed_copies
+from tui.explain.meaning import Meaning
+from tui.explain.write_steps import Step
 from tui.scene import Scene
 from tui.screens.overview.columns import lay_out_columns
 from tui.screens.overview.pictured_story import pictured_story
-from tui.screens.panels.followed import followed_copies
-from tui.status.details.caption.moment import Caption
 from tui.status.details.key_copies import NodeCopy
-from tui.status.details.meaning import Meaning
-from tui.status.details.write_steps import Step
 
 REPAIRS = ("followed hint", "followed copy", "followed repair")
 

@@ -22,6 +22,7 @@ from cluster.values.findings import UNRELIABLE_LINKS
 from tui.cli.text.layout import wrap_lines
 from tui.cli.text.pictures import WIDTH, stage_as_text, text_scene
 from tui.engines.grouping import group_pairs
+from tui.explain.pictures import stage_picture
 from tui.recording.failed_requests import FailureRun
 from tui.recording.history import (
     Impact,
@@ -34,7 +35,6 @@ from tui.recording.history import (
 from tui.recording.stage_moments import walked_stages
 from tui.recording.unstable_periods import UnstablePeriod, effects_text
 from tui.scene import has_stage_pictures
-from tui.status.details.pictures import stage_picture
 from tui.status.health.table import RANKS
 from tui.status.state.incident_accounts import account_of
 from tui.status.state.node_states import node_states

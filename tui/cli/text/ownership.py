@@ -16,8 +16,8 @@ from typing import Final
 from cluster.values.members import NodeId
 from cluster.values.snapshot import RingTable
 from tui.cli.text.layout import format_table
+from tui.explain.ring_state import ring_state, short_node_labels
 from tui.scene import Scene
-from tui.screens.panels.ring_state import ring_state, short_node_labels
 from tui.screens.panels.slice_table import BARS
 from tui.screens.panels.sliced_ring import ReplicaState, replica_symbol, sliced_ring
 from tui.view.text_width import text_width

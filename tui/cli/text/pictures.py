@@ -8,6 +8,12 @@ from tui.cli.text.ownership import ownership_table
 from tui.draw.frame import Frame
 from tui.draw.node_box import KEY_MARK
 from tui.draw.panel import Box
+from tui.explain.caption import explain_moment
+from tui.explain.caption.moment import Caption
+from tui.explain.followed import followed_copies
+from tui.explain.pictures.model import StagePicture
+from tui.explain.ring_state import highlighted_key_location, ring_state
+from tui.explain.write_steps import Step
 from tui.glyphs import GlyphSet
 from tui.scene import Scene
 from tui.screens.overview.cards import card_labels, paint_cards
@@ -18,14 +24,8 @@ from tui.screens.overview.lifelines import paint_lifelines, paint_steps
 from tui.screens.overview.pictured_story import PicturedStory, request_story
 from tui.screens.overview.stage_panel import cards_of, timed_rows
 from tui.screens.overview.step_rows import OPERATION_ROWS, fitted
-from tui.screens.panels.followed import followed_copies
-from tui.screens.panels.ring_state import highlighted_key_location, ring_state
 from tui.screens.panels.slice_table import paint_slice_table
-from tui.status.details.caption import explain_moment
-from tui.status.details.caption.moment import Caption
 from tui.status.details.key_copies import NO_COPIES, KeyCopies
-from tui.status.details.pictures.model import StagePicture
-from tui.status.details.write_steps import Step
 from tui.view.episodes.model import EpisodeId
 from tui.view.model import ClusterView
 

@@ -9,9 +9,9 @@ from tui.cli.text.layout import format_table, format_time
 from tui.cli.text.ownership import ownership_table
 from tui.cli.text.status import status_text
 from tui.cli.text.status_report import build_status
+from tui.explain.ring_state import ring_state
 from tui.glyphs import GlyphSet
 from tui.scene import Scene
-from tui.screens.panels.ring_state import ring_state
 from tui.status.state.incident_accounts import incident_accounts
 from tui.status.state.masters import architecture_of
 from tui.status.state.node_states import node_states

@@ -23,11 +23,11 @@ from tui.cli.text.pictures import (
     write_as_text,
 )
 from tui.cli.text.present import member_lines
+from tui.explain.caption.moment import Caption
+from tui.explain.pictures import join_or_drain_picture, stage_picture
 from tui.glyphs import SETS, GlyphSet, convert_for_glyph_set
 from tui.recording.stage_moments import walked_stages
-from tui.status.details.caption.moment import Caption
 from tui.status.details.key_copies import TEMPORARY
-from tui.status.details.pictures import join_or_drain_picture, stage_picture
 from tui.status.health.verdict import brief_verdict
 from tui.status.state.incident_accounts import IncidentAccount, incident_accounts
 from tui.status.text.incident_summary import fault_label

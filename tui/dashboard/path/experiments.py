@@ -10,8 +10,8 @@ from typing import Final, Literal
 from cluster.config import MS, HeldTimer
 from tui.dashboard.path.capabilities import Capabilities
 from tui.dashboard.path.situation import Situation
+from tui.explain.pictures.key_repairs import MECHANISMS
 from tui.names import Action, ScreenName
-from tui.status.details.pictures.key_repairs import MECHANISMS
 
 Operation = Literal[
     "kill", "start", "wipe", "split", "heal", "add", "write", "read", "release", "open", "compare"

@@ -7,9 +7,9 @@ from itertools import takewhile
 from cluster.config import HeldTimer
 from tui.dashboard.path.model import Step
 from tui.dashboard.path.progress import Progress, Run
+from tui.explain.forecast import upcoming_events
 from tui.offers.model import StartExperiment
 from tui.scene import PathLine, Scene
-from tui.screens.panels.forecast import upcoming_events
 from tui.status.state.assessment import assess
 from tui.view.format import joined
 

@@ -13,12 +13,12 @@ from msgspec.structs import replace
 
 from tui.draw.frame import ColourRole, Frame
 from tui.draw.panel import paint_badge
+from tui.explain.lasting import has_begun_rebalancing
 from tui.glyphs import SETS, Glyphs
 from tui.names import ScreenName
 from tui.scene import Scene
 from tui.screens.panels.links import status_line_links
 from tui.screens.panels.wrapping import wrap
-from tui.screens.recovery.lasting import has_begun_rebalancing
 from tui.status.health.cluster_state import cluster_state
 from tui.status.health.rooms import is_merging_after_heal
 from tui.status.health.rule import ClusterState

@@ -14,6 +14,14 @@ from typing import Final, NamedTuple
 from cluster.analysis.incidents.model import StageName
 from tui.draw.frame import Frame, NextColumn
 from tui.draw.panel import Box, first_fitting, fit, paint_panel, paste_with_click_targets
+from tui.explain.stages import (
+    fault_label,
+    last_join_or_drain_at,
+    recent_incident,
+    stage_state,
+    stage_symbol,
+    stage_titles,
+)
 from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.chrome.layout import body_box
@@ -24,14 +32,6 @@ from tui.screens.panels.event_list import (
     paint_event_rows,
 )
 from tui.screens.panels.parts import filtered_lines, hidden_rows_text, uses_rooms
-from tui.screens.panels.stages import (
-    fault_label,
-    last_join_or_drain_at,
-    recent_incident,
-    stage_state,
-    stage_symbol,
-    stage_titles,
-)
 from tui.status.state.incident_accounts import IncidentAccount, incident_accounts
 from tui.status.text.event_rows import EventRow, format_log_line, most_informative_rows
 from tui.status.text.older_failures import missing_history_texts

@@ -22,9 +22,9 @@ from typing import Final, NamedTuple
 from tui.draw.frame import CellStyle, Frame
 from tui.draw.node_box import paint_centred
 from tui.draw.panel import Box, dim_legend_entries, first_fitting, fit, paint_panel
+from tui.explain.fork_picture import ForkPicture, VersionCard
 from tui.scene import Scene, format_clock
 from tui.screens.panels.wrapping import wrap, wrap_items
-from tui.status.details.fork_picture import ForkPicture, VersionCard
 from tui.status.details.short_values import shortened
 from tui.view.text_width import text_width
 

@@ -15,8 +15,8 @@ from typing import Final
 
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, RemainingBox, first_fitting, fit, paint_panel
+from tui.explain.ring_state import node_labels, shorten
 from tui.scene import Scene
-from tui.screens.panels.ring_state import node_labels, shorten
 from tui.status.details.busiest_keys import rank_keys
 from tui.status.details.key_detail import KEY_TARGET
 from tui.status.state.system import engine_info

@@ -25,12 +25,12 @@ from tui.draw.panel import (
     fit,
     paint_panel,
 )
+from tui.explain.ring_state import ring_state
 from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.overview.cards import card_labels, paint_cards
 from tui.screens.overview.columns import ColumnLayout, lay_out_columns
 from tui.screens.overview.columns_panel import paint_walls
-from tui.screens.panels.ring_state import ring_state
 from tui.screens.panels.wrapping import wrap
 from tui.status.details.inspected_copies import (
     explain_version_vector,

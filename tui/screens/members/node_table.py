@@ -6,11 +6,11 @@ from typing import Final
 
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, paint_panel
+from tui.explain.ring_state import LABEL_WIDTH
 from tui.scene import Scene
 from tui.screens.overview.membership_panel import membership_status
 from tui.screens.panels.members_table import paint_table, summarize_members
 from tui.screens.panels.parts import filtered_nodes, hidden_rows_text
-from tui.screens.panels.ring_state import LABEL_WIDTH
 
 _FIXED_ROWS: Final = 3
 """Rows of the border and of the table's header."""

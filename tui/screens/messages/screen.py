@@ -9,6 +9,7 @@ from cluster.facts import (
 )
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, dim_legend_entries, fit, paint_panel, paste_with_click_targets
+from tui.explain.followed import find_own_read
 from tui.glyphs import SETS
 from tui.scene import Scene, format_clock
 from tui.screens.chrome.layout import body_box
@@ -27,7 +28,6 @@ from tui.screens.messages.true_scale import (
     symbol_colour_and_priority,
 )
 from tui.screens.observed.traffic import paint_traffic_screen
-from tui.screens.panels.followed import find_own_read
 from tui.status.stories.sequence import has_client_request
 from tui.status.stories.story import (
     CausalTrace,

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Final
 
+from tui.explain.stages import fault_label, scene_incident, stage_state, stage_titles
 from tui.scene import Scene, has_stage_pictures
-from tui.screens.panels.stages import fault_label, scene_incident, stage_state, stage_titles
 from tui.status.stories.story_list import TraceListEntry
 
 _ROLES: Final = {"finished": "good", "failed": "bad", "running": "warn"}

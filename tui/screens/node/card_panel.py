@@ -15,12 +15,12 @@ from cluster.values.members import UNKNOWN_ADDRESS
 from cluster.values.snapshot import PORT_LABEL, SHELL_LABEL
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, RemainingBox, first_fitting, paint_panel
+from tui.explain.followed import followed_copies
+from tui.explain.ring_state import ring_state, short_node_labels
 from tui.scene import Scene
 from tui.screens.node.data_panel import LabelledValue, paint_fields, storage_fields, wrap_fields
 from tui.screens.overview.cards import card_labels, paint_cards
 from tui.screens.overview.columns import Column, ColumnLayout
-from tui.screens.panels.followed import followed_copies
-from tui.screens.panels.ring_state import ring_state, short_node_labels
 from tui.status.state.agreement import is_live
 from tui.status.state.system import reports_metric
 from tui.view.format import age

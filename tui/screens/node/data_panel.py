@@ -13,8 +13,8 @@ from cluster.values.members import MemberState
 from cluster.values.snapshot import PORT_LABEL, SHELL_LABEL
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, fit, paint_panel
+from tui.explain.forecast import reported_config
 from tui.scene import Scene
-from tui.screens.panels.forecast import reported_config
 from tui.screens.panels.wrapping import wrap
 from tui.status.details.detail_labels import display_label
 from tui.status.details.node_detail import (

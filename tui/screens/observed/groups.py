@@ -7,11 +7,11 @@ from typing import Final
 from cluster.values.observed import GroupOpinion, ObservedGroup
 from tui.draw.frame import Frame, StyledSpan, StyledText
 from tui.draw.panel import Box, fit, paint_panel
+from tui.explain.ring_state import node_labels
 from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.observed.table import paint_paragraphs
 from tui.screens.panels.parts import node_name_colour
-from tui.screens.panels.ring_state import node_labels
 from tui.status.state.observed import group_agreement_text, member_state_in_group, nodes_of_group
 from tui.view.format import counted, joined, with_verb
 from tui.view.text_width import center, text_width

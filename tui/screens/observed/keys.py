@@ -8,6 +8,7 @@ from cluster.values.key_names import escape_key
 from cluster.values.observed import ObservedRing
 from tui.draw.frame import Frame, StyledSpan
 from tui.draw.panel import Box, paint_panel
+from tui.explain.ring_state import shorten
 from tui.scene import Scene
 from tui.screens.observed.nodes import paint_overview_panels
 from tui.screens.observed.picture import (
@@ -19,7 +20,6 @@ from tui.screens.observed.picture import (
 from tui.screens.observed.ranges import owners_text, paint_ranges_panel, range_colour
 from tui.screens.observed.ring_screen import LOOKUP_ROWS, paint_key_lookup
 from tui.screens.observed.table import Column, paint_paragraphs, paint_table
-from tui.screens.panels.ring_state import shorten
 from tui.status.state.observed import (
     invalid_key_reason,
     place_key,

@@ -20,6 +20,7 @@ from tui.draw.frame import Frame, StyledText, StyledVariants
 from tui.draw.node_box import KEY_MARK, NodeBadge, NodeBox
 from tui.draw.panel import Box, first_fitting, fit, paint_panel, paste_with_click_targets
 from tui.draw.ring_band import Arc, RingSegment, legend_swatch, segment_label_boxes
+from tui.explain.ring_state import node_initials, node_labels, ring_state, shorten
 from tui.glyphs import SETS
 from tui.names import ScreenName
 from tui.scene import Scene
@@ -51,7 +52,6 @@ from tui.screens.panels.cluster_picture.summary import (
     summarise_cluster,
 )
 from tui.screens.panels.outdated import degraded_label, outdated_status
-from tui.screens.panels.ring_state import node_initials, node_labels, ring_state, shorten
 from tui.screens.ring.band_panel import paint_band_panel
 from tui.status.state.observed import (
     NOT_INSPECTED,

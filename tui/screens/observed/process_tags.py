@@ -9,9 +9,9 @@ from cluster.values.members import NodeId
 from tui.draw.cluster_diagram import Arrow
 from tui.draw.frame import StyledText
 from tui.draw.node_box import KEY_MARK, NodeBadge
+from tui.explain.ring_state import ring_state, shorten
 from tui.scene import Scene
 from tui.screens.observed.following import displayed_story, followed_in
-from tui.screens.panels.ring_state import ring_state, shorten
 from tui.status.state.observed import list_named_processes
 from tui.status.state.process_ends import ends_since, is_responding
 from tui.status.stories.process_story import latest_fault_time

@@ -10,6 +10,7 @@ from cluster.values.observed import NamedProcess
 from tui.draw.frame import Frame, StyledSpan
 from tui.draw.node_box import KEY_MARK
 from tui.draw.panel import Box, dim_legend_entries, paint_panel
+from tui.explain.ring_state import node_labels
 from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.observed.ended import ended_panel_height, paint_ended_panel
@@ -21,7 +22,6 @@ from tui.screens.panels.parts import (
     node_name_colour,
     visible_names,
 )
-from tui.screens.panels.ring_state import node_labels
 from tui.status.state.observed import ProcessList, list_named_processes
 from tui.status.state.system import has_left
 from tui.view.format import counted

@@ -8,12 +8,12 @@ from cluster.analysis.incidents.model import IncidentStage
 from cluster.values.observed import NodeRecovery, ProcessMove, RecoveryStage, StageState
 from tui.draw.frame import Frame, StyledSpan, StyledText
 from tui.draw.panel import Box, paint_panel
+from tui.explain.stages import RECENT_US, is_total_outage
 from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.events.screen import paint_events_panel
 from tui.screens.observed.table import Column, paint_paragraphs, paint_table
 from tui.screens.panels.parts import matches_filter
-from tui.screens.panels.stages import RECENT_US, is_total_outage
 from tui.screens.panels.wrapping import wrap
 from tui.status.state.connection import observed_until
 from tui.status.state.incident_accounts import IncidentAccount

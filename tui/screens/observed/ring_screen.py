@@ -10,6 +10,7 @@ from cluster.values.members import NodeId, natural_sort_key
 from cluster.values.observed import ObservedRing, RingLayout
 from tui.draw.frame import Frame, StyledSpan
 from tui.draw.panel import Box, first_fitting, paint_panel
+from tui.explain.ring_state import node_labels, ring_state, shorten
 from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.observed.picture import (
@@ -24,7 +25,6 @@ from tui.screens.observed.ranges import paint_ranges_panel, range_colour
 from tui.screens.observed.table import Column, paint_paragraphs, paint_table
 from tui.screens.panels.cluster_picture.panel import DRAWING_MIN
 from tui.screens.panels.parts import names_around_selection, node_name_colour
-from tui.screens.panels.ring_state import node_labels, ring_state, shorten
 from tui.screens.panels.wrapping import wrap
 from tui.status.state.observed import (
     NOT_INSPECTED,

@@ -9,13 +9,13 @@ from cluster.values.members import NodeId, natural_sort_key
 from cluster.values.observed import LinkTraffic
 from tui.draw.frame import ColourRole, Frame, StyledSpan
 from tui.draw.panel import Box, paint_panel
+from tui.explain.ring_state import LABEL_WIDTH, node_labels
 from tui.glyphs import SETS
 from tui.names import ScreenName
 from tui.scene import Scene
 from tui.screens.observed.picture import is_diagram_worth_showing, paint_cluster_panel
 from tui.screens.observed.table import Column, paint_table
 from tui.screens.panels.parts import node_name_colour
-from tui.screens.panels.ring_state import LABEL_WIDTH, node_labels
 from tui.status.state.system import engine_info, traits_of
 from tui.view.format import counted, format_bytes, short_number
 from tui.view.text_width import clip

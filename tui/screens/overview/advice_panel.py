@@ -12,10 +12,10 @@ from typing import Final
 from cluster.values.findings import Finding
 from tui.draw.frame import Frame, StyledText
 from tui.draw.panel import Box, paint_panel
+from tui.explain.lasting import lasting_advice
 from tui.scene import Scene
 from tui.screens.overview.diagnosis_panel import needs_operator
 from tui.screens.panels.wrapping import wrap_step
-from tui.screens.recovery.lasting import lasting_advice
 from tui.status.details.advice_step import applicable_steps
 from tui.status.details.discards import discard_advice
 from tui.status.health.findings import assess_health

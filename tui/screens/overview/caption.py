@@ -8,8 +8,8 @@ from typing import Final
 
 from tui.draw.frame import Frame
 from tui.draw.panel import Box
+from tui.explain.caption.moment import Caption
 from tui.screens.panels.wrapping import wrap
-from tui.status.details.caption.moment import Caption
 from tui.view.text_width import text_width
 
 CAPTION_ROWS: Final = 2

@@ -7,10 +7,10 @@ from typing import Final, NamedTuple
 
 from cluster.values.members import NodeId
 from tui.draw.panel import Box
+from tui.explain.ring_state import fitting_node_labels, ring_state, short_node_labels
 from tui.scene import Scene
 from tui.screens.overview.pictured_nodes import PicturedNodes, present_nodes
 from tui.screens.panels.parts import filtered_nodes
-from tui.screens.panels.ring_state import fitting_node_labels, ring_state, short_node_labels
 from tui.view.text_width import text_width
 
 PITCH_MIN: Final = 8

@@ -21,6 +21,7 @@ from msgspec.structs import replace
 
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, paste_with_click_targets
+from tui.explain.ring_state import highlighted_key_location, ring_state
 from tui.scene import LABEL_WIDTH, Scene
 from tui.screens.events.screen import paint_events_panel
 from tui.screens.overview.advice_panel import (
@@ -45,7 +46,6 @@ from tui.screens.overview.diagnosis_panel import (
 from tui.screens.overview.pictured_story import drawn_location
 from tui.screens.overview.ring_panel import paint_owners_panel
 from tui.screens.panels.ownership import paint_ownership_panel, paint_quiet_ownership
-from tui.screens.panels.ring_state import highlighted_key_location, ring_state
 from tui.screens.recovery.panel import paint_recovery_panel, recovery_panel_height
 from tui.screens.recovery.strip import TWO_LINES_ROWS
 from tui.screens.ring.band_panel import draw_slices_panel, paint_band_panel

@@ -15,6 +15,8 @@ from msgspec.structs import replace
 from cluster.values.findings import Finding
 from tui.draw.frame import ColourRole, Frame, HitTarget, ScreenLink, StyledSpan, StyledText
 from tui.draw.panel import Box, first_fitting, fit, paint_panel
+from tui.explain.forecast import upcoming_events
+from tui.explain.ring_state import short_node_labels
 from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.chrome.layout import body_box
@@ -23,11 +25,9 @@ from tui.screens.observed.picture import (
     is_diagram_worth_showing,
     ring_status_label,
 )
-from tui.screens.panels.forecast import upcoming_events
 from tui.screens.panels.links import link_for_finding
 from tui.screens.panels.members_table import node_details
 from tui.screens.panels.parts import filtered_nodes
-from tui.screens.panels.ring_state import short_node_labels
 from tui.screens.panels.wrapping import wrap_step
 from tui.screens.sheets.sheet import paint_scrolling_popup, wrap_styled
 from tui.status.details.advice import advice_steps, operator_advice

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 
 from tui.draw.frame import CellStyle, Frame, intern_style
 from tui.draw.panel import Box, first_fitting, fit
+from tui.explain.write_steps import Step, has_client
 from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.messages.sequence_diagram import highlight_box
@@ -19,7 +20,6 @@ from tui.screens.overview.step_labels import (
     spans_of,
 )
 from tui.screens.overview.step_rows import BLANK
-from tui.status.details.write_steps import Step, has_client
 from tui.status.stories.sequence import CLIENT
 from tui.status.stories.sequence_row import UNFINISHED_HEADS
 from tui.view.text_width import text_width

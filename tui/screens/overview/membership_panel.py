@@ -13,11 +13,12 @@ from typing import Final
 from cluster.values.members import NodeId
 from tui.draw.frame import Frame, NextColumn, ScreenLink, StyledSpan, StyledText, StyledVariants
 from tui.draw.panel import Box, first_fitting, paint_panel
+from tui.explain.claims import check_read_write_guarantees
+from tui.explain.ring_state import LABEL_WIDTH, sides_in_order
 from tui.glyphs import SETS
 from tui.names import ScreenName
 from tui.scene import Scene
 from tui.screens.observed.process_tags import name_counts
-from tui.screens.panels.claims import check_read_write_guarantees
 from tui.screens.panels.members_table import (
     MemberRows,
     current_master_cell,
@@ -29,7 +30,6 @@ from tui.screens.panels.members_table import (
     summarize_members,
 )
 from tui.screens.panels.parts import filtered_nodes, hidden_rows_text, paint_master_symbol
-from tui.screens.panels.ring_state import LABEL_WIDTH, sides_in_order
 from tui.status.state.agreement import is_live, member_agreement
 from tui.status.state.connection import is_disconnected
 from tui.status.state.node_states import node_states

@@ -8,6 +8,10 @@ from typing import Final
 from cluster.analysis.incidents.model import StageName
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, first_fitting
+from tui.explain.followed import followed_copies, highlighted_key
+from tui.explain.pictures import stage_picture
+from tui.explain.pictures.model import StagePicture
+from tui.explain.write_steps import Step
 from tui.scene import Scene
 from tui.screens.overview.caption import caption_lines, paint_caption
 from tui.screens.overview.cards import card_labels, paint_cards
@@ -24,12 +28,8 @@ from tui.screens.overview.pictured_nodes import (
 )
 from tui.screens.overview.pictured_story import PicturedStory
 from tui.screens.overview.step_rows import fitted, most_detailed, spread
-from tui.screens.panels.followed import followed_copies, highlighted_key
 from tui.status.details.incident_stages import incident_stages
 from tui.status.details.key_copies import NO_COPIES, KeyCopies, snapshot_copies
-from tui.status.details.pictures import stage_picture
-from tui.status.details.pictures.model import StagePicture
-from tui.status.details.write_steps import Step
 from tui.status.state.incident_accounts import IncidentAccount
 
 _WIDTH_MIN: Final = 20

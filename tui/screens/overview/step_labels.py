@@ -15,8 +15,8 @@ from typing import Final, NamedTuple
 
 from tui.draw.frame import CellStyle
 from tui.draw.panel import first_fitting, fit
+from tui.explain.write_steps import Link, Remark, Step
 from tui.screens.overview.columns import Column, ColumnLayout
-from tui.status.details.write_steps import Link, Remark, Step
 from tui.status.stories.sequence import CLIENT
 from tui.view.format import counted
 from tui.view.text_width import text_width

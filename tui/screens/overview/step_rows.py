@@ -5,20 +5,20 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from tui.screens.overview.columns import ColumnLayout
-from tui.screens.overview.step_labels import (
-    is_hint_arrow,
-    remark_label,
-    spans_of,
-    with_remark_on_arrow,
-)
-from tui.status.details.write_steps import (
+from tui.explain.write_steps import (
     Remark,
     Step,
     has_client,
     is_counted_copy,
     most_important,
     shorter_forms,
+)
+from tui.screens.overview.columns import ColumnLayout
+from tui.screens.overview.step_labels import (
+    is_hint_arrow,
+    remark_label,
+    spans_of,
+    with_remark_on_arrow,
 )
 from tui.view.format import with_labels
 

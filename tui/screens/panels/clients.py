@@ -26,9 +26,9 @@ from tui.draw.outcome_strip import (
     paint_fault_markers,
 )
 from tui.draw.panel import Box, TextVariants, paint_panel
+from tui.explain.ring_state import node_labels
 from tui.glyphs import SETS
 from tui.scene import Scene
-from tui.screens.panels.ring_state import node_labels
 from tui.status.health.findings import assess_health
 from tui.status.state.assessment import assess
 from tui.status.state.client_writes import audit_gap, describe_state, failed_write_counts

@@ -8,12 +8,12 @@ from typing import Final, NamedTuple
 from cluster.values.members import MemberState, NodeId
 from tui.draw.frame import Frame, StyledText, StyledVariants
 from tui.draw.panel import Box, first_fitting, fit, paint_panel
+from tui.explain.ring_state import sides_in_order
 from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.panels.matrix_groups import paint_grouped_matrix
 from tui.screens.panels.members_table import current_master_cell
 from tui.screens.panels.parts import node_name_colour, paint_master_symbol, state_glyph
-from tui.screens.panels.ring_state import sides_in_order
 from tui.status.state.agreement import MemberViews, disagrees_with_majority, member_agreement
 from tui.status.state.coverage import has_left
 from tui.status.state.masters import architecture_of

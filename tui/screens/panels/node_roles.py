@@ -5,14 +5,14 @@ from __future__ import annotations
 from cluster.values.members import MemberState, NodeId
 from tui.draw.frame import Frame, StyledVariants
 from tui.draw.panel import Box, first_fitting, paint_panel
-from tui.scene import Scene
-from tui.screens.panels.ring_state import (
+from tui.explain.ring_state import (
     choose_visible_nodes,
     has_masters,
     master_role_name,
     node_labels,
     ring_state,
 )
+from tui.scene import Scene
 from tui.status.state.agreement import is_live
 from tui.view.format import counted, joined
 from tui.view.model import NodeView

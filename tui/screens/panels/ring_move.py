@@ -6,8 +6,8 @@ move between old nodes, and only the Ring tab's explanation of the join counts t
 
 from __future__ import annotations
 
+from tui.explain.ring_state import ring_state, short_node_labels
 from tui.scene import Scene
-from tui.screens.panels.ring_state import ring_state, short_node_labels
 from tui.status.state.placement import RingDiff
 from tui.view.format import joined, with_labels, with_verb
 

@@ -14,14 +14,14 @@ from cluster.values.snapshot import RingTable
 from tui.draw.frame import CellStyle, Frame, StyledText
 from tui.draw.node_box import KEY_MARK
 from tui.draw.panel import INVERTED, Box, RemainingBox, first_fitting, paint_panel
-from tui.scene import Scene
-from tui.screens.panels.parts import paint_wall_row
-from tui.screens.panels.ring_move import move_texts
-from tui.screens.panels.ring_state import (
+from tui.explain.ring_state import (
     choose_rows_by_side,
     ring_state,
     short_node_labels,
 )
+from tui.scene import Scene
+from tui.screens.panels.parts import paint_wall_row
+from tui.screens.panels.ring_move import move_texts
 from tui.screens.panels.sliced_ring import (
     REPLICA_ROLES,
     ReplicaState,

@@ -6,13 +6,13 @@ from typing import Final, Literal, NamedTuple
 
 from cluster.values.members import NodeId
 from cluster.values.snapshot import RingTable
-from tui.glyphs import SETS, GlyphSet
-from tui.scene import Scene
-from tui.screens.panels.cluster_picture.ring_status import lagging_nodes
-from tui.screens.panels.ring_state import (
+from tui.explain.ring_state import (
     owners_on_other_netsplit_sides,
     ring_state,
 )
+from tui.glyphs import SETS, GlyphSet
+from tui.scene import Scene
+from tui.screens.panels.cluster_picture.ring_status import lagging_nodes
 from tui.status.state.placement import RingDiff, locate_partition
 from tui.view.memo import IdentityCache
 

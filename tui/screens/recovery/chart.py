@@ -15,6 +15,15 @@ from tui.draw.axis import TICK_SPACING, TimeAxis, paint_ticks, tick_columns
 from tui.draw.frame import Frame, ScreenLink
 from tui.draw.panel import INVERTED, Box, OmittedCount, first_fitting, fit
 from tui.draw.sparkline import sparkline_text
+from tui.explain.stages import (
+    ended_before_first_poll,
+    remaining_replicas,
+    stage_state,
+    stage_symbol,
+    stage_texts,
+    stage_titles,
+)
+from tui.explain.stages import format_stage_duration as stage_duration
 from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.observed.recovery import (
@@ -24,15 +33,6 @@ from tui.screens.observed.recovery import (
     merge_in_recovery_stages,
     stage_state_symbol,
 )
-from tui.screens.panels.stages import (
-    ended_before_first_poll,
-    remaining_replicas,
-    stage_state,
-    stage_symbol,
-    stage_texts,
-    stage_titles,
-)
-from tui.screens.panels.stages import format_stage_duration as stage_duration
 from tui.screens.panels.wrapping import fit_sentence
 from tui.screens.recovery.details import (
     describe_stage_status,

@@ -7,12 +7,12 @@ from typing import Final
 from cluster.analysis.incidents.model import IncidentStage
 from tui.draw.frame import Frame, StyledText
 from tui.draw.panel import Box, dim_legend_entries, paint_panel
+from tui.explain.stages import (
+    fault_label,
+)
 from tui.scene import Scene, format_clock
 from tui.screens.chrome.footer import format_key_label
 from tui.screens.observed.recovery import find_recovery
-from tui.screens.panels.stages import (
-    fault_label,
-)
 from tui.screens.recovery.chart import paint_chart
 from tui.status.state.incident_accounts import IncidentAccount
 from tui.status.state.system import poll_interval_us

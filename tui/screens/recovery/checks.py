@@ -7,13 +7,13 @@ from typing import Final
 
 from tui.draw.frame import Frame, StyledText
 from tui.draw.panel import Box, paint_panel
-from tui.glyphs import SETS
-from tui.scene import Scene
-from tui.screens.panels.claims import (
+from tui.explain.claims import (
     GuaranteeResult,
     audit_result,
     check_guarantees,
 )
+from tui.glyphs import SETS
+from tui.scene import Scene
 from tui.screens.panels.wrapping import wrap
 from tui.screens.recovery.sides import paint_lines
 from tui.status.state.assessment import assess

@@ -6,9 +6,9 @@ from typing import Final
 
 from cluster.analysis.incidents.model import IncidentStage
 from tui.draw.frame import StyledVariants
+from tui.explain.ring_state import master_role_name
+from tui.explain.stages import remaining_replicas, suggest_remedy
 from tui.scene import Scene
-from tui.screens.panels.ring_state import master_role_name
-from tui.screens.panels.stages import remaining_replicas, suggest_remedy
 from tui.status.state.agreement import DEAD, REMOVED, member_agreement
 from tui.status.state.assessment import assess
 from tui.status.state.incident_accounts import (

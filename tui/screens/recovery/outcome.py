@@ -7,14 +7,14 @@ from typing import Final
 from cluster.analysis.incidents.model import IncidentStage
 from tui.draw.frame import Frame, ScreenLink, StyledSpan, StyledText, StyledVariants
 from tui.draw.panel import Box, paint_panel
-from tui.scene import Scene, format_clock
-from tui.screens.panels.claims import GuaranteeResult
-from tui.screens.panels.stages import (
+from tui.explain.claims import GuaranteeResult
+from tui.explain.stages import (
     current_stage_index,
     fault_label,
     stage_explanation,
     stage_titles,
 )
+from tui.scene import Scene, format_clock
 from tui.screens.panels.wrapping import fit_sentence, wrap
 from tui.screens.recovery.checks import displayed_checks
 from tui.screens.recovery.sides import paint_lines

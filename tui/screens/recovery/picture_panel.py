@@ -7,15 +7,15 @@ from typing import Final
 from cluster.analysis.incidents.model import IncidentStage
 from tui.draw.frame import Button, Frame, StyledSpan, StyledText
 from tui.draw.panel import Box, first_fitting, paint_panel
-from tui.names import Action
-from tui.scene import Scene
-from tui.screens.chrome.footer import format_key_label
-from tui.screens.overview.stage_panel import paint_stage_picture
-from tui.screens.panels.stages import (
+from tui.explain.stages import (
     stage_explanation,
     stage_texts,
     stage_titles,
 )
+from tui.names import Action
+from tui.scene import Scene
+from tui.screens.chrome.footer import format_key_label
+from tui.screens.overview.stage_panel import paint_stage_picture
 from tui.screens.recovery.details import describe_stage_status
 from tui.screens.recovery.outcome import INTRODUCTION, paint_paragraphs
 from tui.screens.recovery.stage_selection import drawn_stage_index, selected_stage_index

@@ -13,14 +13,14 @@ from typing import Final
 from cluster.analysis.incidents.model import IncidentStage
 from tui.draw.frame import Frame, StyledVariants
 from tui.draw.panel import Box, paint_panel
+from tui.explain.forecast import upcoming_events
+from tui.explain.stages import displayed_incident, incident_unless_superseded, stage_titles
 from tui.scene import Scene, has_stage_pictures
 from tui.screens.chrome.layout import body_box
 from tui.screens.chrome.painter import paint_chrome
 from tui.screens.observed.picture import is_diagram_worth_showing, paint_cluster_panel
 from tui.screens.observed.recovery import find_recovery, paint_external_recovery
 from tui.screens.panels.clients import clients_panel_height, paint_clients_panel
-from tui.screens.panels.forecast import upcoming_events
-from tui.screens.panels.stages import displayed_incident, incident_unless_superseded, stage_titles
 from tui.screens.panels.wrapping import fit_sentence
 from tui.screens.recovery.chart_panel import paint_chart_panel
 from tui.screens.recovery.checks import checks_legend, displayed_checks, paint_checks_panel

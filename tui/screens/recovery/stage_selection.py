@@ -9,8 +9,8 @@ from msgspec.structs import replace
 from cluster.analysis.incidents.model import ALL_STAGES, IncidentStage, StageName
 from cluster.config import SECOND
 from tui.draw.frame import ScreenLink
+from tui.explain.stages import current_stage_index, displayed_incident
 from tui.scene import Scene, StageSelection
-from tui.screens.panels.stages import current_stage_index, displayed_incident
 from tui.status.details.incident_stages import incident_stages
 from tui.status.state.incident_accounts import IncidentAccount
 from tui.status.stories.story_selection import STORY_TARGET, TraceSelection, apply_trace_click

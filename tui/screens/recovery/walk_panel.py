@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from tui.draw.frame import Frame, StyledText
 from tui.draw.panel import Box, first_fitting, paint_panel
+from tui.explain.followed import highlighted_key
+from tui.explain.forecast import upcoming_events
+from tui.explain.lasting import has_poor_links
+from tui.explain.pictures import stage_picture
+from tui.explain.stages import fault_label, stage_titles
 from tui.scene import Scene, WalkStop, can_walk
-from tui.screens.panels.followed import highlighted_key
-from tui.screens.panels.forecast import upcoming_events
-from tui.screens.panels.stages import fault_label, stage_titles
-from tui.screens.recovery.lasting import has_poor_links
 from tui.screens.recovery.strip import paint_strip
-from tui.status.details.pictures import stage_picture
 from tui.status.state.incident_accounts import IncidentAccount
 from tui.status.text.incident_summary import time_since_failure
 

@@ -11,10 +11,10 @@ from typing import Final
 
 from tui.draw.frame import Frame, StyledText
 from tui.draw.panel import Box, TextVariants, first_fitting
+from tui.explain.ring_state import marked_location, ring_state
 from tui.names import TAB_DIGITS
 from tui.scene import Scene
 from tui.screens.chrome.layout import body_box
-from tui.screens.panels.ring_state import marked_location, ring_state
 from tui.screens.ring.join_panel import fits_join_panel, paint_join_panel
 from tui.screens.ring.key_lookup import has_warning
 from tui.screens.ring.layout import RingLayout, ring_layout

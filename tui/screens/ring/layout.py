@@ -7,9 +7,9 @@ from __future__ import annotations
 from typing import Final, NamedTuple
 
 from tui.draw.panel import Box
+from tui.explain.ring_state import ring_state
 from tui.scene import ON_STAGE, Scene
 from tui.screens.panels.ownership import ownership_panel_size
-from tui.screens.panels.ring_state import ring_state
 
 _TWO_COLUMNS: Final = 72
 """Width from which the key lookup fits beside the picture."""

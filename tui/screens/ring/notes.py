@@ -6,8 +6,8 @@ from cluster.values.members import natural_sort_key
 from cluster.values.snapshot import MOVES_PREFIX, RingTable, TransferRow
 from tui.draw.frame import Frame, StyledSpan
 from tui.draw.panel import Box, first_fitting
+from tui.explain.ring_state import ring_state
 from tui.scene import Scene
-from tui.screens.panels.ring_state import ring_state
 from tui.screens.panels.wrapping import wrap
 from tui.screens.ring.join_panel import paint_join_result
 from tui.status.details.detail_labels import display_label

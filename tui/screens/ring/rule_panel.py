@@ -8,8 +8,8 @@ from cluster.values.key_names import escape_key
 from tui.draw.frame import Frame, StyledText
 from tui.draw.node_box import KEY_MARK
 from tui.draw.panel import Box, first_fitting, paint_badge, paint_panel
+from tui.explain.ring_state import marked_location, ring_state, shorten
 from tui.scene import Scene
-from tui.screens.panels.ring_state import marked_location, ring_state, shorten
 from tui.screens.panels.score_bars import paint_score_bars, rows_for_winners
 from tui.screens.panels.wrapping import wrap
 from tui.screens.ring.key_lookup import has_warning

@@ -12,6 +12,7 @@ from typing import Final
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, first_fitting
 from tui.draw.ring_band import legend_swatch
+from tui.explain.ring_state import highlighted_location, marked_location, ring_state
 from tui.scene import Scene
 from tui.screens.chrome.layout import body_box
 from tui.screens.chrome.painter import paint_chrome
@@ -26,7 +27,6 @@ from tui.screens.panels.cluster_picture.panel import (
 from tui.screens.panels.cluster_picture.summary import ClusterSummary, summarise_cluster
 from tui.screens.panels.node_roles import paint_roles_panel
 from tui.screens.panels.ownership import paint_ownership
-from tui.screens.panels.ring_state import highlighted_location, marked_location, ring_state
 from tui.screens.ring.band_panel import paint_band_panel
 from tui.screens.ring.explanations import paint_explanations, scores_offer
 from tui.screens.ring.join_panel import fits_whole_join_result

@@ -15,10 +15,10 @@ from typing import Final, NamedTuple
 from cluster.values.members import NodeId
 from tui.draw.frame import ColourRole, StyledText
 from tui.draw.node_box import Condition
+from tui.explain.ring_state import ring_state
 from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.panels.outdated import OWNERSHIP_ROLES
-from tui.screens.panels.ring_state import ring_state
 from tui.screens.panels.slice_table import BARS
 from tui.status.state.assessment import NO_PARTITIONS, assess
 from tui.status.state.placement import RingDiff

@@ -17,14 +17,14 @@ from tui.draw.node_box import KEY_MARK
 from tui.draw.panel import INVERTED, first_fitting
 from tui.draw.ring_band import RingGeometry
 from tui.draw.ring_slices import Slice, SliceRow, SliceText, draw_slices
-from tui.glyphs import SETS
-from tui.scene import Scene
-from tui.screens.panels.cluster_picture.summary import ClusterSummary
-from tui.screens.panels.ring_state import (
+from tui.explain.ring_state import (
     ring_state,
     short_node_labels,
     shorten,
 )
+from tui.glyphs import SETS
+from tui.scene import Scene
+from tui.screens.panels.cluster_picture.summary import ClusterSummary
 from tui.screens.panels.sliced_ring import (
     REPLICA_ROLES,
     ReplicaState,

@@ -3,8 +3,7 @@
 Invariants
 ----------
 
-- `key_copies` compares what each node stores for the followed key. `fork_picture` alone decides
-  whether its siblings can be drawn as a fork, and uses only records that were observed.
+- `key_copies` compares what each node stores for the followed key.
 - A message to a running node whose reports are missing has an unknown end. It is never drawn as
   lost.
 """

@@ -9,8 +9,8 @@ import pytest
 from masterless_addons.systems.etcd.client import METRICS
 from tests.addons.systems.etcd import scenarios
 from tests.addons.systems.etcd.recorded import Recorded
+from tui.explain.stages import fault_label
 from tui.screens.observed.picture import is_diagram_worth_showing
-from tui.screens.panels.stages import fault_label
 from tui.screens.registry import paint_screen
 from tui.status.state.incident_accounts import incident_stage_names
 from tui.status.text.incident_summary import headline

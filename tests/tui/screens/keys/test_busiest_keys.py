@@ -13,8 +13,8 @@ from cluster.config import MS, SECOND
 from cluster.messages import GetRequest, PutRequest
 from tests.tui.screens.overview.simulated import SimulatedCluster
 from tui.dashboard.key_inspector import CHOOSING_US, KeyInspector
+from tui.explain.followed import is_trace_of_key
 from tui.screens.keys.screen import paint
-from tui.screens.panels.followed import is_trace_of_key
 from tui.status.details.busiest_keys import rank_keys
 from tui.status.details.key_detail import KEY_TARGET
 from tui.status.stories.story import TraceFilter, build_trace, trace_roots

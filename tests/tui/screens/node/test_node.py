@@ -38,11 +38,11 @@ from tests.tui.story import (
 )
 from tui.compat.texts import format_ranges
 from tui.draw.frame import Frame
+from tui.explain.followed import followed_copies
 from tui.fold.fold import fold
 from tui.fold.nodes import apply_fault_healed, apply_fault_injected
 from tui.scene import Scene
 from tui.screens.node.screen import node_events, paint
-from tui.screens.panels.followed import followed_copies
 from tui.status.details.node_detail import (
     link_traffic,
     partitions_by_replica_rank,

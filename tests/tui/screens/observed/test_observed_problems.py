@@ -14,8 +14,8 @@ from cluster.values.members import MemberState, NodeId
 from cluster.values.observed import RecoveryStage
 from tests.tui.observed_cluster import NAMES, A, B, C, D, ObservedCluster, even_layout
 from tui.engines.poll import PolledState
+from tui.explain.forecast import upcoming_events
 from tui.names import ScreenName
-from tui.screens.panels.forecast import upcoming_events
 from tui.screens.panels.links import FIGURE
 from tui.screens.panels.wrapping import fit_sentence
 from tui.screens.registry import PAINTERS, paint_screen

@@ -9,11 +9,11 @@ from typing import Any, NamedTuple
 from unittest.mock import patch
 
 from tui.draw.frame import Frame
+from tui.explain.write_steps import Step
 from tui.screens.overview import columns_panel, stage_panel
 from tui.screens.overview.chapter_story import Section
 from tui.screens.overview.columns import ColumnLayout
 from tui.screens.overview.lifelines import paint_steps
-from tui.status.details.write_steps import Step
 from tui.status.stories.message_wording import ordinal
 from tui.status.stories.sequence import CLIENT
 from tui.view.memo import IdentityCache

@@ -13,11 +13,11 @@ from cluster.sim.interactive.manual_requests import ManualRequest
 from cluster.values.members import NodeId
 from tests.tui.screens.overview.simulated import SimulatedCluster
 from tests.tui.truth.scenarios import ARCHITECTURES, COMMANDS
+from tui.explain.caption import explain_moment
+from tui.explain.caption.moment import Caption
+from tui.explain.followed import followed_copies
 from tui.screens.overview.pictured_story import pictured_story
 from tui.screens.overview.screen import paint
-from tui.screens.panels.followed import followed_copies
-from tui.status.details.caption import explain_moment
-from tui.status.details.caption.moment import Caption
 from tui.terms import look_up
 
 pytestmark = pytest.mark.slow

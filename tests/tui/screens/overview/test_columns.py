@@ -17,13 +17,13 @@ from tests.tui.screens.overview.simulated import SimulatedCluster, card_regions,
 from tests.tui.truth.owner_checks import BAR, panel_text
 from tui.draw.frame import Frame, style_by_id
 from tui.draw.panel import Box
+from tui.explain.caption import explain_moment
+from tui.explain.followed import diagram_with_values, followed_copies, retained_traces
+from tui.explain.write_steps import steps_of
 from tui.glyphs import ascii_only
 from tui.scene import Scene
 from tui.screens.overview.columns import lay_out_columns
 from tui.screens.overview.screen import paint
-from tui.screens.panels.followed import diagram_with_values, followed_copies, retained_traces
-from tui.status.details.caption import explain_moment
-from tui.status.details.write_steps import steps_of
 from tui.status.stories.story_playback import ROW_US
 from tui.view.followed_key import FollowedKey, ObservedCopy
 from tui.view.text_width import text_width

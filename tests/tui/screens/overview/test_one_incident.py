@@ -9,13 +9,13 @@ from cluster.analysis.incidents.model import STAGES, Incident, IncidentStage
 from cluster.config import SECOND
 from tests.tui.screens.overview.simulated import SimulatedCluster
 from tests.tui.story import DEAD, story
+from tui.explain.chapters import current_chapter
+from tui.explain.stages import recent_incident
 from tui.fold.fold import fold
 from tui.scene import Scene
 from tui.screens.events.stage_groups import without_other_incidents
-from tui.screens.overview.chapters import current_chapter
 from tui.screens.overview.screen import paint
 from tui.screens.panels.event_list import merged_event_rows
-from tui.screens.panels.stages import recent_incident
 from tui.status.health.findings import assess_health
 from tui.view.model import ClusterView
 

@@ -19,6 +19,8 @@ from tests.tui.screens.overview.simulated import InspectedCluster, SimulatedClus
 from tests.tui.story import DEAD
 from tests.tui.truth.late_observer import LateObserver, Schedule
 from tests.tui.truth.owner_checks import panel_text
+from tui.explain.followed import followed_copies
+from tui.explain.write_steps import is_counted_copy
 from tui.scene import Scene
 from tui.screens.events.stage_groups import without_other_incidents
 from tui.screens.overview.diagnosis_panel import paint_diagnosis_sheet
@@ -26,10 +28,8 @@ from tui.screens.overview.pictured_story import PicturedStory, pictured_story
 from tui.screens.overview.screen import paint
 from tui.screens.overview.step_rows import BLANK
 from tui.screens.panels.event_list import merged_event_rows
-from tui.screens.panels.followed import followed_copies
 from tui.screens.registry import paint_screen
 from tui.status.details.advice import operator_advice
-from tui.status.details.write_steps import is_counted_copy
 from tui.status.health.verdict import brief_verdict
 from tui.status.state.incident_accounts import incident_accounts
 from tui.status.stories.sequence import operation_label_variants

@@ -14,11 +14,11 @@ from tests.tui.screens.overview.layout_checks import STAGE_TIME
 from tests.tui.screens.overview.simulated import SimulatedCluster, card_regions
 from tests.tui.truth.scenarios import Scenario
 from tests.tui.truth.schedules import Schedule, ScheduleRun, draw_schedule
+from tui.explain.followed import followed_copies
+from tui.explain.ring_state import ring_state
 from tui.scene import Scene
 from tui.screens.overview.pictured_story import pictured_story
 from tui.screens.overview.screen import paint
-from tui.screens.panels.followed import followed_copies
-from tui.screens.panels.ring_state import ring_state
 
 pytestmark = pytest.mark.slow
 

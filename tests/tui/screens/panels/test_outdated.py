@@ -10,10 +10,10 @@ from tests.tui.observed_cluster import ObservedCluster
 from tests.tui.screens.ring_scenes import redis
 from tui.draw.frame import Frame
 from tui.draw.panel import Box
+from tui.explain.ring_state import ring_state
 from tui.scene import Scene
 from tui.screens.observed.picture import paint_cluster_panel
 from tui.screens.panels.cluster_picture.summary import summarise_cluster
-from tui.screens.panels.ring_state import ring_state
 
 
 def polled(*, has_rings):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tui.screens.panels.ring_state import shorten
+from tui.explain.ring_state import shorten
 from tui.screens.panels.wrapping import fit_sentence, wrap, wrap_words
 from tui.view.text_width import text_width
 

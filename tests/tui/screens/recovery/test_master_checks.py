@@ -10,10 +10,10 @@ from cluster.facts import WorkloadCounted
 from cluster.sim.faults import TimedFault
 from tests.tui.status import mastered
 from tests.tui.truth.run import Run, setup_of
+from tui.explain.claims import NO_WRITE_LOST, check_guarantees
+from tui.explain.forecast import upcoming_events
 from tui.fold.fold import fold
 from tui.scene import Scene
-from tui.screens.panels.claims import NO_WRITE_LOST, check_guarantees
-from tui.screens.panels.forecast import upcoming_events
 from tui.screens.registry import paint_screen
 from tui.status.health.cluster_state import cluster_state
 from tui.view.model import ClusterView

@@ -9,9 +9,9 @@ from cluster.facts import Fact, Payload, WritesAudited, WritesCounted
 from cluster.values.members import NodeId
 from cluster.values.writes import NodeWrites
 from tests.tui.story import END, QUIET, view_at
+from tui.explain.stages import RECENT_US, recent_incident
 from tui.fold.fold import fold
 from tui.scene import Scene
-from tui.screens.panels.stages import RECENT_US, recent_incident
 from tui.screens.recovery.screen import paint
 from tui.status.health.findings import assess_health
 from tui.view.model import LAB, ClusterView

@@ -30,12 +30,12 @@ from tests.tui.story import (
 from tui.compat.stage_durations import stage_time_limits_us
 from tui.draw.axis import TimeAxis, paint_ticks
 from tui.draw.frame import Frame
+from tui.explain.claims import check_guarantees
+from tui.explain.forecast import upcoming_events
+from tui.explain.stages import displayed_incident
 from tui.scene import Scene
 from tui.screens.chrome.layout import body_box
 from tui.screens.chrome.painter import paint_chrome
-from tui.screens.panels.claims import check_guarantees
-from tui.screens.panels.forecast import upcoming_events
-from tui.screens.panels.stages import displayed_incident
 from tui.screens.panels.wrapping import fit_sentence
 from tui.screens.recovery.figures import incident_time_axis
 from tui.screens.recovery.screen import paint

@@ -27,8 +27,8 @@ from tests.tui.story import (
 )
 from tui.draw.frame import Frame
 from tui.draw.panel import Box
+from tui.explain.stages import RECENT_US, displayed_incident
 from tui.scene import Scene
-from tui.screens.panels.stages import RECENT_US, displayed_incident
 from tui.screens.recovery.panel import paint_recovery_panel
 from tui.status.details.incident_stages import incident_stages
 from tui.status.text.stage_text import TERMS

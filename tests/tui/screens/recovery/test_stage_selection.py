@@ -13,11 +13,11 @@ from tests.tui.screens.overview.simulated import SimulatedCluster
 from tests.tui.story import DEAD, RECOVERED, SUSPECTED, scene_at
 from tui.dashboard.selection import Selection, apply_click, apply_shortcut
 from tui.draw.frame import Button, ScreenLink
+from tui.explain.stages import displayed_incident
 from tui.fold.fold import fold
 from tui.keys import resolve_action
 from tui.names import Action
 from tui.scene import Scene
-from tui.screens.panels.stages import displayed_incident
 from tui.screens.recovery.screen import paint
 from tui.screens.recovery.stage_selection import (
     STAGE_TARGET,

@@ -18,10 +18,10 @@ from tests.tui.screens.ring_scenes import after_join, cluster_of, switch
 from tests.tui.story import QUIET, SECOND
 from tui.draw.frame import Frame, style_by_id
 from tui.draw.panel import Box
+from tui.explain.ring_state import node_initials
 from tui.scene import Scene
 from tui.screens.observed.picture import paint_cluster_panel
 from tui.screens.panels.cluster_picture.panel import paint_ring_panel
-from tui.screens.panels.ring_state import node_initials
 from tui.screens.registry import paint_screen
 from tui.status.state.placement import recent_ring_change
 from tui.view.model import NodeView

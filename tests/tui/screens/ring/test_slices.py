@@ -16,9 +16,9 @@ from tests.tui.screens.overview.simulated import SimulatedCluster
 from tests.tui.screens.ring.nodes import running_nodes
 from tui.draw.frame import ClickRegion, Frame, style_by_id
 from tui.draw.panel import Box
+from tui.explain.forecast import upcoming_events
 from tui.glyphs import SETS, ascii_only
 from tui.scene import Scene
-from tui.screens.panels.forecast import upcoming_events
 from tui.screens.registry import paint_screen
 from tui.screens.ring.band_panel import paint_band_panel
 from tui.screens.ring.screen import paint

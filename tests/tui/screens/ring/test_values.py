@@ -21,13 +21,13 @@ from tui.draw.frame import Frame
 from tui.draw.node_layout import overlaps_any
 from tui.draw.panel import Box
 from tui.draw.ring_band import segment_label_boxes
+from tui.explain.followed import followed_copies
+from tui.explain.ring_state import highlighted_key_location, ring_state
 from tui.fold.fold import fold
 from tui.glyphs import ascii_only
 from tui.scene import Scene
 from tui.screens.panels.cluster_picture.description import describe_cluster
 from tui.screens.panels.cluster_picture.panel import drawing_box, paint_ring_panel
-from tui.screens.panels.followed import followed_copies
-from tui.screens.panels.ring_state import highlighted_key_location, ring_state
 from tui.view.followed_key import FollowedKey
 from tui.view.model import ClusterView
 from tui.view.text_width import text_width

@@ -7,9 +7,9 @@ from cluster.values.members import MemberState, NodeId
 from cluster.values.snapshot import EngineInfo
 from masterless_addons.systems.erlang.adapter import RECOVERY_NOTES
 from tui.engines.poll import Poll, PolledNode, PolledState
+from tui.explain.claims import check_guarantees
 from tui.fold.fold import fold
 from tui.scene import Scene
-from tui.screens.panels.claims import check_guarantees
 from tui.sources.poll_facts import PollDiffer
 from tui.view.model import ClusterView
 

@@ -15,8 +15,8 @@ from tests.tui.truth.scenario_run import ScenarioRun
 from tests.tui.truth.scenarios import Scenario
 from tui.cli.text.status import status_text
 from tui.cli.text.status_report import build_status
+from tui.explain.forecast import RECONNECTED, upcoming_events
 from tui.scene import Scene
-from tui.screens.panels.forecast import RECONNECTED, upcoming_events
 from tui.status.health.findings import assess_health
 from tui.status.health.verdict import brief_verdict
 from tui.status.state.coverage import nodes_failing_operations

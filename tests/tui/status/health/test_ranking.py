@@ -20,9 +20,9 @@ from tests.tui.truth.late_observer import LateObserver, Schedule
 from tui.cli.text.status import summary_lines
 from tui.draw.frame import ScreenLink
 from tui.engines.poll import Poll, PolledNode, PolledState
+from tui.explain.forecast import upcoming_events
 from tui.fold.fold import fold
 from tui.scene import Scene
-from tui.screens.panels.forecast import upcoming_events
 from tui.screens.registry import paint_screen
 from tui.sources.poll_facts import PollDiffer
 from tui.status.health import verdict

@@ -15,9 +15,9 @@ from cluster.store.ring import partition_of
 from cluster.values.snapshot import HintCount, PathProblem, RecentOperations
 from tests.world import World
 from tui.cli.text.status_report import Reason, build_status
+from tui.explain.forecast import upcoming_events
 from tui.fold.fold import fold
 from tui.scene import Scene
-from tui.screens.panels.forecast import upcoming_events
 from tui.status.health.cluster_state import cluster_state
 from tui.status.health.restarts import reason_to_delay_restart
 from tui.status.health.verdict import brief_verdict, verdict

@@ -18,9 +18,9 @@ from tests.tui.status.scenarios import (
 )
 from tests.tui.story import SECOND
 from tui.cli.text.status_report import build_status
+from tui.explain.forecast import MOST_BACK, RECONNECTED, upcoming_events
 from tui.scene import Scene
 from tui.screens.overview import screen as home
-from tui.screens.panels.forecast import MOST_BACK, RECONNECTED, upcoming_events
 from tui.status.health.findings import health_findings
 from tui.status.health.secrets import find_secret_mismatch
 from tui.status.state.agreement import member_agreement

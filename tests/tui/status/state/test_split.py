@@ -8,11 +8,11 @@ from msgspec.structs import replace
 from cluster.values.members import MemberState, NodeId
 from tests.tui.status.diagnoses import figures
 from tests.tui.story import KILLED, MS, QUIET, SECOND, split_story, story, view_at
+from tui.explain.claims import check_guarantees
+from tui.explain.forecast import MOST_BACK, RECONNECTED, upcoming_events
 from tui.scene import Scene
 from tui.screens.members import screen as matrix
 from tui.screens.node import screen as node
-from tui.screens.panels.claims import check_guarantees
-from tui.screens.panels.forecast import MOST_BACK, RECONNECTED, upcoming_events
 from tui.screens.recovery import screen as recovery
 from tui.status.state.agreement import member_agreement
 from tui.status.state.coverage import live_replica_histogram, most_common_ring

@@ -18,10 +18,10 @@ from tui.cli.text.incident_report import incident_report
 from tui.cli.text.status_report import build_status
 from tui.draw.frame import style_by_id
 from tui.draw.node_box import FILLS
+from tui.explain.stages import scene_incident
 from tui.fold.fold import fold
 from tui.routes.findings import suggest_route_finding
 from tui.scene import Scene
-from tui.screens.panels.stages import scene_incident
 from tui.screens.registry import paint_screen
 from tui.status.health.findings import assess_health
 from tui.status.state.coverage import nodes_failing_operations

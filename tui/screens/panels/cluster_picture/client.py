@@ -6,8 +6,8 @@ from typing import Final
 
 from cluster.values.key_names import escape_key
 from tui.draw.cluster_diagram import ClientBox
+from tui.explain.followed import followed_copies
 from tui.scene import Scene
-from tui.screens.panels.followed import followed_copies
 from tui.status.details.key_writes import KeyWrite
 from tui.status.stories.message_wording import WriteOutcome
 from tui.view.key_operation import KeyOperation, KeyOutcome

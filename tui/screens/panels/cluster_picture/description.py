@@ -15,6 +15,14 @@ from tui.draw.cluster_diagram import (
 )
 from tui.draw.frame import StyledText
 from tui.draw.node_box import NodeBadge
+from tui.explain.followed import message_arrows, playing_trace_and_rows_played
+from tui.explain.ring_state import (
+    LABEL_WIDTH,
+    highlighted_key_location,
+    ring_state,
+    short_node_labels,
+    shorten,
+)
 from tui.scene import Scene
 from tui.screens.panels.cluster_picture.nodes import (
     connected_node_pairs,
@@ -32,14 +40,6 @@ from tui.screens.panels.cluster_picture.values import (
     caption_variants,
     pictured_copies,
     stored_value,
-)
-from tui.screens.panels.followed import message_arrows, playing_trace_and_rows_played
-from tui.screens.panels.ring_state import (
-    LABEL_WIDTH,
-    highlighted_key_location,
-    ring_state,
-    short_node_labels,
-    shorten,
 )
 from tui.status.details.key_copies import NodeCopy
 from tui.status.health.incidents import one_way_cuts_text

@@ -19,14 +19,7 @@ from tui.draw.ring_band import (
     names_all_replicas,
     replica_chip,
 )
-from tui.glyphs import SETS
-from tui.names import ScreenName
-from tui.scene import Scene
-from tui.screens.panels.cluster_picture.description import arrows_and_legend, build_diagram
-from tui.screens.panels.cluster_picture.nodes import connected_node_pairs
-from tui.screens.panels.cluster_picture.summary import ClusterSummary, summarise_cluster
-from tui.screens.panels.cluster_picture.values import caption_variants, pictured_copies
-from tui.screens.panels.ring_state import (
+from tui.explain.ring_state import (
     LABEL_WIDTH,
     has_masters,
     highlighted_key_location,
@@ -35,6 +28,13 @@ from tui.screens.panels.ring_state import (
     short_node_labels,
     shorten,
 )
+from tui.glyphs import SETS
+from tui.names import ScreenName
+from tui.scene import Scene
+from tui.screens.panels.cluster_picture.description import arrows_and_legend, build_diagram
+from tui.screens.panels.cluster_picture.nodes import connected_node_pairs
+from tui.screens.panels.cluster_picture.summary import ClusterSummary, summarise_cluster
+from tui.screens.panels.cluster_picture.values import caption_variants, pictured_copies
 from tui.status.state.assessment import assess
 from tui.status.state.placement import (
     PartitionLocation,

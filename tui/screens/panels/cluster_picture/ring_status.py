@@ -9,10 +9,10 @@ from cluster.values.members import NodeId
 from cluster.values.snapshot import RingTable
 from tui.draw.frame import StyledVariants
 from tui.draw.ring_band import Arc
+from tui.explain.ring_state import ring_state
 from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.panels.outdated import outdated_status
-from tui.screens.panels.ring_state import ring_state
 from tui.status.health.findings import assess_health
 from tui.status.state.assessment import Assessment, assess
 from tui.status.state.placement import Health, RingHealth

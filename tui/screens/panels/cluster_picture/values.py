@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Final
 
 from tui.draw.node_box import StoredValue, ValueKind
+from tui.explain.followed import followed_copies
 from tui.scene import Scene
-from tui.screens.panels.followed import followed_copies
 from tui.status.details.key_copies import NO_COPIES, CopyState, KeyCopies, NodeCopy
 from tui.status.state.placement import PartitionLocation
 

@@ -6,7 +6,7 @@ from msgspec.structs import replace
 from tests.addons.systems.redis.recorded import Recorded
 from tui.cli.text.status import status_text
 from tui.cli.text.status_report import predict_outage
-from tui.screens.panels.ring_state import ring_state
+from tui.explain.ring_state import ring_state
 from tui.screens.registry import paint_screen
 from tui.status.state.requirements import outdated_replicas
 from tui.status.state.system import nodes_not_replicating

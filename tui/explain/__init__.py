@@ -1,0 +1,27 @@
+"""Chooses the picture and the caption that explain a moment. The screens only paint the choice.
+
+From an episode to a picture
+----------------------------
+
+1. The fold collects the messages and the copies of an incident in its episode (`tui.view.episodes`).
+2. `stages` selects the incident, and lists its stages.
+3. `pictures` derives a `StagePicture` and its caption from the episode, for each stage.
+4. `chapters` combines neighbouring stages, and keeps each chapter until its caption can have been read.
+
+Other modules
+-------------
+
+- `caption` describes a moment that has no stage. `write_steps`, `fork_picture` and `stale_reads`
+  explain one operation or key, and `followed` selects that key.
+- `meaning` holds the statement of a mark or a caption as data.
+- `ring_state`, `forecast` and `claims` decide what is said about the ring, the next events and the
+  measured results.
+- `lasting` and `background` decide what is too brief or too ordinary to mention.
+- `path_pictures` names the pictures that the demo's path waits for.
+
+Invariants
+----------
+
+- `fork_picture` alone decides whether a key's siblings can be drawn as a fork, and uses only records
+  that were observed.
+"""

@@ -1,0 +1,73 @@
+"""The caption of the Overview, which explains the moment in two sentences and introduces one term.
+
+A rule looks at the `Moment`, which holds the same copies, node states and operation as the picture,
+and returns a caption or None. `_RULES` lists the rules by urgency, and the first caption is shown.
+The demo writes every six seconds, so a caption has about 100 characters at most, and no rule describes
+a state that normally lasts under a second. The picture of a recovery stage has its own caption (`tui.explain.pictures`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Final
+
+from tui.explain.caption import faults, masters, requests, values
+from tui.explain.caption.drawn import DrawnOperation
+from tui.explain.caption.moment import Caption, Moment, observe_moment
+from tui.status.details.key_copies import KeyCopies
+from tui.view.key_operation import KeyOperation
+from tui.view.model import ClusterView
+
+_RULES: Final[tuple[Callable[[Moment], Caption | None], ...]] = (
+    faults.no_running_node,
+    faults.forming,
+    values.stale_read,
+    values.lost_key,
+    values.discarded_write,
+    values.lost_write,
+    values.unconfirmed_write,
+    masters.several_masters,
+    masters.no_master,
+    masters.split,
+    values.refused_write,
+    requests.failed,
+    requests.read_repair,
+    requests.hinted,
+    values.waiting_write,
+    values.mergeable_versions,
+    values.conflict,
+    values.unreachable_value,
+    values.siblings,
+    faults.split,
+    faults.packet_loss,
+    values.hint,
+    values.missing_copy,
+    faults.suspected_node,
+    faults.failing_disk,
+    faults.draining_node,
+    faults.moving_partitions,
+    requests.unobserved,
+    masters.failed_follower,
+    faults.failed_node,
+    faults.cut_link,
+    faults.slow_node,
+    requests.forwarded,
+    faults.joining_node,
+    faults.lost_data,
+    masters.healthy,
+)
+
+
+def explain_moment(
+    view: ClusterView,
+    now: int,
+    copies: KeyCopies,
+    stale_read: KeyOperation | None = None,
+    drawn: DrawnOperation | None = None,
+) -> Caption:
+    """Return the caption for the most notable thing about a cluster and its followed key."""
+    moment = observe_moment(view, now, copies, stale_read, drawn)
+    for rule in _RULES:
+        if (caption := rule(moment)) is not None:
+            return caption
+    return values.quorum(moment)

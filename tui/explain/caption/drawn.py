@@ -1,0 +1,73 @@
+"""The operation that is drawn above the caption. It can have another key than the cards."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from cluster.facts import HintStored, OperationFinished, OperationStarted
+from cluster.values.key_names import KeyName
+from cluster.values.members import NodeId
+from tui.explain.meaning import Meaning
+from tui.explain.write_steps import Step
+from tui.status.stories.sequence import outdated_replicas
+from tui.status.stories.story import CausalTrace, operation_kind, operation_result
+
+
+class DrawnOperation(NamedTuple):
+    key: str
+    """The key for display."""
+    key_name: KeyName | None
+    is_read: bool
+    replicas: tuple[NodeId, ...]
+    """The key's replicas according to the coordinator. Empty if they weren't traced."""
+    quorum: Meaning | None
+    """The decision of a successful operation."""
+    partition: int
+    entry: NodeId
+    """The node that the client called."""
+    forwarded_to: tuple[NodeId, ...]
+    hints: tuple[Meaning, ...]
+    unobserved: tuple[NodeId, ...]
+    """The receivers whose reports are missing."""
+    result: OperationFinished | None
+    outdated: tuple[NodeId, ...] = ()
+    """The replicas that a read has repaired."""
+
+    @property
+    def is_sloppy(self) -> bool:
+        return self.quorum is not None and self.quorum.kind == "sloppy quorum"
+
+
+def drawn_operation(trace: CausalTrace, steps: Sequence[Step]) -> DrawnOperation | None:
+    """Return the operation that the steps of a trace show, or None if they show something else."""
+    if trace.subject != "operation":
+        return None
+    replicas: tuple[NodeId, ...] = ()
+    partition = 0
+    hints: list[Meaning] = []
+    for each in trace.steps:
+        payload = each.fact.payload
+        if isinstance(payload, OperationStarted):
+            replicas, partition = payload.owners, payload.partition
+        elif isinstance(payload, HintStored):
+            hints.append(Meaning("fallback", (each.fact.node,), about=payload.target))
+    quorum: Meaning | None = None
+    for step in steps:
+        meaning = step.remark.meaning if step.remark is not None else None
+        if meaning is not None and meaning.kind in ("quorum", "sloppy quorum"):
+            quorum = meaning
+    return DrawnOperation(
+        key=trace.key,
+        key_name=trace.key_name,
+        is_read=operation_kind(trace) == "get",
+        replicas=replicas,
+        quorum=quorum,
+        partition=partition,
+        entry=trace.about,
+        forwarded_to=tuple(arrow.to for arrow in trace.arrows if arrow.kind == "forward"),
+        hints=tuple(hints),
+        unobserved=tuple(dict.fromkeys(arrow.to for arrow in trace.arrows if arrow.is_unobserved)),
+        result=operation_result(trace),
+        outdated=outdated_replicas(trace),
+    )

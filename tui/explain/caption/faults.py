@@ -1,0 +1,196 @@
+"""The captions about the nodes and the network, for moments in which the followed key is intact."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from typing import Final
+
+from cluster.values.members import NodeId
+from tui.explain.caption.moment import (
+    Caption,
+    Moment,
+    caption,
+    holders,
+    names,
+    stored_on,
+    subject,
+    with_same_values,
+)
+from tui.explain.caption.values import SPLIT_BRAIN_RULE
+from tui.explain.meaning import Meaning
+from tui.status.health.checks.clients import client_effect
+from tui.status.health.cluster_state import cluster_state
+from tui.status.state.sides import blocked_links
+from tui.view.format import counted, singular_or_plural
+
+DRAIN_RULE: Final = "After a drain, a node can stop safely."
+UNRELIABLE_NETWORK: Final = caption(
+    "suspect", "warn", ("Pings are lost or late.", "A running node can therefore become suspect.")
+).stating(Meaning("unreliable"))
+
+
+def no_running_node(moment: Moment) -> Caption | None:
+    if moment.assessment.membership.observers or moment.nodes_in("starting", "joining"):
+        return None
+    if not (stopped := moment.nodes_in("gone", "paused")):
+        sentences = "No node is reporting.", "The picture shows the last known state."
+        return caption("node", "bad", sentences).without_report("running")
+    if all(state.cause == "wiped" for state in moment.states.values()):
+        sentences = "Every node was wiped.", "No replica of any key is left."
+        return caption("replica", "bad", sentences).about("wiped", moment.states)
+    first = "No node is running, so no request is answered."
+    second = "Saved writes are durable: they wait on disk."
+    return caption("durable", "bad", (first, second)).about("stopped", stopped)
+
+
+def forming(moment: Moment) -> Caption | None:
+    assessment = moment.assessment
+    if assessment.membership.observers and cluster_state(moment.view, assessment.now) != "STARTING":
+        return None
+    first = "The nodes are starting and finding each other."
+    second = "They pass on what they learn, which is gossip."
+    return caption("gossip", "plain", (first, second)).about("forming")
+
+
+def split(moment: Moment) -> Caption | None:
+    if not moment.assessment.is_split:
+        return None
+    return split_caption(moment.assessment.sides[-1].nodes)
+
+
+def split_caption(side: Iterable[NodeId]) -> Caption:
+    sentences = "No message crosses the split.", "To each side, the other looks dead."
+    return caption("dead", "warn", sentences).about("unreachable", side)
+
+
+def packet_loss(moment: Moment) -> Caption | None:
+    has_stopped_node = any(state.cause for state in moment.states.values())
+    network = moment.view.casebook.network_fault
+    is_inferred = network is not None and not network.fault
+    if has_stopped_node or not (is_inferred or moment.subjects_of("loss")):
+        return None  # A node that has really stopped must not be explained as a false alarm.
+    return UNRELIABLE_NETWORK
+
+
+def suspected_node(moment: Moment) -> Caption | None:
+    if suspects := moment.nodes_in("suspect"):
+        first = f"{subject(suspects, 'has', 'have')} missed a probe."
+        second = "A node stays suspect until it replies or times out."
+        return caption("suspect", "warn", (first, second)).about("absent", suspects)
+    stopped = [name for name in moment.nodes_in("gone", "paused") if moment.states[name].observers]
+    if not stopped:
+        return None
+    first = f"{subject(stopped, 'has', 'have')} stopped, but the peers don't know it yet."
+    second = "They find out when a probe gets no reply."
+    return caption("probe", "warn", (first, second)).about("stopped", stopped)
+
+
+def failing_disk(moment: Moment) -> Caption | None:
+    if not (refusing := moment.assessment.refusing):
+        return None
+    writes = "some writes" if client_effect(moment.assessment).kind == "some-fail" else "writes"
+    first = f"The {singular_or_plural(refusing, 'disk', 'disks')} of {subject(refusing, 'rejects', 'reject')} {writes}."
+    text = caption(
+        "durable", "warn", (first, "Only a durable write, one on disk, counts as saved.")
+    )
+    return text.stating(Meaning("fault", tuple(refusing), code="full disk"))
+
+
+def draining_node(moment: Moment) -> Caption | None:
+    draining = [n.name for n in moment.assessment.live_nodes if n.drain and not n.drain.done]
+    if not draining:
+        return None
+    first = f"{subject(draining, 'gives up its', 'give up their')} partitions."
+    return caption("drain", "plain", (first, DRAIN_RULE)).about("drain", draining)
+
+
+def lost_data(moment: Moment) -> Caption | None:
+    assessment = moment.assessment
+    if assessment.discarded_writes:
+        discarded = Meaning("discarded", count=assessment.discarded_writes)
+        first = f"A former master discarded writes to {counted(discarded.count, 'key')}."
+        return caption("split brain", "bad", (first, SPLIT_BRAIN_RULE)).stating(discarded)
+    if not assessment.has_lost_data:
+        return None
+    first = "Some keys were only on disks that are now empty."
+    second = "A key survives only while one replica does."
+    return caption("replica", "bad", (first, second)).about("wiped")
+
+
+def moving_partitions(moment: Moment) -> Caption | None:
+    assessment = moment.assessment
+    if not moment.is_masterless or assessment.ring is None or moment.has_new_ring:
+        return None
+    if filling := [n.name for n in assessment.live_nodes if n.filling and not n.awaits_seeds]:
+        first = f"{subject(filling, 'is', 'are')} copying partitions from other nodes."
+        second = "A partition is a fixed share of all keys."
+        return caption("partition", "plain", (first, second)).about("receiving", filling)
+    return None
+
+
+def failed_node(moment: Moment) -> Caption | None:
+    absent = moment.nodes_in("dead", "gone", "paused") or moment.nodes_in("removed")
+    if not absent:
+        return None
+    away = moment.absence_of(absent)
+    running = with_same_values([c for c in moment.newest if not c.last_known and c.is_replica])
+    if not running or moment.draws_other_key:
+        first = f"{away}, and the other nodes keep running."
+        second = "Each key is on several nodes, its replicas."
+        return caption("replicas", "warn", (first, second)).about("absent", absent)
+    first = f"{away}, but {moment.key} is on {names(holders(running))}."
+    second = "Each node that stores a key is its replica."
+    return (
+        caption("replica", "warn", (first, second))
+        .stating(stored_on(running))
+        .about("absent", absent)
+    )
+
+
+def cut_link(moment: Moment) -> Caption | None:
+    link = next(iter(blocked_links(moment.view)), None)
+    if link is None:
+        return None
+    first = f"Packets from {link[0]} don't reach {link[1]}."
+    return caption(
+        "Indirect probes",
+        "warn",
+        (first, "Indirect probes keep both alive."),
+    ).stating(Meaning("fault", (link[0],), (link[1],), code="cut"))
+
+
+def slow_node(moment: Moment) -> Caption | None:
+    if not moment.subjects_of("delay", "slow disk"):
+        return None
+    slow = [name for name in moment.subjects_of("delay", "slow disk") if name in moment.states]
+    if moment.is_masterless:
+        return slow_replica_caption(slow)
+    second = "A slow master raises the latency of every request."
+    if not slow:
+        second = "That raises the latency of every request."
+    elif set(slow).isdisjoint(moment.assessment.masters):
+        second = "The requests that it handles have a higher latency."
+    return _slow_caption(slow, "latency", second)
+
+
+def slow_replica_caption(slow: Sequence[NodeId]) -> Caption:
+    return _slow_caption(slow, "quorum", "A write waits only for the fastest nodes, a quorum.")
+
+
+def _slow_caption(slow: Sequence[NodeId], term: str, second: str) -> Caption:
+    first = (
+        f"{subject(slow, 'is', 'are')} slow, and can become suspect."
+        if slow
+        else "The network is slow."
+    )
+    return caption(term, "warn", (first, second)).stating(
+        Meaning("fault", tuple(slow), code="slow")
+    )
+
+
+def joining_node(moment: Moment) -> Caption | None:
+    if not (joining := moment.nodes_in("joining", "starting")):
+        return None
+    first = f"{subject(joining, 'is', 'are')} joining the cluster."
+    second = "Peers pass the news on, which is called gossip."
+    return caption("gossip", "plain", (first, second)).about("joining", joining)

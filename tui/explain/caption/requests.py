@@ -1,0 +1,101 @@
+"""The captions about the drawn request, which need no stored values. The last wording of each names
+no node, because real nodes can have long names.
+"""
+
+from __future__ import annotations
+
+from tui.explain.caption.moment import Caption, Moment, caption, names
+from tui.explain.caption.values import REFUSALS, hint_caption, sloppy_quorum
+from tui.explain.meaning import Meaning
+from tui.status.details.short_values import shortened
+from tui.status.health.statements import sorted_nodes
+
+
+def failed(moment: Moment) -> Caption | None:
+    drawn = moment.drawn
+    if drawn is None or drawn.result is None or not moment.draws_other_key:
+        return None
+    result = drawn.result
+    if result.outcome in ("ok", "absent"):
+        return None
+    response = Meaning("response", (drawn.entry,), code=result.outcome)
+    if result.outcome == "maybe written":
+        sentences = (
+            "This write is unconfirmed: too few nodes replied.",
+            "It might still take effect.",
+        )
+        return caption("unconfirmed", "warn", sentences).stating(response)
+    kind, reason = "write", REFUSALS.get(result.error, result.error)
+    second = "A refused write changes nothing."
+    if drawn.is_read:
+        kind, reason, second = "read", result.error, "The client got an error instead of a value."
+        if result.error == "no quorum":
+            second = "Too few of the key's own replicas could answer."
+    cause = f": {reason}" if reason else ""
+    return caption(
+        "refused",
+        "bad",
+        (f"{drawn.entry} refused this {kind}{cause}.", second),
+        (f"This {kind} was refused{cause}.", second),
+    ).stating(response)
+
+
+def read_repair(moment: Moment) -> Caption | None:
+    drawn = moment.drawn
+    if drawn is None or not drawn.outdated:
+        return None
+    second = "Sending the newest version is a read repair."
+    return caption(
+        "read repair",
+        "warn",
+        (f"This read found {names(drawn.outdated)} outdated.", second),
+        ("This read found an outdated replica.", second),
+    ).stating(Meaning("read repair", (drawn.entry,), drawn.outdated))
+
+
+def hinted(moment: Moment) -> Caption | None:
+    """Explain the drawn hint, which the polled cards show only later. During a split, the values of
+    the followed key matter more.
+    """
+    drawn = moment.drawn
+    if drawn is None or (moment.assessment.is_split and not moment.draws_other_key):
+        return None
+    if not drawn.hints:
+        return sloppy_quorum(drawn) if drawn.is_sloppy else None
+    missed = sorted_nodes(each.about for each in drawn.hints)
+    keepers = sorted_nodes(each.nodes[0] for each in drawn.hints)
+    return hint_caption(missed, keepers).stating(*drawn.hints)
+
+
+def unobserved(moment: Moment) -> Caption | None:
+    if moment.drawn is None or not moment.drawn.unobserved:
+        return None
+    second = "A ? means that a node's part is unknown."
+    return caption(
+        "node",
+        "muted",
+        (f"No report of this request came from {names(moment.drawn.unobserved)}.", second),
+        ("The dashboard lacks some reports.", second),
+    ).about("unobserved", moment.drawn.unobserved)
+
+
+def forwarded(moment: Moment) -> Caption | None:
+    drawn = moment.drawn
+    if drawn is None or not moment.is_masterless or drawn.is_sloppy:
+        return None
+    if not drawn.forwarded_to or drawn.entry in drawn.replicas:
+        return None
+    entry, target = drawn.entry, drawn.forwarded_to[-1]
+    first, key = "Any node takes a write.", shortened(drawn.key)
+    meanings = [Meaning("message", (entry,), (target,), code="forward")]
+    if count := len(drawn.replicas):
+        needed = min(count, moment.assessment.write_quorum)
+        meanings.append(
+            Meaning("replicas", drawn.replicas, count=needed, part=count, code=drawn.key)
+        )
+    return caption(
+        "replica",
+        "plain",
+        (first, f"{entry} stores no replica of {key}, so it forwards to {target}."),
+        (first, "A node without a replica of the key forwards it."),
+    ).stating(*meanings)

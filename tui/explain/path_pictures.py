@@ -1,0 +1,33 @@
+"""Names the pictures of the demo's path that some drawn rows contain, for the tests."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Final
+
+from tui.explain.meaning import MarkKind
+from tui.explain.pictures.key_repairs import READ_REPAIRS
+from tui.explain.write_steps import Step
+from tui.status.stories.last_join import is_latest_change_a_join
+from tui.view.model import ClusterView
+
+_COPIES: Final[tuple[MarkKind, ...]] = ("followed copy", "replicas copied")
+_DETECTION: Final[tuple[MarkKind, ...]] = ("unanswered ping", "opinion", "no master")
+
+
+def path_pictures(view: ClusterView, now: int, steps: Iterable[Step]) -> set[str]:
+    pictures: set[str] = set()
+    for step in steps:
+        meanings = step.meaning, *(mark.meaning for mark in step.marks)
+        for meaning in filter(None, meanings):
+            if meaning.kind == "followed hint" and meaning.values:
+                pictures.add("hint")
+            elif meaning.kind == "followed repair" and meaning.code == "anti-entropy":
+                pictures.add("anti-entropy")
+            elif meaning.kind == "followed repair" and meaning.code in READ_REPAIRS:
+                pictures.add("read repair")
+            elif meaning.kind in _COPIES:
+                pictures.add("join" if is_latest_change_a_join(view, now) else "rebuild")
+            elif meaning.kind in _DETECTION:
+                pictures.add("failure")
+    return pictures

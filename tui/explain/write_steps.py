@@ -1,0 +1,309 @@
+"""Condenses a sequence diagram to the steps that the Overview shows.
+
+A step is one row: an arrow, with a remark beside it. The labels are those of the diagram. If there
+are too few rows, equal arrows share a row before anything is left out. Every form of a write has all
+copies that its quorum counted.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Final, NamedTuple
+
+from cluster.facts import (
+    CopyStored,
+    HintStored,
+    MessageReceived,
+    MessageSent,
+    OperationFinished,
+    OperationStarted,
+    ReadRepaired,
+    SiblingsKept,
+)
+from cluster.values.members import NodeId
+from tui.explain.meaning import MarkKind, Meaning
+from tui.status.stories.message_wording import ordinal
+from tui.status.stories.sequence import CLIENT, SequenceDiagram
+from tui.status.stories.sequence_row import Ending, SequenceRow
+from tui.status.stories.story import CausalTrace, operation_kind, operation_result
+
+_DECISIONS: Final[dict[str, MarkKind]] = {"good": "quorum", "warn": "sloppy quorum"}
+"""The kind of a successful operation's decision, by its role."""
+_COPIES: Final[tuple[MarkKind, ...]] = ("copy", "message", "outdated reply")
+
+
+class Remark(NamedTuple):
+    """A note or a decision of one node."""
+
+    node: NodeId
+    labels: tuple[str, ...]
+    role: str
+    is_decision: bool = False
+    meaning: Meaning | None = None
+
+
+class Link(NamedTuple):
+    source: NodeId
+    target: NodeId
+    ending: Ending = "arrived"
+
+
+class Step(NamedTuple):
+    """One row of the diagram. Several links have either the same source or the same target."""
+
+    links: tuple[Link, ...] = ()
+    labels: tuple[str, ...] = ()
+    """Variants of the arrow's label, longest first."""
+    role: str = ""
+    is_reply: bool = False
+    remark: Remark | None = None
+    marks: tuple[Remark, ...] = ()
+    """The same decision of several nodes, for a row without an arrow."""
+    note: tuple[str, ...] = ()
+    """Variants of a text across the lifelines, for a row without an arrow."""
+    at: int = 0
+    """The time of the row's first fact, if it belongs to the picture of a stage."""
+    margin: tuple[str, ...] = ()
+    """Variants of the text to the left of the lifelines."""
+    meaning: Meaning | None = None
+    """What the arrow or the note states. A row that has only remarks has none."""
+    last_at: int = 0
+    """The time of the row's last fact, if the row combines the facts of several nodes."""
+
+
+def steps_of(
+    trace: CausalTrace, diagram: SequenceDiagram, *, can_respond: bool
+) -> tuple[Step, ...]:
+    """Return the steps of a trace. `can_respond` says whether the node that received the request is
+    still running.
+    """
+    is_write = operation_kind(trace) == "put"
+    steps: list[Step] = []
+    for row in diagram.rows:
+        if row.is_arrow and row.source != row.target:
+            _add_arrow(steps, _arrow_step(row, diagram))
+        else:
+            _add_remark(steps, row)
+    has_client = any(row.source == CLIENT for row in diagram.rows)
+    if is_write and has_client and operation_result(trace) is None:
+        link = Link(trace.about, CLIENT, "in flight" if can_respond else "lost")
+        label, role = ("waiting", "muted") if can_respond else ("unknown", "warn")
+        steps.append(Step((link,), (label,), role, is_reply=True, meaning=Meaning("response")))
+    return tuple(steps)
+
+
+def _arrow_step(row: SequenceRow, diagram: SequenceDiagram) -> Step:
+    named = tuple(label for label in row.labels if label.endswith(f" {diagram.written}"))
+    # A short arrow names only the value, or else only the operation.
+    labels = (*named, diagram.written, row.labels[-1]) if named else _labels_of(row)
+    sent = row.fact.payload
+    if named and isinstance(sent, MessageSent) and sent.kind == "forward":
+        labels = (*row.labels, diagram.written)  # The value alone would look like a copy.
+    is_refusal = isinstance(sent, OperationFinished) and sent.outcome == "not written"
+    if is_refusal and not diagram.written:
+        # Only the earlier value is on the screen, and it must not seem to be the refused one.
+        labels = ("new value refused", "put refused", *labels)
+    step = Step(
+        (Link(row.source, row.target, row.ending),),
+        labels,
+        row.role,
+        is_reply=row.shape == "reply",
+        meaning=_meaning_of(row, (diagram.written,) if named else ()),
+    )
+    if isinstance(sent, MessageSent) and sent.kind == "replicawrite" and row.role == "warn":
+        # The remark names the absent replica, in place of the longest label.
+        step = step._replace(labels=row.labels[1:])
+        if absent := diagram.hints.get(row.target):
+            texts = f"instead of {absent}", f"for {absent}"
+            meaning = Meaning("fallback", about=absent)
+            return step._replace(remark=Remark(row.target, texts, step.role, meaning=meaning))
+    return step
+
+
+def _labels_of(row: SequenceRow) -> tuple[str, ...]:
+    """Return a row's labels. Each label of a peer's counted copy has its number and a noun."""
+    is_own = not row.is_arrow and (row.copy_holder or row.source) == row.fact.node
+    if not row.copy_number or row.is_outdated or is_own:
+        return row.labels
+    numbered = (label for label in row.labels if label.startswith(f"{ordinal(row.copy_number)} "))
+    arrival = row.fact.payload
+    if isinstance(arrival, MessageReceived) and arrival.kind == "replicavalue":
+        return (*numbered, f"reply {row.copy_number}", f"read {row.copy_number}")
+    return (*numbered, f"ack {row.copy_number}")
+
+
+def _meaning_of(row: SequenceRow, values: tuple[str, ...] = ()) -> Meaning | None:
+    payload = row.fact.payload
+    if row.is_outdated:
+        return Meaning("outdated reply", count=row.copy_number)
+    if not row.is_arrow and (row.copy_number or isinstance(payload, CopyStored)):
+        return Meaning("copy", count=row.copy_number)
+    match payload:
+        case MessageSent(kind=kind) | MessageReceived(kind=kind) if row.is_arrow:
+            return Meaning("message", count=row.copy_number, values=values, code=kind)
+        case OperationStarted(kind=kind) if row.is_arrow:
+            return Meaning("request", values=values, code=kind)
+        case OperationFinished(outcome=outcome) if row.is_arrow:
+            return Meaning("response", code=outcome)
+        case OperationFinished(replicas=replicas) if row.shape == "decision":
+            return Meaning(_DECISIONS.get(row.role, "no quorum"), replicas, count=len(replicas))
+        case HintStored(target=target):
+            return Meaning("fallback", about=target)
+        case SiblingsKept(count=count):
+            return Meaning("siblings", count=count)
+        case ReadRepaired(replicas=replicas):
+            return Meaning("read repair", targets=replicas)
+        case OperationFinished(replicas=replicas):
+            return Meaning("untraced", targets=replicas)
+        case _:
+            return None
+
+
+def _add_arrow(steps: list[Step], step: Step) -> None:
+    """Append an arrow. A reply shares the row of the decision that it reports."""
+    last = steps[-1] if steps else Step()
+    decision = last.remark if last.remark and last.remark.is_decision else None
+    if decision and not last.links and step.is_reply and step.links[0].source == decision.node:
+        steps[-1] = step._replace(remark=decision)
+    else:
+        steps.append(step)
+
+
+def _add_remark(steps: list[Step], row: SequenceRow) -> None:
+    """Append a remark. A note shares the row of the request that reached its node, unless a reply
+    or an earlier copy has followed that request.
+    """
+    remark = Remark(
+        row.copy_holder or row.source,
+        _labels_of(row),
+        row.role,
+        row.shape == "decision",
+        _meaning_of(row),
+    )
+    for index in () if remark.is_decision else reversed(range(len(steps))):
+        step = steps[index]
+        if step.is_reply or (row.copy_number and is_counted_copy(step.remark)):
+            break
+        if step.links and step.links[0].target == remark.node and step.remark is None:
+            steps[index] = step._replace(remark=remark)
+            return
+    steps.append(Step(remark=remark))
+
+
+def has_client(steps: Sequence[Step]) -> bool:
+    return any(CLIENT in link[:2] for step in steps for link in step.links)
+
+
+def shorter_forms(steps: tuple[Step, ...]) -> Iterator[tuple[Step, ...]]:
+    """Yield the steps, and then ever shorter forms of an operation or an exchange."""
+    yield steps
+    for shorten in (_drop_uncounted_replies, _merge_requests, _drop_comments, _merge_copies, _merge_requests):  # fmt: skip
+        steps = tuple(shorten(steps))
+        yield steps
+
+
+def _drop_uncounted_replies(steps: tuple[Step, ...]) -> Iterator[Step]:
+    for step in steps:
+        if not (step.is_reply and step.role == "muted" and step.links[0].target != CLIENT):
+            yield step
+
+
+def _merge_requests(steps: tuple[Step, ...]) -> Iterator[Step]:
+    merged: list[Step] = []
+    for step in steps:
+        if merged and _is_same_request(merged[-1], step):
+            merged[-1] = merged[-1]._replace(links=merged[-1].links + step.links, remark=None)
+        else:
+            merged.append(step)
+    return iter(merged)
+
+
+def _is_same_request(first: Step, second: Step) -> bool:
+    if not first.links or not second.links or first.is_reply:
+        return False
+    if is_counted_copy(first.remark) or is_counted_copy(second.remark):
+        return False
+    return (first.links[0].source, first.labels) == (second.links[0].source, second.labels)
+
+
+def _drop_comments(steps: tuple[Step, ...]) -> Iterator[Step]:
+    for step in steps:
+        remark = step.remark
+        if step.links or remark is None or remark.is_decision or is_counted_copy(remark):
+            yield step
+
+
+def is_counted_copy(mark: Step | Remark | None) -> bool:
+    meaning = mark.meaning if mark is not None else None
+    return meaning is not None and meaning.kind in _COPIES and meaning.count > 0
+
+
+def _merge_copies(steps: tuple[Step, ...]) -> Iterator[Step]:
+    """Replace the copies that a quorum counted by one row, with a mark on each of their nodes."""
+    rows: list[Step] = []
+    uncounted: list[Step] = []  # The rows since the last decision, without their copies.
+    start, verb = 0, "stored"
+    for step in steps:
+        if step.meaning is not None and step.meaning.kind == "request":
+            verb = "read" if step.meaning.code == "get" else "stored"
+        decision = step.remark.meaning if step.remark is not None else None
+        if decision is not None and decision.kind in _DECISIONS.values():
+            if uncounted != rows[start:]:
+                rows[start:] = [
+                    *uncounted,
+                    _copies_row(decision.nodes, verb, _outdated_nodes(steps)),
+                ]
+            start, uncounted = len(rows) + 1, []
+        elif not is_counted_copy(step.remark):
+            uncounted += [] if is_counted_copy(step) else [step]
+        elif step.links and not is_counted_copy(step):
+            uncounted.append(step._replace(remark=None))
+        rows.append(step)
+    return iter(rows)
+
+
+def _outdated_nodes(steps: Sequence[Step]) -> set[NodeId]:
+    replies = [(step.links[0].source, step.meaning) for step in steps if step.links]
+    replies += [(step.remark.node, step.remark.meaning) for step in steps if step.remark]
+    return {node for node, meaning in replies if meaning and meaning.kind == "outdated reply"}
+
+
+def _copies_row(nodes: Sequence[NodeId], verb: str, outdated: set[NodeId]) -> Step:
+    """Return marks without numbers, because the order of the columns isn't that of the count."""
+    marks: list[Remark] = []
+    for number, node in enumerate(nodes, 1):
+        if node in outdated:
+            meaning = Meaning("outdated reply", count=number)
+            marks.append(Remark(node, ("outdated", "old"), "bad", meaning=meaning))
+        else:
+            marks.append(Remark(node, (verb,), "good", meaning=Meaning("copy", count=number)))
+    return Step(marks=tuple(marks))
+
+
+def most_important(steps: tuple[Step, ...], rows: int) -> tuple[Step, ...]:
+    """Return at most `rows` steps. Among equally important steps, the first ones remain."""
+    if len(steps) <= rows:
+        return steps
+    arrows = [step for step in steps if step.links]
+    repairs = [step for step in arrows if step.meaning and step.meaning.kind == "followed repair"]
+    main_arrow = next(iter(repairs or arrows), None)
+    is_operation = has_client(steps)
+
+    def importance(step: Step) -> tuple[bool, ...]:
+        remarks = (*step.marks, *filter(None, [step.remark]))
+        is_result = has_client([step]) or any(map(is_counted_copy, (step, *remarks)))
+        is_decision = any(remark.is_decision for remark in remarks)
+        is_hint = bool(step.links) and step.role == "warn"
+        # Without its request, a node would seem to get its copy from nowhere.
+        is_request = is_operation and bool(step.links) and not step.is_reply
+        return (
+            is_result,
+            step is main_arrow or is_request,
+            is_decision,
+            bool(step.note),
+            is_hint,
+            not step.is_reply,
+        )
+
+    ranked = sorted(range(len(steps)), key=lambda index: importance(steps[index]), reverse=True)
+    return tuple(steps[index] for index in sorted(ranked[: max(0, rows)]))
