@@ -16,7 +16,7 @@ Other modules
 - `meaning` holds the statement of a mark or a caption as data.
 - `ring_state`, `forecast` and `claims` decide what is said about the ring, the next events and the
   measured results.
-- `lasting` and `background` decide what is too brief or too ordinary to mention.
+- `lasting`, `background` and `expected` decide what is too brief or too ordinary to mention.
 - `path_pictures` names the pictures that the demo's path waits for.
 
 Invariants

@@ -9,10 +9,9 @@ import re
 from functools import partial
 from typing import Final
 
-from msgspec.structs import replace
-
 from tui.draw.frame import ColourRole, Frame
 from tui.draw.panel import paint_badge
+from tui.explain.expected import expected_findings
 from tui.explain.lasting import has_begun_rebalancing
 from tui.glyphs import SETS, Glyphs
 from tui.names import ScreenName
@@ -20,13 +19,10 @@ from tui.scene import Scene
 from tui.screens.panels.links import status_line_links
 from tui.screens.panels.wrapping import wrap
 from tui.status.health.cluster_state import cluster_state
-from tui.status.health.rooms import is_merging_after_heal
+from tui.status.health.findings import assess_health
 from tui.status.health.rule import ClusterState
 from tui.status.health.verdict import brief_verdict, shortest_texts_with_cause
 from tui.view.format import StatusLine
-from tui.view.memo import IdentityCache
-from tui.view.model import ClusterView
-from tui.view.rooms import RoomsView
 from tui.view.text_width import text_width
 
 ROW: Final = 1
@@ -38,7 +34,6 @@ _HEIGHT_PER_ROW: Final = 8
 _WRAP_COLUMNS: Final = 10
 """Columns that a line break usually leaves empty."""
 _FIRST_SENTENCE: Final = re.compile(r".*?[.:;](?= )")
-_VIEWS: Final = IdentityCache[ClusterView](4)
 
 
 def _symbol_with_badge_and_bar_colours(
@@ -97,8 +92,8 @@ def paint_health_summary(
     """Draw the status row. `line` replaces the cluster's health summary, and `detail` is shown if
     there is room.
     """
-    scene = _without_own_restarts(_without_merging_rooms(scene, screen))
-    state = cluster_state(scene.view, scene.now)
+    omitted = expected_findings(scene, screen)
+    state = assess_health(scene.view, scene.now, omitted).state
     symbol, role, bar = _symbol_with_badge_and_bar_colours(state, SETS[scene.glyphs])
     for y in range(ROW, ROW + rows):
         frame.text(0, y, " " * frame.width, bg=bar)
@@ -106,7 +101,7 @@ def paint_health_summary(
     x = paint_badge(frame, 0, ROW, _PAST, "title") if scene.walk is not None else 0
     x = paint_badge(frame, x, ROW, label, role) + 1
     width = max(1, frame.width - x - 1)
-    line = line or _verdict_in_rows(scene, screen, width, rows)
+    line = line or _verdict_in_rows(scene, screen, width, rows, omitted)
     text = line.text_for_width(width * rows)
     first = _FIRST_SENTENCE.match(text)
     bold = first.end() if first else len(text)
@@ -126,27 +121,9 @@ def paint_health_summary(
         frame.text_right(frame.width - 1, ROW, detail, "muted", bg=bar)
 
 
-def _without_merging_rooms(scene: Scene, screen: ScreenName) -> Scene:
-    """Omit the normal merge of rooms that the user hasn't looked at. The badge and the verdict both
-    lose it, so that the badge keeps its reason.
-    """
-    view = scene.view
-    is_background = scene.is_own_demo and screen != "rooms" and not scene.room
-    if not (is_background and is_merging_after_heal(view, scene.now)):
-        return scene
-    return replace(scene, view=_VIEWS.get(view, None, lambda: replace(view, rooms=RoomsView())))
-
-
-def _without_own_restarts(scene: Scene) -> Scene:
-    """Omit the count of restarts in a demo's own dashboard, whose user has caused them all."""
-    view = scene.view
-    if not scene.is_own_demo or not any(node.repeated_restarts for node in view.nodes.values()):
-        return scene
-    nodes = {name: replace(node, repeated_restarts=()) for name, node in view.nodes.items()}
-    return replace(scene, view=_VIEWS.get(view, "restarts", lambda: replace(view, nodes=nodes)))
-
-
-def _verdict_in_rows(scene: Scene, screen: ScreenName, width: int, rows: int) -> StatusLine:
+def _verdict_in_rows(
+    scene: Scene, screen: ScreenName, width: int, rows: int, omitted: frozenset[str]
+) -> StatusLine:
     if has_begun_rebalancing(scene):
         return StatusLine("Rebalancing.", "plain")
     verdict_within = partial(
@@ -156,6 +133,7 @@ def _verdict_in_rows(scene: Scene, screen: ScreenName, width: int, rows: int) ->
         # The demo's workload opens rooms that the user hasn't asked for.
         show_rooms=screen != "home" or bool(scene.room) or scene.view.load is None,
         show_details=rows == 1,
+        omitted=omitted,
     )
     if rows == 1:
         return verdict_within(width)
