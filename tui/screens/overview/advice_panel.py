@@ -7,6 +7,7 @@ step is shown only if all earlier steps are.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from itertools import chain
 from typing import Final
 
 from cluster.values.findings import Finding
@@ -15,7 +16,7 @@ from tui.draw.panel import Box, paint_panel
 from tui.explain.lasting import lasting_advice
 from tui.scene import Scene
 from tui.screens.overview.diagnosis_panel import needs_operator
-from tui.screens.panels.wrapping import wrap_step
+from tui.screens.panels.wrapping import wrap, wrap_step
 from tui.status.details.advice_step import applicable_steps
 from tui.status.details.discards import discard_advice
 from tui.status.health.findings import assess_health
@@ -55,10 +56,16 @@ def _step_of(scene: Scene, problem: Finding, *, is_in_banner: bool) -> str:
 
 
 def _lines(steps: Sequence[Wordings], width: int, rows: int) -> list[str]:
-    """Return the leading steps that fit, each in its longest form that does."""
+    """Return the leading steps that fit, each in its longest form that does. A command is broken
+    across rows only if the step wouldn't appear otherwise.
+    """
     lines: list[str] = []
+    room = max(1, width - len(_MARK))
     for wordings in steps:
-        forms = (wrap_step(text, max(1, width - len(_MARK))) for text in wordings)
+        forms = chain(
+            (wrap_step(text, room) for text in wordings),
+            (wrap(text, room, break_on_hyphens=False) for text in wordings),
+        )
         fitting = next((form for form in forms if len(lines) + len(form) <= rows), None)
         if fitting is None:
             break
