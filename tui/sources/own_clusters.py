@@ -157,9 +157,12 @@ def with_launcher(view: ClusterView) -> ClusterView:
     processes = {(node.window, node.pid) for node in view.nodes.values()}
     for cluster in running_clusters():
         if any((node.http_address, node.pid) in processes for node in cluster.nodes):
-            return replace(
-                view, launcher=cluster.launcher, restart_commands=cluster.restart_commands
-            )
+            nodes = dict(view.nodes)
+            for own in cluster.nodes:  # A paused node can't report its process ID.
+                if own.name in nodes and not nodes[own.name].pid:
+                    nodes[own.name] = replace(nodes[own.name], pid=own.pid)
+            commands = cluster.restart_commands
+            return replace(view, nodes=nodes, launcher=cluster.launcher, restart_commands=commands)
     return view
 
 

@@ -12,6 +12,7 @@ import masterless
 from cluster.config import DEMO, LAN
 from tests.tui.truth.drill.cluster import DrillCluster, Vantage
 from tests.tui.truth.late_observer import Schedule
+from tui.sources.own_clusters import OwnCluster, OwnNode, with_launcher
 from tui.status.details.advice import advice_steps
 from tui.status.details.advice_step import AdviceStep, applicable_steps
 from tui.status.state.node_states import node_state
@@ -182,3 +183,22 @@ def test_a_destructive_step_is_shown_only_after_another_step() -> None:
     restart, forget = AdviceStep("restart"), AdviceStep("forget", is_destructive=True)
     assert applicable_steps([restart, forget]) == [restart, forget]
     assert applicable_steps([restart._replace(applies_now=False), forget]) == []
+
+
+@pytest.mark.wording
+def test_a_paused_node_of_up_gets_only_the_signal_that_resumes_it(monkeypatch) -> None:
+    cluster = DrillCluster(Schedule((), 3, "masterless", config=DEMO))
+    cluster.do("pause", "n1")
+    commands = dict.fromkeys(cluster.simulation.nodes, RESTART)
+    texts: list[str] = []
+    for _ in range(20):
+        cluster.simulation.run(0.2)
+        view = cluster.view_from(ALL)
+        nodes = [OwnNode(name, node.window, node.pid or 77) for name, node in view.nodes.items()]
+        listed = [OwnCluster("up", 4242, tuple(nodes), restart_commands=commands)]
+        monkeypatch.setattr("tui.sources.own_clusters.running_clusters", listed.copy)
+        if node_state(view, "n1", cluster.now).word == "suspect":  # No probe has timed out yet.
+            view.nodes["n1"] = replace(view.nodes["n1"], window_fails="")
+        texts += [step.text for step in advice_steps(with_launcher(view), cluster.now)]
+    assert not any(RESTART in text for text in texts)
+    assert any(f"`kill -CONT {nodes[0].pid}`" in text for text in texts)

@@ -8,6 +8,7 @@ import shlex
 import pytest
 from msgspec.structs import replace
 
+from cluster.client.errors import ClientError
 from cluster.inputs import ForgetCommand
 from masterless import parser
 from tests.tui.truth.drill.cluster import DrillCluster, Vantage
@@ -131,3 +132,19 @@ def test_a_node_that_has_just_been_killed_needs_no_route() -> None:
         actions.update(step.action for step in advice_steps(cluster.view, cluster.now))
     assert "check-host" in actions
     assert "open-route" not in actions
+
+
+@pytest.mark.wording
+@pytest.mark.parametrize("nodes", [3, 4])
+def test_forget_warns_if_too_few_nodes_remain_for_a_quorum(nodes) -> None:
+    cluster = after(("kill", "n1"), ("kill", "n2"), nodes=nodes)
+    step = advice_steps(cluster.view_from(ALL), cluster.now)[-1]
+    cluster.world.ask("n3", ForgetCommand(("n1", "n2")), lambda _response: None)
+    cluster.simulation.run(5)
+    try:
+        cluster.simulation.client("n3", retry_for=0).put("cart", "milk")
+    except ClientError:
+        assert "until you add a node" in step.text
+        assert "--join" in operator_advice(cluster.view_from(ALL), cluster.now)[0]
+    else:
+        assert "until you add a node" not in step.text

@@ -36,6 +36,7 @@ from tui.status.text.commands import (
     gossip_ports_text,
     majority_address,
     own_command,
+    resume_command,
 )
 from tui.view.format import capitalized, duration, format_ring_share, joined
 from tui.view.model import DEMO_LAUNCHERS, ClusterView, Launcher, NodeView
@@ -74,7 +75,8 @@ def advice_steps(view: ClusterView, now: int) -> list[AdviceStep]:
     if len(view.nodes) == 1 and alarms:
         check = f"If {next(iter(view.nodes))} should have joined other nodes, check --join and --cluster"
         ports = "that their gossip ports are open for both TCP and UDP"
-        advice.append(AdviceStep(f"{check}, and {ports}.", (f"{check}.",)))
+        addition = "Otherwise, start another node with --join."
+        advice.append(AdviceStep(f"{check}, and {ports}. {addition}", (f"{check}.",)))
     findings = list(assess_health(view, now).findings)
     # In both cases, the restart is also the remedy for failed requests.
     if _killed_in_demo(view, now) or assess_health(view, now).find_alarm("ring-options-differ"):
@@ -162,7 +164,7 @@ def _recovery_advice(
     hung = [name for name, state in states.items() if state.hung]
     if hung:
         verb = "is" if len(hung) == 1 else "are"
-        resume = "resume a paused process with kill -CONT"
+        resume = f"resume a paused process with {resume_command(view, hung)}"
         yield AdviceStep(
             f"{joined(hung, len(hung))} {verb} {silence_causes()}: check the host, and {resume}.",
             (
@@ -178,10 +180,11 @@ def _recovery_advice(
     suspects = [n for n, s in unexplained.items() if s.word == "suspect" and n not in reporting]
     silent = [name for name in suspects if states[name].diagnosis == "silent"]
     exited = [name for name in suspects if _restart_command(assess(view, now), name)]
+    exited = [name for name in exited if _has_exited(view.nodes[name])]
     if others := [name for name in suspects if name not in (*silent, *exited)]:
         yield AdviceStep(
             f"Check {joined(others, len(others))} with ps: resume a paused process with "
-            "kill -CONT, restart one that has exited, or else test the network.",
+            f"{resume_command(view, others)}, restart one that has exited, or else test the network.",
             (f"Check {joined(others)} with ps, and then test the network.",),
             action="check-host",
             nodes=others,
@@ -204,6 +207,11 @@ def _recovery_advice(
         yield from _replacement_advice(assess(view, now), lost, can_restart=can_restart)
     else:
         yield from _replacement_advice_with_master(assess(view, now), lost)
+
+
+def _has_exited(node: NodeView) -> bool:
+    """Return whether a silent node is known to have exited. Otherwise, it might only be paused."""
+    return node.process == "gone" or node.window_fails == REFUSES
 
 
 def _killed_in_demo(view: ClusterView, now: int) -> list[NodeId]:
@@ -428,6 +436,10 @@ def _forget_advice(assessment: Assessment, lost: Sequence[NodeId]) -> AdviceStep
         f"{condition}, run {command}, which {warning}.",
         f"{condition}, use `forget`, which {warning}.",
     )
+    quorum = max(assessment.write_quorum, assessment.read_quorum)
+    remaining = set(assessment.ring.members if assessment.ring else ()).difference(lost)
+    if assessment.architecture == "masterless" and 0 < len(remaining) < quorum:
+        text += f" Requests that need a quorum of {quorum} then fail until you add a node."
     if address == PLACEHOLDER and assessment.view.access != "indirect":
         text += (
             " Choose the address yourself, because the cluster might be working on another side."

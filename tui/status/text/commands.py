@@ -67,6 +67,14 @@ def accept_loss_command(assessment: Assessment) -> str:
     return own_command("forget", "--accept-loss", "--at", majority_address(assessment))
 
 
+def resume_command(view: ClusterView, names: Sequence[NodeId]) -> str:
+    """Return the command that resumes paused nodes. It has their process IDs only if the user's `up`
+    runs them, because any other node might be on another machine.
+    """
+    pids = [view.nodes[name].pid if name in view.restart_commands else 0 for name in names]
+    return _quoted_command("kill", "-CONT", *map(str, pids)) if all(pids) else "kill -CONT"
+
+
 def _steadiest_address(view: ClusterView, now: int, names: Sequence[NodeId]) -> str:
     if not names:
         return PLACEHOLDER
