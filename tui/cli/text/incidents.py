@@ -475,7 +475,7 @@ def _failure_noun(incident: IncidentDocument) -> str:
     if not incident.subject:
         return "network fault"
     if incident.false_alarm:
-        return "false alarm"
+        return "unexplained silence" if incident.lacks_witnesses else "false alarm"
     if incident.restarted and not incident.fault:
         return "lost disk" if incident.returned_empty else "restart"
     return "unexplained silence" if incident.might_be_split else "node failure"

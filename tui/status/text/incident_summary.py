@@ -265,6 +265,8 @@ def summary(incident: Incident, now: int, states: NodeStates = NO_STATES) -> str
         return _open_summary(incident, now, states)
     total, bound = time_since_failure(incident, incident.ended), _at_least(incident.lacks_witnesses)
     if incident.false_alarm:
+        if incident.lacks_witnesses:  # One of them might have declared the node dead.
+            return f"over after {total}"
         noticed = incident.stage("suspected").began
         return f"{'not declared dead' if noticed else 'undetected'}, over after {total}"
     missing = incident.discarded or incident.missing_partitions

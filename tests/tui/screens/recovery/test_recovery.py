@@ -263,6 +263,8 @@ def test_summary_describes_the_outcome_of_the_incident() -> None:
     )
     paused = scene_at(KILLED + 5 * SECOND, paused_story)
     assert summary(paused.view.incidents[0], paused.now) == "not declared dead, over after 2.1 s"
+    partly_known = replace(paused.view.incidents[0], lacks_witnesses=True)
+    assert summary(partly_known, paused.now) == "over after 2.1 s"
     gone = scene_at(KILLED + 14 * SECOND, removed_story)
     assert "38 replicas rebuilt, removed from the ring after" in summary(
         gone.view.incidents[0], gone.now
