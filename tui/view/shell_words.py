@@ -9,10 +9,10 @@ from collections.abc import Iterable
 
 def shell_command(prog: str, words: Iterable[str]) -> str:
     """Return a command on one line. `prog` is already in the form that the user types."""
-    return " ".join([prog, *map(_quote, words)])
+    return " ".join([prog, *map(quote, words)])
 
 
-def _quote(word: str) -> str:
+def quote(word: str) -> str:
     """Quote a word. A control character or a byte that isn't text is written as an escape, because a
     terminal wouldn't show it.
     """

@@ -219,3 +219,17 @@ def test_incomplete_list_is_printed_and_exits_with_1(cluster: Simulation, run: R
 @pytest.mark.usefixtures("own_cluster")
 def test_list_of_one_node_needs_its_address(run: Run) -> None:
     assert run("kv", "list", "--here").status == 2
+
+
+def test_replacing_the_siblings_of_a_read_keeps_their_type(cluster: Simulation, run: Run) -> None:
+    for value in ("1", "2"):
+        cluster.client().put("cart", value, context="", content_type="application/json")
+    read = run("kv", "get", "cart", "--at", AT, in_terminal=True)
+    assert run(*read.printed_command).status == 0
+    assert cluster.client().get("cart").response.header("content-type") == "application/json"
+
+
+@pytest.mark.usefixtures("cluster")
+def test_redirected_advice_escapes_a_binary_key(run: Run) -> None:
+    run("kv", "put", "b\udcff", "1", "--at", AT)
+    assert "get $'b\\377' " in run("kv", "put", "b\udcff", "2", "--at", AT).err

@@ -130,6 +130,7 @@ async def test_incomplete_list_gives_its_reason_and_keys_stay_text() -> None:
         scans.results[0].set_result(KeyList(keys, ListGap("nodes-unread", "THE REASON"), {}))
         await see_text(pilot, "THE REASON")
         assert ("\\x1b[2J" in shown(app), "[bold]x[/]" in shown(app)) == (True, True)
+        assert f" {100 - shown(app).count('key/0')} more " in shown(app)
         await pilot.press("enter")
         assert (app.keys.followed_key, app.keys.inspector.is_prompt_open) == ("", True)
         await pilot.press(*["pagedown"] * 11)

@@ -274,7 +274,7 @@ def _print_result(args: argparse.Namespace, result: KeyResult) -> ExitStatus:
         print_result(kv_json(response))
     else:
         if sys.stderr.isatty():
-            notes = kv_terminal_lines(response, _follow_up_commands(args))
+            notes = kv_terminal_lines(response, _follow_up_commands(args, response))
         else:
             notes = kv_stderr_lines(response, args.prog, args.key, args.at)
         _print_value_and_notes(kv_stdout_bytes(response, for_terminal=sys.stdout.isatty()), notes)
@@ -313,7 +313,7 @@ def _do_outputs_share_a_file() -> bool:
         return False
 
 
-def _follow_up_commands(args: argparse.Namespace) -> FollowUpCommands:
+def _follow_up_commands(args: argparse.Namespace, response: KvResponse) -> FollowUpCommands:
     """Return the commands that read and overwrite the key. After a put, they repeat its value, unless
     that is too long or came from standard input.
     """
@@ -332,6 +332,11 @@ def _follow_up_commands(args: argparse.Namespace) -> FollowUpCommands:
             options += ["--type", args.type]
         if args.quorum is not None:
             options += ["-w", str(args.quorum)]
+    elif response.status == 300:
+        siblings = parse_json(response.body)["siblings"]
+        types = {each["content_type"] for each in siblings if not each["deleted"]}
+        if len(types) == 1 and types.isdisjoint(("", _DEFAULT_TYPE)):
+            options += ["--type", *types]
     return FollowUpCommands(
         command("get", [args.key], []), command("put", [args.key, value], options)
     )

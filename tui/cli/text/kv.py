@@ -7,6 +7,7 @@ from typing import Any, Final, NamedTuple
 
 from cluster.input_limits import parse_json
 from tui.terminal import strip_control_bytes
+from tui.view.shell_words import quote
 
 _ACTION_OF_VERB: Final = {
     "get": "read from",
@@ -86,7 +87,6 @@ def kv_stderr_lines(
     """Return the lines for a redirected standard error, which scripts read: the quorum details, the
     causal context and advice on resolving siblings.
     """
-    from shlex import quote
 
     def command_line(verb: str, words: str, options: str) -> str:
         arguments = f"{options} -- {words}" if key.startswith("-") else f"{words} {options}"

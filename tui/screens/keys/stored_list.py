@@ -53,6 +53,10 @@ def paint_stored_keys(frame: Frame, scene: Scene, area: Box, stored: StoredKeys)
         top = stored.selected - (stored.selected - stored.first) % inner.height
         rows = [stored.row(index) for index in range(top, min(stored.end, top + inner.height))]
         paint_key_rows(frame, scene, inner, rows, stored.selected - top, is_full_width=True)
+        if below := stored.end - top - len(rows):
+            frame.text_right(
+                area.x + area.width - 2, area.y + area.height - 1, f" {below:,} more ", "muted"
+            )
 
 
 def _describe_progress(stored: StoredKeys) -> str:
