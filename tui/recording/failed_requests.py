@@ -41,6 +41,7 @@ class FailureRun(Struct, frozen=True):
     failed_requests: int
     code: str
     """The leading error, or an empty string if the nodes' release doesn't report it."""
+    last_failed_at: int
 
 
 class _Report(NamedTuple):
@@ -136,9 +137,10 @@ def _run_of(reports: Sequence[_Report], now: int) -> FailureRun:
     is_over = reports[-1].ended <= now - RECENT_US
     return FailureRun(
         nodes=nodes,
-        summary=f"Requests {'failed' if is_over else 'fail'} at {joined(nodes)}",
+        summary=f"Requests failed at {joined(nodes)}",
         began=min(report.began for report in reports),
         ended=reports[-1].ended if is_over else 0,
         failed_requests=codes.total(),
         code=max(filter(None, codes), key=codes.__getitem__, default=""),
+        last_failed_at=reports[-1].ended,
     )

@@ -61,6 +61,7 @@ REPEATS_MIN: Final = 3
 """Number of incidents of one kind from which they are summarized."""
 _OUTAGE_CODES: Final = ("queries-refused", "too-few-owners", "member-away")
 """The alarms of a node that stalls, which can end before any peer marks the node as failed."""
+_RESTARTS: Final = "restarts"
 _UNKNOWN_IMPACT: Final = (
     "Unknown. The nodes don't store their alarms, so this report can't show whether data was "
     "at risk. Any failed requests have a section of their own."
@@ -157,7 +158,7 @@ def _kind_of(episode: _Episode) -> str:
     if any(each.sides for each in episode.failures):
         return "network splits"
     if episode.failures and all(each.restarted for each in episode.failures):
-        return "restarts"
+        return _RESTARTS
     if episode.failures or any(each.code in _OUTAGE_CODES for each in episode.impacts):
         return "node failures or outages"
     return f"incidents with the code {min(episode.impacts, key=lambda each: each.rank).code}"
@@ -222,7 +223,8 @@ def _summary(history: RecordedHistory, kind: str, episodes: Sequence[_Episode]) 
     span = duration(episodes[-1].ended - episodes[0].began)
     leads = [_lead(history, each) for each in episodes]
     total = duration(sum(_length_us(periods, history.end_us) for _, periods in leads))
-    yield from ("", f"## Summary: {len(episodes)} {kind} in {span}", "")
+    count = sum(len(each.failures) for each in episodes) if kind == _RESTARTS else len(episodes)
+    yield from ("", f"## Summary: {count} {kind} in {span}", "")
     yield f"They lasted {total} in total. Only the worst one and any open one have a section below."
     rows: list[Row] = []
     for each, (title, periods) in zip(episodes, leads, strict=True):

@@ -420,7 +420,7 @@ def incidents_text(
         entries.append((period.began, [_period_heading(period, document.at), f"  {effects}"]))
     for run in document.failure_runs:
         effects = effects_text(run.failed_requests, code=run.code)
-        entries.append((run.began, [_period_heading(run, document.at), f"  {effects}"]))
+        entries.append((run.began, [_run_heading(run, document.at), f"  {effects}"]))
     listed = [each for each in listed if each.part_of is None]
     for incident in listed:
         rows = _timeline_rows(incident, stage_titles, is_brief=is_brief)
@@ -451,7 +451,14 @@ def incidents_text(
     return lines + missing_history_lines(document)
 
 
-def _period_heading(period: UnstablePeriodDocument | FailureRun, now: int) -> str:
+def _run_heading(run: FailureRun, now: int) -> str:
+    text = f"{run.summary} for {duration(run.last_failed_at - run.began)}"
+    if not run.ended:
+        return f"{text} so far, most recently {duration(max(0, now - run.last_failed_at))} ago"
+    return f"{text}, until {format_time(run.ended)}"
+
+
+def _period_heading(period: UnstablePeriodDocument, now: int) -> str:
     length = duration((period.ended or now) - period.began)
     if not period.ended:
         return f"{period.summary}, for {length} so far"

@@ -51,6 +51,7 @@ def test_an_outage_without_missed_probes_has_an_entry(architecture) -> None:
     cluster.fail_writes(50, "n1", "n3")
     (running,) = listing(cluster)[0].failure_runs
     assert not running.ended
+    assert running.last_failed_at == pytest.approx(cluster.failures[-1][0], abs=SECOND)
     cluster.simulation.run(12)
     document, headings, sections = listing(cluster)
     (run,) = document.failure_runs
@@ -117,3 +118,12 @@ def test_the_output_says_how_far_back_each_node_remembers() -> None:
     assert document.remembered_since["n2"] == pytest.approx(restarted_at, abs=SECOND / 10)
     assert "last 1 min 2" in (text := " ".join(incidents.incidents_text(document)))
     assert "but n2 remembers only 20." in text
+
+
+@pytest.mark.wording
+def test_the_report_counts_restarts_that_overlap() -> None:
+    cluster = WrittenCluster(nodes=5)
+    for names in (("n4", "n5"), ("n4",), ("n5",)):
+        cluster.play([*(("kill", name) for name in names), 10])
+        cluster.play([*(("start", name) for name in names), 130])
+    assert any("4 restarts" in section for section in listing(cluster)[2])
