@@ -87,7 +87,7 @@ def _parse_address(text: str) -> str:
 
 
 def _describe_invalid_address(text: str, scheme: str) -> str:
-    """Return the error message. It omits the text before the last @, which might be a password."""
+    """Return the error message. It omits a login and a query, which might contain a secret."""
     forms = ", ".join(example_addresses())
     if re.fullmatch(r"[a-z]+", scheme) and (suggestion := suggest_closest(scheme, ENGINES)):
         return f"invalid address: unknown scheme {scheme}://; {suggestion}"
@@ -96,7 +96,8 @@ def _describe_invalid_address(text: str, scheme: str) -> str:
             "invalid address: a user name is valid only after the scheme of an external system, as "
             f"in couchdb://USER@HOST:PORT. Use HOST:PORT for a node's HTTP API, or one of {forms}"
         )
-    return f"invalid address {text!r}. Use HOST:PORT for a node's HTTP API, or one of {forms}"
+    shown = re.sub(r"\?.+", "?...", text, flags=re.DOTALL)
+    return f"invalid address {shown!r}. Use HOST:PORT for a node's HTTP API, or one of {forms}"
 
 
 def parse_room_name(text: str) -> str:

@@ -233,3 +233,15 @@ def test_replacing_the_siblings_of_a_read_keeps_their_type(cluster: Simulation, 
 def test_redirected_advice_escapes_a_binary_key(run: Run) -> None:
     run("kv", "put", "b\udcff", "1", "--at", AT)
     assert "get $'b\\377' " in run("kv", "put", "b\udcff", "2", "--at", AT).err
+
+
+@pytest.mark.wording
+def test_a_placeholder_for_a_long_value_is_explained(cluster: Simulation, run: Run) -> None:
+    cluster.client().put("cart", "old")
+    put = run("kv", "put", "cart", "x" * 3000, "--at", AT, in_terminal=True)
+    assert all("VALUE" in line for line in put.err.splitlines()[-2:])
+
+
+def test_an_invalid_address_is_shown_without_its_query(run: Run) -> None:
+    refusal = run("kv", "get", "cart", "--at", f"http://{AT}/?token=top-secret")
+    assert (refusal.status, AT in refusal.err, "top-secret" in refusal.err) == (2, True, False)

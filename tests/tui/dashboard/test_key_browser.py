@@ -161,3 +161,15 @@ def test_recording_and_the_past_cannot_be_listed() -> None:
     for scene in (live, replace(live, frozen=True), replace(live, is_recorded=True)):
         inspector.update_polling(scene, tab_open=False)
         assert inspector.can_list == (scene is live)
+
+
+async def test_low_terminal_shows_the_keys_of_an_incomplete_list() -> None:
+    scans = ScriptedScans()
+    app = dashboard(options=scans.options)
+    async with app.run_test(size=(40, 12)) as pilot:
+        await go_live(app, pilot)
+        await pilot.press("l")
+        await see(pilot, lambda: bool(scans.results))
+        scans.results[0].set_result(KeyList([b"apple"], ListGap("nodes-unread", "n1 " * 20), {}))
+        await see_text(pilot, "Incomplete")
+        assert "apple" in shown(app)

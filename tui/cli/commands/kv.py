@@ -338,5 +338,7 @@ def _follow_up_commands(args: argparse.Namespace, response: KvResponse) -> Follo
         if len(types) == 1 and types.isdisjoint(("", _DEFAULT_TYPE)):
             options += ["--type", *types]
     return FollowUpCommands(
-        command("get", [args.key], []), command("put", [args.key, value], options)
+        command("get", [args.key], []),
+        command("put", [args.key, value], options),
+        has_value=args.verb == "put" and value == args.value,
     )

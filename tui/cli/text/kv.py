@@ -36,6 +36,8 @@ class FollowUpCommands(NamedTuple):
 
     get: str
     replace: str
+    has_value: bool = False
+    """Whether `replace` repeats the user's value. Otherwise, it has the placeholder VALUE."""
 
 
 def kv_json(response: KvResponse) -> str:
@@ -131,7 +133,10 @@ def kv_terminal_lines(response: KvResponse, commands: FollowUpCommands) -> list[
         )
         notes.append(commands.replace)
     elif survivors and response.verb == "put":
-        notes.append("The key keeps its earlier values as siblings. To keep only this value, run:")
+        step = "run" if commands.has_value else "put it in place of VALUE, and run"
+        notes.append(
+            f"The key keeps its earlier values as siblings. To keep only this value, {step}:"
+        )
         notes.append(commands.replace)
     elif survivors:
         notes += [f"{_NOT_DELETED}. To see the current values, run:", commands.get]
