@@ -310,6 +310,14 @@ step() {
     "$@" || failed_steps="${failed_steps:+$failed_steps and }$step_name"
 }
 
+# Succeeds if one of pytest's arguments is a folder, a file or a test in a file.
+has_path_argument() {
+    for argument in "$@"; do
+        [ ! -e "${argument%%::*}" ] || return 0
+    done
+    return 1
+}
+
 run_tests() {
     set_up test
     cd "$here"
@@ -328,13 +336,15 @@ run_tests() {
     # Many container images disable bytecode files. Every worker, and every program that a test
     # starts, would then compile the project again.
     unset PYTHONDONTWRITEBYTECODE
-    if [ ! -d tests/__pycache__ ]; then
+    compiled_marker=tests/__pycache__/all-compiled
+    if [ ! -e "$compiled_marker" ] && ! has_path_argument "$@"; then
         # Without bytecode files, all workers would compile the same tests at the same time. Compile
         # each half once instead. The real run below reports any errors.
         printf '==> compiling the tests (first time only)\n'
         "$python" -m pytest --collect-only tests/tui >/dev/null 2>&1 &
         "$python" -m pytest --collect-only --ignore tests/tui >/dev/null 2>&1 || true
         wait
+        [ ! -w tests/__pycache__ ] || : >"$compiled_marker"
     fi
     # Each worker collects all tests, so many workers would spend more time than they save.
     step "tests (pytest)" "$python" -m pytest -n logical --maxprocesses 6 --dist loadgroup -m "$slow" "$@"

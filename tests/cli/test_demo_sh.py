@@ -206,6 +206,28 @@ def test_failed_check_fails_the_command_but_does_not_hide_the_tests(checkout: Ch
     assert "pyrefly" in ran.stderr
 
 
+@pytest.mark.parametrize("path", ["tests/store", "tests/store/test_ring.py::test_owners"])
+def test_only_the_first_run_of_all_tests_compiles_them(checkout: Checkout, path: str) -> None:
+    assert checkout.run("test", "--install").returncode == 0
+    for folder in ("store", "__pycache__"):
+        (checkout.root / "tests" / folder).mkdir(parents=True)
+    (checkout.root / "tests/store/test_ring.py").touch()
+    log = checkout.root / "calls"
+    for name in ("ruff", "pyrefly", "python"):
+        script = checkout.venv / "bin" / name
+        script.write_text(f'#!/bin/sh\necho "$@" >>"{log}"\n')
+        script.chmod(0o755)
+
+    def count_collections(*arguments: str) -> int:
+        log.write_text("")
+        assert checkout.run("test", *arguments).returncode == 0
+        return log.read_text().count("--collect-only")
+
+    assert count_collections("-x", path) == 0
+    assert count_collections("-k", "ring") == 2
+    assert count_collections() == 0
+
+
 def test_environment_is_not_deleted_while_a_process_uses_it(checkout: Checkout) -> None:
     checkout.run()
     checkout.uv_calls()
