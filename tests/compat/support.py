@@ -15,6 +15,7 @@ import tarfile
 import time
 import urllib.error
 import urllib.request
+from collections import defaultdict
 from collections.abc import Callable, Generator
 from contextlib import contextmanager
 from pathlib import Path
@@ -37,6 +38,22 @@ def each_release_with(file: str) -> pytest.MarkDecorator:
     releases = sorted(path.parent for path in HERE.glob(f"*/{file}"))
     assert releases
     return pytest.mark.parametrize("release", releases, ids=lambda path: path.name)
+
+
+def each_distinct_sample(file: str, folder: str) -> pytest.MarkDecorator:
+    """Parametrize a test over the distinct contents of `file` and `folder` in the earlier releases
+    that have `file`. The test receives the directories with one such content as `releases`.
+    """
+    groups: defaultdict[frozenset[tuple[Path, bytes]], list[Path]] = defaultdict(list)
+    for path in sorted(HERE.glob(f"*/{file}")):
+        release = path.parent
+        files = [path, *filter(Path.is_file, (release / folder).rglob("*"))]
+        content = frozenset((each.relative_to(release), each.read_bytes()) for each in files)
+        groups[content].append(release)
+    assert groups
+    return pytest.mark.parametrize(
+        "releases", list(groups.values()), ids=lambda group: group[0].name
+    )
 
 
 class Node(NamedTuple):
@@ -158,8 +175,14 @@ def checked_json(release: Path, output: str, *args: object, **options: Any) -> A
     """Run a command with `--json`, and check that the output still has every JSON key that the
     earlier release printed.
     """
+    return checked_json_of_all([release], output, *args, **options)
+
+
+def checked_json_of_all(releases: list[Path], output: str, *args: object, **options: Any) -> Any:
+    """Run a command once, and check its output as `checked_json` does for each of the releases."""
     document = json.loads(masterless(*args, "--json", **options))
-    assert not missing_keys(release, output, json_keys(document))
+    for release in releases:
+        assert not missing_keys(release, output, json_keys(document)), release.name
     return document
 
 

@@ -20,6 +20,8 @@ from tests.compat.support import (
     HERE,
     ROOT,
     checked_json,
+    checked_json_of_all,
+    each_distinct_sample,
     each_release_with,
     json_keys,
     masterless,
@@ -253,64 +255,66 @@ def test_incidents_of_a_recording_are_found(release: Path, recording: str, code:
     assert code in [impact["code"] for impact in report["impacts"]]
 
 
-@each_release_with("workload.exs")
+@each_distinct_sample("workload.exs", "mix")
 def test_workload_passes_after_a_delay_and_fails_after_a_loss(
-    release: Path, tmp_path: Path
+    releases: list[Path], tmp_path: Path
 ) -> None:
     if not shutil.which("mix"):
         pytest.skip("NOT TESTED: Elixir is not installed")
-    command = ["mix", shutil.copytree(release / "mix", tmp_path / "ledger"), "--nodes", 2]
-    command += ["--check", "--strict", "--workload", release / "workload.exs", "--rate", 5]
+    command = ["mix", shutil.copytree(releases[0] / "mix", tmp_path / "ledger"), "--nodes", 2]
+    command += ["--check", "--strict", "--workload", releases[0] / "workload.exs", "--rate", 5]
     command += ["--env", "LABEL=node-{node}", "--max-outage", 30, "--timeout", 15]
 
     delay = ("--inject", 1, "slow", "n1", "20ms", "--inject", 3, "slow", "n1", "nothing")
-    workload = checked_json(release, "mix, passed", *command, *delay)["workload"]
+    workload = checked_json_of_all(releases, "mix, passed", *command, *delay)["workload"]
     assert all(workload[outcome] for outcome in ("acknowledged", "refused", "unknown", "checked"))
 
     restart = ("--inject", 2, "kill", "n2", "--inject", 3, "start", "n2")
-    workload = checked_json(release, "mix, failed", *command, *restart, status=1)["workload"]
+    workload = checked_json_of_all(releases, "mix, failed", *command, *restart, status=1)[
+        "workload"
+    ]
     assert workload["missing"] > 0
 
 
-@each_release_with("deploy.exs")
+@each_distinct_sample("deploy.exs", "mix")
 def test_deploy_fails_for_a_renamed_message_and_for_a_false_invariant(
-    release: Path, tmp_path: Path
+    releases: list[Path], tmp_path: Path
 ) -> None:
     if not shutil.which("mix"):
         pytest.skip("NOT TESTED: Elixir is not installed")
-    old = shutil.copytree(release / "mix", tmp_path / "old")
-    project = shutil.copytree(release / "mix", tmp_path / "ledger")
+    old = shutil.copytree(releases[0] / "mix", tmp_path / "old")
+    project = shutil.copytree(releases[0] / "mix", tmp_path / "ledger")
     git = ("git", "-C", project, "-c", "user.name=test", "-c", "user.email=test@example.org")
     for words in ("init", "add .", "commit --no-gpg-sign -m old", "tag v1"):
         subprocess.run([*git, *words.split()], capture_output=True, check=True)
     source = project / "lib/ledger.ex"
     source.write_text(source.read_text("utf-8").replace(":enter", ":insert"), "utf-8")
-    command = ["mix", project, "--nodes", 2, "--check", "--workload", release / "deploy.exs"]
+    command = ["mix", project, "--nodes", 2, "--check", "--workload", releases[0] / "deploy.exs"]
     command += ["--rate", 5, "--timeout", 15]
 
     from_revision = ("--from", "v1", "--env", "INVARIANT=true")
-    report = checked_json(release, "mix --from, failed", *command, *from_revision, status=1)
+    report = checked_json_of_all(releases, "mix --from, failed", *command, *from_revision, status=1)
     codes = {failure["code"] for failure in report["failures"]}
     assert codes & {"deploy-error", "deploy-failed-writes", "lasting-outage"}
     assert report["deploy"]["upgraded"]
 
     from_directory = ("--from", old, "--env", "INVARIANT=false")
-    report = checked_json(release, "mix, invariant", *command, *from_directory, status=1)
+    report = checked_json_of_all(releases, "mix, invariant", *command, *from_directory, status=1)
     assert {failure["code"] for failure in report["failures"]} == {"invariant-violated"}
 
 
-@each_release_with("rollback.exs")
-def test_rollback_of_a_harmless_change_passes(release: Path, tmp_path: Path) -> None:
+@each_distinct_sample("rollback.exs", "mix")
+def test_rollback_of_a_harmless_change_passes(releases: list[Path], tmp_path: Path) -> None:
     if not shutil.which("mix"):
         pytest.skip("NOT TESTED: Elixir is not installed")
-    old = shutil.copytree(release / "mix", tmp_path / "old")
-    project = shutil.copytree(release / "mix", tmp_path / "ledger")
+    old = shutil.copytree(releases[0] / "mix", tmp_path / "old")
+    project = shutil.copytree(releases[0] / "mix", tmp_path / "ledger")
     source = project / "lib/ledger.ex"
     source.write_text(source.read_text("utf-8").replace(":enter", ":insert"), "utf-8")
     command = ["mix", project, "--from", old, "--nodes", 2, "--check"]
-    command += ["--workload", release / "rollback.exs", "--rate", 5, "--timeout", 15]
+    command += ["--workload", releases[0] / "rollback.exs", "--rate", 5, "--timeout", 15]
 
-    report = checked_json(release, "mix --from, rolled back", *command)
+    report = checked_json_of_all(releases, "mix --from, rolled back", *command)
     assert report["rollback"]["outcome"] == "passed"
 
 
