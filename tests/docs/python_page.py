@@ -76,6 +76,8 @@ MAIN_ATTRIBUTES = {
 """The attributes of the views that are described. The other attributes are mostly the dashboard's
 own bookkeeping, so the page only lists them.
 """
+SHARES_ATTRIBUTES_WITH = {"OutcomeUnknownError": "RequestError", "WriteResult": "ReadResult"}
+"""Classes whose section doesn't repeat the attributes that the other class describes alike."""
 SAME_AS_LOCAL_CLUSTER = (
     "wait_until_ready", "kill", "wipe", "start", "pause", "resume", "split", "heal", "add",
 )  # fmt: skip
@@ -103,9 +105,7 @@ def _section(target: Any) -> Iterator[str]:
         yield fenced(source.signature(node, name))
         yield _doc(node)
         return
-    bases = [c for c in target.__mro__ if c.__module__.startswith(("cluster.", "tui."))]
-    nodes = [source.definition(each) for each in reversed(bases)]
-    methods = {method.name: method for each in nodes for method in source.methods(each)}
+    methods = {m.name: m for each in _definitions(target) for m in source.methods(each)}
     yield _doc(node)
     if target is masterless.AsyncClient:
         yield ASYNC_CLIENT
@@ -113,8 +113,13 @@ def _section(target: Any) -> Iterator[str]:
     if "__init__" in methods and _is_constructed_by_users(target):
         yield fenced(source.signature(methods["__init__"], name))
         yield _doc(methods["__init__"])
-    attributes = [each for node in nodes for each in source.attributes(node)]
-    yield from _attributes(target, attributes)
+    attributes = _all_attributes(target)
+    other = SHARES_ATTRIBUTES_WITH.get(name)
+    described = _all_attributes(getattr(masterless, other)) if other else []
+    yield from _attributes(target, [each for each in attributes if each not in described])
+    if other:
+        shared = code_list(each.name for each in attributes if each in described)
+        yield f"The attributes {shared} are those of [`{other}`](#{other.lower()})."
     yield DESCRIBED_IN.get(name, "")
     if name == "Simulation":
         yield f"The methods {code_list(SAME_AS_LOCAL_CLUSTER)} work like those of [`LocalCluster`](#localcluster)."
@@ -124,6 +129,16 @@ def _section(target: Any) -> Iterator[str]:
             yield f"### {name}.{method.name}"
             yield fenced(source.signature(method, method.name))
             yield _doc(method)
+
+
+def _definitions(target: type) -> list[Any]:
+    """Return the source of a class and of its bases in this project, starting with the bases."""
+    bases = [c for c in target.__mro__ if c.__module__.startswith(("cluster.", "tui."))]
+    return [source.definition(each) for each in reversed(bases)]
+
+
+def _all_attributes(target: type) -> list[source.Attribute]:
+    return [each for node in _definitions(target) for each in source.attributes(node)]
 
 
 def _is_constructed_by_users(target: type) -> bool:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import re
 import tomllib
+from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from inspect import cleandoc
 from pathlib import Path
@@ -169,7 +170,7 @@ def render_subcodes() -> str:
         SUBCODES,
         table(("Code", "Subcode", "Severity", "Meaning"), alarms),
         "## Notices",
-        table(("Code", "Subcode", "Meaning"), sorted(notices)),
+        table(("Code", "Subcode", "Meaning"), _merge_codes(sorted(notices))),
         *_adapter_sections(),
     )
 
@@ -186,7 +187,15 @@ def _adapter_sections() -> Iterator[str]:
             (f"`{row.code}`", code_list(row.subcodes), SEVERITIES[row.effect], row.description)
             for row in section.rows
         ]
-        yield table(("Code", "Subcode", "Severity", "Meaning"), rows)
+        yield table(("Code", "Subcode", "Severity", "Meaning"), _merge_codes(rows))
+
+
+def _merge_codes(rows: Iterable[tuple[str, ...]]) -> list[tuple[str, ...]]:
+    """Merge the rows that differ only in their first cell, which is the reason code."""
+    codes: defaultdict[tuple[str, ...], list[str]] = defaultdict(list)
+    for code, *cells in rows:
+        codes[tuple(cells)].append(code)
+    return [(", ".join(names), *cells) for cells, names in codes.items()]
 
 
 def _notices() -> dict[str, str]:

@@ -70,6 +70,13 @@ def test_help_lists_the_subcodes_of_a_code(capsys: pytest.CaptureFixture[str]) -
     assert [subcode for subcode in subcodes if letters(subcode) not in output] == []
 
 
+@pytest.mark.parametrize("code", ["node-dead", "node-failed"])
+def test_help_lists_a_subcode_that_two_codes_share(
+    code: str, capsys: pytest.CaptureFixture[str]
+) -> None:
+    assert letters("found-silent") in help_output(code, capsys)
+
+
 @pytest.mark.parametrize(
     ("misspelt", "code"), [("data-lots", "data-lost"), ("learner-hnug", "learner-hung")]
 )

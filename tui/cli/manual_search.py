@@ -63,7 +63,7 @@ def look_up_code(code: str) -> list[SearchResult]:
     subcodes: dict[tuple[str, str], list[str]] = {}
     for page, heading, row in _read_code_rows():
         declared = _declared_codes(row)
-        if "Subcode" in row and row["Code"] == f"`{code}`":
+        if "Subcode" in row and f"`{code}`" in row["Code"]:
             subcodes.setdefault((page, heading), []).extend(declared)
         if any(fnmatchcase(code, pattern.lower()) for pattern in declared):
             fields = [f"{column}: {cell}." for column, cell in row.items() if column != "Meaning"]
