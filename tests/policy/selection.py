@@ -1,7 +1,8 @@
 """A pytest plugin that applies the marks that keep the quick tests and `.ci/run` within their times.
 
 Each mark has one list in this folder, so that the content of `.ci/run` can be reviewed in one place.
-An entry is the path of a test file, or `PATH::FUNCTION` for all cases of one test.
+An entry is the path of a test file, `PATH::FUNCTION` for all cases of one test, or
+`PATH::FUNCTION[CASE]` for one case.
 
 The plugin also applies the mark `mix`, because `.ci/full` has a stage for the sweeps of that command.
 """
@@ -13,6 +14,7 @@ from pathlib import Path
 import pytest
 
 LISTED_MARKS = ("smoke", "long", "costly")
+SMOKE_STAGE = "smoke and not sweep"
 MIX_TESTS = "tests/addons/mix/"
 
 
@@ -22,8 +24,16 @@ def read_entries(mark: str) -> set[str]:
 
 
 def entries_matching(test_id: str) -> set[str]:
-    """Return the two entries that can select a test."""
-    return {test_id.partition("::")[0], test_id.partition("[")[0]}
+    """Return the entries that can select a test."""
+    return {test_id.partition("::")[0], test_id.partition("[")[0], test_id}
+
+
+def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
+    """In the stage `smoke`, don't import the test files that have no entry in its list."""
+    if config.option.markexpr != SMOKE_STAGE or not collection_path.match("test_*.py"):
+        return None
+    listed = {config.rootpath / entry.partition("::")[0] for entry in read_entries("smoke")}
+    return None if collection_path in listed else True
 
 
 @pytest.hookimpl(tryfirst=True)

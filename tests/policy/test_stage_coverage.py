@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 from _pytest.mark.expression import Expression
 
-from tests.policy.selection import LISTED_MARKS, entries_matching, read_entries
+from tests.policy.selection import LISTED_MARKS, SMOKE_STAGE, entries_matching, read_entries
 
 pytestmark = [
     pytest.mark.slow,
@@ -75,6 +75,16 @@ def test_every_entry_selects_a_test(mark: str, marks_by_test: dict[str, list[str
         if "sweep" not in marks:
             selectable |= entries_matching(test)
     assert read_entries(mark) - selectable == set()
+
+
+def test_smoke_stage_collects_all_its_tests(marks_by_test: dict[str, list[str]]) -> None:
+    """The stage imports only the files of its list."""
+    command = [sys.executable, "-m", "pytest", "--collect-only", "-m", SMOKE_STAGE]
+    lines = subprocess.check_output(command, cwd=ROOT, text=True).splitlines()
+    expression = Expression.compile(SMOKE_STAGE)
+    expected = {t for t, marks in marks_by_test.items() if expression.evaluate(marks.__contains__)}
+    assert expected
+    assert {line for line in lines if "::" in line} == expected
 
 
 def test_costly_test_does_not_leave_ci_run(marks_by_test: dict[str, list[str]]) -> None:
