@@ -7,9 +7,13 @@ which the workload continues. The seed varies the times slightly, and chooses th
 schedule doesn't fix it.
 
 The workload is open-loop. Request times are generated from the seed in advance, so an unresponsive
-cluster receives the same load. Each request uses an idle client and a random node. Most requests
-read a key and then write it with the context of that read. Many clients share a few hot keys, which
-also get read-only requests. Writers of a hot key take turns if `Load.turns` is true.
+cluster receives the same load. Each time slot has one request, and the nodes take turns to receive
+them. With random times or nodes, a run of requests to one side of a split would look like full
+service or like a total outage.
+
+Each request uses an idle client. Most requests read a key, and then write it through the same node
+with the context of that read. Many clients share a few hot keys, which also get read-only requests.
+Writers of a hot key take turns if `Load.turns` is true.
 
 Clients avoid nodes that refuse connections, and temporarily avoid a node after a timeout. Each
 operation is attempted once, and a response that arrives after the timeout is ignored. If a read fails,
@@ -18,6 +22,7 @@ its write is never sent, and counts as failed. Otherwise, an outage would reduce
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from functools import partial
 from heapq import heappop, heappush
 from random import Random
@@ -29,6 +34,7 @@ from msgspec.structs import replace
 from cluster.analysis.history import ClientOperation
 from cluster.config import MS, SECOND, TimeUs
 from cluster.experiments.compare.results import ScheduleEvent, ScheduleName
+from cluster.inputs import Request
 from cluster.messages import GetRequest, PutRequest, ReadResponse, WriteResponse
 from cluster.sim.clients.base import Nodes
 from cluster.sim.clients.keys import KeyClients, KeyOperation
@@ -218,7 +224,7 @@ class WorkloadConfig(Struct, frozen=True):
     """The parameters of the client workload in a comparison."""
 
     requests_per_s: int = 24
-    """Average request rate. Most requests consist of two operations, a read and a write."""
+    """Request rate. Most requests consist of two operations, a read and a write."""
     keys: int = 240
     """Number of ordinary keys, each of which is used only a few times."""
     hot_keys: int = 3
@@ -237,8 +243,8 @@ class PlannedRequest(Struct, frozen=True):
     at: int
     key: str
     reads_only: bool
-    routing_seed: int
-    """Random seed for choosing the nodes that receive the request."""
+    turn: int
+    """Position of the request in the plan, which selects the node that receives it."""
 
 
 class CommittedVersion(Struct, frozen=True):
@@ -257,14 +263,14 @@ def generate_requests(
 ) -> tuple[PlannedRequest, ...]:
     """Generate all requests of a run, sorted by time in microseconds since the clients started."""
     requests: list[PlannedRequest] = []
-    at = 1
     while True:
-        at += 1 + int(rng.expovariate(load.requests_per_s) * SECOND)
+        turn = len(requests)
+        at = 1 + int((turn + rng.random()) * SECOND / load.requests_per_s)
         if at >= duration_us:
             return tuple(requests)
         hot = rng.random() < load.hot_share
         key = f"h{rng.randrange(load.hot_keys)}" if hot else f"k{rng.randrange(load.keys)}"
-        requests.append(PlannedRequest(at, key, hot and rng.random() < 0.5, rng.getrandbits(32)))
+        requests.append(PlannedRequest(at, key, hot and rng.random() < 0.5, turn))
 
 
 class ScheduledClients(KeyClients):
@@ -319,7 +325,7 @@ class ScheduledClients(KeyClients):
         client = heappop(self._idle_clients)
         if hot and writes:
             self._writers.add(planned.key)
-        rng = Random(planned.routing_seed)
+        node = self._node_for_turn(planned.turn)
 
         def finish_request(_op: KeyOperation) -> None:
             if hot and writes:
@@ -337,21 +343,31 @@ class ScheduledClients(KeyClients):
                 client, "write", planned.key, self.now, read=read.read
             )
             request = PutRequest(planned.key.encode(), op.value.encode(), "text/plain", op.context)
-            self.send_with_retries(op, request, rng, finish_request)
+            self._send_once(node, op, request, finish_request)
 
         read = self.history.begin_operation(client, "read", planned.key, self.now)
-        self.send_with_retries(read, GetRequest(planned.key.encode()), rng, write_after_read)
+        self._send_once(node, read, GetRequest(planned.key.encode()), write_after_read)
 
     # --- one operation -------------------------------------------------------------------------
 
-    def choose_node(self, rng: Random) -> str:
-        """Choose a random node that accepts connections, preferring nodes without a recent timeout."""
+    def _send_once(
+        self, node: str, op: KeyOperation, request: Request, on_done: Callable[[KeyOperation], None]
+    ) -> None:
+        def after_attempt(_op: KeyOperation) -> None:
+            if not op.ended:
+                self.give_up(op)
+            on_done(op)
+
+        self.send_request(node, op, request, after_attempt)
+
+    def _node_for_turn(self, turn: int) -> str:
+        """Rotate through the nodes that accept connections, preferring those without a recent timeout."""
         accepting = [name for name in self.names if self.nodes.takes(name)]
         responsive = [
             name for name in accepting if self._avoid_until.get(name, 0) <= self.nodes.now
         ]
         candidates = responsive or accepting
-        return candidates[rng.randrange(len(candidates))] if candidates else ""
+        return candidates[turn % len(candidates)] if candidates else ""
 
     def on_timeout(self, node: str) -> None:
         self._avoid_until[node] = self.nodes.now + AVOID_NODE_US

@@ -2,24 +2,28 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from itertools import pairwise
 
 import pytest
 
 from cluster.config import SECOND
-from cluster.experiments.compare.results import SCHEDULES
+from cluster.experiments.compare.results import BUCKET_US, SCHEDULES
 from cluster.experiments.compare.schedules import (
     AFTER_US,
     BEFORE_US,
     FOUNDERS,
+    LASTING_LEAST_US,
     SCHEDULE_DESCRIPTIONS,
     WorkloadConfig,
     generate_requests,
     plan_fault_schedule,
     retarget_plan_to_master,
 )
+from cluster.experiments.compare.simulated import ComparisonJob, evaluate_run, run_simulation
 from cluster.sim.simulator import RandomStreams
 from cluster.values.members import NOBODY, NodeId
+from tui.screens.compare.conclusion import outage_text
 
 
 @pytest.mark.parametrize("name", SCHEDULES)
@@ -82,3 +86,20 @@ def test_planned_requests_match_the_rate_and_the_hot_key_share() -> None:
     assert abs(len(hot) / len(found) - load.hot_share) < 0.05
     assert abs(sum(planned.reads_only for planned in hot) / len(hot) - 0.5) < 0.1
     assert not any(planned.reads_only for planned in found if planned.key.startswith("k"))
+
+
+@pytest.mark.parametrize("seed", [1, 2, 3, 4, 5])
+def test_a_split_shows_one_server_serving_two_fifths_throughout(seed: int) -> None:
+    """Chance must show neither full service nor a total outage while only n1 and n2 are served."""
+    run = run_simulation(ComparisonJob("split-2-3", seed, "single", LASTING_LEAST_US))
+    began, ended = run.plan.fault_period_us
+    operations = [op for op in run.evidence.operations if began <= op.invoked < ended]
+    reads = Counter(op.node for op in operations if op.kind == "read")
+    assert sorted(reads) == list(FOUNDERS)
+    assert max(reads.values()) - min(reads.values()) <= 1
+
+    result = evaluate_run("single", run)
+    assert result.during.success_rate == pytest.approx(2 / 5, abs=0.03)
+    inside = [each for each in result.service_timeline if began < each.began < ended - BUCKET_US]
+    assert all(0 < each.ok < each.attempted_count for each in inside)
+    assert not outage_text(result)
