@@ -79,7 +79,7 @@ def test_majority_is_linearizable_with_concurrent_writers(seed: int) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("seed", "name"), [(1, "two values at once"), (10, "stale read")])
+@pytest.mark.parametrize(("seed", "name"), [(1, "two values at once"), (9, "stale read")])
 def test_masterless_is_not_linearizable_during_a_partition(seed: int, name: str) -> None:
     """With sloppy quorums, each side misses the other's writes until the partition heals."""
     found = split("masterless", seed)

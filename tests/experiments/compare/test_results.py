@@ -14,6 +14,7 @@ from cluster.experiments.compare.simulated import (
     ComparisonJob,
     compare_all,
     compare_architectures,
+    run_simulation,
     simulate_and_evaluate,
 )
 
@@ -100,8 +101,12 @@ def test_results_are_equal_in_process_and_in_workers() -> None:
 
 @pytest.mark.slow
 def test_all_architectures_get_the_same_requests_before_the_fault() -> None:
-    first, second = compare_architectures("kill-master", SEED, ("single", "masterless")).rows
-    calm = slice(0, 10)
-    assert [b.attempted_count for b in first.outcome_timeline[calm]] == [
-        b.attempted_count for b in second.outcome_timeline[calm]
-    ]
+    def requests(architecture: ArchitectureName) -> set[tuple[int, str, str]]:
+        """Return the reads, which begin the requests. A write begins when its read has ended."""
+        run = run_simulation(ComparisonJob("kill-master", SEED, architecture))
+        calm = (op for op in run.evidence.operations if op.invoked < run.plan.fault_period_us[0])
+        return {(op.invoked, op.node, op.key) for op in calm if op.kind == "read"}
+
+    first = requests("single")
+    assert len(first) > 70
+    assert first == requests("masterless")

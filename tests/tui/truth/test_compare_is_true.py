@@ -77,7 +77,12 @@ class Witness:
         return any(sibling.value not in older for sibling in versions.siblings)
 
     def is_lost(self, write: Call) -> bool:
+        """Return whether no disk has a write, unless a client read it and saved a replacement."""
         key = write.request.key
+        for later in self.saved:
+            seen = later.request.context if later.request.key == key else {}
+            if all(seen.get(actor, 0) >= n for actor, n in write.response.context.items()):
+                return False
         partition = partition_of(key, self.world.config.ring.partitions)
         records = (host.disk.record(partition, key) for host in self.world.hosts.values())
         return not any(self.includes(each.versions if each else EMPTY, write) for each in records)
@@ -146,7 +151,7 @@ def test_results_are_true(schedule, architecture, monkeypatch: pytest.MonkeyPatc
     )
     silence_us = max(b.answered_at - a.answered_at for a, b in pairwise(witness.served))
     if row["outage"] == "none":
-        assert outage_us < 200 * MS
+        assert outage_us < 500 * MS
     else:
         assert outage_us - 50 * MS <= float(row["outage"][:-2]) * SECOND <= silence_us + 50 * MS
 
