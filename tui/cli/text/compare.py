@@ -46,37 +46,40 @@ NAME: Final = 11
 COLUMN_HEADINGS: Final = (
     "succeeded",
     "in fault",
-    "outage",
+    "total\noutage",
     "lost",
     "stale",
     "2 masters",
     "moved",
     "register",
 )
-"""Column headings: overall success rate, success rate during the fault, longest outage, lost
-acknowledged writes, stale reads, time with two masters, fraction of replicas moved, and whether the
-contended keys were linearizable.
+"""Column headings: overall success rate, success rate during the fault, longest total outage,
+lost acknowledged writes, stale reads, time with two masters, fraction of replicas moved, and whether
+the contended keys were linearizable.
 """
 LEGEND: Final = (
     f"{LEVELS[-1]} all succeeded  {LEVELS[1]} half  {ALL_FAILED} none  {LOST_WRITES} lost writes  "
     "in fault: success rate during the "
-    "fault  lost: lost/acknowledged writes  register: whether contended keys were linearizable"
+    "fault  total outage: longest time in which no node served a request  "
+    "lost: lost/acknowledged writes  register: whether contended keys were linearizable"
 )
+_ONE_RUN_NOTE: Final = "These figures come from one run of each design. They vary with --seed."
 
 
 def format_legend(width: int) -> str:
-    return "\n".join(_wrap("  ", LEGEND, width))
+    return "\n".join([*_wrap("  ", LEGEND, width), *_wrap("  ", _ONE_RUN_NOTE, width)])
 
 
 def comparison_text(comparison: Comparison, width: int) -> list[str]:
     """Format one comparison as lines of text. The lines can exceed `width` if it is less than 80."""
     rows = [_metric_cells(row) for row in comparison.rows]
-    columns = [max(map(len, column)) for column in zip(COLUMN_HEADINGS, *rows, strict=True)]
+    headings = _heading_rows()
+    columns = [max(map(len, column)) for column in zip(*headings, *rows, strict=True)]
     available = width - INDENT - NAME - sum(columns) - 2 * len(columns)
     beside = available >= CHART_WIDTH_RANGE[0]
     cells = min(available if beside else width - INDENT - NAME, CHART_WIDTH_RANGE[1])
-    headings = _format_row(COLUMN_HEADINGS, columns, beside_chart=beside)
-    table = [("", _format_time_axis(comparison, cells), headings)]
+    upper, lower = (_format_row(row, columns, beside_chart=beside) for row in headings)
+    table = [("", _format_time_axis(comparison, cells), lower)]
     table += [
         (
             row.architecture,
@@ -96,10 +99,12 @@ def comparison_text(comparison: Comparison, width: int) -> list[str]:
         "",
     ]
     if beside:
+        lines.append(f"  {'':<{NAME + cells}}{upper}")
         lines += [f"  {name:<{NAME}}{chart}{figures}" for name, chart, figures in table]
     else:
         lines += [f"  {name:<{NAME}}{chart}" for name, chart, _ in table]
-        lines += ["", *(f"  {name:<{NAME}}{figures}" for name, _, figures in table)]
+        lines += ["", f"  {'':<{NAME}}{upper}"]
+        lines += [f"  {name:<{NAME}}{figures}" for name, _, figures in table]
     lines.append("")
     for row in comparison.rows:
         lines += _wrap(f"  {row.architecture:<{NAME}}", row.verdict, width)
@@ -110,6 +115,12 @@ def comparison_text(comparison: Comparison, width: int) -> list[str]:
             )
             lines += _wrap(f"  {'':{NAME}}", note, width)
     return [line.rstrip() for line in lines]
+
+
+def _heading_rows() -> tuple[tuple[str, ...], tuple[str, ...]]:
+    """Return the headings in two rows, because one row doesn't fit in 80 columns."""
+    parts = [heading.rpartition("\n") for heading in COLUMN_HEADINGS]
+    return tuple(upper for upper, _, _ in parts), tuple(lower for _, _, lower in parts)
 
 
 def _wrap(prefix: str, text: str, width: int) -> list[str]:

@@ -9,6 +9,7 @@ from __future__ import annotations
 from typing import Final
 
 from cluster.analysis.percentages import format_percent
+from cluster.config import MS
 from cluster.experiments.compare.results import (
     HANDOVER_OVERLAP_US,
     ArchitectureResult,
@@ -17,18 +18,23 @@ from cluster.experiments.compare.results import (
     format_duration,
 )
 from tui.draw.frame import StyledVariants
-from tui.screens.panels.clients import OUTAGE_MIN_US
 from tui.view.format import counted, joined
 
 _ALMOST_ALL: Final = 0.99
 """The share of successful requests from which an architecture counts as available."""
+_TOTAL_OUTAGE_MIN_US: Final = 500 * MS
+"""The shortest gap in service that counts, in microseconds. Each node receives a request about every
+0.2 s, so shorter gaps occur by chance while only some nodes or keys are served.
+"""
 _EVENTS: Final[dict[ScheduleName, str]] = {"grow-5-to-6": "join", "churn": "faults"}
 
 
 def outage_text(result: ArchitectureResult) -> str:
-    """Return the length of the longest outage, or an empty string if every wait was only latency."""
+    """Return the length of the longest total outage, in which no node served a request. Return an
+    empty string if there was none.
+    """
     length_us = result.measures.longest_outage.duration_us
-    return format_duration(length_us) if length_us >= OUTAGE_MIN_US else ""
+    return format_duration(length_us) if length_us >= _TOTAL_OUTAGE_MIN_US else ""
 
 
 def conclusion_of(result: ArchitectureResult, schedule: ScheduleName) -> StyledVariants:
@@ -86,19 +92,21 @@ def _availability_texts(result: ArchitectureResult, event: str) -> tuple[str, ..
     outage = outage_text(result)
     if outage and result.asked and not any(counts.written for counts in result.asked):
         return (
-            f"Had an outage of {outage} in which no write succeeded",
+            f"Had a total outage of {outage} in which no write succeeded",
             f"Stopped serving for {outage}",
         )
     if share >= _ALMOST_ALL and outage:
-        return (f"Kept serving except for an outage of {outage}", f"Had an outage of {outage}")
+        return (
+            f"Kept serving except for a total outage of {outage}",
+            f"Had a total outage of {outage}",
+        )
     if share >= _ALMOST_ALL:
         return (f"Kept serving during the {event}", "Kept serving")
     percent = format_percent(share, 0)
-    long = f"Served {percent} of the requests during the {event}"
     short = f"Served {percent} in the {event}"
-    texts = [long, short]
+    texts = [f"Served {percent} of the requests during the {event}", short, f"Served {percent}"]
     if unserved := [counts.node for counts in result.asked if counts.tried and not counts.ok]:
-        texts.insert(0, f"{long} (none through {joined(unserved)})")
+        texts = [*(f"{text} (none through {joined(unserved)})" for text in texts), *texts]
     if outage:
-        return (*(f"{text}, with an outage of {outage}" for text in texts), short)
+        return (*(f"{text}, with a total outage of {outage}" for text in texts), short)
     return tuple(texts)

@@ -54,7 +54,7 @@ from tui.status.state.system import engine_info
 NAME: Final = 11
 """Width in columns of the architecture names."""
 HEAD: Final = {
-    "outage": 8,
+    "total outage": 12,
     "lost writes": 13,
     "stale reads": 13,
     "2 masters": 11,
@@ -76,6 +76,10 @@ _STRIP_LEGEND: Final[dict[Outcome, str]] = {
     "failed": "none succeeded",
     "lost": "lost writes",
 }
+_ONE_RUN_NOTES: Final = (
+    "from one run; the figures vary with the seed",
+    "from one run",
+)
 _TABLE_WIDTH: Final = NAME + sum(HEAD.values())
 _DESIGNS: Final[dict[ArchitectureName, str]] = {
     "single": "one server",
@@ -394,12 +398,15 @@ def _paint_results(
     status = f"{SETS[scene.glyphs].yes} no acknowledged write lost" if complete else ""
     if losing:
         status = f"{SETS[scene.glyphs].no} {', '.join(losing)} lost writes"
-    notes = ["outage: the longest one", "moved: partition replicas"]
+    notes = ["total outage: no node served requests", "moved: partition replicas"]
     legend = dim_legend_entries("clients don't retry", *notes * (row_height > 1))
     if reason := failed_reads_text(comparison):  # The other entries remain if they fit.
         legend.insert(0, [(reason, "")])
     role = "bad" if losing else "good"
-    inner = paint_panel(frame, box, "Results", status=(status,), status_role=role, legend=legend)
+    subtitle = first_fitting(_ONE_RUN_NOTES, box.width - len(status) - 18)
+    inner = paint_panel(
+        frame, box, "Results", subtitle=subtitle, status=(status,), status_role=role, legend=legend
+    )
     if not inner.height:
         return
     edges = _paint_table_header(frame, inner) if row_height > 1 else []

@@ -211,7 +211,7 @@ def test_latency_is_no_outage_and_a_handover_is_no_violation() -> None:
 def test_the_conclusion_names_an_outage() -> None:
     only_reads = replace(row("single"), asked=(NodeRequestCounts(NodeId("n2"), 20, 8, 0),))
     texts, _ = conclusion_of(only_reads, "pause-master")
-    assert texts[0].startswith("Had an outage of 0.6 s in which no write succeeded")
+    assert texts[0].startswith("Had a total outage of 0.6 s in which no write succeeded")
     assert all("0.6 s" in text for text in texts)
     assert "outage of 0.6 s" in conclusion_of(row("majority"), "pause-master")[0][0]
     assert "outage" not in conclusion_of(row("masterless"), "pause-master")[0][0]
