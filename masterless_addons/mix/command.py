@@ -9,7 +9,7 @@ from pathlib import Path
 from cluster.errors import ExitStatus
 from tui.cli.argument_types import parse_node_count, parse_seconds, parse_whole_number
 from tui.cli.errors import OptionError
-from tui.cli.options import add_appearance_options
+from tui.cli.options import APPEARANCE_OPTIONS, add_appearance_options
 from tui.cli.parser import Commands, run_async
 
 _REQUIRED_BY = {
@@ -63,6 +63,7 @@ def add_mix_command(commands: Commands) -> None:
         "fail for errors between the two versions in the rollback")  # fmt: skip
     add("--json", action="store_true", help="Print the result of --check as JSON")
     add_appearance_options(parser)
+    parser.limit_options(APPEARANCE_OPTIONS, "without --check", lambda args: not args.check)
 
 
 def _parse_rate(text: str) -> int:

@@ -39,6 +39,8 @@ GLYPHS: Final = ("unicode", "braille", "block", "ascii")
 MOTIONS: Final = ("full", "reduced")
 """Names in `tui.draw.themes.MOTION`, which is too slow to import for `--help`."""
 APPEARANCE_OPTIONS: Final = ("--theme", "--glyphs", "--reduced-motion")
+DASHBOARD_OPTIONS: Final = ("--theme", "--reduced-motion")
+"""The appearance options that plain text doesn't use."""
 
 
 WHERE: Final = (

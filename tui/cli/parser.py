@@ -4,13 +4,16 @@ A command module has a function such as `add_kv_command`. For each command, that
 `commands.add(name, run, help)` and adds arguments to the returned parser. `run(args)` returns an
 exit status or raises `CommandError`. To keep `--help` fast, a command module imports heavy modules
 only inside `run`. `masterless.py` lists the command modules.
+
+No option is silently ignored. If only some uses of a command read an option, the command either
+declares that with `Parser.limit_options`, or raises `OptionError` for the other uses.
 """
 
 from __future__ import annotations
 
 import argparse
 from collections.abc import Callable, Coroutine, Iterable, Mapping, Sequence
-from typing import Any, Final, Never
+from typing import Any, Final, NamedTuple, Never
 
 from cluster.errors import ExitStatus
 from cluster.option_parser import OptionParser
@@ -98,6 +101,15 @@ class _PositionalAlias(argparse.Action):
         raise argparse.ArgumentError(self, "cannot be specified more than once")
 
 
+class _OptionLimit(NamedTuple):
+    """The condition under which an option has an effect."""
+
+    action: argparse.Action
+    applies: Callable[[argparse.Namespace], object]
+    condition: str
+    """The end of the phrase "it applies only", such as "with --check"."""
+
+
 class Parser(OptionParser):
     """An argument parser that reports an error in one line, without the usage text."""
 
@@ -109,6 +121,9 @@ class Parser(OptionParser):
     _mixes = False
     _arguments: tuple[str, ...] = ()
     """The arguments that are being parsed."""
+    _limits: tuple[_OptionLimit, ...] = ()
+    _given: frozenset[argparse.Action] = frozenset()
+    """The actions that have received arguments, even if those equal the default."""
 
     def add_flag(self, option: str, help_text: str) -> None:
         """Add an option that takes no value and is off by default."""
@@ -122,6 +137,38 @@ class Parser(OptionParser):
                 action = self._option_string_actions[option]
                 self._optionals._group_actions.remove(action)
                 group._group_actions.append(action)
+
+    def limit_options(
+        self,
+        options: Iterable[str],
+        condition: str,
+        applies: Callable[[argparse.Namespace], object],
+    ) -> None:
+        """Declare that `options`, which must have been added, have an effect only if `applies` is
+        true for the parsed arguments. Otherwise, each one causes a warning that it "applies only"
+        under `condition`. The command still runs, because scripts might pass such options.
+        """
+        actions = (self._option_string_actions[option] for option in options)
+        self._limits += tuple(_OptionLimit(action, applies, condition) for action in actions)
+
+    def _ignored_option_warnings(self, parsed: argparse.Namespace) -> list[str]:
+        """Return a warning for each given option that has no effect. Report a usage error if such an
+        option might have taken the positional arguments, because the wrong action would then run.
+        """
+        positionals = self._get_positional_actions()
+        warnings: list[str] = []
+        for action, applies, condition in self._limits:
+            if action not in self._given or applies(parsed):
+                continue
+            option = action.option_strings[0]
+            lacks_positional = any(getattr(parsed, each.dest) is None for each in positionals)
+            if action.nargs == argparse.ONE_OR_MORE and lacks_positional:
+                self.error(
+                    f"{option} applies only {condition}. It takes all the words that follow it, so "
+                    "put it after the other arguments"
+                )
+            warnings.append(f"warning: {option} is ignored, because it applies only {condition}.")
+        return warnings
 
     def add_positional_alias(self, option: str, help_text: str) -> None:
         """Let `option` supply the first positional argument, which must have been added."""
@@ -175,11 +222,13 @@ class Parser(OptionParser):
         specific error, that error is reported instead.
         """
         try:
-            return super().parse_args(args, namespace)
+            parsed = super().parse_args(args, namespace)
         except UsageError as error:
             reported = explain() or error
             report_usage_error(reported.prog, reported.message, reported.advice)
             raise
+        warn("\n".join(vars(parsed).pop("option_warnings", ())))
+        return parsed
 
     def parse_known_args(self, args: Any = None, namespace: Any = None) -> Any:
         """Parse the arguments, allowing options between positional arguments. A command rejects
@@ -194,10 +243,13 @@ class Parser(OptionParser):
             parsed.command_prog = self.prog
         if unknown:
             self.error(f"unrecognized arguments: {' '.join(unknown)}")
+        if warnings := self._ignored_option_warnings(parsed):
+            parsed.option_warnings = warnings
         return parsed, []
 
     def _parse_intermixed(self, args: Any, namespace: Any) -> tuple[Any, list[str]]:
         self._mixes = True
+        self._given = frozenset()
         if self.takes_any_text:
             known = self._option_string_actions
             args = [
@@ -212,6 +264,10 @@ class Parser(OptionParser):
             self._mixes = False
         self._arguments = tuple(unknown)
         return parsed, [argument.removeprefix(FREE) for argument in unknown]
+
+    def _get_values(self, action: argparse.Action, arg_strings: list[str]) -> Any:
+        self._given |= {action}
+        return super()._get_values(action, arg_strings)
 
     def _get_value(self, action: argparse.Action, arg_string: str) -> Any:
         return super()._get_value(action, arg_string.removeprefix(FREE))

@@ -93,6 +93,7 @@ def add_compare_command(commands: Commands) -> None:
         "--real",
         "Use real node processes instead of the simulator, and run the schedules one at a time",
     )
+    command.limit_options(["--jobs"], "without --real", lambda args: not args.real)
     command.add_flag("--json", JSON_HELP)
     _add_export_options(command)
 
@@ -254,6 +255,7 @@ def add_pair_command(commands: Commands) -> None:
         help=f"Experiment to run: {names}, or {ALL_PAIRS} (default: list the experiments)",
     )
     command.add_argument("--seed", type=parse_seed, default=SEED, metavar="SEED", help=_SEED_HELP)
+    command.limit_options(["--seed"], "with the name of an experiment", lambda args: args.name)
     command.add_flag("--json", JSON_HELP)
     _add_export_options(command)
 

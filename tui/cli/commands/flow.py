@@ -15,6 +15,7 @@ from tui.cli.output import print_result, print_streaming_line, warn
 from tui.cli.parser import Commands, wait_a_second
 
 MODES: Final = ("unbounded", "shed", "demand")
+_START_OPTIONS: Final = ("--mode", "--on", "--rate", "--cost-ms", "--limit", "--for", "--worker")
 FLOW_EPILOG: Final = """\
 For example, `flow 7500 start quiz --on n1 n2 n3` starts a pipeline with a producer of 1,000 items per second
 on n1, a stage that takes 5 ms per item on n2, and a fast consumer on n3. Each additional node adds an
@@ -88,6 +89,15 @@ def add_flow_command(commands: Commands) -> None:
         metavar="NAME",
         help="Name of a worker that the intermediate stages share with other stages on the same node (default: one worker per stage)",
     )
+    limit = command.limit_options
+    limit(["--watch"], "without start or stop", lambda args: not args.act)
+    limit(_START_OPTIONS, "to `start NAME`", lambda args: args.act == "start")
+    limit(["--max-demand"], "to start with --mode demand", lambda args: _starts(args, "demand"))
+    limit(["--queue-max"], "to start with --mode shed", lambda args: _starts(args, "shed"))
+
+
+def _starts(args: argparse.Namespace, mode: str) -> bool:
+    return args.act == "start" and args.way == mode
 
 
 def flow_command(args: argparse.Namespace) -> ExitStatus:

@@ -31,6 +31,7 @@ from tui.cli.http_requests import (
 )
 from tui.cli.options import (
     ADDRESS_HELP,
+    DASHBOARD_OPTIONS,
     JSON_HELP,
     PLAIN_HELP,
     WHERE,
@@ -87,6 +88,9 @@ def add_inspection_commands(commands: Commands) -> None:
     add_duration_option(command)
     command.newer_options += ("--for",)
     add_log_option(command)
+    command.limit_options(
+        ["--allow-faults", *DASHBOARD_OPTIONS], "without --plain", lambda args: not args.plain
+    )
 
     command = commands.add(
         "status", status_command, "Show the health of a cluster and the state of each node"
@@ -116,6 +120,7 @@ def add_inspection_commands(commands: Commands) -> None:
     command.add_flag(
         "--strict", "Also exit with 1 if anything is unverified, and in the other cases below"
     )
+    command.limit_options(["--strict"], "if --without is absent", lambda args: not args.without)
     command.epilog = STATUS_ENDS
 
     command = commands.add(
@@ -487,6 +492,9 @@ def add_recording_commands(commands: Commands) -> None:
         "--repair", type=Path, metavar="FILE", help="Repair a truncated recording and exit"
     )
     add_duration_option(command)
+    command.limit_options(
+        ["--for", "--via", "--map"], "without --repair", lambda args: args.repair is None
+    )
     command.epilog = RECORD_ENDS
 
     command = commands.add(

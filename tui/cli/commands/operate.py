@@ -47,6 +47,7 @@ def add_rebalance_commands(commands: Commands) -> None:
         metavar="PARTITION",
         help="Number of the partition whose transfer to cancel or resume",
     )
+    command.limit_options(["--json"], "to the list of transfers", lambda args: not args.act)
 
     command = commands.add(
         "plan", plan_command, "Preview the data movement that adding or draining nodes would cause"

@@ -113,6 +113,9 @@ def add_room_commands(commands: Commands) -> None:
         help="Mark the message as idempotent, so that it can be retried safely",
     )
     command.add_flag("--json", "Print the reply and the name of the room's node as JSON")
+    command.limit_options(
+        ["--idempotent"], "to call and cast", lambda args: args.act not in ("open", "close")
+    )
 
 
 def rooms_command(args: argparse.Namespace) -> ExitStatus:

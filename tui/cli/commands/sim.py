@@ -195,6 +195,15 @@ def add_sim_command(commands: Commands) -> None:
     add_appearance_options(command)
     command.group_options(OPTION_GROUPS)
     command.usage = "%(prog)s [LINK] [OPTIONS]"
+    limit = command.limit_options
+    limit(["--once"], "with --check", lambda args: args.check)
+    limit(["--no-shrink"], "to --check of one seed", lambda args: args.check and not args.seeds)
+    limit(["--jobs"], "with --seeds", lambda args: args.seeds)
+    limit(
+        ["--speed", *APPEARANCE_OPTIONS],
+        "without --check or --record",
+        lambda args: not (args.check or args.record),
+    )
 
 
 def _add_output_file_options(command: Parser) -> None:
