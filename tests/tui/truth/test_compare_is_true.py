@@ -158,11 +158,12 @@ def test_results_are_true(schedule, architecture, monkeypatch: pytest.MonkeyPatc
     # A client skips its write while another client writes the same hot key, hence the tolerance.
     share = pytest.approx(witness.served_share(*comparison.hurt_us), abs=0.02)
     assert comparison.rows[0].during.success_rate == share
+    measured_percent = 100 * comparison.rows[0].during.success_rate
     *_, narrow_results = panels(paint_screen("compare", scene, 80, 24))
     for text in (row["conclusion"], narrow_results):
         percents = re.findall(r"([\d.]+)%", text)
         assert percents or not int(row["lost"])
-        assert all(float(percent) / 100 == share for percent in percents)
+        assert all(abs(float(percent) - measured_percent) <= 0.5 for percent in percents)
     is_explained = schedule == "split-2-3" and architecture == "masterless"
     for size in ((80, 24), (120, 36)):
         screen = "".join(paint_screen("compare", scene, *size).lines())
