@@ -52,6 +52,7 @@ def test_a_list_that_takes_the_action_is_rejected(
         ("inspect --faults --theme dark", ""),
         (f"status {AT} --strict --without n1", "--strict"),
         (f"status {AT} --strict --wait 5", ""),
+        (f"kv update a --at {AT} --type map --field f --field-type set --remove", "--field-type"),
         ("record --repair a.rec --for 5", "--for"),
         (f"transfers {AT} cancel 3 --json", "--json"),
         (f"room {AT} friday close --idempotent", "--idempotent"),

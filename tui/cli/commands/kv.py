@@ -124,7 +124,7 @@ def _add_context_options(parser: argparse.ArgumentParser, verb: str) -> None:
     versions.add_argument("--context", type=parse_header_value, help=_CONTEXT_HELP[verb])
 
 
-def _add_crdt_update_options(parser: argparse.ArgumentParser) -> None:
+def _add_crdt_update_options(parser: Parser) -> None:
     from cluster.values.crdt import FIELD_TYPES, TYPES
 
     parser.epilog = UPDATE_EPILOG
@@ -147,6 +147,9 @@ def _add_crdt_update_options(parser: argparse.ArgumentParser) -> None:
         help="Elements to remove from a set. With no elements, remove the map field given by --field",
     )
     operation.add_argument("--set", metavar="VALUE", help="New value of a register")
+    parser.limit_options(
+        ["--field-type"], "if the field is not removed", lambda args: args.remove != []
+    )
 
 
 def parse_value(text: str) -> int | str:
