@@ -233,7 +233,8 @@ class WorkloadConfig(Struct, frozen=True):
     """Fraction of requests that use a hot key. Half of these requests are read-only."""
     turns: bool = True
     """Whether writers of a hot key take turns, as if they held a lock. Otherwise, an architecture
-    that keeps siblings returns multiple values even without a fault.
+    that keeps siblings returns multiple values even without a fault, because consecutive requests
+    for hot keys then use the same key at the same time.
     """
 
 
@@ -270,6 +271,9 @@ def generate_requests(
             return tuple(requests)
         hot = rng.random() < load.hot_share
         key = f"h{rng.randrange(load.hot_keys)}" if hot else f"k{rng.randrange(load.keys)}"
+        if hot and not load.turns and requests and requests[-1].key.startswith("h"):
+            # Requests in separate slots would hardly ever overlap.
+            at, key = requests[-1].at, requests[-1].key
         requests.append(PlannedRequest(at, key, hot and rng.random() < 0.5, turn))
 
 

@@ -88,6 +88,13 @@ def test_planned_requests_match_the_rate_and_the_hot_key_share() -> None:
     assert not any(planned.reads_only for planned in found if planned.key.startswith("k"))
 
 
+def test_writers_that_take_no_turns_compete_for_a_key() -> None:
+    load = WorkloadConfig(turns=False)
+    found = generate_requests(RandomStreams(7).stream("wishes"), load, 100 * SECOND)
+    writes = Counter((planned.at, planned.key) for planned in found if not planned.reads_only)
+    assert sum(count > 1 for count in writes.values()) > 20
+
+
 @pytest.mark.parametrize("seed", [1, 2, 3, 4, 5])
 def test_a_split_shows_one_server_serving_two_fifths_throughout(seed: int) -> None:
     """Chance must show neither full service nor a total outage while only n1 and n2 are served."""
