@@ -166,9 +166,10 @@ class PolledNodeBuilder:
             details.append(("commands", f"{rates['commands']:,.0f}/s"))
         # `status` shows only the first rows. For a master, the rows about lag are warnings.
         details = details + lag_rows if own.master else lag_rows + details
-        if "used_memory" in info:
-            buffers = (int_or_zero(info.get(f"mem_clients_{k}", "")) for k in ("normal", "slaves"))
-            data_bytes = max(int_or_zero(info["used_memory"]) - sum(buffers), 0)
+        if "used_memory_overhead" in info:
+            # The difference is `used_memory_dataset`, which is unsigned and can therefore wrap.
+            overhead_bytes = int_or_zero(info["used_memory_overhead"])
+            data_bytes = max(int_or_zero(info.get("used_memory", "")) - overhead_bytes, 0)
             details.append(("data", f"{data_bytes / 1e6:,.1f} MB"))
         if info.get("availability_zone"):  # Only Valkey reports this.
             details.append(("zone", info["availability_zone"]))

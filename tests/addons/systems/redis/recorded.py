@@ -41,7 +41,7 @@ KEPT = re.compile(
     r"|evicted_keys|mem_clients_\w+|mem_cluster_slot_\w+|valkey_version"
     r"|maxmemory_policy|mem_not_counted_for_evict|min_slaves_good_slaves|paused_\w+|rdb_changes_since_last_save|rdb_last_bgsave_status|rdb_last_load_keys_loaded|rdb_saves|redis_version"
     r"|rdb_last_load_keys_expired|rdb_\w+_bgsave_time_sec|slave\d+|sync_full|(?:master|slave)_repl_offset"
-    r"|role|run_id|second_repl_offset|total_net_input_bytes|total_net_repl_\w+|uptime_in_seconds|used_memory):"
+    r"|role|run_id|second_repl_offset|total_net_input_bytes|total_net_repl_\w+|uptime_in_seconds|used_memory(?:_overhead)?):"
 )
 """Matches the `INFO` fields that a recording keeps."""
 

@@ -74,11 +74,9 @@ async def test_buffers_are_not_blamed_if_the_data_alone_exceeds_the_limit(cluste
     assert "delete" in alarm.next_step
 
 
-@pytest.mark.parametrize(
-    ("fields", "size"), [(BUFFERS, "29.0 MB"), (REPLICA_BUFFERS, "98.0 MB")], ids=str
-)
-async def test_buffers_are_not_shown_as_data(cluster, fields, size) -> None:
-    await findings_with(cluster, fields)
+@pytest.mark.parametrize(("overhead_mb", "size"), [(70, "29.0 MB"), (100, "0.0 MB")])
+async def test_buffers_are_not_shown_as_data(cluster, overhead_mb, size) -> None:
+    await findings_with(cluster, BUFFERS | {"used_memory_overhead": overhead_mb * MB})
     assert ("data", size) in cluster.observations[-1].poll.rows["r7801"].extras
 
 
@@ -129,5 +127,31 @@ def test_advice_frees_the_memory_of_a_real_master(tmp_path: Path, policy: str) -
             assert servers.say(port, "CLIENT", "KILL", "ID", largest) == "1"
             assert servers.say(port, "SET", "key", "value") == "OK"
             assert not findings("notices", 0)
+    finally:
+        servers.end()
+
+
+@pytest.mark.real
+@pytest.mark.slow
+@pytest.mark.skipif(SERVER is None, reason=MISSING)
+def test_replication_backlog_of_a_real_master_is_not_shown_as_data(tmp_path: Path) -> None:
+    servers = Servers(tmp_path)
+    try:
+        settings = ("repl-backlog-size 16mb", "repl-diskless-sync-delay 0")
+        master, replica = servers.begin(*settings), servers.begin(*settings)
+        servers.say(master, "CLUSTER", "ADDSLOTS", *map(str, range(16_384)))
+        servers.say(replica, "CLUSTER", "MEET", "127.0.0.1", str(master))
+        servers.until(replica, "OK", "CLUSTER", "REPLICATE", servers.id(master))
+        servers.until(replica, "master_link_status:up", "INFO", "replication")
+        servers.until(master, "cluster_state:ok", "CLUSTER", "INFO")
+        servers.say(master, "-r", "200", "SET", "small", "x" * 100_000)
+        servers.say(master, "SETRANGE", "large", str(5 * MB), "x")
+        servers.until(replica, "2", "DBSIZE")
+        memory = dict(re.findall(r"(\w+):(\d+)", servers.say(master, "INFO", "memory")))
+        assert int(memory["mem_replication_backlog"]) > 15 * MB
+        stored = int(servers.say(master, "MEMORY", "USAGE", "large"))
+        output = masterless("status", f"redis://127.0.0.1:{master}", "--json")
+        sizes_mb = [float(size) for size in re.findall(r'"data": *"([\d.]+) MB"', output)]
+        assert sizes_mb == [pytest.approx(stored / MB, abs=2)] * 2
     finally:
         servers.end()
