@@ -14,6 +14,7 @@ from cluster.values.members import NodeId
 from masterless_addons.systems.etcd.client import SLOW_S
 from masterless_addons.systems.etcd.health.poll_result import (
     ELECTION_US,
+    IF_STARTED_AS_NEW,
     PollResult,
     hang_causes,
     join_with_or,
@@ -52,7 +53,9 @@ def check_quorum(poll: PollResult) -> Iterator[CandidateFinding]:
         )  # fmt: skip
         if any(not poll.listed[id_].name for id_ in poll.down.intersection(poll.voters)):
             note = "a member that has never started needs --initial-cluster-state existing"
-            finding = replace(finding, next_step=f"{step}; {note}", first_step=step)
+            finding = replace(
+                finding, next_step=f"{step}; {note}; {IF_STARTED_AS_NEW}", first_step=step
+            )
         if hung := poll.names_of(poll.down.intersection(poll.voters, poll.hung)):
             note = f"if resuming doesn't help, check the log and peer certificate of {joined(hung)}"
             finding = replace(finding, next_step=f"{finding.next_step}; {note}", first_step=step)

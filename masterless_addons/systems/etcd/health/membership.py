@@ -91,8 +91,12 @@ def _self_reported_name(member: EtcdMember) -> NodeId:
 
 
 def check_unknown_addresses(poll: PollResult) -> Iterator[CandidateFinding]:
-    """Report addresses that the user listed but that don't respond or match any known member."""
-    if not poll.missing:
+    """Report addresses that the user listed but that don't respond or match any known member.
+
+    A voter that has never started has no client address in the list, so one of them might be its own.
+    """
+    unstarted = [id_ for id_ in poll.down.intersection(poll.voters) if not poll.listed[id_].name]
+    if len(poll.missing) <= len(unstarted):
         return
     cause = short = ""
     if len(poll.listed) == 1:

@@ -19,6 +19,13 @@ ELECTION_US: Final = 3_000_000
 _EQUAL_VALUES: Final = Caveat(
     "assumption", "Members with matching revisions are assumed to have the same values"
 )
+IF_STARTED_AS_NEW: Final = (
+    "if its log reports a cluster ID mismatch, it might have run with --initial-cluster-state new, "
+    "so stop it and move its data directory aside before you start it"
+)
+"""To its peers, a member with another cluster ID looks as if it had never started. Its data directory
+keeps that ID even if its options are corrected.
+"""
 FullAndShortText = tuple[str, str]
 AdviceAndNodesToStart = tuple[str, tuple[NodeId, ...]]
 
@@ -220,7 +227,8 @@ class PollResult(NamedTuple):
         """Return the advice for a member that was added but never started. It assumes a quorum."""
         return (
             f"start {self.names[member_id]} with the peer URL {','.join(self.listed[member_id].peers)} and "
-            f"--initial-cluster-state existing, or run `{self.etcdctl} member remove {member_id:x}`"
+            f"--initial-cluster-state existing, or run `{self.etcdctl} member remove {member_id:x}`; "
+            f"{IF_STARTED_AS_NEW}"
         )
 
     def quorum_advice(self, *, with_addresses: bool = True) -> AdviceAndNodesToStart:

@@ -2,8 +2,12 @@
 
 from __future__ import annotations
 
+import asyncio
+import json
 import re
+import subprocess
 from collections.abc import AsyncGenerator, Callable, Generator
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -18,6 +22,7 @@ from tests.addons.systems.etcd.recorded import START, Recorded
 from tests.addons.systems.etcd.scenarios import AT_N2, AT_N3, shorten
 from tests.addons.systems.etcd.servers import Members, each_server
 from tests.addons.systems.watcher import now, watching
+from tests.compat.support import masterless
 from tests.loopback import free_port
 from tui.cli.text.status_report import build_status
 from tui.engines.errors import PollError
@@ -458,6 +463,52 @@ async def test_real_cluster_recovers_from_loss_of_leader_and_majority(
         for name in (first, second):
             three.start(int(name[1]) - 1)
         await seen.until("all is well", fine)
+
+
+@pytest.mark.slow
+@pytest.mark.real
+@each_server
+async def test_advice_admits_a_replacement_that_started_as_a_new_cluster(three: Members) -> None:
+    async def change_members(*arguments: str) -> None:
+        """Repeat the change, which etcd rejects until its members have been connected for 5 s."""
+        async with asyncio.timeout(60):
+            while True:
+                with suppress(subprocess.CalledProcessError):
+                    await asyncio.to_thread(three.etcdctl, "member", *arguments)
+                    return
+                await asyncio.sleep(0.5)
+
+    async def start_until_rejected(*options: str) -> None:
+        log.write_text("")
+        three.start(2, *options, "--log-level=warn")
+        await seen.until("a rejection", lambda: "cluster ID mismatch" in log.read_text())
+
+    address = f"etcd://{three.address()},{three.address(1)},{three.address(2)}"
+    log, data = three.folder / "2.log", three.folder / "2"
+    async with watching(address) as seen:
+        await seen.until("three that agree", lambda: seen.is_healthy(3))
+        three.etcdctl("put", "key", "value")
+        old_id = re.findall(r"(\w+), started, n3,", three.etcdctl("member", "list"))[0]
+        await change_members("remove", old_id)
+        three.kill(2)
+        data.rename(three.folder / "removed")
+        peer_url = f"http://127.0.0.1:{three.clients[2] + 10_000}"
+        await change_members("add", "n3", f"--peer-urls={peer_url}")
+        await start_until_rejected("--initial-cluster-state=new", "--initial-cluster-token=other")
+
+        output = await asyncio.to_thread(masterless, "status", address, "--json", status=1)
+        steps = [each["next_step"] for each in json.loads(output)["reasons"] if each["next_step"]]
+        (step,) = set(steps)
+        assert re.search(f"{peer_url} .* existing.* new, .* data directory", step)
+
+        three.kill(2)
+        await start_until_rejected("--initial-cluster-state=existing")  # The option isn't enough.
+        three.kill(2)
+        data.rename(three.folder / "aside")
+        three.start(2, "--initial-cluster-state=existing", "--initial-cluster-token=other")
+        await seen.until("three that agree again", lambda: seen.is_healthy(3))
+    read = ["etcdctl", f"--endpoints={three.address(2)}", "get", "key", "--print-value-only"]
+    assert await asyncio.to_thread(subprocess.check_output, read) == b"value\n"
 
 
 async def test_renewed_password_file_ends_the_rejection_for_all_members(
