@@ -26,6 +26,7 @@ from masterless_addons.systems.serf.health import (
     FailedAgent,
     find_duplicate_names,
     find_moved_agents,
+    find_renamed_agents,
     find_unjoined_agents,
     find_wildcard_agents,
     identify_and_diagnose_agents,
@@ -119,6 +120,7 @@ class SerfAdapter(PollingAdapter[PolledNode]):
         unjoined = find_unjoined_agents(replies, encrypted, keys_differ=keys_differ)
         for finding in (*unjoined, *find_duplicate_names(agents), *find_moved_agents(replies)):
             yield CandidateFinding(finding, JOINS_US)
+        yield from map(CandidateFinding, find_renamed_agents(replies))
         blocked = list(find_blocked_udp(logs, replies, now_s))
         unreached = {name for finding in blocked for name in finding.nodes}
         yield from map(CandidateFinding, list(find_wildcard_agents(replies, unreached)) or blocked)

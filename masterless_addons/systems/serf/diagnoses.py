@@ -35,6 +35,12 @@ _SERF: Final = Section(
         ),
         Diagnosis("member-away", ("duplicate-name",), "affected", "Two agents have the same name."),
         Diagnosis(
+            "member-away",
+            ("agent-renamed",),
+            "at-risk",
+            "An agent with a new name has the address of a failed member.",
+        ),
+        Diagnosis(
             "out-of-reach",
             ("key-rejected", "request-rejected"),
             "none",

@@ -5,6 +5,7 @@ Dead members and network partitions are diagnosed in `tui.status`, in the same w
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from typing import Final, NamedTuple
 
@@ -148,6 +149,35 @@ def find_moved_agents(replies: Mapping[NodeId, PolledNode]) -> Iterator[Finding]
     if moved:
         impact = describe_moves(sorted(moved.values()))
         yield Finding("address-differs", impact, nodes=tuple(sorted(moved)), alarm=False)
+
+
+def find_renamed_agents(replies: Mapping[NodeId, PolledNode]) -> Iterator[Finding]:
+    """Yield a finding for each failed member whose gossip address now belongs to a live member.
+
+    Serf identifies a member by its name, so it lists the old name as failed for a day.
+    """
+    opinions = [(row, *item) for row in replies.values() for item in row.opinions.items()]
+    alive = {name: each.address for _, name, each in opinions if each.state is MemberState.ALIVE}
+    owners = {address: name for name, address in alive.items() if address}
+    failed = {
+        name: (opinion.address, row.polled_address)
+        for row, name, opinion in opinions
+        if opinion.state is MemberState.DEAD and name not in alive
+    }
+    for name, (address, rpc_address) in sorted(failed.items()):
+        if address not in owners or is_wildcard(host_of(address)):
+            continue
+        command = shlex.join(["serf", "force-leave", f"-rpc-addr={rpc_address}", name])
+        yield Finding(
+            "member-away",
+            f"{name} is listed as failed",
+            f"the agent at its address, {address}, is now named {owners[address]}",
+            (name,),
+            next_step=f"to remove the old name, run {command}",
+            short_cause=f"its address now belongs to {owners[address]}",
+            short_step=command,
+            subcode="agent-renamed",
+        )
 
 
 def find_wildcard_agents(

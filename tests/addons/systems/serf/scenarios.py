@@ -87,6 +87,10 @@ CLUSTERS = {
     "separate clusters": lambda: _poll(Agent("s1", "s1", "s2", "s5"), Agent("s3", "s3", "s4")),
     "restarted alone": lambda: _poll(*_pair("s3", states={"s3": "failed"}), Agent("s3", "s3")),
     "only one encrypts": lambda: _poll(*_pair(), _agent("s3", "s3", encrypted=True)),
+    "renamed": lambda: _poll(
+        *_pair("s3", states={"s3": "failed"}, ports={"s2": 7_947, "s3": 7_947})
+    ),
+    "failed": lambda: _poll(*_pair("s3", states={"s3": "failed"}, ports={"s3": 7_947})),
     "duplicate name": lambda: _poll(*_pair(), _agent("s2", "s1", "s2", ports={"s2": 7_947})),
 }
 """Scenarios in which polling succeeds for at least one Serf agent."""

@@ -1,4 +1,4 @@
-"""Tests that the repair command that the Serf adapter suggests works on real Serf agents."""
+"""Tests that the repair commands that the Serf adapter suggests work on real Serf agents."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import asyncio
 import shlex
 import shutil
 import subprocess
-from contextlib import ExitStack
+from collections.abc import Generator
 from pathlib import Path
 
 import pytest
@@ -15,33 +15,72 @@ from tests.addons.systems.watcher import watching
 from tests.loopback import free_ports
 from tests.setup_errors import wait_until_listening
 
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.real,
+    pytest.mark.skipif(shutil.which("serf") is None, reason="Debian's serf is not installed"),
+]
 
-@pytest.mark.slow
-@pytest.mark.real
-@pytest.mark.skipif(shutil.which("serf") is None, reason="Debian's serf is not installed")
-async def test_suggested_join_command_joins_the_agent(tmp_path: Path) -> None:
-    ports = free_ports(6)
-    gossip, rpc = ([f"127.0.0.1:{port}" for port in half] for half in (ports[:3], ports[3:]))
-    with ExitStack() as stack:
 
-        def start(index: int, *options: str) -> None:
-            command = ["serf", "agent", f"-node=shop1{index}", f"-bind={gossip[index]}", *options]
-            log = tmp_path / f"{index}.log"
-            with log.open("wb") as output:
-                agent = subprocess.Popen(
-                    [*command, f"-rpc-addr={rpc[index]}"], stdout=output, stderr=output
-                )
-            stack.enter_context(agent)
-            stack.callback(agent.kill)
-            wait_until_listening(agent, ports[3 + index], log=log)
+class Agents:
+    """Real agents at three pairs of addresses."""
 
-        start(0)
-        start(1, f"-retry-join={gossip[0]}", "-retry-interval=300ms")
-        start(2)
-        async with watching(f"serf://{','.join(rpc)}") as seen:
-            await seen.until("a lone agent", lambda: seen.reports("links-missing/", "shop12"))
-            (step,) = (f.next_step for f in seen.view.adapter_findings if f.nodes == ("shop12",))
-            await asyncio.to_thread(
-                subprocess.run, shlex.split(step), check=True, capture_output=True, timeout=30
-            )
-            await seen.until("three agents that agree", lambda: seen.is_healthy(3))
+    def __init__(self, folder: Path) -> None:
+        ports = free_ports(6)
+        self._folder, self._rpc_ports = folder, ports[3:]
+        self._gossip = [f"127.0.0.1:{port}" for port in ports[:3]]
+        self.address = f"serf://127.0.0.1:{','.join(map(str, self._rpc_ports))}"
+        self.processes: dict[int, subprocess.Popen[bytes]] = {}
+
+    def start(self, index: int, name: str, *, joins: bool = False) -> None:
+        port, log = self._rpc_ports[index], self._folder / f"{index}.log"
+        command = ["serf", "agent", f"-node={name}", "-profile=local"]
+        command += [f"-bind={self._gossip[index]}", f"-rpc-addr=127.0.0.1:{port}"]
+        if joins:
+            command += [f"-retry-join={self._gossip[0]}", "-retry-interval=300ms"]
+        with log.open("wb") as output:
+            self.processes[index] = subprocess.Popen(command, stdout=output, stderr=output)
+        wait_until_listening(self.processes[index], port, log=log)
+
+    def kill(self, index: int) -> None:
+        with self.processes.pop(index) as agent:
+            agent.kill()
+
+
+@pytest.fixture
+def agents(tmp_path: Path) -> Generator[Agents]:
+    started = Agents(tmp_path)
+    yield started
+    for index in list(started.processes):
+        started.kill(index)
+
+
+async def run(command: str) -> None:
+    await asyncio.to_thread(
+        subprocess.run, shlex.split(command), check=True, capture_output=True, timeout=30
+    )
+
+
+async def test_suggested_join_command_joins_the_agent(agents: Agents) -> None:
+    for index in range(3):
+        agents.start(index, f"shop1{index}", joins=index == 1)
+    async with watching(agents.address) as seen:
+        await seen.until("a lone agent", lambda: seen.reports("links-missing/", "shop12"))
+        (step,) = (f.next_step for f in seen.view.adapter_findings if f.nodes == ("shop12",))
+        await run(step)
+        await seen.until("three agents that agree", lambda: seen.is_healthy(3))
+
+
+async def test_suggested_force_leave_removes_the_old_name_of_an_agent(agents: Agents) -> None:
+    for index, name in enumerate(("s1", "s2", "shop(3)")):
+        agents.start(index, name, joins=index > 0)
+    async with watching(agents.address) as seen:
+        await seen.until("three agents that agree", lambda: seen.is_healthy(3))
+        agents.kill(2)
+        agents.start(2, "s4", joins=True)
+        await seen.until("a new name", lambda: seen.reports("member-away/agent-renamed"))
+        (finding,) = (f for f in seen.view.adapter_findings if f.subcode == "agent-renamed")
+        assert finding.nodes == ("shop(3)",)
+        assert "s4" in finding.cause
+        await run(finding.next_step[finding.next_step.index("serf force-leave") :])
+        await seen.until("no old name", lambda: seen.is_healthy(3))

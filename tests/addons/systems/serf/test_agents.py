@@ -195,6 +195,8 @@ DIAGNOSES = {
     "separate clusters": (S3_UNLINKED, [("never-joined", ("s3",))]),
     "restarted alone": (S3_UNLINKED, [("not-rejoined", ("s3",))]),
     "only one encrypts": (S3_UNLINKED, [("encryption-unexpected", ("s3",))]),
+    "renamed": ([("member-away", ["s3"])], [("agent-renamed", ("s3",))]),
+    "failed": ([("member-away", ["s3"])], []),
     "duplicate name": (S2_AWAY, [("duplicate-name", ("s2",))]),
 }
 """For each scenario, the problem codes that the `status` command and the adapter must report."""

@@ -71,6 +71,16 @@ FINDINGS = {
             "next_step": "restart s3 without encryption",
         }
     ],
+    "renamed": [
+        {
+            "impact": "s3 is listed as failed",
+            "cause": "the agent at its address, 127.0.0.1:7947, is now named s2",
+            "next_step": "to remove the old name, run serf force-leave -rpc-addr=127.0.0.1:PORT s3",
+            "short_cause": "its address now belongs to s2",
+            "short_step": "serf force-leave -rpc-addr=127.0.0.1:PORT s3",
+        }
+    ],
+    "failed": [],
     "duplicate name": [
         {
             "impact": "2 agents are named s2, at 127.0.0.1:7946 and 127.0.0.1:7947",
