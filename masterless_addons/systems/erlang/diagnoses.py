@@ -427,6 +427,12 @@ _RABBITMQ: Final = Section(
         ),
         Diagnosis(
             "quota-used",
+            ("rabbitmq-queue-full",),
+            "none",
+            "Some queues reject new messages at their `max-length`, or are quorum queues above 80% of it, which might reject them.",
+        ),
+        Diagnosis(
+            "quota-used",
             ("rabbitmq-localhost-only",),
             "none",
             "The full quotas admit only users that are limited to localhost and have no connection. `--strict` fails.",

@@ -8,7 +8,7 @@ from functools import cached_property
 from typing import NamedTuple
 
 from cluster.values.members import NodeId
-from masterless_addons.systems.erlang.rabbitmq.state import Broker, Phase, ReplicaSet
+from masterless_addons.systems.erlang.rabbitmq.state import Broker, FullQueue, Phase, ReplicaSet
 from masterless_addons.systems.erlang.replies import NodeStates, UnreachableNodes
 from tui.engines.findings import connected_components
 
@@ -87,6 +87,21 @@ class BrokerCluster:
                 if key not in best or found.spare_replicas > best[key].spare_replicas:
                     best[key] = found
         return [best[key] for key in sorted(best)]
+
+    @cached_property
+    def full_queues(self) -> dict[ReplicaSet, FullQueue]:
+        """The queues that reject new messages or might reject them, in alphabetical order."""
+        reports = {
+            (queue.virtual_host, queue.name): queue
+            for name in self.serving
+            for queue in self.brokers[name].full_queues
+        }
+        queues = (each.replicas for each in self.queue_availability)
+        return {
+            queue: reports[queue.virtual_host, queue.name]
+            for queue in queues
+            if (queue.virtual_host, queue.name) in reports
+        }
 
     def _availability_among(
         self, replicas: ReplicaSet, peers: frozenset[NodeId]

@@ -82,7 +82,7 @@ def build_health_evidence(cluster: BrokerCluster, positions: PositionTracker) ->
     return Evidence(
         members,
         (*requirements, *dict.fromkeys(_broker_requirements(cluster))),
-        "publishers and consumers",
+        "consumers" if cluster.full_queues else "publishers and consumers",
         caveats=(_DISPOSABLE, Caveat("assumption", _CAPACITY, members)),
     )
 

@@ -19,7 +19,12 @@ from masterless_addons.systems.erlang.rabbitmq.cluster import BrokerCluster
 from masterless_addons.systems.erlang.rabbitmq.evidence import format_replica_sets
 from masterless_addons.systems.erlang.rabbitmq.match_specs import KHEPRI
 from masterless_addons.systems.erlang.rabbitmq.reader import FILE_ALARM
-from masterless_addons.systems.erlang.rabbitmq.state import Broker, ReplicaSet, TenantLimit
+from masterless_addons.systems.erlang.rabbitmq.state import (
+    RESUME_SHARE,
+    Broker,
+    ReplicaSet,
+    TenantLimit,
+)
 from masterless_addons.systems.erlang.replies import NodeStates
 from tui.engines.findings import connected_components
 from tui.engines.grouping import group_pairs
@@ -37,6 +42,7 @@ def find_broker_problems(cluster: BrokerCluster) -> Iterator[Finding]:
     yield from _find_stopped_brokers(cluster)
     yield from _check_refused_connections(cluster)
     yield from _find_full_tenants(cluster)
+    yield from _find_full_queues(cluster)
     yield from _find_missing_members(cluster)
     yield from _find_brokers_outside_cluster(cluster)
     yield from _find_stopped_replicas(cluster)
@@ -369,6 +375,35 @@ def _find_full_tenants(cluster: BrokerCluster) -> Iterator[Finding]:
                 short_step=f"{'close idle connections, or ' if limit else ''}raise max-connections",
                 subcode="rabbitmq-tenant-limit",
             )
+
+
+def _find_full_queues(cluster: BrokerCluster) -> Iterator[Finding]:
+    """Report the queues that reject new messages. An application can use that to slow its
+    publishers, so it is no alarm.
+    """
+    if not cluster.full_queues:
+        return
+    queues = [queue for queue, state in cluster.full_queues.items() if not state.is_nearly_full]
+    if len(queues) > 1:
+        verb, cause = "reject", "they are full"
+    elif queues:
+        verb = "rejects"
+        cause = f"it is full (max-length is {cluster.full_queues[queues[0]].limit:,})"
+    else:
+        queues, verb = list(cluster.full_queues), "might reject"
+        cause = f"a quorum queue that was full must first drain to {RESUME_SHARE:.0%} of max-length"
+    first = queues[0]
+    arguments = ["list_queues", "-p", first.virtual_host, "name", "messages_ready", "consumers"]
+    listing = cluster.format_command("rabbitmqctl", cluster.serving[0], shlex.join(arguments))
+    yield Finding(
+        "quota-used",
+        f"RabbitMQ's {format_replica_sets(queues)} {verb} new messages",
+        cause,
+        alarm=False,
+        next_step=f"start or speed up the consumers, which you can count with {listing}",
+        short_step="check the consumers",
+        subcode="rabbitmq-queue-full",
+    )
 
 
 def _find_missing_members(cluster: BrokerCluster) -> Iterator[Finding]:

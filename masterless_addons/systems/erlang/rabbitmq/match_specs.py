@@ -52,6 +52,24 @@ _STREAM_IDS: Final[Term] = [
     )
 ]
 """A match specification that returns each stream's name, and the ID of its replicas' processes."""
+_ARGUMENTS, _POLICY, _OPERATOR_POLICY = ((Atom("element"), each, _ROW) for each in (6, 11, 12))
+_IS_LOCAL_CLASSIC: Final[list[Term]] = [
+    _IS_CLASSIC,
+    (Atom("=:="), (Atom("node"), _PROCESS), (Atom("node"),)),
+    (Atom("=:="), _STATE, Atom("live")),
+    (Atom("orelse"), _DURABLE, (Atom("not"), _IS_AUTO_DELETE)),
+]
+_IS_LOCAL_QUORUM: Final[list[Term]] = [
+    (Atom("=:="), _TYPE, Atom("rabbit_quorum_queue")),
+    (Atom("=:="), (Atom("element"), 2, _PROCESS), (Atom("node"),)),
+]
+_SETTINGS: Final[Term] = [
+    (_ROW, [_IS_SHARED, *guards], [((_NAME, _PROCESS, _ARGUMENTS, _POLICY, _OPERATOR_POLICY),)])
+    for guards in (_IS_LOCAL_CLASSIC, _IS_LOCAL_QUORUM)
+]
+"""A match specification that returns the name, process, arguments and policies of each classic or
+quorum queue that the local broker leads.
+"""
 
 
 def _ets_select_args(table: str, match_spec: Term) -> tuple[Term, ...]:
@@ -72,6 +90,21 @@ KHEPRI_QUEUES: Final = (
 )
 MNESIA_STREAMS: Final = _ets_select_args("rabbit_durable_queue", _STREAM_IDS)
 KHEPRI_STREAMS: Final = _ets_select_args("rabbit_khepri_queue", _STREAM_IDS)
+_KINDS: Final = 3
+"""Number of kinds of queue that `QUEUES_MAX` limits separately."""
+MNESIA_SETTINGS: Final = (Atom("rabbit_queue"), _SETTINGS, _KINDS * QUEUES_MAX)
+KHEPRI_SETTINGS: Final = (Atom("rabbit_khepri_queue"), _SETTINGS, _KINDS * QUEUES_MAX)
+_LENGTH_TIMEOUT_MS: Final = 1_000
+CLASSIC_LENGTH: Final[tuple[Term, ...]] = (
+    (Atom("info"), [Atom("messages_ready")]),
+    _LENGTH_TIMEOUT_MS,
+)
+"""The arguments of `gen_server:call`, after the process, that return a classic queue's length."""
+QUORUM_LENGTH: Final[tuple[Term, ...]] = (
+    (Atom("rabbit_fifo"), Atom("overview"), []),
+    _LENGTH_TIMEOUT_MS,
+)
+"""The arguments of `ra:local_query`, after the process, that return a quorum queue's figures."""
 STREAM_PROCESSES: Final = (Atom("osiris_server_sup"), Atom("which_children"), 1_000)
 """Arguments of `gen_server:call` that list the local stream replicas. Unlike `which_children/1`, the
 call has a timeout, because the supervisor can be waiting for another broker.

@@ -15,6 +15,7 @@ from cluster.values.members import NodeId
 from masterless_addons.systems.erlang.dist.terms import Atom, Pid, Term
 from masterless_addons.systems.erlang.rabbitmq import match_specs
 from masterless_addons.systems.erlang.rabbitmq.connection_limits import read_full_listeners
+from masterless_addons.systems.erlang.rabbitmq.full_queues import read_full_queues
 from masterless_addons.systems.erlang.rabbitmq.match_specs import KHEPRI, STREAM_COORDINATOR
 from masterless_addons.systems.erlang.rabbitmq.queues import (
     parse_log_position,
@@ -172,7 +173,11 @@ class _BrokerReader:
         raft_names |= {STREAM_COORDINATOR} if has_streams else set()
         impaired = await self._read_impaired_replicas(raft_names)
         impaired |= await self._read_stopped_streams(streams) if streams else {}
-        broker = broker._replace(replica_sets=replica_sets, impaired=impaired)
+        full_queues, is_complete = await read_full_queues(self._call, broker.store, impaired)
+        self._mark_skipped_unless("the lengths of RabbitMQ's queues", is_complete)
+        broker = broker._replace(
+            replica_sets=replica_sets, impaired=impaired, full_queues=full_queues
+        )
         broker = await self._with_alarms_and_listeners(broker)
         if not local:
             return broker

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Literal, NamedTuple
+from typing import Final, Literal, NamedTuple
 
 from cluster.values.members import NOBODY, NodeId
 
@@ -47,6 +47,18 @@ class FullListener(NamedTuple):
     """The name of the setting that contains the limit."""
 
 
+class FullQueue(NamedTuple):
+    """A queue that rejects new messages, or might reject them, because of its `max-length`."""
+
+    virtual_host: str
+    name: str
+    limit: int
+    is_nearly_full: bool = False
+    """Whether this is a quorum queue that has room, but still rejects its publishers if it was full."""
+
+
+RESUME_SHARE: Final = 0.8
+"""The share of its limit to which a full quorum queue must drain before its publishers can resume."""
 TenantKind = Literal["vhost", "user"]
 
 
@@ -123,3 +135,5 @@ class Broker(NamedTuple):
     """None if the permissions are unknown. They are read only if some tenant has a limit."""
     localhost_users: Mapping[str, int] = {}
     """The number of this broker's connections for each user that is limited to localhost."""
+    full_queues: frozenset[FullQueue] = frozenset()
+    """The full queues that this broker leads."""

@@ -228,7 +228,7 @@ ALLOWED: Final[dict[tuple[str, str, int], tuple[Arguments, ...] | None]] = {
     # For libcluster's supervisor, this lists topologies and strategies without their configuration.
     ("supervisor", "which_children", 1): ANYTHING,
     ("supervisor", "count_children", 1): ANYTHING,
-    ("gen_server", "call", 3): (rabbitmq.STREAM_PROCESSES,),
+    ("gen_server", "call", 3): (rabbitmq.STREAM_PROCESSES, rabbitmq.CLASSIC_LENGTH),
     # In Horde 0.10, the first call returns part of the server's state, and the second queries only
     # the node-local supervisor.
     ("Elixir.Horde.Cluster", "members", 1): ANYTHING,
@@ -264,12 +264,15 @@ ALLOWED: Final[dict[tuple[str, str, int], tuple[Arguments, ...] | None]] = {
         rabbitmq.RAFT_METRICS,
         rabbitmq.MNESIA_STREAMS,
         rabbitmq.KHEPRI_STREAMS,
+        rabbitmq.MNESIA_SETTINGS,
+        rabbitmq.KHEPRI_SETTINGS,
         rabbitmq.PERMISSIONS,
     ),
     # These calls go only to a RabbitMQ broker, and only the maintenance check can contact a peer.
     ("rabbit", "is_running", 0): ANYTHING,
     ("rabbit", "is_booting", 0): ANYTHING,
     ("ra", "member_overview", 2): ANYTHING,
+    ("ra", "local_query", 3): (rabbitmq.QUORUM_LENGTH,),
     ("ranch_server", "count_connections", 1): ANYTHING,
     ("ranch_server", "get_connections_sups", 1): ANYTHING,
     ("rabbit_alarm", "get_alarms", 1): ((ALARMS_TIMEOUT_MS,),),

@@ -7,6 +7,8 @@ import os
 from pathlib import Path
 from typing import Final
 
+import pytest
+
 from tests.addons.systems.erlang.beams import HOST, Beam, Beams
 from tests.loopback import free_port
 
@@ -16,6 +18,11 @@ HAS_RABBITMQ: Final = (SCRIPTS / "rabbitmq-server").exists()
 CONDA_PREFIX: Final = Path(os.environ.get("RABBITMQ_4", "/nonexistent"))
 """A conda environment with RabbitMQ 4.2 or later, which uses Khepri by default."""
 HAS_RABBITMQ_4: Final = (CONDA_PREFIX / "lib/rabbitmq").exists()
+DEBIAN = [pytest.mark.skipif(not HAS_RABBITMQ, reason="Debian's rabbitmq-server is not installed")]
+CONDA = [
+    pytest.mark.sweep,
+    pytest.mark.skipif(not HAS_RABBITMQ_4, reason="RABBITMQ_4 names no conda environment"),
+]
 MQ1, MQ2, MQ3 = NAMES = ("mq1@localhost", "mq2@localhost", "mq3@localhost")
 _VM_OPTIONS: Final = (
     "+S 1:1 +sbwt none +sbwtdcpu none +sbwtdio none -start_epmd false "

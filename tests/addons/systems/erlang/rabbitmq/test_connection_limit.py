@@ -2,59 +2,28 @@
 
 import asyncio
 import json
-import struct
 
 import pytest
 
-from tests.addons.systems.erlang.beams import HOST
 from tests.addons.systems.erlang.connecting import opened
 from tests.addons.systems.erlang.polling import until
-from tests.addons.systems.erlang.rabbitmq.brokers import (
-    HAS_RABBITMQ,
-    HAS_RABBITMQ_4,
-    MQ1,
-    MQ2,
-    Brokers,
-)
+from tests.addons.systems.erlang.rabbitmq.amqp import Client
+from tests.addons.systems.erlang.rabbitmq.brokers import CONDA, DEBIAN, MQ1, MQ2, Brokers
 from tests.compat.support import masterless
 from tests.setup_errors import setting_up
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
-DEBIAN = [pytest.mark.skipif(not HAS_RABBITMQ, reason="Debian's rabbitmq-server is not installed")]
-CONDA = [
-    pytest.mark.sweep,
-    pytest.mark.skipif(not HAS_RABBITMQ_4, reason="RABBITMQ_4 names no conda environment"),
-]
 LIMIT = 3
 
 
-def connection_method(number, arguments):
-    payload = struct.pack(">HH", 10, number) + arguments
-    return struct.pack(">BHI", 1, 0, len(payload)) + payload + b"\xce"
-
-
-HANDSHAKE = (
-    b"AMQP\0\0\x09\x01",
-    connection_method(11, b"\0\0\0\0\x05PLAIN\0\0\0\x0c\0guest\0guest\x05en_US"),
-    connection_method(31, struct.pack(">HIH", 100, 131_072, 0))
-    + connection_method(40, b"\x01/\0\0"),
-)
-OPEN_OK = struct.pack(">HH", 10, 41)
-
-
-async def connect(port, writers, timeout_s=60):
+async def connect(port, clients, timeout_s=60):
     """Open an AMQP connection, and return whether the broker has accepted it."""
-    reader, writer = await asyncio.open_connection(HOST, port)
-    writers.append(writer)
+    clients.append(await Client.open(port))
     try:
         async with asyncio.timeout(timeout_s):
-            for message in HANDSHAKE:
-                writer.write(message)
-                _, _, size = struct.unpack(">BHI", await reader.readexactly(7))
-                response = await reader.readexactly(size + 1)
+            return await clients[-1].log_in()
     except TimeoutError:
         return False
-    return response.startswith(OPEN_OK)
 
 
 def alarms(poll):
@@ -70,28 +39,28 @@ def alarms(poll):
     ],
 )
 async def test_broker_at_its_connection_limit_is_an_alarm(tmp_path, is_release_4, setting):
-    brokers, writers = Brokers(tmp_path, is_release_4), []
+    brokers, clients = Brokers(tmp_path, is_release_4), []
     try:
         with setting_up("a RabbitMQ broker"):
             # Each further acceptor would take one client more than the limit.
             await brokers.start([MQ1], f"{setting} = {LIMIT}\nnum_acceptors.tcp = 1\n")
         port = brokers.client_ports[MQ1]
         for _ in range(LIMIT - 1):
-            assert await connect(port, writers)
+            assert await connect(port, clients)
         async with opened(brokers.address(MQ1)) as adapter:
             poll = await until(adapter, lambda poll: poll.evidence and not poll.unsettled)
             assert not alarms(poll)
-            assert await connect(port, writers)
+            assert await connect(port, clients)
             poll = await until(adapter, lambda poll: any(each.alarm for each in poll.findings))
             assert alarms(poll) == ["rabbitmq-connection-limit"]
             assert f" {setting}" in poll.findings[0].next_step
-            assert not await connect(port, writers, timeout_s=1)
-            for writer in writers:
-                writer.close()
+            assert not await connect(port, clients, timeout_s=1)
+            for client in clients:
+                client.close()
             await until(adapter, lambda poll: not alarms(poll) and not poll.skipped_checks)
     finally:
-        for writer in writers:
-            writer.close()
+        for client in clients:
+            client.close()
         await brokers.end()
 
 
@@ -111,14 +80,14 @@ async def test_limits_of_a_vhost_and_a_user_count_the_clients_of_all_brokers(
     def is_healthy(poll):
         return poll.evidence and not (poll.unsettled or alarms(poll) or poll.skipped_checks)
 
-    brokers, writers = Brokers(tmp_path, is_release_4), []
+    brokers, clients = Brokers(tmp_path, is_release_4), []
     try:
         with setting_up("two RabbitMQ brokers"):
             await brokers.start([MQ1, MQ2])
         # No client can use these tenants until they get a permission.
         for add_tenant in ("add_vhost spare", "add_user spare secret"):
             assert await brokers.run_command(f"rabbitmqctl -n {MQ1} {add_tenant}") == 0
-        assert await connect(brokers.client_ports[MQ1], writers)
+        assert await connect(brokers.client_ports[MQ1], clients)
         async with opened(brokers.address(MQ1)) as adapter:
             for command, limit, others, permission in (
                 ("set_vhost_limits -p /", 2, {"max-queues": 1}, "-p spare guest"),
@@ -126,18 +95,18 @@ async def test_limits_of_a_vhost_and_a_user_count_the_clients_of_all_brokers(
             ):
                 await set_limit(command, limit, others)
                 await until(adapter, is_healthy)
-                assert await connect(brokers.client_ports[MQ2], writers)
+                assert await connect(brokers.client_ports[MQ2], clients)
                 poll = await until(adapter, lambda poll: any(each.alarm for each in poll.findings))
                 assert alarms(poll) == ["rabbitmq-tenant-limit"]
-                assert not await connect(brokers.client_ports[MQ1], writers)
+                assert not await connect(brokers.client_ports[MQ1], clients)
                 grant = f"rabbitmqctl -n {MQ1} set_permissions {permission} '.*' '.*' '.*'"
                 assert await brokers.run_command(grant) == 0
                 assert has_notice(await until(adapter, is_healthy))
                 await set_limit(command, -1, others)
                 await until(adapter, lambda poll: is_healthy(poll) and not has_notice(poll))
     finally:
-        for writer in writers:
-            writer.close()
+        for client in clients:
+            client.close()
         await brokers.end()
 
 
@@ -151,7 +120,7 @@ async def test_full_quota_fails_strict_until_the_localhost_user_connects(tmp_pat
         assert (report["fine"], report["verified"]) == (True, True)
         assert subcode in [notice["subcode"] for notice in report["notices"]]
 
-    brokers, writers = Brokers(tmp_path, is_release_4), []
+    brokers, clients = Brokers(tmp_path, is_release_4), []
     try:
         with setting_up("a RabbitMQ broker"):
             await brokers.start([MQ1])
@@ -164,9 +133,9 @@ async def test_full_quota_fails_strict_until_the_localhost_user_connects(tmp_pat
         may_connect = 'rabbit_access_control:check_user_loopback(<<"guest">>, {192, 0, 2, 1})'
         assert await brokers.evaluate(MQ1, may_connect) == "not_allowed"
         await expect("rabbitmq-localhost-only", strict_status=1)
-        assert await connect(brokers.client_ports[MQ1], writers)
+        assert await connect(brokers.client_ports[MQ1], clients)
         await expect("rabbitmq-tenant-full", strict_status=0)
     finally:
-        for writer in writers:
-            writer.close()
+        for client in clients:
+            client.close()
         await brokers.end()

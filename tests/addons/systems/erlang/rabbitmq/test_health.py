@@ -9,7 +9,9 @@ from masterless_addons.systems.erlang.diagnoses import DIAGNOSES
 from masterless_addons.systems.erlang.dist.terms import Atom, Map, Pid, encode_term
 from masterless_addons.systems.erlang.health.versions import version_notices
 from masterless_addons.systems.erlang.node_details import NodeResponses
+from masterless_addons.systems.erlang.rabbitmq.full_queues import read_full_queues
 from masterless_addons.systems.erlang.rabbitmq.state import (
+    FullQueue,
     LogPosition,
     Permission,
     ReplicaSet,
@@ -489,3 +491,38 @@ async def test_queue_that_lists_a_removed_broker_is_reported():
     assert DIAGNOSES.effect_of(finding) == "at-risk"
     assert headline(replace(finding, clients_served=True)).endswith(finding.impact)
     assert MQ3 in finding.next_step
+
+
+@pytest.mark.parametrize(
+    ("ready", "is_impaired", "is_full", "is_skipped"),
+    [(16, False, False, False), (17, False, True, False), (None, False, False, True), (None, True, False, False)],
+)  # fmt: skip
+async def test_length_of_a_limited_queue_is_read_or_reported_as_unknown(
+    ready, is_impaired, is_full, is_skipped
+):
+    limit = [
+        (b"x-max-length", Atom("long"), 20),
+        (b"x-overflow", Atom("longstr"), b"reject-publish"),
+    ]
+    process, none = (RAFT_NAME, Atom(MQ1)), Atom("undefined")
+    overview = (Atom("ok"), ((1, 1), Map(((Atom("num_ready_messages"), ready),))), process)
+    responses = {
+        "select": rows((ORDERS, process, limit, none, none)),
+        "local_query": (Atom("timeout"), process) if ready is None else overview,
+    }
+
+    async def send_calls(calls):
+        return [responses[call.function] for call in calls]
+
+    full, is_complete = await read_full_queues(send_calls, "khepri", [RAFT_NAME] * is_impaired)
+    assert (bool(full), not is_complete) == (is_full, is_skipped)
+
+
+async def test_full_queue_is_a_notice_and_only_consumers_count_as_served():
+    answers = await replay("healthy")
+    assert "publishers" in evidence_for(answers).service
+    answers[MQ2] = with_broker(answers[MQ2], full_queues=frozenset({FullQueue("/", "orders", 20)}))
+    (notice,) = findings_for(answers)
+    assert (notice.subcode, notice.alarm) == ("rabbitmq-queue-full", False)
+    assert "orders" in notice.impact
+    assert "publishers" not in evidence_for(answers).service
