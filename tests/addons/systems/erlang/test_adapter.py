@@ -53,9 +53,14 @@ CHANGING = {
 
 
 def test_allowlist_contains_no_mutating_call() -> None:
-    # `gen_server:call` is allowed only with the arguments that list one supervisor's children.
+    # `gen_server:call` is allowed only with the arguments that list one supervisor's children, or
+    # that ask a queue for its length.
     listing = "gen_server", "call", 3
-    assert ALLOWED[listing] == (("osiris_server_sup", "which_children", 1_000),)
+    assert ALLOWED[listing] == (
+        ("osiris_server_sup", "which_children", 1_000),
+        (("info", ["messages_ready"]), 1_000),
+    )
+    assert ALLOWED["ra", "local_query", 3] == ((("rabbit_fifo", "overview", []), 1_000),)
     assert not {function for _, function, _ in ALLOWED.keys() - {listing}} & CHANGING
     questions = [q for q in vars(asking).values() if isinstance(q, RemoteCall)]
     assert len(questions) >= 10

@@ -384,8 +384,14 @@ async def test_replica_that_copied_a_new_node_has_no_keys_left() -> None:
     assert "r23605" in seen.diagnosis()
 
 
-async def test_lag_of_a_replica_precedes_its_size_because_status_omits_later_details() -> None:
-    seen = await outages.recording.last("linkdown")
+async def test_lag_of_a_replica_precedes_its_size_because_status_omits_later_details(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    cluster = Recorded(monkeypatch, "linkdown")
+    for answer in cluster.answers.values():
+        answer.info["used_memory_overhead"] = "1000000"  # The recording lacks this field.
+    await cluster.look(1)
+    seen = cluster.observations[-1]
     replicas = [list(node.says) for node in seen.status.nodes if "replica of" in node.says]
     connected = [labels for labels in replicas if "behind its master" in labels]
     assert len(connected) == len(replicas) - 1, "a replica without a link reports no lag"
