@@ -38,7 +38,7 @@ OUTPUT_COMPARISON = Path("tests/tui/truth")
 """The tests that compare the screens, `status` and the report with each other and with the simulator."""
 COMPARED_SOURCES = (
     "cluster/analysis", "tui/api", "tui/cli/text", "tui/cli/cluster_queries.py", "tui/draw", "tui/engines",
-    "tui/fold", "tui/offers", "tui/recording", "tui/screens", "tui/sources", "tui/status", "tui/view",
+    "tui/fold", "tui/offers", "tui/recording", "tui/screens", "tui/sources", "tui/status", "tui/view", "tui/explain",
     "tui/dashboard", "tui/cli/commands/record.py", "masterless_addons/systems", "masterless_addons/mix/source.py",
 )  # fmt: skip
 """The sources that `OUTPUT_COMPARISON` guards. A module at the top of `tui/` selects it anyway."""

@@ -141,7 +141,9 @@ def test_forget_an_added_node_under_a_master(
     nodes.start("n4")
     nodes.wait("n4")
     nodes.kill("n4")
-    nodes.until(lambda: nodes.status("n1") and "`forget`" in capsys.readouterr().out)
+    nodes.until(
+        lambda: nodes.status("n1") and "forget --at" in " ".join(capsys.readouterr().out.split())
+    )
     nodes.forget("n4")
     assert ("AT RISK" in capsys.readouterr().out) == (nodes.setup.architecture == "failover")
     nodes.wait()
