@@ -43,6 +43,7 @@ def test_a_list_that_takes_the_action_is_rejected(
     [
         ("flow --rate 1000 --way shed", "--mode --rate"),
         (f"flow {AT} stop mail --on n1 n2", "--on"),
+        (f"flow {AT} --on n1 n2", "--on"),
         (f"flow {AT} start mail --watch --on n1 n2", "--watch"),
         (f"flow {AT} start mail --on n1 n2 --queue-max 5 --max-demand 5", "--queue-max"),
         (f"flow {AT} start mail --on n1 n2 --queue-max 5 --mode shed", ""),

@@ -155,20 +155,27 @@ class Parser(OptionParser):
         """Return a warning for each given option that has no effect. Report a usage error if such an
         option might have taken the positional arguments, because the wrong action would then run.
         """
-        positionals = self._get_positional_actions()
         warnings: list[str] = []
         for action, applies, condition in self._limits:
             if action not in self._given or applies(parsed):
                 continue
             option = action.option_strings[0]
-            lacks_positional = any(getattr(parsed, each.dest) is None for each in positionals)
-            if action.nargs == argparse.ONE_OR_MORE and lacks_positional:
+            if action.nargs == argparse.ONE_OR_MORE and self._has_taken_positional(action, parsed):
                 self.error(
                     f"{option} applies only {condition}. It takes all the words that follow it, so "
                     "put it after the other arguments"
                 )
             warnings.append(f"warning: {option} is ignored, because it applies only {condition}.")
         return warnings
+
+    def _has_taken_positional(self, option: argparse.Action, parsed: argparse.Namespace) -> bool:
+        """Return whether an option's list has a word that an omitted positional argument accepts."""
+        words: list[str] = getattr(parsed, option.dest)
+        for positional in self._get_positional_actions():
+            is_omitted = getattr(parsed, positional.dest) is None
+            if is_omitted and any(word in (positional.choices or ()) for word in words):
+                return True
+        return False
 
     def add_positional_alias(self, option: str, help_text: str) -> None:
         """Let `option` supply the first positional argument, which must have been added."""

@@ -245,3 +245,10 @@ def test_a_placeholder_for_a_long_value_is_explained(cluster: Simulation, run: R
 def test_an_invalid_address_is_shown_without_its_query(run: Run) -> None:
     refusal = run("kv", "get", "cart", "--at", f"http://{AT}/?token=top-secret")
     assert (refusal.status, AT in refusal.err, "top-secret" in refusal.err) == (2, True, False)
+
+
+@pytest.mark.usefixtures("cluster")
+@pytest.mark.parametrize(("prefix", "has_note"), [("10.0.0.1:7500", True), ("cart/", False)])
+def test_list_notes_a_prefix_that_looks_like_an_address(run: Run, prefix, has_note) -> None:
+    listing = run("kv", "list", prefix, "--at", AT)
+    assert (listing.status, "--at" in listing.err) == (0, has_note)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import os
+import re
 import shlex
 import sys
 
@@ -69,5 +70,7 @@ def kv_list_command(args: argparse.Namespace) -> ExitStatus:
             print_result(key_lines(keys))
         status_command = shell_command(args.prog, ["status", address_to_type(args.at)])
         notes = key_list_notes(keys, status_command, here=args.here, in_words=sys.stderr.isatty())
+        if not keys and re.fullmatch(r"[\w.-]+:[0-9]{4,5}", args.prefix):
+            notes.append(f"{args.prefix} was read as a PREFIX. To give an address, use --at.")
         warn("\n".join(notes))
     return EXIT_OK if keys.complete else EXIT_FAILURE
