@@ -252,3 +252,13 @@ def test_an_invalid_address_is_shown_without_its_query(run: Run) -> None:
 def test_list_notes_a_prefix_that_looks_like_an_address(run: Run, prefix, has_note) -> None:
     listing = run("kv", "list", prefix, "--at", AT)
     assert (listing.status, "--at" in listing.err) == (0, has_note)
+
+
+def test_replace_with_a_smaller_quorum_replaces_what_it_can_read(
+    cluster: Simulation, run: Run
+) -> None:
+    cluster.client().put("cart", "old", w=3)
+    cluster.split("n1")
+    cluster.run(5)
+    assert run("kv", "put", "cart", "new", "--replace", "-w", "1", "--at", AT).status == 0
+    assert cluster.client("n1").get("cart", r=1).values == (b"new",)
