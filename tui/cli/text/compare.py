@@ -61,13 +61,18 @@ LEGEND: Final = (
     f"{LEVELS[-1]} all succeeded  {LEVELS[1]} half  {ALL_FAILED} none  {LOST_WRITES} lost writes  "
     "in fault: success rate during the "
     "fault  total outage: longest time in which no node served a request  "
-    "lost: lost/acknowledged writes  register: whether contended keys were linearizable"
+    "lost: lost/acknowledged writes  moved: share of the replicas, counted for each move  "
+    "register: whether the few contended keys were linearizable"
+)
+_DEPENDENT_WRITES_NOTE: Final = (
+    "Each write follows a read. If that read fails, both count as failed."
 )
 _ONE_RUN_NOTE: Final = "These figures come from one run of each design. They vary with --seed."
 
 
 def format_legend(width: int) -> str:
-    return "\n".join([*_wrap("  ", LEGEND, width), *_wrap("  ", _ONE_RUN_NOTE, width)])
+    paragraphs = LEGEND, _DEPENDENT_WRITES_NOTE, _ONE_RUN_NOTE
+    return "\n".join(line for text in paragraphs for line in _wrap("  ", text, width))
 
 
 def comparison_text(comparison: Comparison, width: int) -> list[str]:

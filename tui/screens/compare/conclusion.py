@@ -108,5 +108,6 @@ def _availability_texts(result: ArchitectureResult, event: str) -> tuple[str, ..
     if unserved := [counts.node for counts in result.asked if counts.tried and not counts.ok]:
         texts = [*(f"{text} (none through {joined(unserved)})" for text in texts), *texts]
     if outage:
-        return (*(f"{text}, with a total outage of {outage}" for text in texts), short)
+        shortest = f"Served {percent} (total outage {outage})"
+        return (*(f"{text}, with a total outage of {outage}" for text in texts), shortest, short)
     return tuple(texts)
