@@ -21,6 +21,7 @@ from masterless_addons.systems.serf.client import (
     host_of,
     port_of,
 )
+from masterless_addons.systems.serf.replies import NAME_MAX
 from tui.engines.errors import UNRESPONSIVE, PollError
 from tui.engines.findings import connected_components
 from tui.engines.grouping import group_pairs
@@ -167,17 +168,29 @@ def find_renamed_agents(replies: Mapping[NodeId, PolledNode]) -> Iterator[Findin
     for name, (address, rpc_address) in sorted(failed.items()):
         if address not in owners or is_wildcard(host_of(address)):
             continue
-        command = shlex.join(["serf", "force-leave", f"-rpc-addr={rpc_address}", name])
+        step = _force_leave_step(name, rpc_address)
         yield Finding(
             "member-away",
             f"{name} is listed as failed",
             f"the agent at its address, {address}, is now named {owners[address]}",
             (name,),
-            next_step=f"to remove the old name, run {command}",
+            next_step=f"to remove the old name, {step}",
             short_cause=f"its address now belongs to {owners[address]}",
-            short_step=command,
+            short_step=step,
             subcode="agent-renamed",
         )
+
+
+def _force_leave_step(name: NodeId, rpc_address: str) -> str:
+    """Return the step that removes a member. Serf ignores a wrong name without an error, so a name
+    that was shortened or has a "?" in place of another character is left to the operator.
+    """
+    words = ["serf", "force-leave", f"-rpc-addr={rpc_address}"]
+    if name.startswith("-"):
+        words.append("--")
+    if "?" in name or len(name) >= NAME_MAX:
+        return f"run `{shlex.join([*words, 'NAME'])}` with the name that `serf members` prints"
+    return f"run `{shlex.join([*words, name])}`"
 
 
 def find_wildcard_agents(

@@ -71,8 +71,11 @@ async def test_suggested_join_command_joins_the_agent(agents: Agents) -> None:
         await seen.until("three agents that agree", lambda: seen.is_healthy(3))
 
 
-async def test_suggested_force_leave_removes_the_old_name_of_an_agent(agents: Agents) -> None:
-    for index, name in enumerate(("s1", "s2", "shop(3)")):
+@pytest.mark.parametrize("old_name", ["shop(3)", "-x", "shop 3"])
+async def test_suggested_force_leave_removes_the_old_name_of_an_agent(
+    agents: Agents, old_name: str
+) -> None:
+    for index, name in enumerate(("s1", "s2", old_name)):
         agents.start(index, name, joins=index > 0)
     async with watching(agents.address) as seen:
         await seen.until("three agents that agree", lambda: seen.is_healthy(3))
@@ -80,7 +83,7 @@ async def test_suggested_force_leave_removes_the_old_name_of_an_agent(agents: Ag
         agents.start(2, "s4", joins=True)
         await seen.until("a new name", lambda: seen.reports("member-away/agent-renamed"))
         (finding,) = (f for f in seen.view.adapter_findings if f.subcode == "agent-renamed")
-        assert finding.nodes == ("shop(3)",)
+        assert finding.nodes == (old_name.replace(" ", "?"),)
         assert "s4" in finding.cause
-        await run(finding.next_step[finding.next_step.index("serf force-leave") :])
+        await run(finding.next_step.split("`")[1].replace("NAME", shlex.quote(old_name)))
         await seen.until("no old name", lambda: seen.is_healthy(3))

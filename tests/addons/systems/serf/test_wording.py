@@ -75,9 +75,9 @@ FINDINGS = {
         {
             "impact": "s3 is listed as failed",
             "cause": "the agent at its address, 127.0.0.1:7947, is now named s2",
-            "next_step": "to remove the old name, run serf force-leave -rpc-addr=127.0.0.1:PORT s3",
+            "next_step": "to remove the old name, run `serf force-leave -rpc-addr=127.0.0.1:PORT s3`",
             "short_cause": "its address now belongs to s2",
-            "short_step": "serf force-leave -rpc-addr=127.0.0.1:PORT s3",
+            "short_step": "run `serf force-leave -rpc-addr=127.0.0.1:PORT s3`",
         }
     ],
     "failed": [],
