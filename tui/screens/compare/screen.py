@@ -76,6 +76,7 @@ _STRIP_LEGEND: Final[dict[Outcome, str]] = {
     "failed": "none succeeded",
     "lost": "lost writes",
 }
+_WHOLE_LEGEND_WIDTH: Final = 74
 _ONE_RUN_NOTES: Final = (
     "from one run; the figures vary with the seed",
     "from one run",
@@ -299,6 +300,8 @@ def _paint_availability(
     elif state.error:
         status, role = (fit(state.error, max(1, box.width - 24)),), "bad"
     legend = outcome_legend(_STRIP_LEGEND, scene.glyphs)
+    if box.width < _WHOLE_LEGEND_WIDTH:  # The last entries are dropped, and the worst must stay.
+        legend.reverse()
     subtitle = first_fitting((comparison.about,) if box.x else (), box.width - 66)
     inner = paint_panel(
         frame, box, "Availability", subtitle=subtitle or "share of operations that succeeded",
