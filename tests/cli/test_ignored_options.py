@@ -67,12 +67,25 @@ def test_a_list_that_takes_the_action_is_rejected(
         ("talk --simulated --recorded", "--simulated"),
         ("learn --list --theme dark", "--theme"),
         ("mix --check --theme dark", "--theme"),
+        (f"kv update a --at {AT} --type set --add a --add b", "--add"),
+        (f"flow {AT} start mail --on n1 n2 --on n3 n1", "--on"),
+        ("ring --key a --json --key b --key c", "--key"),
+        ("ring --key a --json --key a --json", ""),
+        (f"status {AT} --without n1 --without n2", ""),
     ],
 )
 def test_each_option_without_an_effect_is_named_once(
-    line: str, ignored: str, capsys: pytest.CaptureFixture[str]
+    line: str, ignored: str, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    monkeypatch.setattr("sys.stdout.isatty", lambda: True)
+    monkeypatch.setenv("TERM", "xterm")
     parse(line)
     output = capsys.readouterr()
     named = [re.findall("--[a-z-]+", warning)[0] for warning in output.err.splitlines()]
     assert (named, output.out) == (ignored.split(), "")
+
+
+@pytest.mark.parametrize("command", ["demo", "inspect"])
+def test_a_pipe_has_no_theme(command: str, capsys: pytest.CaptureFixture[str]) -> None:
+    parse(f"{command} --theme dark")
+    assert "--theme" in capsys.readouterr().err

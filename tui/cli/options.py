@@ -22,6 +22,7 @@ from tui.cli.errors import EXIT_FAILURE, EXIT_USAGE, CommandError, OptionError, 
 from tui.cli.output import print_streaming_line, say
 from tui.cli.parser import CommandHandler, Parser
 from tui.engines.registry import ENGINES, SecretFileOption, example_addresses
+from tui.terminal import is_ansi_terminal
 
 if TYPE_CHECKING:
     from tui.cli.plain_log import LogFile
@@ -315,3 +316,13 @@ def serve_errors_as_command_errors() -> Generator[None]:
 
     with exit_on_error(EXIT_FAILURE, ServeError):
         yield
+
+
+def limit_to_dashboard(command: Parser, *options: str) -> None:
+    """Declare the options that have no effect when the command prints plain text."""
+
+    def opens_dashboard(args: argparse.Namespace) -> bool:
+        return args.serve is not None or (not args.plain and is_ansi_terminal())
+
+    condition = "to a dashboard, which needs a terminal and no --plain"
+    command.limit_options([*options, *DASHBOARD_OPTIONS], condition, opens_dashboard)

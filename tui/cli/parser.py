@@ -122,8 +122,8 @@ class Parser(OptionParser):
     _arguments: tuple[str, ...] = ()
     """The arguments that are being parsed."""
     _limits: tuple[_OptionLimit, ...] = ()
-    _given: frozenset[argparse.Action] = frozenset()
-    """The actions that have received arguments, even if those equal the default."""
+    _given: Mapping[argparse.Action, frozenset[tuple[str, ...]]] = {}
+    """The different arguments that each action has received, even if those equal the default."""
 
     def add_flag(self, option: str, help_text: str) -> None:
         """Add an option that takes no value and is off by default."""
@@ -166,6 +166,10 @@ class Parser(OptionParser):
                     "put it after the other arguments"
                 )
             warnings.append(f"warning: {option} is ignored, because it applies only {condition}.")
+        for action, values in self._given.items():
+            if action.option_strings and len(values) > 1 and type(action) is argparse._StoreAction:
+                option = action.option_strings[0]
+                warnings.append(f"warning: {option} is repeated, and only the last one applies.")
         return warnings
 
     def _has_taken_positional(self, option: argparse.Action, parsed: argparse.Namespace) -> bool:
@@ -243,6 +247,7 @@ class Parser(OptionParser):
         """
         if self._mixes:
             return super().parse_known_args(args, namespace)
+        self._given = {}
         if self._subparsers is not None:
             parsed, unknown = super().parse_known_args(args, namespace)
         else:
@@ -256,7 +261,6 @@ class Parser(OptionParser):
 
     def _parse_intermixed(self, args: Any, namespace: Any) -> tuple[Any, list[str]]:
         self._mixes = True
-        self._given = frozenset()
         if self.takes_any_text:
             known = self._option_string_actions
             args = [
@@ -273,7 +277,8 @@ class Parser(OptionParser):
         return parsed, [argument.removeprefix(FREE) for argument in unknown]
 
     def _get_values(self, action: argparse.Action, arg_strings: list[str]) -> Any:
-        self._given |= {action}
+        earlier = self._given.get(action, frozenset())
+        self._given = {**self._given, action: earlier | {tuple(arg_strings)}}
         return super()._get_values(action, arg_strings)
 
     def _get_value(self, action: argparse.Action, arg_string: str) -> Any:

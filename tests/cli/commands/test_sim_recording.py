@@ -108,7 +108,7 @@ def test_wording_of_invalid_arguments(
 def test_wording_of_progress_and_of_an_existing_file(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    command = [*WORLD, "--for", "2", "--record", str(tmp_path / "a.rec")]
+    command = [*WORLD[:-1], "2", "--record", str(tmp_path / "a.rec")]
     masterless.main([*command, "--do", "0.5 kill n3", "--do", "1 kill n3"])
     output = capsys.readouterr()
     assert output.out.startswith("0.5 s  killed n3\n")

@@ -31,7 +31,6 @@ from tui.cli.http_requests import (
 )
 from tui.cli.options import (
     ADDRESS_HELP,
-    DASHBOARD_OPTIONS,
     JSON_HELP,
     PLAIN_HELP,
     WHERE,
@@ -43,6 +42,7 @@ from tui.cli.options import (
     add_serve_options,
     appearance_from_args,
     create_browser_page,
+    limit_to_dashboard,
     make_line_printer,
     open_log,
     serve_errors_as_command_errors,
@@ -88,9 +88,7 @@ def add_inspection_commands(commands: Commands) -> None:
     add_duration_option(command)
     command.newer_options += ("--for",)
     add_log_option(command)
-    command.limit_options(
-        ["--allow-faults", *DASHBOARD_OPTIONS], "without --plain", lambda args: not args.plain
-    )
+    limit_to_dashboard(command, "--allow-faults")
 
     command = commands.add(
         "status", status_command, "Show the health of a cluster and the state of each node"
