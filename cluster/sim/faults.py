@@ -140,6 +140,8 @@ def _join_fault_args(_options: SimOptions, _rng: Random, new_node_id: int) -> Fa
 
 # --- injecting and healing faults --------------------------------------------------------------------
 
+REJECTION_US = 5 * SECOND
+"""Microseconds after the last fault within which a forgotten node exits, if it has to."""
 REVIVE_US = 500 * MS
 """Delay before the injector restarts a node that exited on its own."""
 DRIFT_PPM_MAX = 2_000
@@ -188,6 +190,7 @@ class FaultEpisodeInjector:
         changes.
         """
         self._finished = False
+        self._finished_at = 0
 
     # --- starting and stopping -----------------------------------------------------------------
 
@@ -213,7 +216,7 @@ class FaultEpisodeInjector:
 
     def heal(self) -> None:
         """Heal all active faults, restart the nodes that are down, and inject no further faults."""
-        self._finished = True
+        self._finished, self._finished_at = True, self._world.now
         active, self._active = list(self._active.values()), {}
         for episode in active:
             SIMULATED_FAULTS[episode.kind].end(self, episode)
@@ -253,12 +256,32 @@ class FaultEpisodeInjector:
             self._leaving.remove(name)
             if self._world.host(name).disk.meta("left"):
                 self.expected.remove(name)
+        for name in self._overruled_minority():
+            self._world.kill(name)
+            self._emit_process_state(name, "gone")
+            self._erase_disk(name, "forget")
         for name in self.expected:
             host = self._world.host(name)
             if host.node is None and not self._down.get(name):
                 if host.halted is not None and host.halted.kind in ("forgotten", "newer-disk"):
                     self._erase_disk(name, "forget")
                 self._start_node(name)
+
+    def _overruled_minority(self) -> list[str]:
+        """Return the nodes that forgot a member which the majority has kept. The manual tells the
+        operator to restart such nodes with empty data directories.
+        """
+        if not self._finished or self._world.now < self._finished_at + REJECTION_US:
+            return []
+        nodes = {name: node for name in self.expected if (node := self._world.host(name).node)}
+        minority: list[str] = []
+        for name, node in nodes.items():
+            for claim in node.members.claims.values():
+                member = nodes.get(claim.name) if claim.is_forcibly_removed else None
+                if member is not None and member.members.own_claim.disk < claim.disk:
+                    minority.append(name)
+                    break
+        return minority if 2 * len(minority) < len(nodes) else []
 
     # --- episodes ------------------------------------------------------------------------------
 
