@@ -87,8 +87,10 @@ def test_piped_inspect_starts_with_the_present_and_stops_silently(tmp_path: Path
                 _address, *warnings = inspect.communicate()[1].splitlines()
         finally:
             demo.terminate()
-    verdict, _heading, *members, incident = (line.partition("  --  ")[2] for line in lines)
+    verdict, _heading, *rows, incident = (line.partition("  --  ")[2] for line in lines)
     assert verdict.startswith("Healthy")
-    assert members == [f"n{number}    alive  64 of 64" for number in (1, 2, 3)]
+    assert rows[:3] == [f"n{number}    alive  64 of 64" for number in (1, 2, 3)]
+    bars = [row.split()[0] for row in rows[3:] if "█" * 64 in row]
+    assert {"n1", "n2", "n3"} <= set(bars)
     assert re.match("Earlier incident .* n3 went down and restarted", incident)
     assert (warnings, inspect.returncode) == ([], 130)

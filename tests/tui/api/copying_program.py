@@ -44,6 +44,7 @@ def results() -> Iterator[object]:
         yield client.put("key", "value")
         read = client.get("key")
         yield from (read, read.response)
+        yield client.keys()
         client.open_room("room", "echo")
         yield client.call_room("room", {})
         client.put("key", "concurrent", context="")
@@ -77,6 +78,7 @@ def assert_same(original: Any, duplicate: Any) -> None:
     elif isinstance(original, (list, tuple)):
         for pair in zip(original, duplicate, strict=True):
             assert_same(*pair)
+        assert getattr(duplicate, "__dict__", None) == getattr(original, "__dict__", None)
     elif type(original).__eq__ is object.__eq__ and hasattr(original, "__dict__"):
         assert str(duplicate) == str(original)
         if duplicate is not original:
