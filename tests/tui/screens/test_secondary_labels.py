@@ -57,7 +57,7 @@ def test_clients_panel_has_no_acks_only_after_a_wait() -> None:
     assert "no acks" in text(recovery.paint(paused.scene, 200, 55))
 
 
-def test_node_chart_ends_with_the_second_of_its_figure() -> None:
+def test_latency_figure_stays_while_its_chart_shows_an_idle_second() -> None:
     cluster = SimulatedCluster(answers_per_s=3)
     seen = set()
     for _ in range(20):
@@ -66,7 +66,7 @@ def test_node_chart_ends_with_the_second_of_its_figure() -> None:
         (row,) = [line for line in lines if line.startswith("│ p99 ms")]
         chart, figure = row.split()[3:5]
         seen.add((chart.endswith("╌"), figure == "–"))
-    assert seen == {(True, True), (False, False)}
+    assert seen == {(True, False), (False, False)}
 
 
 def test_old_copy_with_a_hint_is_called_an_old_hint() -> None:
