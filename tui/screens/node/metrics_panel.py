@@ -17,11 +17,13 @@ from tui.screens.node.data_panel import LabelledValue, paint_fields
 from tui.status.details import node_detail
 from tui.status.state.agreement import is_live
 from tui.status.state.rates import (
+    ALL_KINDS,
     Rate,
     complete_slots,
     current_latency,
     current_rate,
     format_rate,
+    latency_series,
     slot_latency,
 )
 from tui.status.state.system import engine_info, reports_metric
@@ -96,8 +98,11 @@ def paint_metrics_panel(
     for index, metric in enumerate(metrics):
         chart = Box(inner.x + _LABEL_WIDTH, inner.y + index * chart_rows, columns, chart_rows)
         y, latest = chart.bottom - 1, _current_metric_value(scene, node, metric)
-        # A slot can span several seconds, so the last column repeats the figure beside it.
-        series = [*stretch_to_width(_metric_series(node, metric, slots, end), columns - 1), latest]
+        # A slot can span several seconds, so the last column has the latest second alone.
+        last = latest
+        if isinstance(metric.value, int) and latest is not None:  # That figure covers ten seconds.
+            last = latency_series([node], complete_slots(scene.now), metric.value, ALL_KINDS)[0]
+        series = [*stretch_to_width(_metric_series(node, metric, slots, end), columns - 1), last]
         role = "warn" if metric.figure == "hints" and any(series) else "band"
         _paint_chart(frame, scene, chart, series, role)
         frame.text(inner.x, y, metric.label, "muted")
