@@ -89,3 +89,15 @@ def test_each_option_without_an_effect_is_named_once(
 def test_a_pipe_has_no_theme(command: str, capsys: pytest.CaptureFixture[str]) -> None:
     parse(f"{command} --theme dark")
     assert "--theme" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize(("peers", "warning_count"), [(["n1"], 1), ([], 0)])
+def test_healing_everywhere_reports_that_it_ignores_peers(
+    peers: list[str],
+    warning_count: int,
+    capsys: pytest.CaptureFixture[str],
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr("tui.cli.commands.fault._run_fault_action", lambda *_: 0)
+    assert masterless.main(["fault", "heal", *peers, "--everywhere", "--at", AT]) == 0
+    assert len(capsys.readouterr().err.splitlines()) == warning_count

@@ -11,6 +11,7 @@ from typing import Final
 from cluster.errors import ExitStatus
 from tui.cli.argument_types import ConfiguredAddress
 from tui.cli.errors import EXIT_UNREACHABLE, EXIT_USAGE, CommandError, exit_on_error
+from tui.cli.output import warn
 
 LOGIN_MIN_S: Final = 3.0
 """Seconds that a route may take to open even if `--wait` is shorter."""
@@ -34,13 +35,19 @@ def run_with_tunnel(
         options = parse_route(via, maps or ())
     wait_s, began_at = getattr(args, "wait", None), monotonic()
     timeout_s = None if wait_s is None else max(wait_s, LOGIN_MIN_S)
-    with open_route(options, all_threads=True, timeout_s=timeout_s):
+    with open_route(options, all_threads=True, timeout_s=timeout_s) as tunnel:
         if wait_s is not None:  # The login is part of the wait.
             args.wait = max(0.0, wait_s - (monotonic() - began_at))
         # A command that changes one node has no `--via`, and must not get an arbitrary pod.
         if hasattr(args, "via") and "://" not in args.address:
             args.address = resolve_seed_address(args.address)
-        return run(args)
+        exit_status = run(args)
+    # The mappings in config.toml serve every command, including those that read only one node.
+    has_map_option = bool(getattr(args, "maps", None))
+    if has_map_option and tunnel.unused_mappings and tunnel.failure is None:
+        unused = ", ".join(sorted(map(str, tunnel.unused_mappings)))
+        warn(f"warning: --map had no effect for {unused}, to which this command did not connect.")
+    return exit_status
 
 
 def add_route_diagnosis(error: CommandError) -> CommandError:

@@ -73,6 +73,8 @@ class Tunnel:
         self.doubts: dict[HostPort, TunnelWarning] = {}
         """The doubts about the addresses whose latest connection failed."""
         self.maps_addresses = bool(address_map)
+        self.unused_mappings = set(address_map)
+        """The announced addresses whose mapping has not applied to any connection yet."""
         self._mapped = address_map
         self._tested_ports: set[HostPort] = set()
         """The mapped ports that have kept a connection open since a node last failed."""
@@ -154,8 +156,11 @@ class Tunnel:
     async def _connect(self, announced: HostPort) -> socket.socket:
         if self.failure is not None:
             raise RouteError(self.failure.detail)
-        host = announced.host.lower()
-        local = self._mapped.get(announced._replace(host=host)) or self._mapped.get(HostPort(host))
+        mapped_address = HostPort(announced.host.lower(), announced.port)
+        if mapped_address not in self._mapped:
+            mapped_address = HostPort(mapped_address.host)
+        self.unused_mappings.discard(mapped_address)
+        local = self._mapped.get(mapped_address)
         target = HostPort(local.host, local.port or announced.port) if local else announced
         try:
             sock = await self._dial(target)

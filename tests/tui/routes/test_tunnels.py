@@ -4,9 +4,11 @@ tests that need one.
 
 from __future__ import annotations
 
+import asyncio
 import json
 import socket
 import ssl
+import subprocess
 import sys
 from collections.abc import Iterator
 from contextlib import suppress
@@ -95,6 +97,25 @@ def test_python_api_reports_the_route_and_a_closed_mapped_port(closed_port: int)
     assert raised.value.code == "route-failed"
     with pytest.raises(masterless.RequestError, match="either the node is down or the port"):
         masterless.inspect("127.0.0.2:7500", mapped={"127.0.0.2:7500": str(closed_port)})
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(sys.platform != "linux", reason="needs more loopback addresses")
+async def test_mapping_without_an_effect_is_named() -> None:
+    cluster = LargeCluster(3, 1)
+    _, second, _ = cluster.hosts
+    mappings = [f"--map={second}={second}", "--map=db.invalid:9042=127.0.0.1:9"]
+    await cluster.start()
+    try:
+        command = [sys.executable, masterless.__file__, "members", cluster.address, *mappings]
+        done = await asyncio.to_thread(
+            subprocess.run, command, capture_output=True, text=True, timeout=60
+        )
+    finally:
+        await cluster.close()
+    (warning,) = done.stderr.splitlines()
+    assert "db.invalid:9042" in warning
+    assert second not in warning
 
 
 @pytest.mark.slow

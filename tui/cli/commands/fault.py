@@ -124,6 +124,8 @@ def fault_command(args: argparse.Namespace) -> ExitStatus:
     from tui.cli.cluster_queries import unknown_peers_error
 
     if args.verb == "heal" and args.everywhere:
+        if args.peers:
+            warn("warning: the NODE arguments are ignored, because --everywhere heals all links.")
         return _run_fault_action(args, lambda faults, _: faults.heal())
     if args.verb != "heal" and (reason := unknown_peers_error(send_request, args.at, args.peers)):
         raise CommandError(reason, EXIT_USAGE)
