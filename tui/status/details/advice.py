@@ -157,7 +157,9 @@ def _recovery_advice(
     unexplained = {name: state for name, state in states.items() if name not in misconfigured}
     cut_off = [name for name, state in unexplained.items() if state.cut_off or state.lacks_peers]
     symptom = member_state_text("cut-off", cut_off) if cut_off else "The network is split"
-    if separated := cut_off or [n for n in _separated_nodes(view, now) if n in unexplained]:
+    if forget_steps := _minority_forget_advice(view, now):
+        yield from forget_steps
+    elif separated := cut_off or [n for n in _separated_nodes(view, now) if n in unexplained]:
         step = _split_advice(view, now, separated, symptom)
         yield step._replace(action="check-network", nodes=separated)
     emptied = {name for alarm in alarms if alarm.code == "data-lost" for name in alarm.nodes}
@@ -244,6 +246,25 @@ def _with_addresses(view: ClusterView, names: Sequence[NodeId]) -> str:
         address = view.nodes[name].gossip
         labels.append(NodeId(f"{name} ({address})") if address else name)
     return joined(labels, len(labels))
+
+
+def _minority_forget_advice(view: ClusterView, now: int) -> list[AdviceStep]:
+    """Return the steps for a split in which the smaller side has forgotten the larger one. No repair
+    of the network ends that split.
+    """
+    sides = member_agreement(view, now).sides
+    if len(sides) != 2 or len(sides[0]) == len(sides[1]):
+        return []
+    majority, minority = sides
+    peers = view.nodes[minority[0]].forgotten_peers
+    has_forgotten_running_process = any(peers.get(n) == view.nodes[n].epoch for n in majority)
+    if not has_forgotten_running_process or not peers.keys() >= set(majority):
+        return []
+    names, verb = joined(minority, len(minority)), "has" if len(minority) == 1 else "have"
+    cause = f"{names} {verb} forgotten {joined(majority, len(majority))}, so the split can't heal."
+    copy = f"Copy the keys that were written through {names} since the split to {majority[0]}."
+    restart = f"Then restart {names} with an empty data directory. Any uncopied write is lost."
+    return [AdviceStep(f"{cause} {copy}", (cause,)), AdviceStep(restart, is_destructive=True)]
 
 
 def _split_advice(

@@ -217,6 +217,17 @@ def is_live(node: NodeView, now: int) -> bool:
     )
 
 
+def is_in_live_majority(node: NodeView, now: int) -> bool:
+    """Return whether a live node considers a majority of its ring alive. Such a node ignores a
+    `forget` of itself, because only a minority can have issued it.
+    """
+    if node.ring is None or not is_live(node, now):
+        return False
+    alive = {name for name, belief in node.beliefs.items() if belief.state is MemberState.ALIVE}
+    alive.add(node.name)
+    return 2 * len(alive.intersection(node.ring.members)) > len(node.ring.members)
+
+
 def is_node_monitored(view: ClusterView, name: NodeId) -> bool:
     """Return whether the dashboard subscribes to a node's reports. In a large cluster, it samples
     only some nodes.
