@@ -199,12 +199,6 @@ class LinkNavigator:
                 return False
         return True
 
-    @property
-    def has_pages(self) -> bool:
-        """Whether PageDown moves through a text, a list or the traced operations."""
-        selection = self._state.selection
-        return selection.has_text_sheet or selection.log or selection.screen in (*_PAGED, "flow")
-
     def clear_history(self) -> None:
         """Clear the focus and the link history, because the simulation has restarted."""
         self._focus = None
