@@ -22,7 +22,7 @@ from tui.draw.panel import TextVariants
 from tui.scene import Scene
 from tui.status.health.findings import assess_health
 from tui.status.health.statements import sorted_nodes
-from tui.status.state.agreement import MemberViews, member_agreement
+from tui.status.state.agreement import MemberViews, is_majority_forgotten, member_agreement
 from tui.status.state.assessment import Assessment, Side, assess
 from tui.status.state.coverage import (
     most_common_ring,
@@ -168,6 +168,8 @@ def _reconnection_forecasts(assessment: Assessment) -> list[TimedForecast]:
     if not assessment.membership.sides or assessment.architecture != "masterless":
         return []
     if not any(side.writable for side in assessment.sides):
+        return []
+    if is_majority_forgotten(assessment.view, assessment.now):
         return []
     condition = RECONNECTED
     if assess_health(assessment.view, assessment.now).find_alarm("secrets-differ"):

@@ -6,6 +6,8 @@ import pytest
 
 from cluster.inputs import ForgetCommand
 from tests.tui.truth.late_observer import LateObserver, Schedule
+from tui.scene import Scene
+from tui.screens.registry import paint_screen
 from tui.status.details.advice import operator_advice
 from tui.status.health.findings import assess_health
 from tui.status.state.agreement import split_sides
@@ -39,6 +41,8 @@ def test_advice_blames_the_forget_and_not_the_network() -> None:
     advice = operator_advice(observer.status(), observer.now)[0]
     assert advice.startswith("n1 and n2 have forgotten n3, n4 and n5")
     assert "firewall" not in advice
+    frame = paint_screen("home", Scene(observer.dashboard(3), observer.now), 120, 36)
+    assert "exchange their writes" not in "\n".join(frame.lines())
 
 
 def test_minority_that_the_majority_forgot_leaves_the_view() -> None:

@@ -20,7 +20,7 @@ from tui.status.health.checks.members import member_state_text
 from tui.status.health.checks.slow_nodes import STALL_CAUSES, reports_stalls
 from tui.status.health.findings import assess_health
 from tui.status.health.statements import sorted_nodes
-from tui.status.state.agreement import member_agreement
+from tui.status.state.agreement import is_majority_forgotten, member_agreement
 from tui.status.state.assessment import Assessment, assess
 from tui.status.state.coverage import has_left
 from tui.status.state.diagnoses import ABSENT
@@ -249,22 +249,17 @@ def _with_addresses(view: ClusterView, names: Sequence[NodeId]) -> str:
 
 
 def _minority_forget_advice(view: ClusterView, now: int) -> list[AdviceStep]:
-    """Return the steps for a split in which the smaller side has forgotten the larger one. No repair
-    of the network ends that split.
-    """
-    sides = member_agreement(view, now).sides
-    if len(sides) != 2 or len(sides[0]) == len(sides[1]):
+    """Return the steps for a split in which the smaller side has forgotten the larger one."""
+    if not is_majority_forgotten(view, now):
         return []
-    majority, minority = sides
-    peers = view.nodes[minority[0]].forgotten_peers
-    has_forgotten_running_process = any(peers.get(n) == view.nodes[n].epoch for n in majority)
-    if not has_forgotten_running_process or not peers.keys() >= set(majority):
-        return []
+    majority, minority = member_agreement(view, now).sides
     names, verb = joined(minority, len(minority)), "has" if len(minority) == 1 else "have"
     cause = f"{names} {verb} forgotten {joined(majority, len(majority))}, so the split can't heal."
-    copy = f"Copy the keys that were written through {names} since the split to {majority[0]}."
-    restart = f"Then restart {names} with an empty data directory. Any uncopied write is lost."
-    return [AdviceStep(f"{cause} {copy}", (cause,)), AdviceStep(restart, is_destructive=True)]
+    repair = (
+        f"Copy the keys that only {names} {verb} to {majority[0]}. Then restart {names} with an "
+        "empty data directory, which loses any uncopied write."
+    )
+    return [AdviceStep(cause), AdviceStep(repair, is_destructive=True)]
 
 
 def _split_advice(

@@ -570,6 +570,21 @@ def split_sides(view: ClusterView, now: int) -> NodeGroups:
     return member_agreement(view, now).sides
 
 
+def is_majority_forgotten(view: ClusterView, now: int) -> bool:
+    """Return whether the smaller of two sides has forgotten the larger one. No repair of the network
+    ends such a split.
+    """
+    sides = split_sides(view, now)
+    if len(sides) != 2 or len(sides[0]) == len(sides[1]):
+        return False
+    majority, minority = sides
+    forgotten = view.nodes[minority[0]].forgotten_peers
+    if not forgotten.keys() >= set(majority):
+        return False
+    # If they have all restarted, they might have empty data directories, which the minority accepts.
+    return any(forgotten[name] == view.nodes[name].epoch for name in majority)
+
+
 def sees_state_or_worse(observer: NodeView, peer: NodeView, min_state: MemberState) -> bool:
     """Return whether `observer` considers `peer` to be in the state `min_state` or worse, such as suspect
     or dead. Only opinions formed since `observer` started count.
