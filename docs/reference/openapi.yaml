@@ -290,8 +290,8 @@ paths:
               schema:
                 $ref: '#/components/schemas/Error'
         '503':
-          description: 'The request failed. Error codes: `quorum not reached`, `too many hints`, `no master`, `leaving`,
-            `wrong options`.'
+          description: 'The request failed. Error codes: `no quorum`, `quorum not reached`, `too many hints`, `no
+            master`, `leaving`, `wrong options`.'
           content:
             application/json:
               schema:
@@ -415,7 +415,8 @@ paths:
               schema:
                 $ref: '#/components/schemas/Error'
         '503':
-          description: 'The request failed. Error codes: `quorum not reached`, `no master`, `leaving`, `wrong options`.'
+          description: 'The request failed. Error codes: `no quorum`, `quorum not reached`, `no master`, `leaving`,
+            `wrong options`.'
           content:
             application/json:
               schema:
@@ -2174,7 +2175,7 @@ x-error-codes:
   no conditions: The path, the architecture or the master's release doesn't support this conditional write.
   no home: No node is currently available to run the room.
   no master: The cluster currently has no master, or the master can't reach a majority.
-  no quorum: Too few replicas responded to the read, so the key might exist.
+  no quorum: Too few replicas are available. A write was not applied, and a key that was read might exist.
   no rooms: The architecture of the cluster doesn't support rooms.
   no such count: A subscriber count is negative. Nodes use this code internally.
   no such flow: No pipeline with this name is running.

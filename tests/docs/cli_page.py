@@ -86,10 +86,14 @@ def _actions(parser: argparse.ArgumentParser) -> list[argparse.Action]:
     return sorted(actions, key=lambda action: bool(action.option_strings))
 
 
+def _is_common_address(action: argparse.Action) -> bool:
+    """Return whether the argument is the address that the introduction describes."""
+    return action.help in (ADDRESS_HELP, f"{ADDRESS_HELP} {DEFAULT_ADDRESS_HELP}")
+
+
 def _rows(parser: argparse.ArgumentParser) -> list[Row]:
     """Return a row for each argument, except for the address that the introduction describes."""
-    described = (ADDRESS_HELP, f"{ADDRESS_HELP} {DEFAULT_ADDRESS_HELP}")
-    actions = [action for action in _actions(parser) if action.help not in described]
+    actions = [action for action in _actions(parser) if not _is_common_address(action)]
     return [(_names(action), _help(parser, action)) for action in actions]
 
 
@@ -126,6 +130,8 @@ def _usage(path: list[str], actions: list[argparse.Action], *, has_verbs: bool) 
             parts.append(_values(action))
         elif action.required:
             parts.append(f"{action.option_strings[0]} {_values(action)}")
+        elif _is_common_address(action):
+            parts.append(f"[{action.option_strings[0]} {_values(action)}]")
     if any(action.option_strings and not action.required for action in actions):
         parts.append("[OPTIONS]")
     return " ".join(parts)

@@ -48,7 +48,7 @@ ERRORS: dict[str, tuple[int, str]] = {
     "no conditions": (501, "The path, the architecture or the master's release doesn't support this conditional write."),
     "no home": (503, "No node is currently available to run the room."),
     "no master": (503, "The cluster currently has no master, or the master can't reach a majority."),
-    "no quorum": (503, "Too few replicas responded to the read, so the key might exist."),
+    "no quorum": (503, "Too few replicas are available. A write was not applied, and a key that was read might exist."),
     "no rooms": (409, "The architecture of the cluster doesn't support rooms."),
     "no such count": (400, "A subscriber count is negative. Nodes use this code internally."),
     "no such flow": (404, "No pipeline with this name is running."),

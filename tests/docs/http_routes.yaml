@@ -70,7 +70,7 @@ operations:
         schema: WriteResult
         headers: [X-Masterless-Context, X-Masterless-Proof]
       201: {<<: *written, text: A quorum of replicas has stored the first write of a new key.}
-    errors: [bad key, empty key, key too long, bad number, quorum fixed, quorum too large, reserved key, reserved type, does not fit, too many siblings, context too long, changed, no conditions, quorum not reached, too many hints, no master, leaving, wrong options, unknown]
+    errors: [bad key, empty key, key too long, bad number, quorum fixed, quorum too large, reserved key, reserved type, does not fit, too many siblings, context too long, changed, no conditions, no quorum, quorum not reached, too many hints, no master, leaving, wrong options, unknown]
   DELETE /kv/KEY:
     id: deleteKey
     summary: Delete a key.
@@ -78,7 +78,7 @@ operations:
     parameters: [key, w, pw, X-Masterless-Context, If-Match, If-None-Match, X-Masterless-Write-Id, X-Masterless-Repeat]
     responses:
       200: {<<: *written, text: "A quorum of replicas has stored the deletion. If `siblings` is not 0, the key still has a value."}
-    errors: [bad key, empty key, key too long, bad number, quorum fixed, quorum too large, reserved key, changed, no conditions, quorum not reached, no master, leaving, wrong options, unknown]
+    errors: [bad key, empty key, key too long, bad number, quorum fixed, quorum too large, reserved key, changed, no conditions, no quorum, quorum not reached, no master, leaving, wrong options, unknown]
   POST /kv/KEY:
     id: updateKey
     summary: Update a CRDT value.

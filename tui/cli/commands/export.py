@@ -42,7 +42,7 @@ def add_export_options(parser: Parser) -> None:
         "--export",
         type=parse_output_file,
         metavar="FILE",
-        help="Export a screenshot (.svg), a web page with every screen (.html) or an asciinema recording (.cast) instead of opening the dashboard",
+        help="Export a screenshot (.svg), a web page with the dashboard's tabs (.html) or an asciinema recording (.cast) instead of opening the dashboard",
     )
     add(
         "--at",
