@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 import masterless
 from cluster.config import DEMO, ArchitectureConfig
-from cluster.inputs import DrainCommand, ForgetCommand, TransferCommand
+from cluster.inputs import DrainCommand, ForgetCommand, SnapshotQuery, TransferCommand
 from cluster.store.ring import PlanError
 from cluster.values.members import MemberState, NodeId
 from tests.cli.scenarios import view_of
@@ -27,6 +27,7 @@ from tui.cli.text.partitions import (
 )
 from tui.cli.text.status_report import build_status
 from tui.fold.fold import fold
+from tui.view.model import ClusterView
 
 N4, N5 = NodeId("n4"), NodeId("n5")
 
@@ -185,6 +186,26 @@ def test_forget_reports_lost_partitions_and_removes_the_nodes() -> None:
     live = fold(before, world.facts)
     assert list(live.nodes) == ["n1", "n2", "n3"]
     assert all(incident.ended for incident in live.incidents)
+
+
+@pytest.mark.parametrize("size", [4, 5])
+def test_forget_predicts_whether_nodes_behind_a_split_exit(size: int) -> None:
+    world = World(size)
+    world.until(world.agreed, 10, "a ring")
+    gone = tuple(NodeId(f"n{number}") for number in range(3, size + 1))
+    world.partition(("n1", "n2"), gone)
+    members = world.node("n1").members
+    world.until(lambda: all(members.state(name) is MemberState.DEAD for name in gone), 20)
+    world.run(5)
+    view = fold(ClusterView(), [world.call(name, SnapshotQuery()) for name in ("n1", "n2")])
+    text = "\n".join(format_removal_preview(node_removal_preview(view, world.now, gone)))
+    world.call("n1", ForgetCommand(gone))
+    world.run(5)
+    world.heal()
+    world.run(20)
+    have_exited = not any(world.hosts[name].running for name in gone)
+    assert ("they will exit" in text) == have_exited
+    assert ("they will ignore the removal" in text) != have_exited
 
 
 def test_forget_under_a_master_rejects_founders_and_earlier_releases() -> None:

@@ -210,10 +210,15 @@ def format_removal_preview(preview: dict[str, Any]) -> list[str]:
             "so few other replicas that acknowledged writes might be lost."
         )
     if 2 * gone >= members:
+        outcome = (
+            "they will exit when it heals, and the writes that they acknowledged during the "
+            "split will be lost"
+        )
+        if 2 * gone > members and architecture != "failover":
+            outcome = "they will ignore the removal, and the cluster will stay split permanently"
         lines.append(
             f"  This removes {gone} of the {members} nodes in the ring. If they are still "
-            "running behind a network split, they will exit when it heals, and the "
-            "writes that they acknowledged during the split will be lost."
+            f"running behind a network split, {outcome}."
         )
     lines.append(
         "  The data directory of a removed node can never be used again, because it could bring "
