@@ -299,6 +299,17 @@ def test_fault_commands_affect_the_right_nodes(release: Path, tmp_path: Path) ->
         assert nodes_with_faults_after("heal --everywhere") == []
 
 
+@each_release_with("disks-options.tar.gz")
+def test_rejected_joiner_stays_out_of_service_without_its_peers(
+    release: Path, tmp_path: Path
+) -> None:
+    data = unpack(release / "disks-options.tar.gz", tmp_path)
+    command = ["node", "--name", "n4", "--data", data / "n4", "--profile", "lan"]
+    command += ["--partitions", 8, "--architecture", "primary", "--founders", "n2"]
+    with started(1, *command, "--join", free_address()) as (joiner,):
+        wait_until(lambda: b'"wrong options"' in joiner.get("/kv/absent?r=1")[1])
+
+
 @each_release_with("disks-other.tar.gz")
 def test_other_cluster_is_reported_and_stays_separate(release: Path, tmp_path: Path) -> None:
     """In the saved data, n1 lost its disk and accepted a write. It has met n2 of the old cluster."""

@@ -155,6 +155,16 @@ def test_program_reads_the_disk_usage_of_a_recording(release: Path) -> None:
     run_python(release / "program_space.py", release / "space.rec")
 
 
+@each_release_with("program_holds.py")
+def test_program_reads_the_held_timers_of_a_recording(release: Path) -> None:
+    run_python(release / "program_holds.py", release / "holds.rec", release / "removed.rec")
+
+
+@each_release_with("program_keys.py")
+def test_program_lists_keys(release: Path) -> None:
+    run_python(release / "program_keys.py", ROOT)
+
+
 @each_release_with("program_restart.py")
 def test_program_restarts_a_node_with_a_signal(release: Path, tmp_path: Path) -> None:
     env = {"HOME": str(tmp_path), "XDG_STATE_HOME": str(tmp_path / ".local/state")}
@@ -172,6 +182,10 @@ def test_commands_keep_their_effects(calls: Path, tmp_path: Path) -> None:
             assert call.get("prints", "") in output
             if "keys" in call:
                 assert set(call["keys"]) <= set(json.loads(output))
+            if "lines" in call:
+                assert output.splitlines() == call["lines"]
+            if "values" in call:
+                assert call["values"].items() <= json.loads(output).items()
             if "then" in call:
                 path, status = call["then"]
                 assert node.get(path)[0] == status, call
