@@ -24,7 +24,14 @@ Safety argument
 ---------------
 Every master recovers every acknowledged write, provided that fewer than a majority of the founders
 lose a disk and that every restored disk is started with `--restored`. The usual proof needs two
-quorums to share a voter that remembers the first quorum. These rules preserve that premise.
+quorums to share a voter that remembers the first quorum.
+
+It also needs each voter to keep its promise: a voter stores nothing from a term below that of its
+latest vote, whether the record arrives as a replicated write or in a page of a full copy. Otherwise,
+an earlier term could complete a majority after a later term's recovery had read that voter. The next
+recovery would take the record as chosen, although the later term may have chosen another value.
+
+These rules preserve the shared voter's memory.
 
 1. All quorums are drawn from one set. Nodes with different founders ignore each other's votes and
    heartbeats, and a disk can't change its founders (`cluster.membership.founders`).
@@ -56,7 +63,8 @@ quorums to share a voter that remembers the first quorum. These rules preserve t
    again already has its latest write on a majority. Every other key is *unconfirmed*, and accepts
    only an unconditional delete, which doesn't depend on its value. A read could return a value that
    the next recovery misses. The master can't discard the value either, because an absent or lost
-   disk might have completed its majority. No follower copies a master whose disk lacks recovered data.
+   disk might have completed its majority. While the master's disk lacks recovered data, no follower
+   copies it, and no list of keys relies on it.
 
 Two kinds of failure are outside this guarantee. The protocol detects them if a reachable node has
 the evidence.
@@ -236,7 +244,7 @@ class Majority(ForwardingPolicy):
         return replace(self._election.voting_state(), blocked_keys=len(self._blocked))
 
     def listing_obstacle(self) -> str:
-        if self._blocked or self._writes.unconfirmed:
+        if self._blocked or self._writes.unconfirmed or self._writes.unstored:
             return "it is the master, but can't serve some keys yet"
         is_follower = self._master and not self._elected
         is_voter = self._out.name in self._election.voters
@@ -625,7 +633,7 @@ class Majority(ForwardingPolicy):
                 if self._recovery is not None:
                     self._recovery.on_page(body, sender)
                     self._advance_recovery()
-                else:
+                elif self._copy.term == self._election.voted_term:
                     self._copy.on_page(body, sender)
 
     def _on_vote_request(self, body: VoteRequest, sender: NodeId) -> None:

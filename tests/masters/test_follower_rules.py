@@ -16,6 +16,7 @@ from cluster.messages import (
     CopyRequest,
     Forward,
     GetRequest,
+    HeartbeatAck,
     PutRequest,
     ReadResponse,
     Refusal,
@@ -39,6 +40,7 @@ from tests.masters.scripted_voter import (
     new_node,
     send_copy,
     stamped,
+    stand,
     tick,
 )
 from tests.scripted import DEAD, KEY, KEY2, KEY3, KEYS, OLD, SUSPECT, A, B, C, D, ScriptedNode
@@ -213,6 +215,28 @@ def test_voter_rejects_its_master_after_a_vote_in_a_later_term():
     node.receive(C, VoteRequest(2, False))
     replicate(node, 2)
     assert (node.expect(Accepted, B).term, heartbeat(node).term, node.stored()) == (2, 2, EMPTY)
+
+
+@pytest.mark.parametrize(
+    "promise_later_term",
+    [
+        lambda node: node.receive(C, VoteRequest(2, False)),
+        lambda node: node.receive(C, HeartbeatAck(2, 0, 1)),
+        stand,
+    ],
+    ids=["votes", "learns of the term", "becomes a candidate"],
+)
+def test_voter_stores_no_page_of_a_term_below_its_promise(promise_later_term):
+    # The voter has missed a write, and requests a copy from the master of term 1.
+    node = follower()
+    heartbeat(node, seq=2)
+    request = node.expect(CopyRequest, B)
+
+    # The page arrives after the voter has promised term 2.
+    promise_later_term(node)
+    assert node.core.policy.rule().term == 2
+    node.receive(B, CopyPage(request.number, 0, ((KEY, stamped(1, 2)),), True, 2))
+    assert node.stored() == EMPTY
 
 
 @pytest.mark.parametrize(

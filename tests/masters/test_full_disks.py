@@ -12,11 +12,13 @@ from msgspec.structs import replace
 import masterless
 from cluster.analysis.linearizability.check import check_linearizable, with_final_reads
 from cluster.client.errors import ClientError
-from cluster.config import SECOND
+from cluster.config import MS, SECOND
 from cluster.inputs import Input, Persisted, ProcessMeasured
-from cluster.messages import DeleteRequest, Precondition
+from cluster.messages import CopyRequest, DeleteRequest, Packet, Precondition, VoteRequest
 from cluster.sim.disk import Disk
+from cluster.sim.interactive.key_listing import SimulatedKeyScan
 from cluster.sim.simulator import NO_SPACE, Host, World
+from cluster.store.ring import partition_of
 from cluster.values.versions import has_value
 from masterless import Simulation
 from tests.masters.register_storm import FOUNDERS, KEYS, Storm
@@ -170,6 +172,58 @@ def test_master_serves_a_committed_write_that_it_cannot_store() -> None:
     assert any(cluster.restart(*THREE) == "n2" for _ in range(20))
     assert [cluster.get("n3", key) for key in "ab"] == ["old", "old"]
     assert b"b" in cluster.copies("n3")
+
+
+def test_master_that_lacks_a_recovered_write_lists_no_complete_keys() -> None:
+    # n2 has no space for b, and is elected while all disks are full.
+    cluster = SmallDisks(2, 1, 2)
+    assert cluster.put("n1", "c", "new") == "maybe written"
+    assert any(cluster.restart(*THREE) == "n2" for _ in range(20))
+    assert b"b" not in cluster.copies("n2")
+    assert SimulatedKeyScan(cluster.world).advance(60 * SECOND).gap is not None
+
+    # The list is complete once n2 has stored b.
+    for disk in cluster.disks.values():
+        disk.capacity = 9
+    cluster.wait(3)
+    listed = SimulatedKeyScan(cluster.world).advance(60 * SECOND)
+    assert (listed.keys, listed.gap) == ([b"a", b"b"], None)
+
+
+def elect_n2_during_a_copy(cluster: SmallDisks) -> bool:
+    """Delay the master's page with b until n2 is a candidate. Return whether n2 is elected."""
+    world = cluster.world
+    partition, steps = partition_of(b"b", world.config.ring.partitions), []
+
+    def delay_page(_host: Host, packet: Packet) -> None:
+        match packet.sender, packet.body, steps:
+            case "n2", CopyRequest() as request, [] if request.partition == partition:
+                steps.append("delayed")
+                world.block_messages("n1")
+            case "n2", VoteRequest(pre_vote=False), ["delayed"]:
+                steps.append("released")
+                world.after(0, lambda: world.unblock_messages("n1"))
+
+    cluster.put("n1", "c", "new")  # Now every disk reports that it is full.
+    cluster.wait(2)
+    if cluster.masters() != ["n1"]:
+        return False
+    cluster.disks["n2"].sync_us = (200 * MS, 200 * MS)  # A rejected commit outlasts the recovery.
+    world.packet_watchers.append(delay_page)
+    cluster.wait(8)
+    return len(steps) == 2 and cluster.masters() == ["n2"]
+
+
+def test_late_page_does_not_hide_an_acknowledged_write_from_a_full_master() -> None:
+    # n1 and n3 have acknowledged b. n2 has no space for it, so n2 keeps copying the master.
+    clusters = (SmallDisks(2, 1, 2, seed=seed) for seed in range(1, 30))
+    cluster = next(filter(elect_n2_during_a_copy, clusters))
+    assert cluster.get("n3", "b") in ("old", "!no quorum")
+
+    for disk in cluster.disks.values():
+        disk.capacity = 9
+    cluster.wait(5)
+    assert cluster.get("n3", "b") == "old"
 
 
 def test_acknowledged_write_survives_while_its_second_disk_is_absent() -> None:
