@@ -76,6 +76,7 @@ def test_hint_expiry_is_reported_and_the_record_still_reaches_its_owner() -> Non
     held = {key: holders(world, key) for key in keys(40)}
     assert owed > 0
     world.until(lambda: world.drained(), 6, "the hints to expire")
+    world.run(0.1)  # A node reports the expiry once its disk has committed the removal.
     expired = world.told(HintsExpired)
     assert sum(e.count for e in expired) == owed
     assert all(e.target == gone and 0 < e.oldest_at < world.now - 3 * SECOND for e in expired)
