@@ -210,6 +210,23 @@ def test_hint_expires_after_its_window_but_the_record_stays():
     assert [fact.count for fact in node.facts(HintsExpired)] == [1]
 
 
+def test_hint_that_expires_on_a_full_disk_is_removed_once_there_is_space():
+    node = holder()
+    node.now += node.config.data.hint_window_us
+    node.store(OLD, KEY2, hint_for=A)
+
+    # The disk rejects the removal of the older hint.
+    node.disk.full = True
+    node.fire("hints", A)
+    assert (len(node.stored_hints()), node.facts(HintsExpired)) == (2, [])
+
+    # The next retry removes it, although a newer hint is waiting too.
+    node.disk.full = False
+    node.fire("hints", A)
+    assert node.stored_hints() == [(A, KEY2)]
+    assert [fact.count for fact in node.facts(HintsExpired)] == [1]
+
+
 def test_hint_whose_deletion_failed_is_delivered_again():
     node = holder()
     write = deliver(node)
