@@ -145,7 +145,7 @@ class Client:
         """Delete a key. The arguments have the same meaning as for `put`.
 
         If `w` is given and the read quorum stays unavailable, the client reads only `w` replicas,
-        and sets `missed_read_quorum` in the result.
+        and sets `missed_read_quorum` in the result. If that read fails too, the delete fails.
         """
         return self._run(operations.delete(self._nodes, key, context, if_unchanged, w))
 

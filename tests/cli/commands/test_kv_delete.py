@@ -35,14 +35,49 @@ def test_delete_reads_fewer_replicas_only_as_a_last_resort(monkeypatch, capsys, 
 
 
 @pytest.mark.parametrize("size", [3, 5])
-def test_delete_of_a_key_that_no_reachable_node_has_warns(size: int) -> None:
+def test_delete_of_a_key_that_no_reachable_node_has_fails(size: int) -> None:
     with Simulation(size, seed=1) as cluster:
         cluster.split("n1")
         cluster.run(3)
         for key in "abcdefgh":
             cluster.client("n2").put(key, "milk")
-            assert cluster.client("n1", retry_for=0).delete(key, w=1).missed_read_quorum
+            with pytest.raises(masterless.RequestError):
+                cluster.client("n1", retry_for=0).delete(key, w=1)
         cluster.heal()
         cluster.run(10)
         for key in "abcdefgh":
             assert cluster.client("n1").get(key).value == b"milk"
+
+
+@pytest.mark.parametrize("w", [1, 2])
+def test_delete_fails_if_its_read_reaches_no_replica(monkeypatch, w: int) -> None:
+    with Simulation(5, seed=1) as cluster:
+        monkeypatch.setattr(
+            "cluster.client.sync_client.Client", lambda *_, **__: cluster.client("n1", retry_for=0)
+        )
+        client = cluster.client("n1", retry_for=0)
+        keys = [f"key{number}" for number in range(40)]
+        contexts = {key: client.put(key, "milk", w=3).context for key in keys}
+
+        # Two fallback nodes remain, so a write of every key still succeeds.
+        for name in ("n3", "n4", "n5"):
+            cluster.kill(name)
+        cluster.run(1.5)
+        key = next(key for key in keys if not is_readable(client, key))
+        command = ["kv", "delete", key, "--at", "127.0.0.1:1", "-w", str(w)]
+        assert masterless.main(command) == 1
+        with pytest.raises(masterless.RequestError) as raised:
+            client.delete(key, w=w)
+        assert raised.value.kind == "unavailable"
+
+        # A delete with a context doesn't read.
+        assert masterless.main([*command, "--context", ""]) == 0
+        assert masterless.main([*command, "--context", contexts[key]]) == 0
+
+
+def is_readable(client: masterless.Client, key: str) -> bool:
+    try:
+        client.get(key, r=1)
+    except masterless.RequestError:
+        return False
+    return True
