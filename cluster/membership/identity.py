@@ -218,7 +218,9 @@ class ClusterIdentity:
             if self.joining() and self._out.now < self._booted_at + SEED_PRIORITY_US:
                 return False
             claim = _find_claim(view, self._out.name)
-            return claim is not None and claim.gossip == self._members.own_claim.gossip
+            if claim is None or claim.state is MemberState.LEFT:
+                return False
+            return claim.gossip == self._members.own_claim.gossip
         pending = self._pending_return
         return pending is not None and pending.request.packet is packet and not pending.unconfirmed
 
