@@ -10,6 +10,7 @@ from cluster.effects import Persist, PutMeta, Records
 from cluster.outbox import Outbox
 from cluster.undecodable import decode_or_none
 from cluster.values.members import Address
+from cluster.values.ring_options import architecture_of
 
 SAVED_OPTIONS: Final = "options"
 """Metadata key of the encoded `_SavedOptions`."""
@@ -20,6 +21,7 @@ class _SavedOptions(msgspec.Struct, frozen=True, array_like=True):
     rank: int
     peers: tuple[Address, ...] = ()
     is_rejected_joiner: bool = False
+    departed: tuple[Address, ...] = ()
 
 
 class OptionRecord:
@@ -32,9 +34,18 @@ class OptionRecord:
         self.options, self.rank = options, rank
         self.peers: tuple[Address, ...] = ()
         """The addresses of the peers of a `single` node, which saves no member list."""
+        self.departed: tuple[Address, ...] = ()
+        """The `peers` that have left or were removed from the ring."""
         self.is_rejected_joiner = False
         """Whether the node joined empty with other options than these, and hasn't served since."""
         self.is_unsaved = False
+
+    @property
+    def member_count(self) -> int:
+        """The size of the cluster under recorded `single` options, and otherwise 0."""
+        if architecture_of(self.options) != "single":
+            return 0
+        return 1 + len(self.peers) - len(self.departed)
 
     def try_load(self, records: Records) -> bool:
         """Load the record. Return False if it is missing or corrupt."""
@@ -42,7 +53,7 @@ class OptionRecord:
         if saved is None:
             return False
         self.options, self.rank, self.peers = saved.options, saved.rank, saved.peers
-        self.is_rejected_joiner = saved.is_rejected_joiner
+        self.is_rejected_joiner, self.departed = saved.is_rejected_joiner, saved.departed
         return True
 
     def set_options(
@@ -53,17 +64,20 @@ class OptionRecord:
             self.options, self.rank, self.is_rejected_joiner = new
             self.save(is_urgent=is_urgent)
 
-    def set_peers(self, peers: tuple[Address, ...], *, is_urgent: bool) -> None:
-        """Record the peers if any is new. A restarted node finds its peers only gradually."""
-        if not set(peers).issubset(self.peers):
-            self.peers = peers
+    def set_peers(
+        self, peers: tuple[Address, ...], departed: tuple[Address, ...], *, is_urgent: bool
+    ) -> None:
+        if (peers, departed) != (self.peers, self.departed):
+            self.peers, self.departed = peers, departed
             self.save(is_urgent=is_urgent)
 
     def save(self, *, is_urgent: bool) -> None:
         has_commit = any(isinstance(effect, Persist) for effect in self._out.effects)
         self.is_unsaved = not (is_urgent or has_commit)
         if not self.is_unsaved:
-            saved = _SavedOptions(self.options, self.rank, self.peers, self.is_rejected_joiner)
+            saved = _SavedOptions(
+                self.options, self.rank, self.peers, self.is_rejected_joiner, self.departed
+            )
             blob = msgspec.msgpack.encode(saved)
             self._out.persist((PutMeta(SAVED_OPTIONS, blob),), self._on_stored)
 

@@ -23,6 +23,11 @@ def ring_options(architecture: ArchitectureName, replicas: int, founders: Sequen
             return f"--architecture {architecture}"
 
 
+def architecture_of(options: str) -> str:
+    """Return the name of the architecture in a result of `ring_options`."""
+    return options.removeprefix("--architecture ").partition(" ")[0]
+
+
 def without_replicas(options: str) -> str:
     """Return the options that name the architecture and a fixed master."""
     return options.partition(" --replicas")[0]
