@@ -228,6 +228,19 @@ def test_deposed_majority_master_is_not_believed() -> None:
     assert cluster.client("n1").keys() == [*KEYS, "new"]
 
 
+def test_deposed_majority_master_is_not_believed_if_no_other_voter_can_be_read() -> None:
+    cluster = cluster_with_keys("majority", 3)
+    cluster._world.skew_clock("n1", 0, -950_000)  # A slow clock delays the master's resignation.
+    cluster.split("n1")
+    cluster.run(4)
+    cluster.client("n2").put("new", "x")
+    cluster.kill("n2")
+    cluster.kill("n3")
+    assert cluster.client("n1").request("GET", "/keys/coverage").json()["leads"]
+    listed = cluster.client("n1", retry_for=0).keys(partial=True)
+    assert (listed.complete, listed.reason) == (False, "no-master")
+
+
 def test_majority_master_lists_no_uncommitted_write() -> None:
     cluster = cluster_with_keys("majority", 3)
     cluster.split("n1")
