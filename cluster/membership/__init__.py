@@ -30,7 +30,8 @@ makes `cluster.store` copy that member's partitions to other nodes.
 The other modules guard against operational accidents, and you can skip them at first. `identity`
 keeps clusters apart, `founders` compares the lists of voters, `option_votes` compares the
 architectures, `disks` detects replaced data directories, `moves` keeps a copy of a directory from
-replacing its running node, and `holders` tracks the disks that might have each partition.
+replacing its running node, `vouchers` decides whether a restarted node survives a minority's
+`forget`, and `holders` tracks the disks that might have each partition.
 
 docs/guide/read-the-code.md follows one probe through this package.
 

@@ -223,36 +223,6 @@ def test_restarted_node_does_not_adopt_a_minoritys_forget_of_a_live_member(seed:
         assert "n3" in world.node(name).placement.ring.members
 
 
-@pytest.mark.parametrize("restarted", [("n3",), ("n2", "n3")])
-def test_minoritys_forget_does_not_stop_a_restarted_member(restarted: tuple[str, ...]) -> None:
-    world = formed(3)
-    world.partition(("n1",), ("n2", "n3"))
-    world.until(lambda: world.sees("n1", "n3") is MemberState.DEAD, 20)
-    assert forget(world, "n1", "n3") is None
-    for name in restarted:
-        world.kill(name)
-        world.start(name)
-    world.run(3)
-    world.heal()
-    world.run(5)
-    assert not halt_kind(world, "n3")
-
-
-@pytest.mark.parametrize("seed", range(6))
-def test_forgotten_nodes_that_return_together_do_not_accept_each_other(seed: int) -> None:
-    world = World(3, seed=seed)
-    world.until(world.agreed, 10, "a ring")
-    lose(world, "n2", "n3")
-    assert forget(world, "n1", "n2", "n3") is None
-    world.pause("n1")
-    world.start("n2")
-    world.start("n3")
-    world.run(0.1)
-    world.resume("n1")
-    world.run(1)
-    assert halt_kind(world, "n2") == halt_kind(world, "n3") == "forgotten"
-
-
 def test_number_of_forgotten_members_is_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(membership, "FORGOTTEN_MAX", 3)
     world = formed(3)

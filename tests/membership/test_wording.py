@@ -32,7 +32,7 @@ EARLIER = claim("n1", epoch=EPOCH - 5)
         ),
         (
             replace(EARLIER, state=MemberState.LEFT, accuser=NodeId("n2"), disk=EPOCH + 1),
-            ["n1 was forgotten", "empty data directory"],
+            ["n1 was forgotten", "Keep this directory", "only copies", "empty data directory"],
         ),
         (
             replace(EARLIER, disk=EPOCH + 1),
