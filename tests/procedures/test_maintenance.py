@@ -197,6 +197,26 @@ def test_minority_that_forgot_the_majority_restarts_empty(nodes: Deployment) -> 
     nodes.check()
 
 
+@runs_on(MASTERLESS)
+def test_recover_a_forgotten_majority_that_has_exited(nodes: Deployment) -> None:
+    nodes.isolate("n3")
+    with nodes.client("n3") as client:
+        body = b'{"command": "forget", "nodes": ["n1", "n2"]}'
+        nodes.until(lambda: client.request("POST", "/command", body, accept=(200, 409))[0] == 200)
+    nodes.write("n1")  # Only the majority has these values.
+    nodes.kill("n1", "n2")
+    nodes.start("n1", "n2")
+    nodes.sleep(5)
+    nodes.heal()
+    assert nodes.wait_for_exit("n1") == nodes.wait_for_exit("n2") == "forgotten"
+    nodes.kill("n3")
+    nodes.wipe("n3")
+    nodes.start("n1", "n2")
+    nodes.start("n3")
+    nodes.wait("n3")
+    nodes.check()
+
+
 @runs_on(*THREE_NODES)
 def test_replace_each_disk(nodes: Deployment) -> None:
     for name in nodes.names:
