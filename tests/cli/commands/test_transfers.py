@@ -188,8 +188,17 @@ def test_forget_reports_lost_partitions_and_removes_the_nodes() -> None:
     assert all(incident.ended for incident in live.incidents)
 
 
-@pytest.mark.parametrize("size", [4, 5])
-def test_forget_predicts_whether_nodes_behind_a_split_exit(size: int) -> None:
+@pytest.mark.parametrize(
+    ("size", "restart", "prediction", "exits"),
+    [
+        (4, False, "split, they will exit", True),
+        (5, False, "split, they will ignore the removal", False),
+        (5, True, "all restarted since the split began, they will exit", True),
+    ],
+)
+def test_forget_predicts_whether_nodes_behind_a_split_exit(
+    size: int, restart: bool, prediction: str, exits: bool
+) -> None:
     world = World(size)
     world.until(world.agreed, 10, "a ring")
     gone = tuple(NodeId(f"n{number}") for number in range(3, size + 1))
@@ -200,12 +209,14 @@ def test_forget_predicts_whether_nodes_behind_a_split_exit(size: int) -> None:
     view = fold(ClusterView(), [world.call(name, SnapshotQuery()) for name in ("n1", "n2")])
     text = "\n".join(format_removal_preview(node_removal_preview(view, world.now, gone)))
     world.call("n1", ForgetCommand(gone))
+    for name in gone if restart else ():
+        world.kill(name)
+        world.start(name)
     world.run(5)
     world.heal()
     world.run(20)
-    have_exited = not any(world.hosts[name].running for name in gone)
-    assert ("they will exit" in text) == have_exited
-    assert ("they will ignore the removal" in text) != have_exited
+    assert prediction in text
+    assert [world.hosts[name].running for name in gone] == [not exits] * len(gone)
 
 
 def test_forget_under_a_master_rejects_founders_and_earlier_releases() -> None:

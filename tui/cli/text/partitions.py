@@ -214,15 +214,19 @@ def format_removal_preview(preview: dict[str, Any]) -> list[str]:
             "they will exit when it heals, and the writes that they acknowledged during the "
             "split will be lost"
         )
-        if 2 * gone > members and architecture != "failover":
-            outcome = "they will ignore the removal, and the cluster will stay split permanently"
+        if 2 * gone > members:
+            outcome = (
+                "they will ignore the removal, and the cluster will stay split. If they have all "
+                "restarted since the split began, they will exit when it heals"
+            )
         lines.append(
             f"  This removes {gone} of the {members} nodes in the ring. If they are still "
             f"running behind a network split, {outcome}."
         )
     lines.append(
-        "  The data directory of a removed node can never be used again, because it could bring "
-        "back deleted keys. The node can rejoin with an empty data directory."
+        "  The remaining nodes will never accept the data directory of a removed node again, because "
+        "it could bring back deleted keys. Keep that directory if it might have the only copies. "
+        "The node can rejoin with a new, empty one."
     )
     return lines
 
