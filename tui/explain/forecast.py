@@ -22,11 +22,12 @@ from tui.draw.panel import TextVariants
 from tui.scene import Scene
 from tui.status.health.findings import assess_health
 from tui.status.health.statements import sorted_nodes
-from tui.status.state.agreement import MemberViews, is_majority_forgotten, member_agreement
+from tui.status.state.agreement import MemberViews, member_agreement
 from tui.status.state.assessment import Assessment, Side, assess
 from tui.status.state.coverage import (
     most_common_ring,
 )
+from tui.status.state.forgotten import find_forget_conflict, is_rejected_link
 from tui.status.state.hint_backlogs import pending_hints
 from tui.status.state.holds import held_timers, holds_timer
 from tui.status.state.incident_accounts import incident_accounts
@@ -169,7 +170,7 @@ def _reconnection_forecasts(assessment: Assessment) -> list[TimedForecast]:
         return []
     if not any(side.writable for side in assessment.sides):
         return []
-    if is_majority_forgotten(assessment.view, assessment.now):
+    if find_forget_conflict(assessment.view, assessment.now):
         return []
     condition = RECONNECTED
     if assess_health(assessment.view, assessment.now).find_alarm("secrets-differ"):
@@ -422,6 +423,8 @@ def _hint_delivery_forecasts(scene: Scene, assessment: Assessment) -> list[Timed
     for target, pending in pending_hints(assessment.live_nodes, scene.now).items():
         side = assessment.side_of(target)
         for holder, count in pending.by_holder.items():
+            if is_rejected_link(scene.view, (holder, target)):
+                continue
             is_cut = accusers.get(target) or {holder, target} in cuts or holder in excluded
             if side is None or target not in membership.observers:
                 waiting[target] += count

@@ -6,11 +6,13 @@ import pytest
 
 from cluster.inputs import ForgetCommand
 from tests.tui.truth.late_observer import LateObserver, Schedule
+from tui.explain.forecast import RECONNECTED, upcoming_events
 from tui.scene import Scene
 from tui.screens.registry import paint_screen
 from tui.status.details.advice import operator_advice
 from tui.status.health.findings import assess_health
 from tui.status.state.agreement import split_sides
+from tui.status.state.forgotten import find_forget_conflict
 
 MINORITY, MAJORITY = ("n1", "n2"), ("n3", "n4", "n5")
 
@@ -48,3 +50,66 @@ def test_advice_blames_the_forget_and_not_the_network() -> None:
 def test_minority_that_the_majority_forgot_leaves_the_view() -> None:
     observer = forget_during_split(MAJORITY, MINORITY)
     assert tuple(observer.status().nodes) == MAJORITY
+
+
+def restarts(*names: str) -> list:
+    return [*((step, name) for name in names for step in ("kill", "start")), 10]
+
+
+@pytest.mark.parametrize(
+    ("side", "forgotten", "restarted"),
+    [
+        (MINORITY, MAJORITY, ("n4", "n5")),
+        (MINORITY, MAJORITY, MAJORITY),
+        (MINORITY, ("n5",), MAJORITY),
+        (MAJORITY, MINORITY, MINORITY),
+    ],
+)
+def test_view_knows_whether_restarted_nodes_will_overrule_a_forget(
+    side: tuple[str, ...], forgotten: tuple[str, ...], restarted: tuple[str, ...]
+) -> None:
+    observer = forget_during_split(side, forgotten)
+    observer.play(restarts(*restarted))
+    conflict = find_forget_conflict(observer.status(), observer.now)
+    assert (conflict.forgetters, conflict.rejected) == (side, forgotten)
+    forecasts = upcoming_events(Scene(observer.dashboard(1), observer.now))
+    assert RECONNECTED not in [each.when for each in forecasts]
+    observer.play([("heal",), 20])
+    has_survived = all(observer.world.hosts[name].running for name in forgotten)
+    assert bool(conflict.overruling) == has_survived
+
+
+@pytest.mark.wording
+@pytest.mark.parametrize(
+    ("forgotten", "steps"),
+    [(MAJORITY, restarts(*MAJORITY)), (("n5",), [("heal",), 25])],
+    ids=["restarted-majority", "one-member"],
+)
+def test_no_advice_blames_a_firewall_for_a_forget(forgotten: tuple[str, ...], steps: list) -> None:
+    observer = forget_during_split(MINORITY, forgotten)
+    observer.play(steps)
+    view = observer.status()
+    advice = " ".join(operator_advice(view, observer.now))
+    assert "n1 and n2 have forgotten" in advice
+    assert "firewall" not in advice
+    codes = [each.code for each in assess_health(view, observer.now).findings]
+    assert "news-spreading" not in codes
+
+
+@pytest.mark.wording
+def test_last_node_is_told_how_to_recover_the_nodes_that_it_forgot() -> None:
+    observer = LateObserver(Schedule([("kill", "n2"), ("kill", "n3"), 12], nodes=3))
+    observer.world.ask("n1", ForgetCommand(("n2", "n3")), lambda _response: None)
+    observer.play([5])
+    (advice,) = operator_advice(observer.status(), observer.now)
+    assert "Recover a forgotten majority" in advice
+
+
+def test_forgotten_name_with_an_empty_directory_is_no_conflict() -> None:
+    observer = forget_during_split(MAJORITY, MINORITY)
+    observer.play([("kill", "n1"), ("kill", "n2")])
+    observer.world.wipe_disk("n1")
+    observer.play([("start", "n1"), 5])
+    view = observer.status()
+    assert "n1" in view.nodes
+    assert find_forget_conflict(view, observer.now) is None

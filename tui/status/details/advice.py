@@ -20,10 +20,11 @@ from tui.status.health.checks.members import member_state_text
 from tui.status.health.checks.slow_nodes import STALL_CAUSES, reports_stalls
 from tui.status.health.findings import assess_health
 from tui.status.health.statements import sorted_nodes
-from tui.status.state.agreement import is_majority_forgotten, member_agreement
+from tui.status.state.agreement import member_agreement
 from tui.status.state.assessment import Assessment, assess
 from tui.status.state.coverage import has_left
 from tui.status.state.diagnoses import ABSENT
+from tui.status.state.forgotten import ForgetConflict, find_forget_conflict
 from tui.status.state.legacy_findings import disk_error_cause
 from tui.status.state.masters import architecture_of
 from tui.status.state.node_states import node_states
@@ -44,6 +45,7 @@ from tui.view.model import DEMO_LAUNCHERS, ClusterView, Launcher, NodeView
 _DETECTION_US: Final = 10 * SECOND
 """Microseconds within which the peers suspect a node that has stopped."""
 _HOW_TO_RESTART: Final = "with the same data directory, and read its log if it doesn't return"
+_IF_MISTAKEN: Final = 'If `forget` was a mistake, see "Recover a forgotten majority" in the manual.'
 
 
 def operator_advice(view: ClusterView, now: int) -> list[str]:
@@ -72,7 +74,10 @@ def advice_steps(view: ClusterView, now: int) -> list[AdviceStep]:
     if not is_other_cluster and not has_own_step:
         advice += _recovery_advice(view, now, alarms, has_master=has_master)
     advice += _unread_advice(assess(view, now))
-    if len(view.nodes) == 1 and alarms:
+    if len(view.nodes) == 1 and alarms and view.forgotten:
+        step = "The other members were forgotten, so start a new node with --join."
+        advice.append(AdviceStep(f"{step} {_IF_MISTAKEN}", (step,)))
+    elif len(view.nodes) == 1 and alarms:
         check = f"If {next(iter(view.nodes))} should have joined other nodes, check --join and --cluster"
         ports = "that their gossip ports are open for both TCP and UDP"
         addition = "Otherwise, start another node with --join."
@@ -157,8 +162,8 @@ def _recovery_advice(
     unexplained = {name: state for name, state in states.items() if name not in misconfigured}
     cut_off = [name for name, state in unexplained.items() if state.cut_off or state.lacks_peers]
     symptom = member_state_text("cut-off", cut_off) if cut_off else "The network is split"
-    if forget_steps := _minority_forget_advice(view, now):
-        yield from forget_steps
+    if conflict := find_forget_conflict(view, now):
+        yield from _forget_conflict_advice(conflict, has_master=has_master)
     elif separated := cut_off or [n for n in _separated_nodes(view, now) if n in unexplained]:
         step = _split_advice(view, now, separated, symptom)
         yield step._replace(action="check-network", nodes=separated)
@@ -248,18 +253,26 @@ def _with_addresses(view: ClusterView, names: Sequence[NodeId]) -> str:
     return joined(labels, len(labels))
 
 
-def _minority_forget_advice(view: ClusterView, now: int) -> list[AdviceStep]:
-    """Return the steps for a split in which the smaller side has forgotten the larger one."""
-    if not is_majority_forgotten(view, now):
-        return []
-    majority, minority = member_agreement(view, now).sides
-    names, verb = joined(minority, len(minority)), "has" if len(minority) == 1 else "have"
-    cause = f"{names} {verb} forgotten {joined(majority, len(majority))}, so the split can't heal."
-    repair = (
-        f"Copy the keys that only {names} {verb} to {majority[0]}. Then restart {names} with an "
-        "empty data directory, which loses any uncopied write."
-    )
-    return [AdviceStep(cause), AdviceStep(repair, is_destructive=True)]
+def _forget_conflict_advice(conflict: ForgetConflict, *, has_master: bool) -> Iterator[AdviceStep]:
+    """Yield the steps for running nodes that a peer has forgotten. One group must start empty."""
+    forgetters = joined(conflict.forgetters, len(conflict.forgetters))
+    rejected = joined(conflict.rejected, len(conflict.rejected))
+    verb = "has" if len(conflict.forgetters) == 1 else "have"
+    cause = f"{forgetters} {verb} forgotten {rejected}"
+    if conflict.overruling and not has_master:
+        yield AdviceStep(f"{cause}, so the split can't heal.")
+        repair = (
+            f"Copy the keys that only {forgetters} {verb} to {conflict.overruling[0]}. Then restart "
+            f"{forgetters} with an empty data directory, which loses any uncopied write."
+        )
+    else:
+        yield AdviceStep(f"{cause}, which can't rejoin with the old data, and might exit.")
+        repair = (
+            f"Move the clients of {rejected} to {conflict.forgetters[0]}, and repeat their recent "
+            f"writes there. Then restart {rejected} with a new, empty data directory, and keep the "
+            f"old one. {_IF_MISTAKEN}"
+        )
+    yield AdviceStep(repair, is_destructive=True)
 
 
 def _split_advice(

@@ -218,8 +218,8 @@ def is_live(node: NodeView, now: int) -> bool:
 
 
 def is_in_live_majority(node: NodeView, now: int) -> bool:
-    """Return whether a live node considers a majority of its ring alive. Such a node ignores a
-    `forget` of itself, because only a minority can have issued it.
+    """Return whether a live node considers a majority of its ring alive. Such a node can ignore
+    a `forget` of itself, because only a minority can have issued it.
     """
     if node.ring is None or not is_live(node, now):
         return False
@@ -568,21 +568,6 @@ def split_sides(view: ClusterView, now: int) -> NodeGroups:
     learned of a peer's return is only out of date, and does not form a side.
     """
     return member_agreement(view, now).sides
-
-
-def is_majority_forgotten(view: ClusterView, now: int) -> bool:
-    """Return whether the smaller of two sides has forgotten the larger one. No repair of the network
-    ends such a split.
-    """
-    sides = split_sides(view, now)
-    if len(sides) != 2 or len(sides[0]) == len(sides[1]):
-        return False
-    majority, minority = sides
-    forgotten = view.nodes[minority[0]].forgotten_peers
-    if not forgotten.keys() >= set(majority):
-        return False
-    # If they have all restarted, they might have empty data directories, which the minority accepts.
-    return any(forgotten[name] == view.nodes[name].epoch for name in majority)
 
 
 def sees_state_or_worse(observer: NodeView, peer: NodeView, min_state: MemberState) -> bool:
