@@ -151,6 +151,8 @@ class Transfers:
         self, complete_partitions: tuple[int, ...], unverified_partitions: tuple[int, ...] = ()
     ) -> None:
         """Resume the transfers that were in progress before a restart, using the saved ring."""
+        if self._out.config.architecture.kind in ("failover", "majority"):
+            return  # The node copies its master. A transfer would merge the writes of two terms.
         self.unproven.update(unverified_partitions)
         self.source.restore_complete_partitions(complete_partitions)
         blob = self._records.meta("cancelled")
