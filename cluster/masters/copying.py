@@ -265,7 +265,7 @@ class FollowerReplica:
                 self.on_committed(writes)
             if error and number == self._number:
                 self._on_write_rejected()
-            elif number == self._number and self._reader is None and self._retry_at is None:
+            elif number == self._number and self.durable:  # The full copy is already on disk.
                 self.durable = max(self.durable, received_seq)
             callback(error)
 

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from cluster.config import SECOND
 from cluster.facts import OperationFinished, TermEnded, WritesDiscarded
-from cluster.inputs import AcceptLossCommand
+from cluster.inputs import AcceptLossCommand, Persisted
 from cluster.masters.copying import read_sync_page
 from cluster.messages import (
     Accept,
@@ -73,6 +73,20 @@ def test_follower_acknowledges_a_write_only_when_it_is_durable():
         replicate(node, 2)
         assert (node.recipients(Accepted), heartbeat(node, seq=2).seq) == ([], 1)
     assert (node.recipients(Accepted), heartbeat(node, seq=2).seq) == ([B], 2)
+
+
+def test_write_that_commits_before_the_last_page_does_not_acknowledge_the_copy():
+    node, missed = follower(), stamped(1, 2)
+    heartbeat(node, seq=2)
+    send_copy(node, B, {KEY: missed}, last=False, seq=2)
+    with node.slow_disk():
+        replicate(node, 3, KEY2)
+        node.disk.try_begin_commit()
+        send_copy(node, B, {KEY2: stamped(1, 3)}, seq=3)
+        node.handle(Persisted(node.disk.finish_commit()[0]))
+        assert (node.stored(), node.recipients(Accepted)) == (EMPTY, [B])
+        assert heartbeat(node, seq=3).seq == 0
+    assert (node.stored(), heartbeat(node, seq=3).seq) == (missed, 3)
 
 
 def test_delayed_write_replaces_no_later_write():
