@@ -1,0 +1,144 @@
+"""The settings and the faults of a `majority` history."""
+
+from __future__ import annotations
+
+from random import Random
+
+from msgspec.structs import replace
+
+from cluster.config import MS, SECOND, Config
+from cluster.effects import DiskWrite, HaltKind
+from cluster.sim.cluster import SimulatedCluster
+from cluster.sim.faults import node_names
+from cluster.sim.invariants.durability import UniqueDotInvariant
+from cluster.sim.invariants.majority import MAJORITY_INVARIANTS
+from cluster.sim.options import SimOptions, options_from_seed
+from cluster.sim.simulator import Host
+from tests.search.faults import Fault, Faults, Injection, Target
+from tests.search.history import History, ListCheck
+from tests.search.majority.clients import FewKeyClients
+from tests.search.majority.disks import DiskChecks, vote_states_in
+from tests.search.majority.master_rules import MasterRules
+from tests.search.majority.voter_rules import VoterRules
+from tests.search.nemesis import Nemesis, Plan
+from tests.search.world import SearchWorld
+
+ELECTION_TIMEOUT_US = 150 * MS
+"""A short timeout makes elections cheap, compared with the gossip between them."""
+DURATION_US = 25 * ELECTION_TIMEOUT_US
+
+
+class MajorityFaults(Faults):
+    def __init__(self, world: SearchWorld, victims: list[str]) -> None:
+        super().__init__(world, victims)
+        world.on_durable.append(self._remove_restored_flag)
+
+    def _remove_restored_flag(self, host: Host, writes: tuple[DiskWrite, ...]) -> None:
+        if any(state.intact for state in vote_states_in(writes)):
+            self._restored.pop(host.name, None)
+
+    def _start_node(self, name: str) -> None:
+        if name in self._restored:  # The manual keeps the flag until the node is a voter again.
+            self._restored[name] = self._world.host(name).disk.commits
+        super()._start_node(name)
+
+    def weights(self) -> dict[Fault, float]:
+        return {
+            self.hold_link: 2,
+            self.hold_reply: 1,
+            self.hold_output: 4,
+            self.hold_input: 1,
+            self.cut_link: 1.5,
+            self.split: 1.5,
+            self.crash: 3,
+            self.suspend: 1.5,
+            self.stop_node: 0.3,
+            self.stop_all: 0.5,
+            self.add_node: 0.4,
+            self.mistype_founders: 0.3,
+            self.skew: 0.1,
+            self.stall_disk: 2,
+            self.fill_disk: 1.5,
+            self.fail_disk: 0.7,
+            self.replace_disk: 1,
+            self.restore_disk: 0.7,
+            self.corrupt_record: 1,
+        }
+
+    def restore_disk(self, target: Target) -> Injection:
+        """Take a backup now. During the fault, restore it and start the node with `--restored`."""
+        age_us = target.rng.randrange(target.duration_us)
+        episode = self._episode("restore", self._victim(target), amount=age_us)
+        return self._inject_after_step(episode)
+
+    def mistype_founders(self, target: Target) -> Injection:
+        """Restart a node with one wrong name in `--founders`."""
+        name, config = self._victim(target), self._world.config
+        founders = list(config.architecture.founders)
+        founders.remove(target.rng.choice([other for other in founders if other != name]))
+        architecture = replace(config.architecture, founders=(*founders, "n9"))
+        return self._restart_with(name, replace(config, architecture=architecture))
+
+
+class MajorityHistory(History):
+    """A history of three or five voters, of which a minority can lose data."""
+
+    clients: FewKeyClients
+
+    def __init__(self, plan: Plan, ignored: frozenset[str]) -> None:
+        rng = Random(f"{plan.seed}/settings")
+        size = 5 if rng.random() < 0.12 else 3
+        options = options_from_seed(plan.seed, "calm", DURATION_US, size, use_majority=True)
+        options = replace(options, partitions=rng.choice((1, 1, 2)))
+        super().__init__(plan, ignored, options, _draw_config(options, rng))
+        self.voters = node_names(size)
+        self.needed = size // 2 + 1
+        self._has_faults_while_founding = rng.random() < 0.2
+        self.faults = MajorityFaults(self.world, rng.sample(self.voters, self.needed - 1))
+        nodes = self.faults.expected
+        self.clients = FewKeyClients(self.world, nodes, ELECTION_TIMEOUT_US)
+        self._draw_disks(rng)
+        self.add_invariants((*MAJORITY_INVARIANTS, UniqueDotInvariant))
+        self.disks = DiskChecks(self)
+        self.masters = MasterRules(self)
+        self.promises = VoterRules(self)
+        probes = {self.clients.request: 0.4, self.list_keys: 0.05}
+        weights = self.faults.weights()
+        self.nemesis = Nemesis(self.world, plan, nodes, weights, probes, ELECTION_TIMEOUT_US)
+
+    def _draw_disks(self, rng: Random) -> None:
+        """Make some disks small or slow for the whole history."""
+        are_small, are_slow = rng.random() < 0.25, rng.random() < 0.4
+        for name in self.voters:
+            disk = self.world.host(name).disk
+            if are_small:
+                disk.capacity = rng.randint(1, len(self.clients.keys))
+            if are_slow and rng.random() < 0.5:
+                slowest_us = ELECTION_TIMEOUT_US // rng.choice((3, 10))
+                disk.sync_us = (ELECTION_TIMEOUT_US // 30, slowest_us)
+
+    def is_ready(self, cluster: SimulatedCluster) -> bool:
+        return self._has_faults_while_founding or cluster.has_one_master()
+
+    def may_exit(self, name: str, kind: HaltKind) -> bool:
+        return kind == "founders-differ" and self.world.host(name).config is not None
+
+    def begin_list(self) -> ListCheck:
+        return self.disks.begin_list()
+
+
+def _draw_config(options: SimOptions, rng: Random) -> Config:
+    config = options.config()
+    architecture = replace(
+        config.architecture,
+        survey_bytes=rng.choice((262_144, 262_144, 1)),
+        election_after_us=ELECTION_TIMEOUT_US,
+        herald_period_us=ELECTION_TIMEOUT_US // 3,
+        survey_timeout_us=ELECTION_TIMEOUT_US * 5 // 7,
+    )
+    return replace(
+        config,
+        architecture=architecture,
+        membership=replace(config.membership, gossip_period_us=300 * MS),
+        repair=replace(config.repair, rebuild_period_us=2 * SECOND),
+    )

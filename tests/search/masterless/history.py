@@ -1,0 +1,147 @@
+"""The settings of a `masterless` history, and the limits of its guarantees."""
+
+from __future__ import annotations
+
+from random import Random
+
+from msgspec.structs import replace
+
+from cluster.config import MS, SECOND, Config
+from cluster.effects import HaltKind, Reply
+from cluster.messages import ReadResponse, WriteResponse
+from cluster.sim.cluster import SimulatedCluster
+from cluster.sim.faults import node_names
+from cluster.sim.invariants.durability import UniqueDotInvariant
+from cluster.sim.invariants.nodes import (
+    FactConsistencyInvariant,
+    IncidentInvariant,
+    QueueLimitInvariant,
+)
+from cluster.sim.invariants.registry import INVARIANTS
+from cluster.sim.options import SimOptions, options_from_seed
+from tests.search.history import History, ListCheck
+from tests.search.masterless.clients import DeletingClients
+from tests.search.masterless.disks import DiskChecks
+from tests.search.masterless.operator import Operator
+from tests.search.masterless.reaping_rules import ReapingRules
+from tests.search.masterless.replica_rules import ReplicaRules
+from tests.search.masterless.transfer_rules import TransferRules
+from tests.search.nemesis import Nemesis, Plan
+from tests.search.steps import Step
+
+UNIT_US = 400 * MS
+DURATION_US = 6 * SECOND
+UNCONDITIONAL_INVARIANTS = (QueueLimitInvariant, FactConsistencyInvariant, UniqueDotInvariant)
+"""The invariants that hold however much data the operator has destroyed."""
+
+
+class MasterlessHistory(History):
+    """A history of three to five nodes, with short timers so that data moves and is discarded often."""
+
+    clients: DeletingClients
+    faults: Operator
+
+    def __init__(self, plan: Plan, ignored: frozenset[str]) -> None:
+        rng = Random(f"{plan.seed}/settings")
+        options = _draw_options(plan.seed, rng)
+        super().__init__(plan, ignored, options, _draw_config(options, rng))
+        victims = [rng.choice(node_names(options.nodes))]
+        self.faults = Operator(self.world, victims, is_reckless=rng.random() < 0.12)
+        self.faults.on_data_loss = self._on_data_loss
+        nodes = self.faults.expected
+        self.clients = DeletingClients(self.world, options, nodes)
+        self.add_invariants(each for each in INVARIANTS if each is not IncidentInvariant)
+        self.has_guarantees = True
+        """Whether the faults so far permit no loss of an acknowledged write."""
+        self.disks = DiskChecks(self)
+        self.transfers = TransferRules(self)
+        ReplicaRules(self)
+        ReapingRules(self)
+        self.world.on_effect[Reply].append(self._on_reply)
+        probes = {self.clients.request: 0.15, self.list_keys: 0.02}
+        self.nemesis = Nemesis(self.world, plan, nodes, self.faults.weights(), probes, UNIT_US)
+
+    def is_ready(self, cluster: SimulatedCluster) -> bool:
+        return cluster.has_converged()
+
+    def may_exit(self, name: str, kind: HaltKind) -> bool:
+        return kind == "forgotten" and name in self.faults.forgotten
+
+    def begin_list(self) -> ListCheck:
+        return self.disks.begin_list()
+
+    def has_wrong_options(self, step: Step) -> bool:
+        return step.host.node.config.architecture.kind != "masterless"
+
+    # --- the limits of the guarantees ----------------------------------------------------------
+
+    def _on_data_loss(self) -> None:
+        if len({loss.node for loss in self.faults.losses}) >= self.options.write_quorum:
+            self._end_guarantees()
+
+    def _on_reply(self, step: Step, reply: Reply) -> None:
+        """Handle a node with wrong options that serves, which the manual allows while it is alone."""
+        is_served = isinstance(reply.response, ReadResponse | WriteResponse)
+        if is_served and self.has_wrong_options(step):
+            self._end_guarantees()
+
+    def _end_guarantees(self) -> None:
+        """Stop the checks of the data. The cluster must still converge."""
+        self.has_guarantees = False
+        for invariant in list(self.invariants):
+            if not isinstance(invariant, UNCONDITIONAL_INVARIANTS):
+                self.invariants.remove(invariant)
+                self.clients.listeners.remove(invariant)
+                if invariant.on_persist in self.world.persist_watchers:
+                    self.world.persist_watchers.remove(invariant.on_persist)
+
+
+def _draw_options(seed: int, rng: Random) -> SimOptions:
+    nodes = rng.choice((3, 4, 4, 4, 5))
+    return replace(
+        options_from_seed(seed, "calm", DURATION_US, nodes, rooms=0),
+        replicas=3,
+        read_quorum=2,
+        write_quorum=2,
+        partitions=rng.choice((2, 2, 4)),
+        evict_after_us=rng.choice((300, 1_000, 30_000)) * MS,
+        hints_max=rng.choice((20_000, 20_000, 20_000, 1)),
+        hint_batch=rng.choice((1, 64)),
+        page_bytes=rng.choice((1, 262_144)),
+        clients=2,
+        keys=rng.choice((2, 4, 6)),
+        counters=1,
+        sets=2,
+        think_us=rng.choice((100, 300, 800)) * MS,
+    )
+
+
+def _draw_config(options: SimOptions, rng: Random) -> Config:
+    config = options.config()
+    membership = replace(
+        config.membership,
+        gossip_period_us=200 * MS,
+        suspicion_min_us=600 * MS,
+        suspicion_max_us=900 * MS,
+        crash_suspicion_us=300 * MS,
+    )
+    data = replace(
+        config.data,
+        hint_window_us=rng.choice((600, 600, 1)) * SECOND,
+        operation_timeout_us=SECOND,
+        drain_max_us=2 * SECOND,
+    )
+    reap = replace(
+        config.reap,
+        tombstone_grace_us=rng.choice((500, 1_000, 30_000)) * MS,
+        period_us=300 * MS,
+        round_timeout_us=SECOND,
+    )
+    repair = replace(
+        config.repair,
+        tree_leaves=4,
+        page_bytes=rng.choice((1, 65_536)),
+        exchange_period_us=rng.choice((500, 2_000)) * MS,
+        rebuild_period_us=5 * SECOND,
+    )
+    return replace(config, membership=membership, data=data, reap=reap, repair=repair)

@@ -1,0 +1,186 @@
+"""The rules for moving partitions: transfers, and the removal of copies that a node doesn't own."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
+
+from cluster.effects import DropRecord
+from cluster.facts import (
+    DrainProgressed,
+    PartitionFilled,
+    RingChanged,
+    TransferFinished,
+    TransfersQueued,
+)
+from cluster.inputs import Booted
+from cluster.messages import Fetch, FetchPage
+from cluster.node import Node
+from cluster.sim.disk import Disk
+from cluster.sim.invariants.base import context_covers
+from cluster.values.members import ALIVE, NodeId
+from cluster.values.versions import Versions
+from tests.search.masterless.disks import has_left
+from tests.search.steps import Step
+
+if TYPE_CHECKING:
+    from tests.search.masterless.history import MasterlessHistory
+
+
+@dataclass
+class _Partition:
+    """What has happened to one partition on one disk."""
+
+    was_ever_complete: bool = False
+    is_complete: bool = False
+    successors: set[str] = field(default_factory=set)
+    """The nodes that have owned the partition ever since this complete copy lost it."""
+    sources: dict[str, bool] = field(default_factory=dict)
+    """The nodes whose last page the current transfer has received, and whether they were complete."""
+    offered: dict[Disk, dict[bytes, Versions]] = field(default_factory=dict)
+    """The records that each source had when it sent its first page to this disk."""
+
+
+class TransferRules:
+    def __init__(self, history: MasterlessHistory) -> None:
+        self._history, self._require = history, history.require
+        world = self._world = history.world
+        self._partitions: dict[Disk, dict[int, _Partition]] = defaultdict(
+            lambda: defaultdict(_Partition)
+        )
+        self._requesting_disks: dict[tuple[str, int], Disk] = {}
+        """The disk of the node that has sent each request for a page, by node and number."""
+        self.drained_processes: set[Node] = set()
+        world.on_input[Booted].append(self._on_boot)
+        world.on_input[FetchPage].append(self._on_page)
+        world.on_send[Fetch].append(self._on_fetch)
+        world.on_send[FetchPage].append(self._on_page_sent)
+        world.on_effect[RingChanged].append(self._on_ring_changed)
+        world.on_effect[TransfersQueued].append(self._on_queued)
+        world.on_effect[TransferFinished].append(self._on_source_finished)
+        world.on_effect[PartitionFilled].append(self._on_filled)
+        world.on_effect[DropRecord].append(self._on_drop)
+        world.on_effect[DrainProgressed].append(self._on_drain)
+
+    def is_complete(self, name: str, partition: int) -> bool:
+        """Return whether a node owns a partition and has finished its transfer."""
+        return self._partitions[self._world.hosts[name].disk][partition].is_complete
+
+    def _on_drain(self, step: Step, _fact: DrainProgressed) -> None:
+        self.drained_processes.add(step.host.node)
+
+    # --- complete replicas ---------------------------------------------------------------------
+
+    def _on_boot(self, step: Step, booted: Booted) -> None:
+        node, disk = step.host.node, step.host.disk
+        if has_left(step.host):
+            self._partitions.pop(disk, None)
+        for number in range(self._history.options.partitions):
+            partition = self._partitions[disk][number]
+            partition.was_ever_complete |= not booted.seeds
+            partition.successors = set()
+            partition.is_complete = (
+                node.placement.owns(number) and number not in node.transfers.receiving
+            )
+            self._require(
+                partition.was_ever_complete or not partition.is_complete,
+                "incomplete-replica-counts",
+                f"{step.name} starts as a complete owner of partition {number}, but never was one",
+            )
+
+    def _on_ring_changed(self, step: Step, _fact: RingChanged) -> None:
+        for number, owners in enumerate(step.host.node.placement.ring.owners):
+            partition = self._partitions[step.host.disk][number]
+            if step.name in owners:
+                partition.successors = set()
+            elif partition.is_complete:
+                partition.is_complete = False
+                partition.successors = set(owners)
+            else:
+                partition.successors &= set(owners)
+
+    # --- the source of a transfer --------------------------------------------------------------
+
+    def _on_fetch(self, step: Step, _to: NodeId, fetch: Fetch) -> None:
+        self._requesting_disks[step.name, fetch.number] = step.host.disk
+
+    def _on_page_sent(self, step: Step, to: NodeId, page: FetchPage) -> None:
+        if page.refused:
+            return
+        fetch, disk = step.cause, step.host.disk
+        self._require(
+            fetch.digest == step.host.node.placement.ring.digest,
+            "page-of-other-ring",
+            f"{step.name} sends a page to {to}, which uses another ring",
+        )
+        own = self._partitions[disk][page.partition]
+        self._require(
+            not page.complete or own.is_complete or to in own.successors,
+            "incomplete-replica-counts",
+            f"{step.name} offers partition {page.partition} to {to} as complete, but it isn't",
+        )
+        if not fetch.after and (page.complete or not fetch.only_if_complete):
+            records = disk.durable.records.get(page.partition, {})
+            receiver = self._partitions[self._requesting_disks[to, fetch.number]][page.partition]
+            receiver.offered.setdefault(disk, {key: r.versions for key, r in records.items()})
+
+    # --- the receiver of a transfer ------------------------------------------------------------
+
+    def _on_queued(self, step: Step, fact: TransfersQueued) -> None:
+        for number in fact.partitions:
+            partition = self._partitions[step.host.disk][number]
+            partition.is_complete = False
+            if type(step.cause) is not Booted:  # A restart resumes the saved progress.
+                partition.sources = {}
+
+    def _on_page(self, step: Step, page: FetchPage) -> None:
+        if page.last and not page.refused:
+            sources = self._partitions[step.host.disk][page.partition].sources
+            sources[step.sender] = sources.get(step.sender, False) or page.complete
+
+    def _on_source_finished(self, step: Step, fact: TransferFinished) -> None:
+        """Check that a node has persisted every record that its source had all along."""
+        source = self._world.hosts[fact.source].disk
+        offered = self._partitions[step.host.disk][fact.partition].offered.pop(source, {})
+        for key, versions in offered.items():
+            kept = source.latest(fact.partition, key).context
+            might_be_lost = self._history.faults.lost_since(fact.source, 0, key)
+            if context_covers(kept, versions.context) and not might_be_lost:
+                self._require(
+                    self._history.disks.has_stored(step.name, key, versions),
+                    "transfer-misses-record",
+                    f"{step.name} ends its transfer from {fact.source} without {key.decode()}",
+                )
+
+    def _on_filled(self, step: Step, fact: PartitionFilled) -> None:
+        node, partition = step.host.node, self._partitions[step.host.disk][fact.partition]
+        partition.is_complete = partition.was_ever_complete = True
+        ring = node.placement.ring
+        needed = max(1, ring.replicas - node.config.data.write_quorum + 1)
+        candidates = {*ring.owners[fact.partition], *node.members.peers(ALIVE)} - {step.name}
+        self._require(
+            sum(partition.sources.values()) >= needed or candidates <= partition.sources.keys(),
+            "transfer-ends-early",
+            f"{step.name} finishes partition {fact.partition} with these sources, of which the true "
+            f"ones are complete: {partition.sources}",
+        )
+
+    # --- misplaced copies ----------------------------------------------------------------------
+
+    def _on_drop(self, step: Step, drop: DropRecord) -> None:
+        """Check that a node deletes a record only without a hint, and after every owner has stored it."""
+        disk, placement, key = step.host.disk, step.host.node.placement, drop.key
+        self._require(
+            not any(hint_key == key for _, _, hint_key, _ in disk.hints()),
+            "hinted-record-dropped",
+            f"{step.name} deletes {key.decode()}, although it has a hint for that key",
+        )
+        record = disk.latest(drop.partition, key)
+        owners = placement.ring.owners[drop.partition]
+        lacking = [name for name in owners if not self._history.disks.has_stored(name, key, record)]
+        self._require(
+            not lacking,
+            "copy-dropped-early",
+            f"{step.name} deletes its copy of {key.decode()}, which the owners {lacking} lack",
+        )

@@ -1,0 +1,104 @@
+"""The steps and faults of a history as text."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from cluster.config import SECOND
+from cluster.effects import Emit, Halt, Persist, PutMeta, Reply, Send
+from cluster.facts import MasterChosen, MemberChanged, RingChanged
+from cluster.inputs import RequestReceived, TimerFired
+from cluster.sim.simulator import START
+from cluster.values.versions import Record, Versions
+from tests.search.history import History
+from tests.search.steps import Step
+
+_OMITTED_FIELDS = frozenset(
+    {"voters", "origin", "commits", "enrolled", "content_type", "per_key_recovery", "write_id"}
+)
+_TYPES_WITHOUT_FIELDS = frozenset({"PushPull", "Booted", "TreeRoots", "TreeLeaves", "Ping", "Ack"})
+ITEMS_MAX = 6
+
+
+class Trace:
+    """Records a history that hasn't started yet."""
+
+    def __init__(self, history: History) -> None:
+        self._history = history
+        self._steps: list[tuple[int, str]] = []
+        history.world.step_watchers.append(self._on_step)
+
+    def _on_step(self, step: Step) -> None:
+        results = [text for effect in step.effects if (text := _describe_effect(effect))]
+        if results:
+            cause = _describe(step.cause) + (f" from {step.sender}" if step.sender else "")
+            line = f"{step.name}: {cause} => {'; '.join(results)}"
+            self._steps.append((self._history.world.now, line))
+
+    def format(self, steps_max: int | None = None) -> str:
+        """Return all faults and the last `steps_max` steps, in the order of time."""
+        steps = self._steps if steps_max is None else self._steps[-steps_max:]
+        faults = [(at, f"*** {text}") for at, text in self._history.nemesis.log]
+        rows = sorted(steps + faults, key=lambda row: row[0])
+        return "\n".join(f"{(at - START) / SECOND:8.4f} {text}" for at, text in rows)
+
+
+def _describe_effect(effect: object) -> str:
+    match effect:
+        case Send() if effect.channel != "datagram":
+            return f"{_describe(effect.packet.body)} to {effect.to}"
+        case Persist():
+            return "; ".join(map(_describe, effect.writes))
+        case Reply():
+            return f"reply {_describe(effect.response)}"
+        case Halt():
+            return f"exit ({effect.kind})"
+        case Emit():
+            return _describe_fact(effect.fact.payload)
+    return ""
+
+
+def _describe_fact(payload: object) -> str:
+    match payload:
+        case MemberChanged():
+            return f"{payload.claim.name} is {payload.claim.state.name.lower()}"
+        case RingChanged():
+            return f"the ring is {' '.join(payload.ring.members)}"
+        case MasterChosen():
+            return f"the master is {payload.master or 'unknown'}"
+    return ""
+
+
+def _describe(value: Any) -> str:
+    match value:
+        case Versions():
+            siblings = (
+                f"{_describe(s.value) if s.value else 'deleted'}@{s.actor}:{s.counter}"
+                for s in value.siblings
+            )
+            return f"<{' '.join(siblings)}>"
+        case Record():
+            return _describe(value.versions)
+        case RequestReceived():
+            return _describe(value.request)
+        case TimerFired():
+            return f"timer {value.timer[0]}"
+        case PutMeta():
+            return f"PutMeta({value.name})"
+        case bytes():
+            return repr(value[:12])[2:-1]
+        case tuple():
+            return f"[{' '.join(map(_describe, value[:ITEMS_MAX]))}]"
+    return _describe_struct(value) if hasattr(value, "__struct_fields__") else str(value)[:60]
+
+
+def _describe_struct(value: Any) -> str:
+    name = type(value).__name__
+    if name in _TYPES_WITHOUT_FIELDS:
+        return name
+    fields = []
+    for field in value.__struct_fields__:
+        content = getattr(value, field)
+        if content and field not in _OMITTED_FIELDS:
+            fields.append(field if content is True else f"{field}={_describe(content)}")
+    return f"{name}({' '.join(fields)})"
