@@ -155,6 +155,9 @@ class Transfers:
             return  # The node copies its master. A transfer would merge the writes of two terms.
         self.unproven.update(unverified_partitions)
         self.source.restore_complete_partitions(complete_partitions)
+        if self._members.started_to_join and not self.source.complete:
+            # With a ring from before it joined, the node would finish without querying any source.
+            self._alone = self._placement.is_only_member()
         blob = self._records.meta("cancelled")
         if blob:
             self._cancelled = set(msgspec.msgpack.decode(blob, type=tuple[int, ...]))
