@@ -6,7 +6,7 @@ from collections import defaultdict
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from cluster.effects import DropRecord
+from cluster.effects import DropRecord, Emit
 from cluster.facts import (
     DrainProgressed,
     PartitionFilled,
@@ -76,13 +76,13 @@ class TransferRules:
         node, disk = step.host.node, step.host.disk
         if has_left(step.host):
             self._partitions.pop(disk, None)
+        facts = (effect.fact.payload for effect in step.effects if type(effect) is Emit)
+        queued = {p for fact in facts if type(fact) is TransfersQueued for p in fact.partitions}
         for number in range(self._history.options.partitions):
             partition = self._partitions[disk][number]
             partition.was_ever_complete |= not booted.seeds
             partition.successors = set()
-            partition.is_complete = (
-                node.placement.owns(number) and number not in node.transfers.receiving
-            )
+            partition.is_complete = node.placement.owns(number) and number not in queued
             self._require(
                 partition.was_ever_complete or not partition.is_complete,
                 "incomplete-replica-counts",
@@ -159,8 +159,9 @@ class TransferRules:
         ring = node.placement.ring
         needed = max(1, ring.replicas - node.config.data.write_quorum + 1)
         candidates = {*ring.owners[fact.partition], *node.members.peers(ALIVE)} - {step.name}
+        has_asked_all = candidates <= partition.sources.keys() and len(node.members.claims) > 1
         self._require(
-            sum(partition.sources.values()) >= needed or candidates <= partition.sources.keys(),
+            sum(partition.sources.values()) >= needed or has_asked_all,
             "transfer-ends-early",
             f"{step.name} finishes partition {fact.partition} with these sources, of which the true "
             f"ones are complete: {partition.sources}",
