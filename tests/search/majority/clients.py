@@ -14,14 +14,14 @@ from tests.search.world import SearchWorld
 
 
 class FewKeyClients(KeyClients):
-    """Clients that read, write and delete one to three keys. Depending on the seed, they use
+    """Clients that read, write and delete one to four keys. Depending on the seed, they use
     conditions, or repeat their writes as the public client does.
     """
 
     def __init__(self, world: SearchWorld, names: list[str], unit_us: int) -> None:
         super().__init__(world, names, CLIENT_TIMEOUT_US)
         rng = self._rng = world.random.stream("clients")
-        self.keys = [f"k{number}".encode() for number in range(rng.randint(1, 3))]
+        self.keys = [f"k{number}".encode() for number in range(rng.randint(1, 4))]
         self._think_us = int(rng.choice((0.3, 1, 2)) * unit_us)
         self._read_share = rng.choice((0.2, 0.5, 0.7))
         self._delete_share = rng.choice((0, 0.1, 0.4))

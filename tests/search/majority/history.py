@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from functools import partial
 from random import Random
 
 from msgspec.structs import replace
 
 from cluster.config import MS, SECOND, Config
 from cluster.effects import DiskWrite, HaltKind
+from cluster.facts import TermBegan
 from cluster.sim.cluster import SimulatedCluster
 from cluster.sim.faults import node_names
 from cluster.sim.invariants.durability import UniqueDotInvariant
@@ -21,6 +23,7 @@ from tests.search.majority.disks import DiskChecks, vote_states_in
 from tests.search.majority.master_rules import MasterRules
 from tests.search.majority.voter_rules import VoterRules
 from tests.search.nemesis import Nemesis, Plan
+from tests.search.steps import Step
 from tests.search.world import SearchWorld
 
 ELECTION_TIMEOUT_US = 150 * MS
@@ -102,20 +105,26 @@ class MajorityHistory(History):
         self.disks = DiskChecks(self)
         self.masters = MasterRules(self)
         self.promises = VoterRules(self)
-        probes = {self.clients.request: 0.4, self.list_keys: 0.05}
+        self.world.on_effect[TermBegan].append(self._list_keys_of_new_master)
+        probes = {self.clients.request: 0.4, self.list_keys: 0.03}
         weights = self.faults.weights()
         self.nemesis = Nemesis(self.world, plan, nodes, weights, probes, ELECTION_TIMEOUT_US)
 
     def _draw_disks(self, rng: Random) -> None:
         """Make some disks small or slow for the whole history."""
-        are_small, are_slow = rng.random() < 0.25, rng.random() < 0.4
+        are_small, are_slow = rng.random() < 0.3, rng.random() < 0.4
         for name in self.voters:
             disk = self.world.host(name).disk
             if are_small:
-                disk.capacity = rng.randint(1, len(self.clients.keys))
+                disk.capacity = rng.randint(1, max(1, len(self.clients.keys) - 1))
             if are_slow and rng.random() < 0.5:
                 slowest_us = ELECTION_TIMEOUT_US // rng.choice((3, 10))
                 disk.sync_us = (ELECTION_TIMEOUT_US // 30, slowest_us)
+
+    def _list_keys_of_new_master(self, step: Step, _fact: TermBegan) -> None:
+        """List the keys if the master might serve under rule 6, which random lists seldom hit."""
+        if any(host.disk.has_rejected for host in self.world.hosts.values()):
+            self.world.after(0, partial(self.list_keys, step.name, Random(self.world.now)))
 
     def is_ready(self, cluster: SimulatedCluster) -> bool:
         return self._has_faults_while_founding or cluster.has_one_master()

@@ -22,6 +22,7 @@ from cluster.sim.options import SimOptions, options_from_seed
 from tests.search.history import History, ListCheck
 from tests.search.masterless.clients import DeletingClients
 from tests.search.masterless.disks import DiskChecks
+from tests.search.masterless.member_rules import MemberRules
 from tests.search.masterless.operator import Operator
 from tests.search.masterless.reaping_rules import ReapingRules
 from tests.search.masterless.replica_rules import ReplicaRules
@@ -57,8 +58,9 @@ class MasterlessHistory(History):
         self.transfers = TransferRules(self)
         ReplicaRules(self)
         ReapingRules(self)
+        MemberRules(self)
         self.world.on_effect[Reply].append(self._on_reply)
-        probes = {self.clients.request: 0.15, self.list_keys: 0.02}
+        probes = {self.clients.request: 0.1, self.list_keys: 0.02}
         self.nemesis = Nemesis(self.world, plan, nodes, self.faults.weights(), probes, UNIT_US)
 
     def is_ready(self, cluster: SimulatedCluster) -> bool:
@@ -109,10 +111,10 @@ def _draw_options(seed: int, rng: Random) -> SimOptions:
         hint_batch=rng.choice((1, 64)),
         page_bytes=rng.choice((1, 262_144)),
         clients=2,
-        keys=rng.choice((2, 4, 6)),
+        keys=rng.choice((1, 2, 4)),
         counters=1,
         sets=2,
-        think_us=rng.choice((100, 300, 800)) * MS,
+        think_us=rng.choice((150, 400, 1_000)) * MS,
     )
 
 
@@ -134,8 +136,8 @@ def _draw_config(options: SimOptions, rng: Random) -> Config:
     )
     reap = replace(
         config.reap,
-        tombstone_grace_us=rng.choice((500, 1_000, 30_000)) * MS,
-        period_us=300 * MS,
+        tombstone_grace_us=rng.choice((400, 400, 1_000, 30_000)) * MS,
+        period_us=150 * MS,
         round_timeout_us=SECOND,
     )
     repair = replace(

@@ -15,8 +15,8 @@ from cluster.sim.faults import TimedFault
 from cluster.sim.invariants.base import InvariantBrokenError
 from cluster.sim.network import Link
 from cluster.values.faults import FaultKind
-from cluster.values.members import Claim
 from tests.search.faults import Fault, Faults, Injection, Target
+from tests.search.masterless.member_rules import is_voucher
 from tests.search.world import SearchWorld
 
 FORGET_PERIOD_US = 200 * MS
@@ -167,9 +167,9 @@ class Operator(Faults):
             if forgotten.members.is_alive(name) and not _has_forgotten(peer, forgotten)
         ]
         claims = forgetter.members.claims
-        if not any(peer.name in claims and _is_voucher(claims[peer.name], peer) for peer in side):
+        if not any(is_voucher(claims.get(peer.name), peer.members.own_claim) for peer in side):
             raise InvariantBrokenError(
-                "forgotten-node-serves",
+                "forgotten-node-never-exits",
                 f"{forgetter.name} has forgotten {forgotten.name}, which still runs although it "
                 "has restarted and no peer vouches for it",
             )
@@ -180,10 +180,3 @@ def _has_forgotten(node: Node, other: Node) -> bool:
     claim = node.members.claims.get(other.name)
     is_forgotten = claim is not None and claim.is_forcibly_removed
     return is_forgotten and other.members.own_claim.disk < claim.disk
-
-
-def _is_voucher(listed: Claim, node: Node) -> bool:
-    """Return whether the forgetting side's record of a node shows that the node was never lost."""
-    if listed.is_forcibly_removed:
-        return listed.epoch == node.epoch
-    return listed.disk == node.members.own_claim.disk

@@ -84,7 +84,9 @@ class TransferRules:
             partition.successors = set()
             partition.is_complete = node.placement.owns(number) and number not in queued
             self._require(
-                partition.was_ever_complete or not partition.is_complete,
+                partition.was_ever_complete
+                or not partition.is_complete
+                or self._history.has_wrong_options(step),
                 "incomplete-replica-counts",
                 f"{step.name} starts as a complete owner of partition {number}, but never was one",
             )
