@@ -113,10 +113,11 @@ class MajorityHistory(History):
     def _draw_disks(self, rng: Random) -> None:
         """Make some disks small or slow for the whole history."""
         are_small, are_slow = rng.random() < 0.3, rng.random() < 0.4
+        usual_capacity = rng.randint(1, max(1, len(self.clients.keys) - 1))
         for name in self.voters:
             disk = self.world.host(name).disk
             if are_small:
-                disk.capacity = rng.randint(1, max(1, len(self.clients.keys) - 1))
+                disk.capacity = max(0, usual_capacity + rng.choice((0, 0, 0, -1, -2, 1)))
             if are_slow and rng.random() < 0.5:
                 slowest_us = ELECTION_TIMEOUT_US // rng.choice((3, 10))
                 disk.sync_us = (ELECTION_TIMEOUT_US // 30, slowest_us)

@@ -47,7 +47,7 @@ class MasterlessHistory(History):
         options = _draw_options(plan.seed, rng)
         super().__init__(plan, ignored, options, _draw_config(options, rng))
         victims = [rng.choice(node_names(options.nodes))]
-        self.faults = Operator(self.world, victims, is_reckless=rng.random() < 0.12)
+        self.faults = Operator(self.world, victims, is_reckless=rng.random() < 0.1)
         self.faults.on_data_loss = self._on_data_loss
         nodes = self.faults.expected
         self.clients = DeletingClients(self.world, options, nodes)

@@ -11,7 +11,6 @@ from cluster.config import MS, SECOND, ArchitectureConfig
 from cluster.inputs import DrainCommand, ForgetCommand
 from cluster.node import Node
 from cluster.sim.disk import Disk
-from cluster.sim.faults import TimedFault
 from cluster.sim.invariants.base import InvariantBrokenError
 from cluster.sim.network import Link
 from cluster.values.faults import FaultKind
@@ -21,6 +20,7 @@ from tests.search.world import SearchWorld
 
 FORGET_PERIOD_US = 200 * MS
 """Time between two attempts to forget nodes, which fail while those nodes seem to be alive."""
+FORGET_ATTEMPTS = 12
 CONTACT_US = 8 * SECOND
 """Time after the last fault within which a forgotten node must have reached the cluster."""
 
@@ -30,6 +30,7 @@ class Operator(Faults):
         """A reckless operator forgets any nodes, and so can exceed the guarantees."""
         super().__init__(world, victims)
         self._is_reckless = is_reckless
+        self._is_forgetting = False
         self._draining: list[str] = []
         self.forgotten: set[str] = set()
         """The nodes that any `forget` has named."""
@@ -96,16 +97,15 @@ class Operator(Faults):
 
     # --- forgetting ----------------------------------------------------------------------------
 
-    def forget_lost_nodes(self, target: Target) -> Injection:
+    def forget_lost_nodes(self, target: Target) -> Injection | None:
         """Kill nodes and forget them. They return together, sometimes before their links work."""
         rng, lost = target.rng, self._victims
+        if self._is_forgetting:
+            return None
         if self._is_reckless:
             lost = rng.sample(self.expected, rng.randrange(1, len(self.expected)))
         survivor = rng.choice([name for name in self.expected if name not in lost])
-        kills = [self._episode("kill", name) for name in lost]
-        for kill in kills:
-            self._inject_after_step(kill)
-        self._world.after(0, partial(self._forget, lost, survivor, kills[0]))
+        kills = [self._inject_after_step(self._episode("kill", name)) for name in lost]
         unreachable_us = rng.choice((0, rng.randint(1, 4 * SECOND)))
 
         def bring_back() -> None:
@@ -113,31 +113,49 @@ class Operator(Faults):
                 split = self._episode("partition", lost[0], lost[1:])
                 self.inject(replace(split, duration_us=unreachable_us))
             for kill in kills:
-                self.try_heal_fault(kill.number)
+                kill.end()
 
-        return Injection(f"{' '.join(lost)} at {survivor}", bring_back)
+        return self._begin_forgetting(lost, survivor, target.duration_us // 2, bring_back)
 
-    def forget_running_nodes(self, target: Target) -> Injection:
+    def forget_running_nodes(self, target: Target) -> Injection | None:
         """Isolate a node, and forget some of the others there."""
+        if self._is_forgetting:
+            return None
         others = self._others(target.node)
         names = target.rng.sample(others, target.rng.randint(1, len(others)))
-        split = self._episode("partition", target.node)
-        self._world.after(0, partial(self._forget, names, target.node, split))
-        return self._inject_now(split)._replace(subject=f"{' '.join(names)} at {target.node}")
+        split = self._inject_now(self._episode("partition", target.node))
+        return self._begin_forgetting(names, target.node, target.duration_us // 2, split.end)
 
-    def _forget(self, names: list[str], recipient: str, during: TimedFault) -> None:
-        """Send `forget` until it succeeds or the fault ends."""
-        if during.number not in self._active or not self._world.host(recipient).running:
-            return
-        members = self._world.host(recipient).node.members
-        if any(map(members.format_forget_error, names)):
-            self._world.after(FORGET_PERIOD_US, partial(self._forget, names, recipient, during))
-            return
-        self.forgotten.update(names)
+    def _begin_forgetting(
+        self, names: list[str], recipient: str, pause_us: int, end_fault: Callable[[], object]
+    ) -> Injection:
+        """Repeat `forget` until it succeeds or the operator gives up, and end the fault after a pause."""
+        world = self._world
+
+        def attempt(remaining: int) -> None:
+            if self._finished or self._try_forget(names, recipient) or not remaining:
+                world.after(pause_us, finish)
+            else:
+                world.after(FORGET_PERIOD_US, partial(attempt, remaining - 1))
+
+        def finish() -> None:
+            self._is_forgetting = False
+            end_fault()
+
+        self._is_forgetting = True
+        world.after(FORGET_PERIOD_US, partial(attempt, FORGET_ATTEMPTS))
+        return Injection(f"{' '.join(names)} at {recipient}")
+
+    def _try_forget(self, names: list[str], recipient: str) -> bool:
+        host = self._world.host(recipient)
+        if not host.running or any(map(host.node.members.format_forget_error, names)):
+            return False
         for name in names:
+            self.forgotten.add(name)
             self.forgotten_disks.add(self._world.host(name).disk)
             self._record_data_loss(name, "forget")
         self._world.ask(recipient, ForgetCommand(tuple(names)), lambda _response: None)
+        return True
 
     def _running_nodes(self) -> dict[str, Node]:
         return {name: node for name in self.expected if (node := self._world.host(name).node)}
@@ -153,7 +171,8 @@ class Operator(Faults):
         for name, node in nodes.items():
             ignoring = [other for other in nodes.values() if _has_forgotten(node, other)]
             for other in ignoring:
-                self._check_may_ignore(node, other)
+                if not _has_forgotten(other, node):  # Otherwise, they never contact each other.
+                    self._check_may_ignore(node, other)
             if ignoring:
                 minority.append(name)
         if minority:
