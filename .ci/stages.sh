@@ -8,6 +8,7 @@ steps=(
     "servers environment clone javascript lock"
     "oldest"
     "slow"
+    "search"
     "smoke"
 )
 
@@ -28,6 +29,7 @@ stage_clone() { .ci/test-python --install-in "$results/clone" "${oldest_python[@
 stage_oldest() { quick_tests --installed-in "$results/clone" "${oldest_python[@]}"; }
 
 stage_slow() { run_tests "slow and not long and not real and not sweep"; }
+stage_search() { search_faults 1 500 300; }
 stage_smoke() { run_tests "smoke and not sweep"; }
 
 # tests/policy/outcomes.py restricts the reruns to set-up errors, and defines --allow-skips.
@@ -45,6 +47,18 @@ install_environment() {
 # need a server may be skipped there, because the stages `smoke` and `real` run them.
 quick_tests() {
     .ci/test-python "$@" "${strict[@]}" --allow-skips=real "${pytest_arguments[@]}"
+}
+
+# search_faults FIRST MAJORITY MASTERLESS: searches these numbers of seeds, with one process for each
+# architecture.
+search_faults() {
+    install_environment || return
+    local status=0 majority
+    .venv/bin/python -m tests.search majority --first "$1" --seeds "$2" &
+    majority=$!
+    .venv/bin/python -m tests.search masterless --first "$1" --seeds "$3" || status=1
+    wait "$majority" || status=1
+    return "$status"
 }
 
 # run_tests MARKS [PYTEST ARGS...]: runs the tests with these marks, with one worker per core.

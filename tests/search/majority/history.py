@@ -9,13 +9,14 @@ from msgspec.structs import replace
 
 from cluster.config import MS, SECOND, Config
 from cluster.effects import DiskWrite, HaltKind
-from cluster.facts import TermBegan
+from cluster.messages import Heartbeat
 from cluster.sim.cluster import SimulatedCluster
 from cluster.sim.faults import node_names
 from cluster.sim.invariants.durability import UniqueDotInvariant
 from cluster.sim.invariants.majority import MAJORITY_INVARIANTS
 from cluster.sim.options import SimOptions, options_from_seed
 from cluster.sim.simulator import Host
+from cluster.values.members import NodeId
 from tests.search.faults import Fault, Faults, Injection, Target
 from tests.search.history import History, ListCheck
 from tests.search.majority.clients import FewKeyClients
@@ -105,7 +106,7 @@ class MajorityHistory(History):
         self.disks = DiskChecks(self)
         self.masters = MasterRules(self)
         self.promises = VoterRules(self)
-        self.world.on_effect[TermBegan].append(self._list_keys_of_new_master)
+        self.world.on_send[Heartbeat].append(self._list_keys_of_full_master)
         probes = {self.clients.request: 0.4, self.list_keys: 0.03}
         weights = self.faults.weights()
         self.nemesis = Nemesis(self.world, plan, nodes, weights, probes, ELECTION_TIMEOUT_US)
@@ -114,18 +115,24 @@ class MajorityHistory(History):
         """Make some disks small or slow for the whole history."""
         are_small, are_slow = rng.random() < 0.3, rng.random() < 0.4
         usual_capacity = rng.randint(1, max(1, len(self.clients.keys) - 1))
+        unusual = rng.choice(self.voters)
         for name in self.voters:
             disk = self.world.host(name).disk
-            if are_small:
-                disk.capacity = max(0, usual_capacity + rng.choice((0, 0, 0, -1, -2, 1)))
+            if are_small:  # One disk fills before or after the others.
+                capacities = (0, usual_capacity - 1, usual_capacity + 1)
+                disk.capacity = rng.choice(capacities) if name == unusual else usual_capacity
             if are_slow and rng.random() < 0.5:
                 slowest_us = ELECTION_TIMEOUT_US // rng.choice((3, 10))
                 disk.sync_us = (ELECTION_TIMEOUT_US // 30, slowest_us)
 
-    def _list_keys_of_new_master(self, step: Step, _fact: TermBegan) -> None:
-        """List the keys if the master might serve under rule 6, which random lists seldom hit."""
-        if any(host.disk.has_rejected for host in self.world.hosts.values()):
-            self.world.after(0, partial(self.list_keys, step.name, Random(self.world.now)))
+    def _list_keys_of_full_master(self, step: Step, _to: NodeId, heartbeat: Heartbeat) -> None:
+        """List the keys if a master serves without its recovered data on disk (rule 6)."""
+        if not heartbeat.serves or not step.host.disk.has_rejected:
+            return
+        for key, stamp in self.masters.stamps_through(heartbeat.term, 0).items():
+            if not self.disks.has_stored(step.name, key, stamp):
+                self.world.after(0, partial(self.list_keys, step.name, Random(self.world.now)))
+                return
 
     def is_ready(self, cluster: SimulatedCluster) -> bool:
         return self._has_faults_while_founding or cluster.has_one_master()
