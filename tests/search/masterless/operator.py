@@ -171,7 +171,8 @@ class Operator(Faults):
         for name, node in nodes.items():
             ignoring = [other for other in nodes.values() if _has_forgotten(node, other)]
             for other in ignoring:
-                if not _has_forgotten(other, node):  # Otherwise, they never contact each other.
+                claim = other.members.claims.get(name)
+                if claim is None or not claim.is_forcibly_removed:  # Otherwise, they never meet.
                     self._check_may_ignore(node, other)
             if ignoring:
                 minority.append(name)
