@@ -37,10 +37,10 @@ from tui.dashboard.heap import configure_gc
 from tui.draw.cluster_diagram import Arrow, ClusterDiagram
 from tui.draw.themes import AppearanceOptions
 from tui.explain.followed import followed_copies
+from tui.explain.pictured_story import pictured_story
 from tui.names import TABS_BY_NAME, Action
 from tui.offers.model import Offer
 from tui.scene import Scene, WalkStop, can_walk
-from tui.screens.overview.pictured_story import pictured_story
 from tui.screens.panels.cluster_picture.summary import NAMED_PARTITIONS_MAX
 from tui.screens.recovery.walk_panel import stop_title
 from tui.sources.simulated import SimSource

@@ -1,4 +1,5 @@
-"""Chooses the picture and the caption that explain a moment. The screens only paint the choice.
+"""Chooses the picture and the caption that explain a moment. The screens fit the choice into
+their space, and paint it.
 
 From an episode to a picture
 ----------------------------
@@ -7,6 +8,8 @@ From an episode to a picture
 2. `stages` selects the incident, and lists its stages.
 3. `pictures` derives a `StagePicture` and its caption from the episode, for each stage.
 4. `chapters` combines neighbouring stages, and keeps each chapter until its caption can have been read.
+5. `chapter_story` takes one example from each stage of a chapter.
+6. `pictured_story` chooses between that chapter and a traced request.
 
 Other modules
 -------------
@@ -17,7 +20,7 @@ Other modules
 - `ring_state`, `forecast` and `claims` decide what is said about the ring, the next events and the
   measured results.
 - `lasting`, `background` and `expected` decide what is too brief or too ordinary to mention.
-- `path_pictures` names the pictures that the demo's path waits for.
+- `path_pictures` names the pictures of the demo's path in a frame, so that the tests can find them.
 
 Invariants
 ----------

@@ -21,9 +21,9 @@ from tui.dashboard.options import DEFAULT_OPTIONS
 from tui.draw.frame import Frame
 from tui.draw.themes import initial_appearance
 from tui.explain.followed import followed_copies
+from tui.explain.pictured_story import pictured_story
 from tui.keys import BOUND
 from tui.scene import Scene
-from tui.screens.overview.pictured_story import pictured_story
 from tui.screens.recovery.stage_selection import STAGE_TARGET
 from tui.status.health.cluster_state import cluster_state
 

@@ -14,11 +14,11 @@ from tests.tui.screens.overview.layout_checks import Drawing
 from tests.tui.screens.overview.simulated import SimulatedCluster
 from tui.explain.chapters import current_chapter
 from tui.explain.followed import followed_copies
+from tui.explain.pictured_story import PicturedStory, pictured_story
 from tui.explain.pictures import stage_picture
 from tui.explain.write_steps import Step
 from tui.fold.fold import fold
 from tui.scene import Scene
-from tui.screens.overview.pictured_story import PicturedStory, pictured_story
 from tui.screens.overview.screen import paint
 
 FRAME_US = 500 * MS

@@ -25,11 +25,11 @@ from tui.explain.caption.moment import Caption
 from tui.explain.chapters import current_chapter
 from tui.explain.followed import followed_copies
 from tui.explain.meaning import Meaning
+from tui.explain.pictured_story import pictured_story
 from tui.explain.pictures import join_or_drain_picture, stage_picture
 from tui.explain.pictures.model import StagePicture
 from tui.explain.write_steps import Link, Step, shorter_forms
 from tui.scene import Scene
-from tui.screens.overview.pictured_story import pictured_story
 from tui.status.details.incident_stages import incident_stages
 from tui.status.details.key_copies import snapshot_copies
 from tui.status.details.short_values import shortened

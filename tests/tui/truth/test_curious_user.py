@@ -11,8 +11,8 @@ from cluster.config import SECOND
 from cluster.store.ring import partition_of
 from tests.tui.truth.curious_user import SPLIT, CuriousUser
 from tui.explain.followed import followed_copies
+from tui.explain.pictured_story import pictured_story
 from tui.scene import Scene
-from tui.screens.overview.pictured_story import pictured_story
 from tui.screens.registry import paint_screen
 
 SETTLED_US = 25 * SECOND

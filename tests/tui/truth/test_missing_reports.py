@@ -12,8 +12,8 @@ from tests.tui.truth.delivery import Delivery, StreamedCluster
 from tests.tui.truth.late_observer import LateObserver, Schedule
 from tests.tui.truth.picture_checks import Mark, marks_of
 from tui.explain.followed import followed_copies
+from tui.explain.pictured_story import pictured_story
 from tui.explain.pictures import stage_picture
-from tui.screens.overview.pictured_story import pictured_story
 from tui.status.state.incident_accounts import incident_accounts
 from tui.view.model import ClusterView
 

@@ -16,9 +16,9 @@ from tui.explain.caption import explain_moment
 from tui.explain.claims import check_guarantees
 from tui.explain.followed import followed_copies
 from tui.explain.forecast import upcoming_events
+from tui.explain.pictured_story import pictured_story
 from tui.explain.pictures import stage_picture
 from tui.explain.pictures.model import StagePicture
-from tui.screens.overview.pictured_story import pictured_story
 from tui.screens.overview.screen import paint
 from tui.status.stories.story import operation_result
 

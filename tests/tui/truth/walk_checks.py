@@ -23,10 +23,11 @@ from tui.draw.themes import initial_appearance
 from tui.explain.caption.moment import Caption
 from tui.explain.followed import followed_copies
 from tui.explain.meaning import Meaning
+from tui.explain.pictured_story import pictured_story
 from tui.explain.write_steps import Step
 from tui.scene import Scene
 from tui.screens.overview.columns import lay_out_columns
-from tui.screens.overview.pictured_story import pictured_story
+from tui.screens.overview.story_rows import story_rows
 from tui.status.details.key_copies import NodeCopy
 
 REPAIRS = ("followed hint", "followed copy", "followed repair")
@@ -52,7 +53,7 @@ def drawn_stop(scene: Scene, rows: int = 11) -> Stop:
     copies = followed_copies(scene)
     story = pictured_story(scene, copies)
     layout = lay_out_columns(scene, Box(0, 0, 80, 24), (), has_clients=True)
-    return Stop(story.steps_for(layout, rows), story.caption, copies.nodes)
+    return Stop(story_rows(story, layout, rows), story.caption, copies.nodes)
 
 
 class DashboardRun(WiretappedRun):

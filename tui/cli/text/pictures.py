@@ -11,6 +11,7 @@ from tui.draw.panel import Box
 from tui.explain.caption import explain_moment
 from tui.explain.caption.moment import Caption
 from tui.explain.followed import followed_copies
+from tui.explain.pictured_story import PicturedStory, request_story
 from tui.explain.pictures.model import StagePicture
 from tui.explain.ring_state import highlighted_key_location, ring_state
 from tui.explain.write_steps import Step
@@ -21,7 +22,6 @@ from tui.screens.overview.columns import ColumnLayout, lay_out_columns
 from tui.screens.overview.columns_panel import involved_nodes, paint_walls
 from tui.screens.overview.figures import figure_rows, paint_figures
 from tui.screens.overview.lifelines import paint_lifelines, paint_steps
-from tui.screens.overview.pictured_story import PicturedStory, request_story
 from tui.screens.overview.stage_panel import cards_of, timed_rows
 from tui.screens.overview.step_rows import OPERATION_ROWS, fitted
 from tui.screens.panels.slice_table import paint_slice_table

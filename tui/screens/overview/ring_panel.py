@@ -11,9 +11,9 @@ from typing import Final
 from tui.draw.frame import Frame, StyledText
 from tui.draw.panel import Box, paste_with_click_targets
 from tui.draw.ring_band import RingGeometry, draw_ring
+from tui.explain.pictured_story import drawn_location
 from tui.explain.ring_state import highlighted_key_location, ring_state
 from tui.scene import Scene
-from tui.screens.overview.pictured_story import drawn_location
 from tui.screens.panels.cluster_picture.panel import paint_border, ring_disagreement_legend
 from tui.screens.panels.cluster_picture.summary import ClusterSummary, summarise_cluster
 from tui.screens.ring.band_legend import entry_lines, paint_legend_lines, short_entry

@@ -8,14 +8,15 @@ from typing import Final
 from cluster.analysis.incidents.model import StageName
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, first_fitting
+from tui.explain.chapter_story import offset_text, step_time
 from tui.explain.followed import followed_copies, highlighted_key
+from tui.explain.pictured_story import PicturedStory
 from tui.explain.pictures import stage_picture
 from tui.explain.pictures.model import StagePicture
 from tui.explain.write_steps import Step
 from tui.scene import Scene
 from tui.screens.overview.caption import caption_lines, paint_caption
 from tui.screens.overview.cards import card_labels, paint_cards
-from tui.screens.overview.chapter_story import offset_text, step_time
 from tui.screens.overview.columns import ColumnLayout, lay_out_columns
 from tui.screens.overview.columns_panel import involved_nodes, paint_walls
 from tui.screens.overview.figures import paint_changes
@@ -26,8 +27,8 @@ from tui.screens.overview.pictured_nodes import (
     snapshot_nodes,
     unobserved_nodes,
 )
-from tui.screens.overview.pictured_story import PicturedStory
 from tui.screens.overview.step_rows import fitted, most_detailed, spread
+from tui.screens.overview.story_rows import rows_needed
 from tui.status.details.incident_stages import incident_stages
 from tui.status.details.key_copies import NO_COPIES, KeyCopies, snapshot_copies
 from tui.status.state.incident_accounts import IncidentAccount
@@ -86,7 +87,7 @@ def paint_stage_picture(
         card_rows, head_rows, figure = 0, 1, None
     rows = box.split_top(head_rows)[1]
     if figure is not None and story.has_client:  # The figure leaves no room for the client's name.
-        if rows.height > story.rows_needed(layout):
+        if rows.height > rows_needed(story, layout):
             rows = rows.split_top(1)[1]
         else:
             rows, figure = box.split_top(card_rows)[1], None

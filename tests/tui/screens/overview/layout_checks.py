@@ -9,9 +9,9 @@ from typing import Any, NamedTuple
 from unittest.mock import patch
 
 from tui.draw.frame import Frame
+from tui.explain.chapter_story import Section
 from tui.explain.write_steps import Step
 from tui.screens.overview import columns_panel, stage_panel
-from tui.screens.overview.chapter_story import Section
 from tui.screens.overview.columns import ColumnLayout
 from tui.screens.overview.lifelines import paint_steps
 from tui.status.stories.message_wording import ordinal

@@ -16,7 +16,7 @@ from tests.tui.truth.scenarios import ARCHITECTURES, COMMANDS
 from tui.explain.caption import explain_moment
 from tui.explain.caption.moment import Caption
 from tui.explain.followed import followed_copies
-from tui.screens.overview.pictured_story import pictured_story
+from tui.explain.pictured_story import pictured_story
 from tui.screens.overview.screen import paint
 from tui.terms import look_up
 

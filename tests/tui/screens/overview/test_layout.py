@@ -21,12 +21,12 @@ from tests.tui.truth.schedules import LONG_PREFIX, Schedule, ScheduleRun, draw_s
 from tui.draw.frame import Frame
 from tui.draw.panel import Box
 from tui.explain.followed import followed_copies, highlighted_key
+from tui.explain.pictured_story import pictured_story
 from tui.explain.pictures import stage_picture
 from tui.explain.ring_state import ring_state
 from tui.scene import Scene
 from tui.screens.chrome.layout import body_box
 from tui.screens.overview.columns_panel import paint_columns_panel
-from tui.screens.overview.pictured_story import pictured_story
 from tui.screens.overview.screen import arrange_panels
 from tui.screens.overview.stage_panel import paint_stage_picture
 from tui.status.details.incident_stages import incident_stages

@@ -20,11 +20,11 @@ from tests.tui.story import DEAD
 from tests.tui.truth.late_observer import LateObserver, Schedule
 from tests.tui.truth.owner_checks import panel_text
 from tui.explain.followed import followed_copies
+from tui.explain.pictured_story import PicturedStory, pictured_story
 from tui.explain.write_steps import is_counted_copy
 from tui.scene import Scene
 from tui.screens.events.stage_groups import without_other_incidents
 from tui.screens.overview.diagnosis_panel import paint_diagnosis_sheet
-from tui.screens.overview.pictured_story import PicturedStory, pictured_story
 from tui.screens.overview.screen import paint
 from tui.screens.overview.step_rows import BLANK
 from tui.screens.panels.event_list import merged_event_rows

@@ -15,9 +15,9 @@ from tests.tui.screens.overview.simulated import SimulatedCluster, card_regions
 from tests.tui.truth.scenarios import Scenario
 from tests.tui.truth.schedules import Schedule, ScheduleRun, draw_schedule
 from tui.explain.followed import followed_copies
+from tui.explain.pictured_story import pictured_story
 from tui.explain.ring_state import ring_state
 from tui.scene import Scene
-from tui.screens.overview.pictured_story import pictured_story
 from tui.screens.overview.screen import paint
 
 pytestmark = pytest.mark.slow

@@ -6,7 +6,6 @@ stage, and gives the remaining rows to the earlier stages.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from cluster.analysis.incidents.model import IncidentStage, StageName
@@ -21,9 +20,6 @@ from tui.explain.pictures.model import StagePicture, stage_of
 from tui.explain.stages import stage_titles
 from tui.explain.write_steps import Step
 from tui.scene import Scene
-from tui.screens.overview.columns import ColumnLayout
-from tui.screens.overview.step_labels import margin_width
-from tui.screens.overview.step_rows import BLANK, fitted, most_detailed, spread
 from tui.status.details.incident_stages import incident_stages
 from tui.status.state.incident_accounts import IncidentAccount
 from tui.status.state.masters import architecture_of
@@ -59,10 +55,7 @@ _WITHOUT_HINT: Final[dict[StageName, Slot]] = {
 _WHOLE: Final = Slot(5, 12)
 """The place of a chapter's only stage."""
 _REPAIR_BY_MASTER: Final = Slot(4, 6)
-_GAP_MAX: Final = 3
 _SIMULTANEOUS_US: Final = 50 * MS
-_NAMES_FROM: Final = 13
-"""Width of the gutter from which a stage's name has room beside its time, if the name is shorter."""
 _TITLES: Final[dict[ChapterKind, tuple[str, str]]] = {
     "detection": ("how the others found out about {node}", "how the nodes found out"),
     "failover": ("the failover from {node}", "the failover"),
@@ -211,82 +204,3 @@ def step_time(step: Step, began: int, *, is_short: bool = False) -> str:
     """Return a row's time since `began`, as "≥0.55 s" if some of its nodes acted later."""
     text = offset_text(step.at - began, is_short=is_short)
     return text.replace("+", "≥") if step.last_at - step.at > _SIMULTANEOUS_US else text
-
-
-def section_rows(layout: ColumnLayout, sections: Sequence[Section], rows: int) -> tuple[Step, ...]:
-    """Return at most `rows` rows. The place of a stage depends only on their number."""
-    if len(sections) > 1 and any(section.details for section in sections):
-        return _walk_rows(layout, [section for section in sections if section.steps], rows)
-    if len(sections) == 1:
-        steps = sections[0].steps
-        if sections[0].details:
-            steps = most_detailed(layout, sections[0].details, steps, rows)
-        drawn = list(spread(fitted(layout, steps, rows), rows))
-        top = drawn[:1].count(BLANK)
-        _add_margin(layout, drawn, top, sections[0], has_gaps=bool(top))
-        return tuple(drawn)
-    top, heights = _divide_rows(sections, rows)
-    drawn = [BLANK] * top
-    for section, height in zip(sections, heights, strict=True):
-        start = len(drawn)
-        drawn += fitted(layout, section.steps, min(height, section.slot.rows_max))
-        _add_margin(layout, drawn, start, section, has_gaps=bool(top))
-        drawn += [BLANK] * (start + height - len(drawn))
-    return tuple(drawn)
-
-
-def _walk_rows(layout: ColumnLayout, sections: Sequence[Section], rows: int) -> tuple[Step, ...]:
-    """Return the whole last stage, below the examples of as many earlier stages as fit."""
-    *earlier, current = sections
-    steps = most_detailed(layout, current.details, current.steps, rows)
-    parts = [(current, fitted(layout, steps, rows))]
-    free = rows - len(parts[0][1])
-    for section in reversed(earlier):
-        example = fitted(layout, section.steps, section.slot.rows_max)
-        if len(example) > free:
-            break
-        parts.insert(0, (section, example))
-        free -= len(example)
-    drawn: list[Step] = []
-    for index, (section, part) in enumerate(parts):
-        has_gap = len(parts) - index <= free
-        drawn += [BLANK, *part] if has_gap else part
-        _add_margin(layout, drawn, len(drawn) - len(part), section, has_gaps=has_gap)
-    return tuple(drawn)
-
-
-def _divide_rows(sections: Sequence[Section], rows: int) -> tuple[int, list[int]]:
-    """Return the number of blank rows at the top, and the rows of each section with its gap."""
-    by_rank = sorted(range(len(sections)), key=lambda index: sections[index].rank)
-    last, heights = len(sections) - 1, [0] * len(sections)
-    slots = [section.slot for section in sections]
-
-    def grow(targets: list[int]) -> None:
-        for index in by_rank:
-            heights[index] += max(0, min(targets[index] - heights[index], rows - sum(heights)))
-
-    grow([min(1, slot.rows_min) for slot in slots])
-    grow([slot.rows_min for slot in slots])
-    grow([1] * len(sections))
-    top = int(rows - sum(heights) >= len(sections))
-    rows -= top
-    grow([max(1, slot.rows_min) + (index < last) for index, slot in enumerate(slots)])
-    for gap in range(1, _GAP_MAX + 1):
-        grow([slot.rows_max + gap * (index < last) for index, slot in enumerate(slots)])
-    return top, heights
-
-
-def _add_margin(
-    layout: ColumnLayout, rows: list[Step], start: int, section: Section, *, has_gaps: bool
-) -> None:
-    """Give a stage's first row its time. The stage's name follows the time. In a narrow gutter, the
-    name takes the row above, if the picture has gaps between its stages.
-    """
-    if start >= len(rows) or not section.title:
-        return
-    margin = (section.time,)
-    if layout.gutter.width >= _NAMES_FROM > len(section.title):
-        margin = (f"{section.time} {section.title}".strip(), *margin)
-    elif has_gaps and rows[start - 1] is BLANK and len(section.title) <= margin_width(layout):
-        rows[start - 1] = Step(margin=(section.title,))
-    rows[start] = rows[start]._replace(margin=margin)

@@ -33,9 +33,7 @@ from tui.explain.ring_state import ring_state
 from tui.explain.write_steps import Step, has_client, most_important, steps_of
 from tui.recording.stage_moments import is_shown_in_progress
 from tui.scene import Scene, WalkStop
-from tui.screens.overview.chapter_story import Section, chapter_story, section_rows
-from tui.screens.overview.columns import ColumnLayout
-from tui.screens.overview.step_rows import condensed, fitted, spread
+from tui.explain.chapter_story import Section, chapter_story
 from tui.status.details.key_copies import KeyCopies
 from tui.status.state.holds import held_timers
 from tui.status.state.incident_accounts import IncidentAccount, unresolved_incidents
@@ -56,15 +54,10 @@ _OVERLAP_US: Final = 1_000_000
 """Time that a request can lose to a chapter, and still stay long enough to be read."""
 _REPORTED_US: Final = 400_000
 """Time that the nodes need to report a whole write, whose caption could change until then."""
-ROWS_MIN: Final = 5
-"""Rows that the steps of a usual write need when they are condensed."""
-_REQUEST_ROWS_MIN: Final = 3
-"""Rows of a request, its counted copies and its response, in a picture of several requests."""
 _UNCOUNTED_MAX: Final = 2
 """Largest number of an operation's uncounted nodes that need columns. A master writes to all nodes."""
 _STEPS: Final = IdentityCache[tuple[Step, ...]](8)
 _BOTH_SIDES: Final = IdentityCache[tuple[tuple[Step, ...], DrawnOperation | None]](2)
-_ROWS: Final = IdentityCache[tuple[Step, ...]](8)
 _QUIET: Final = IdentityCache[tuple[Section, ...]](4)
 _IN_TIME: Final = IdentityCache[tuple[Step, ...]](4)
 _TIMED_SECTIONS: Final = ("Silent", "Suspect", "Dead")
@@ -100,27 +93,6 @@ class PicturedStory(NamedTuple):
     def has_client(self) -> bool:
         return has_client(self.steps)
 
-    def rows_needed(self, layout: ColumnLayout) -> int:
-        """Return the number of rows in which the story loses nothing essential."""
-        if self.sections:
-            return max(ROWS_MIN, sum(section.slot.rows_min for section in self.sections))
-        if (requests := sum(map(_is_request, self.steps))) > 1:
-            return requests * _REQUEST_ROWS_MIN
-        shortest = _ROWS.get(
-            self.steps, layout[:3], lambda: condensed(layout, self.steps, ROWS_MIN)
-        )
-        return max(ROWS_MIN, len(shortest))
-
-    def steps_for(self, layout: ColumnLayout, rows: int) -> tuple[Step, ...]:
-        """Return the most detailed form of the story for a number of rows, with its blank rows."""
-
-        def arrange() -> tuple[Step, ...]:
-            if self.sections:
-                return section_rows(layout, self.sections, rows)
-            return spread(fitted(layout, self.steps, rows), rows)
-
-        return _ROWS.get(self.sections or self.steps, (layout[:3], rows), arrange)
-
 
 def quiet_story(story: PicturedStory) -> PicturedStory:
     """Return a story with only the detection's times, and without a coordinator's late copy."""
@@ -139,10 +111,6 @@ def quiet_story(story: PicturedStory) -> PicturedStory:
 
 def _is_late(step: Step) -> bool:
     return step.remark is not None and "also stored here" in step.remark.labels
-
-
-def _is_request(step: Step) -> bool:
-    return step.meaning is not None and step.meaning.kind == "request"
 
 
 def _nodes_of_operation(steps: tuple[Step, ...]) -> list[NodeId]:
@@ -386,19 +354,3 @@ def _titles(scene: Scene, trace: CausalTrace, *, is_followed: bool) -> tuple[str
     took = f" ({latency(result.took_us)})" if result and result.outcome == "ok" else ""
     slowed = ", slowed down" if scene.motion else ""
     return subject + took + slowed, short + took + slowed, short + slowed, short
-
-
-def highlighted_step(scene: Scene, story: PicturedStory) -> int | None:
-    """Return the index that the moving highlight has reached. It passes the last step, and pauses.
-    A chapter has no highlight, because its arrows appear when they happen.
-    """
-    simulated, focus = scene.simulated, scene.narration.focus if scene.narration else ()
-    if focus and "messages" not in focus:  # Motion would draw the eye away from the spotlight.
-        return None
-    if story.sections or not scene.motion or (simulated is not None and simulated.paused):
-        return None
-    elapsed_us = (scene.now - story.played_since) / (
-        simulated.speed if simulated is not None else 1.0
-    )
-    index = int(elapsed_us % PLAY_US // ROW_US)
-    return index if index < len(story.steps) else None
