@@ -133,7 +133,7 @@ def highlighted_step(scene: Scene, story: PicturedStory) -> int | None:
     """Return the index that the moving highlight has reached. It passes the last step, and pauses.
     A chapter has no highlight, because its arrows appear when they happen.
     """
-    simulated, focus = scene.simulated, scene.narration.focus if scene.narration else ()
+    simulated, focus = scene.simulated, scene.focus
     if focus and "messages" not in focus:  # Motion would draw the eye away from the spotlight.
         return None
     if story.sections or not scene.motion or (simulated is not None and simulated.paused):
