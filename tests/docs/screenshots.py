@@ -44,8 +44,8 @@ from tests.docs.talk_screenshots import talk_frames
 from tests.tui.export.readme_animation import PICTURE, readme_animation
 from tui.dashboard.key_operations import choose_coordinator
 from tui.dashboard.path.experiments import USUAL_TIMERS
+from tui.dashboard.path.narration import narrate
 from tui.dashboard.path.progress import Progress, Run
-from tui.dashboard.path.remarks import path_line
 from tui.dashboard.path.steps import next_step
 from tui.draw.frame import Frame
 from tui.export.files import render_animated_svg
@@ -203,9 +203,10 @@ class InspectedCluster(Tutorial):
 
 
 def with_path(scene: Scene, progress: Progress | None = None) -> Scene:
-    """Add the line of the demo's path."""
+    """Add the guide strip that stands above the full dashboard."""
     scene, progress = replace(scene, can_lose_hint=True), progress or Progress(has_writer=True)
-    return replace(scene, path=path_line(scene, next_step(scene, "home", progress), progress))
+    step = next_step(scene, "home", progress)
+    return replace(scene, narration=narrate(scene, "home", step, progress, is_guided=False))
 
 
 def waiting_hint_scene() -> Scene:

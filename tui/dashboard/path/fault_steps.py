@@ -8,10 +8,10 @@ from cluster.values.members import NodeId
 from tui.commands import PressKey
 from tui.dashboard.path.model import Step, press
 from tui.dashboard.path.situation import Situation, needed_repairs
+from tui.explain.pictured_story import offers_rewrite
 from tui.keys import has_cut_links, node_to_restart
 from tui.offers.faults import members_of
 from tui.scene import Scene
-from tui.screens.overview.pictured_story import offers_rewrite
 from tui.status.state.assessment import assess
 from tui.status.state.incident_accounts import unresolved_incidents
 

@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from tui.draw.frame import Button, Frame
-from tui.draw.panel import fit, paste_with_click_targets
+from tui.draw.panel import first_fitting, fit, paste_with_click_targets
 from tui.fold.fold import fact_text
 from tui.footer import FooterAction, fit_action_labels, footer_actions
 from tui.glyphs import SETS, GlyphSet, convert_for_glyph_set
@@ -125,7 +125,7 @@ def paint_footer(
     actions = tuple(
         a for a in footer_actions(scene, screen) if not only_actions or a.actions[0] in only_actions
     )
-    if scene.experiment_step and scene.path is None and not scene.notice:
+    if scene.experiment_step and scene.narration is None and not scene.notice:
         scene = replace(scene, notice=scene.experiment_step)
     message = _footer_message(frame, scene)
     notice, width = f"{SETS[scene.glyphs].here} {message}", frame.width - 2
@@ -137,6 +137,12 @@ def paint_footer(
         message = ""
     row = _render_footer_row(message, actions, frame.width, scene.glyphs)
     paste_with_click_targets(frame, row, 0, frame.height - 1)
+    if scene.narration is not None and scene.narration.figures and not message:
+        end = max(
+            (each.end for each in _place_actions(actions, frame.width, scene.glyphs)), default=0
+        )
+        figures = first_fitting(scene.narration.figures, frame.width - end - _GAP - 1)
+        frame.text_right(frame.width - 1, frame.height - 1, figures, bg=BAR)
 
 
 @lru_cache(maxsize=16)

@@ -1,0 +1,40 @@
+"""Counts the requests that fail during an experiment."""
+
+from __future__ import annotations
+
+from cluster.values.members import NodeId
+from tui.view.model import ClusterView
+
+
+class FailureCount:
+    """A running total, because a user can wait for longer than the view keeps its samples."""
+
+    def __init__(self) -> None:
+        self._at_nodes = 0
+        self._at_clients = 0
+        self._counted_until: dict[NodeId, int] = {}
+        self._clients_counted_until = 0
+
+    @property
+    def count(self) -> int:
+        """Number of failed requests. A node and a client usually report the same failure, but only
+        the client sees a request that reached no node.
+        """
+        return max(self._at_nodes, self._at_clients)
+
+    def update(self, view: ClusterView, since: int) -> None:
+        """Add the samples that are newer than `since`, and that haven't been counted."""
+        for name, node in view.nodes.items():
+            counted_until = self._counted_until.get(name, since)
+            for sample in reversed(node.samples):
+                if sample.at <= counted_until:
+                    break
+                self._at_nodes += sample.rates.key_requests.failed
+            if node.samples:
+                self._counted_until[name] = max(counted_until, node.samples[-1].at)
+        counted_until = max(since, self._clients_counted_until)
+        for writes in reversed(view.clients.samples):
+            if writes.at <= counted_until:
+                break
+            self._at_clients += writes.failed
+            self._clients_counted_until = max(self._clients_counted_until, writes.at)

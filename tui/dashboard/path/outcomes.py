@@ -1,0 +1,205 @@
+"""The guide's sentences about the result of each move.
+
+An outcome is shown only while its condition holds, so the guide never describes a result that didn't
+happen. The sentence that first uses a term also explains it. The shortest wording of each sentence
+fits in 76 columns.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from typing import Final, NamedTuple
+
+from tui.dashboard.path.situation import Situation
+from tui.explain.caption.moment import Caption
+
+
+class Outcome(NamedTuple):
+    """One way in which a step can end. `{at}` in a text is the current `Situation`."""
+
+    events: tuple[str, ...]
+    """Wordings of what has happened, longest first."""
+    rule: str = ""
+    """The sentence that a student should remember."""
+    term: str = ""
+    """The words to emphasize in the rule."""
+    has_happened: Callable[[Situation], bool] = lambda _: True
+
+
+def describe(outcomes: Iterable[Outcome], at: Situation) -> Caption:
+    """Return the caption of the first outcome that has happened. Without one, it is blank."""
+    for outcome in outcomes:
+        if outcome.has_happened(at):
+            rule = outcome.rule.format(at=at)
+            wordings = tuple((event.format(at=at), rule) for event in outcome.events)
+            return Caption(outcome.term, "plain", wordings)
+    return Caption("", "plain", (("", ""),))
+
+
+# --- A failed node -------------------------------------------------------------------------------
+
+DETECTED: Final = Outcome(
+    events=("{at.victim} was killed, and the other nodes have declared it dead.",),
+    rule="Failure detection: a node that stops answering is suspected, then dead.",
+    term="Failure detection",
+)
+HINT_KEPT: Final = Outcome(
+    events=(
+        "{at.victim} missed the write of {at.value}, so {at.holder} keeps a hint: a copy to deliver later.",
+        "{at.victim} missed {at.value}, so {at.holder} keeps a hint: a copy to deliver later.",
+    ),
+    rule="Sloppy quorum: a hint counts toward the {at.quorum} copies that a write needs.",
+    term="Sloppy quorum",
+    has_happened=Situation.has_hint,
+)
+HINT_DELIVERED: Final = Outcome(
+    events=("{at.victim} is back, and received {at.value} from {at.repairer}'s hint.",),
+    rule="Hinted handoff: another node keeps a missed write, and delivers it later.",
+    term="Hinted handoff",
+    has_happened=lambda at: at.is_repaired_by("hint"),
+)
+SAVED_BY_QUORUM: Final = Outcome(
+    events=("The cluster saved {at.value} without {at.victim}.",),
+    rule="Quorum: a write needs only {at.quorum} of its {at.replica_count} replicas.",
+    term="Quorum",
+    has_happened=lambda at: at.is_saved() and at.quorum < at.replica_count,
+)
+SAVED_BY_MASTER: Final = Outcome(
+    events=("The cluster saved {at.value} without {at.victim}.",),
+    rule="Every write goes through a master, so one must be running.",
+    term="master",
+    has_happened=lambda at: at.is_saved() and not at.is_masterless(),
+)
+NOT_SAVED_BY_MASTER: Final = Outcome(
+    events=("The cluster didn't confirm the write.",),
+    rule=SAVED_BY_MASTER.rule,
+    term="master",
+    has_happened=lambda at: at.is_unconfirmed() and not at.is_masterless(),
+)
+NOT_SAVED: Final = Outcome(
+    events=("The cluster didn't confirm the write.",), has_happened=Situation.is_unconfirmed
+)
+CAUGHT_UP: Final = Outcome(
+    events=("{at.victim} is back, and stores {at.value}, like the other copies.",),
+    rule="Replication: several nodes keep a copy, so the data outlives one of them.",
+    term="Replication",
+    has_happened=Situation.has_victim_caught_up,
+)
+RESTARTED: Final = Outcome(events=("{at.victim} is running again.",))
+
+# --- A network split -----------------------------------------------------------------------------
+
+SPLIT: Final = Outcome(
+    events=("The network is split, and each side considers the other dead.",),
+    rule="Network split: all nodes keep running, but no message crosses the wall.",
+    term="Network split",
+)
+SAVED_ON_ONE_SIDE: Final = Outcome(
+    events=("One side saved {at.value}. The other side doesn't know about it.",),
+    rule="Availability: without a master, any side with {at.quorum} nodes can save a write.",
+    term="Availability",
+    has_happened=Situation.is_saved,
+)
+CONFLICT: Final = Outcome(
+    events=("The two sides now store different values: {at.value}.",),
+    rule="Conflict: neither write knew of the other, so neither one is newer.",
+    term="Conflict",
+    has_happened=Situation.has_conflict,
+)
+SIBLINGS_KEPT: Final = Outcome(
+    events=("The split has healed, and each replica kept both {at.value}.",),
+    rule="Siblings: conflicting values are all kept, so that no write is lost.",
+    term="Siblings",
+    has_happened=Situation.has_siblings,
+)
+HEALED: Final = Outcome(events=("The split has healed.",))
+SIBLINGS_TRACED: Final = Outcome(
+    events=("The Keys tab shows why neither value replaced the other.",),
+    rule="Version vector: each value records which earlier writes it has seen.",
+    term="Version vector",
+    has_happened=Situation.has_siblings,
+)
+SIBLINGS_REPLACED: Final = Outcome(
+    events=("A new write had seen both siblings, so {at.value} replaced them.",),
+    rule="Siblings stay until a client that has read them all writes a new value.",
+    term="Siblings",
+    has_happened=Situation.is_replicated,
+)
+
+# --- A lost hint ---------------------------------------------------------------------------------
+
+OUTDATED: Final = Outcome(
+    events=("{at.wiped} lost the hint, so {at.victim} is back without {at.value}.",),
+    rule="Without a hint, a replica stays outdated until something repairs it.",
+    term="outdated",
+    has_happened=Situation.is_victim_outdated,
+)
+REPAIRED_BY_ANTI_ENTROPY: Final = Outcome(
+    events=(
+        "{at.victim} received {at.value} from {at.repairer}, although no client asked for it.",
+    ),
+    rule="Anti-entropy: replicas compare checksums (hashes), and copy what differs.",
+    term="Anti-entropy",
+    has_happened=lambda at: at.is_repaired_by("anti-entropy"),
+)
+REPAIRED_BY_READ: Final = Outcome(
+    events=("The read found that {at.victim} was outdated, and gave it {at.value}.",),
+    rule="Read repair: a read updates the outdated replicas of its own key.",
+    term="Read repair",
+    has_happened=lambda at: at.is_repaired_by("read repair", "own read"),
+)
+REPAIRED_OTHERWISE: Final = Outcome(
+    events=("{at.victim} received {at.value} in another way than this experiment shows.",),
+    has_happened=Situation.has_victim_caught_up,
+)
+
+# --- A change of the members ---------------------------------------------------------------------
+
+REBUILT: Final = Outcome(
+    events=("{at.victim} was removed, and other nodes now store its replicas.",),
+    rule="Re-replication: the remaining nodes copy the data that a dead node had.",
+    term="Re-replication",
+    has_happened=Situation.is_rebuilt,
+)
+RETURNED: Final = Outcome(
+    events=("{at.victim} is a member again, and has copied its replicas back.",),
+    rule="Re-replication restores {at.replica_count} replicas of each key when the members change.",
+    term="Re-replication",
+    has_happened=lambda at: at.victim in at.replicas and at.has_victim_caught_up(),
+)
+JOINED: Final = Outcome(
+    events=(
+        "{at.newcomer} joined, and copied {at.join.to_new_nodes} of the cluster's "
+        "{at.ring_replica_count} replicas.",
+    ),
+    rule="Rebalancing: a new node takes over its share of the data.",
+    term="Rebalancing",
+    has_happened=lambda at: at.join is not None,
+)
+MOVED: Final = Outcome(
+    events=("Of {at.ring_replica_count} replicas, {at.moves}.",),
+    rule="Rebalancing moves only those replicas. All others stay in place.",
+    term="Rebalancing",
+    has_happened=JOINED.has_happened,
+)
+GROWN: Final = Outcome(events=("A new node has joined the cluster.",))
+
+# --- Other designs -------------------------------------------------------------------------------
+
+_WRITERS: Final = (
+    "In the split, masterless took writes on {at.designs[masterless].writers}, "
+    "and majority on {at.designs[majority].writers}."
+)
+COMPARING: Final = Outcome(
+    events=("Five designs get the same network split, each in its own simulation.",),
+    rule="The first four have a master: one node that takes every write.",
+    term="master",
+)
+TRADE_OFF: Final = Outcome(
+    events=(f"{_WRITERS} Failover lost {{at.designs[failover].lost}}.", _WRITERS),
+    rule="Trade-off: masterless kept writing, but {at.designs[masterless].stale} returned old data.",
+    term="Trade-off",
+    has_happened=Situation.shows_trade_off,
+)
+COMPARED: Final = Outcome(events=(_WRITERS,), has_happened=lambda at: bool(at.designs))
+NOT_COMPARED: Final = Outcome(events=("The comparison didn't finish.",))
