@@ -1,4 +1,4 @@
-"""Follows the demo's path with the keys that its line names, and compares it with the simulator."""
+"""Follows the demo's path with the keys that its strip names, and compares it with the simulator."""
 
 from __future__ import annotations
 
@@ -12,36 +12,53 @@ from cluster.facts import FaultInjected
 from cluster.messages import PutRequest
 from cluster.sim.interactive.commands import ObserveKey
 from cluster.sim.interactive.manual_requests import ManualRequest
-from tests.tui.dashboard.obedient_reader import FRAME_US, ReaderRun, named_key, speed_up
+from tests.tui.dashboard.lesson_judge import LessonJudge, unexplained_terms
+from tests.tui.dashboard.obedient_reader import FRAME_US, ReaderRun, speed_up, strip_rows
 from tests.tui.dashboard.simulated_user import simulated_user
 from tests.tui.screens.overview.reading_time import Reader
 from tests.tui.truth.walk_checks import drawn_stop
-from tui.dashboard.path.steps import next_step
 from tui.offers.lost_hint import is_safe_to_lose_hint
 
 pytestmark = pytest.mark.wording
 
 SIZES = (80, 24), (120, 36)
-DETECTION = r"found out"
-MISSED = r"(?s)latest write.*missed a write, so n\d keeps a hint"
-LOST = r"lost that write's hint"
+INTRODUCTION = "the ring", "the nodes", "the messages", "the recovery"
+DETECTION = r"(?s)Detect\w+ (took|in) [\d.]+ s.*found out"
+MISSED = r"(?s)so n\d keeps a hint.*latest write"
+LOST = r"(?s)lost the hint.*outdated"
+RECOVERED = r"(?s)(Recovered|Repairs took)[ in]* [\d.]+ m?s.*"
 RESULTS = {
-    1: [DETECTION, MISSED, r"got \w+ from n\d's hint"],
+    1: [DETECTION, MISSED, rf"{RECOVERED}from n\d's hint\..*Hinted handoff: "],
     2: [
         DETECTION,
-        r"latest write",
-        r"one write on each side",
-        r"After the heal, cart kept \w+ and \w+",
-        r"(?s)Why siblings\?.*not replaced",
-        r"(?s)Why siblings\?(?!.*not replaced)",
+        r"(?s)One side saved.*latest write",
+        r"(?s)Conflict: .*one write on each side",
+        rf"{RECOVERED}kept both \w+ and \w+",
+        r"(?s)Version vector: .*Why siblings\?.*not replaced",
+        r"(?s)Siblings stay.*Why siblings\?(?!.*not replaced)",
     ],
-    3: [DETECTION, MISSED, LOST, r"Anti-entropy compared the replicas, so"],
-    4: [DETECTION, MISSED, LOST, r": a read\W+repair\."],
-    5: [DETECTION, r"the rebuild without", r"the return of"],
-    6: [r"(?s)(?=.*(\+n6|n6 ▇)).*the join of n6", r"n6 joined and took over"],
+    3: [DETECTION, MISSED, LOST, rf"{RECOVERED}Anti-entropy: "],
+    4: [DETECTION, MISSED, LOST, rf"{RECOVERED}Read repair: "],
+    5: [
+        DETECTION,
+        r"(?s)Rebuilding took.*Re-replication: .*the rebuild without",
+        rf"{RECOVERED}copied its replicas back.*the return of",
+    ],
+    6: [r"(?s)The join took.*Rebalancing: .*the join of n6", r"(?s)moved to n6.*\+n6"],
+    7: [r"(?s)Trade-off: .*Results.*masterless"],
+}
+UNGUIDED_RESULTS = {
+    1: ["found out", "keeps a hint", r"from n\d's hint"],
+    2: ["found out", "latest write", "on each side", "After the heal", *["Why siblings"] * 2],
+    3: ["found out", "keeps a hint", "lost that write's hint", "Anti-entropy compared"],
+    4: ["found out", "keeps a hint", "lost that write's hint", r": a read\W+repair\."],
+    5: ["found out", "the rebuild without", "the return of"],
+    6: ["the join of n6", "n6 joined and took over"],
     7: [r"masterless .*Served|masterless.*\n.*Served"],
 }
-"""For each experiment, the text by which a user recognizes the result of each key."""
+"""For each experiment, the text by which a user recognizes the result of each key. A window that
+is too small for the guide has the second set.
+"""
 
 
 @pytest.fixture(autouse=True)
@@ -59,6 +76,8 @@ class Witness:
     def __init__(self, run: ReaderRun) -> None:
         self.run, self.reader = run, Reader([])
         self.pictures: set[str] = set()
+        self.strips: list[str] = []
+        self.lessons = LessonJudge(run)
         self._judged_rows = ()
         run.on_frame = self._look
 
@@ -66,8 +85,11 @@ class Witness:
         run = self.run
         assert not run.progress.run or not run.progress.run.end_reason, run.text
         # A key press shows its effect in the following frame.
-        self.reader.read([run.line], run.now / SECOND, (run.pressed_at + FRAME_US) / SECOND)
+        rows = [*strip_rows(run.lines)[-3:-1], run.line]
+        self.reader.read(rows, run.now / SECOND, (run.pressed_at + FRAME_US) / SECOND)
         self.pictures |= run.frame.pictures
+        self.strips.append(run.strip)
+        self.lessons.check_strip()
         self._check_line()
         if run.frame.pictures & {"hint", "anti-entropy", "read repair"}:
             stop = drawn_stop(run.scene)
@@ -98,7 +120,7 @@ async def read_result(run: ReaderRun, result: str, seconds: int) -> None:
         await run.wait(seconds / 2)
         assert re.search(result, run.text), run.text
         assert not re.search(r"UNAVAILABLE|\b[Ii]n [\d.]+ s\b.*ring|any moment", run.text), run.text
-    assert "Done." in run.line or state() == before
+    assert not run.held_timers() or state() == before
 
 
 @pytest.mark.slow
@@ -116,19 +138,37 @@ async def test_reader_with_a_clicker_sees_every_result(seconds, size) -> None:
     run = ReaderRun(size, seed=seconds, rooms=4 if seconds == 2 else 0)
     witness = Witness(run)
     await run.wait(seconds)
-    for number, results in RESULTS.items():
+    is_guided, panels = size != (170, 16), set()
+    for title in INTRODUCTION if is_guided else ():
+        await run.click()
+        await run.wait(10)
+        assert f"Introduction: {title}" in run.strip
+    for number, results in (RESULTS if is_guided else UNGUIDED_RESULTS).items():
         for result in results:
             run.press("pagedown")
-            await run.wait_for("Next," if number < len(RESULTS) else "Done.", seconds=30)
+            is_last = number == len(RESULTS) and not is_guided
+            await run.wait_for("Done." if is_last else "press  c", seconds=30)
             await read_result(run, result, seconds)
-            assert (
-                "5 Recovery ─" not in run.text
-                or f"Experiment {number} of {len(RESULTS)}" in run.text
-            )
+            assert f"Experiment {number} of {len(RESULTS)}" in run.strip or is_last
+            if is_guided:
+                assert run.narration.focus, run.text
+                assert "…" not in run.strip, run.text
+                panels |= {panel_rows(run.lines)}
     assert witness.pictures >= {each.name for each in run.progress.experiments(run.scene)}
     assert [each for each in witness.reader.judged if not each.is_readable] == []
     assert not run.held_timers()
-    assert next_step(replace(run.scene, tutorial=True), "compare", run.progress).command is None
+    if is_guided:
+        assert len(panels - {()}) == 1, panels
+        assert unexplained_terms(witness.strips) == []
+        assert witness.lessons.unseen(except_for={"replication", "quorum"}) == []
+        await run.click()
+        assert all(each.lesson.term in run.text for each in run.progress.experiments(run.scene))
+
+
+def panel_rows(lines: list[str]) -> tuple[int, ...]:
+    """Return the rows of the titles of the Overview's panels."""
+    title = re.compile(r"[╭├┏┣] (3 Membership|4 Messages|5 Recovery) ")
+    return tuple(y for y, line in enumerate(lines) if title.search(line))
 
 
 @pytest.mark.slow
@@ -139,6 +179,24 @@ async def test_named_keys_lead_through_every_experiment(may_hold) -> None:
     await run.obey((1, 3))
     assert pictures >= {"hint", "fork", "anti-entropy", "read repair", "rebuild", "join", "compare"}
     assert bool(timers) == may_hold
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("name", "step", "key", "result"),
+    [
+        ("fork", "heal the split", "u", "see the siblings"),
+        ("fork", "see the siblings", "9", "replace"),
+        ("join", "add a node", "a", "which replicas moved"),
+    ],
+)
+async def test_usual_shortcut_performs_its_step(name, step, key, result) -> None:
+    run = ReaderRun()
+    run.choose(name)
+    await run.obey(until=step)
+    run.press(key)
+    await run.wait_for(result)
+    assert run.narration.experiment == name
 
 
 @pytest.mark.parametrize("keys", ["ks", "kkss"])
@@ -188,19 +246,10 @@ async def test_path_leaves_a_key_that_another_client_has_written() -> None:
     await run.obey(until="will miss")
     run.world.ask("n2", PutRequest(b"cart", b"mine"), lambda _: None)
     await run.wait(2)
-    assert "another client wrote cart" in run.text
+    assert "another client wrote cart" in run.strip
     await run.obey(until="experiment 3")
     assert "fork" in run.frame.pictures
     assert "mine" in run.stored("n2")
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("tab", ["4", "5", "6", "8", "question_mark"])
-async def test_page_down_performs_no_step_where_it_scrolls(tab) -> None:
-    run = ReaderRun()
-    run.press(tab)
-    run.press("pagedown")
-    assert run.progress.run is None
 
 
 @pytest.mark.slow
@@ -245,7 +294,7 @@ async def test_kill_acts_on_the_node_that_the_user_has_just_selected() -> None:
 async def test_frozen_display_leads_back_to_the_live_demo() -> None:
     run = ReaderRun()
     run.dashboard.feed.playback.apply_command("freeze", run.now)
-    await run.wait_for("press  L  to return")
+    await run.wait_for("press  c  to return")
     run.press("c")
     await run.wait_for("kill n1")
 
@@ -258,7 +307,7 @@ def test_drained_nodes_cannot_keep_a_hint() -> None:
 
 async def test_repeated_c_adds_no_second_fault() -> None:
     run = ReaderRun()
-    run.progress.passed |= {"hint", "fork", "anti-entropy", "read repair", "rebuild"}
+    run.choose("join")
     await run.wait_for("add a node")
     for _ in range(3):
         run.press("c")
@@ -282,7 +331,7 @@ async def test_repeated_c_adds_no_second_fault() -> None:
 )
 async def test_line_ends_the_users_own_faults_and_the_path_continues(faults) -> None:
     run = ReaderRun().run(*faults)
-    await run.obey((1, 1), until="to kill")
+    await run.obey((1, 1), until="kill n")
     assert not run.session.simulation.faults.active_episodes()
 
 
@@ -295,8 +344,9 @@ async def test_line_asks_for_a_write_of_the_users_own_key() -> None:
     await run.wait(1)
     run.press("k")
     await run.wait_for("misses a write")
-    assert named_key(run.line) == "w"
     assert "a|b" in run.line
+    run.press("c")
+    assert run.scene.typing is not None
 
 
 @pytest.mark.slow
@@ -305,8 +355,9 @@ async def test_wait_for_a_write_that_never_comes_ends_the_experiment(monkeypatch
     run = ReaderRun()
     await run.obey(until="will miss")
     run.session.simulation.background.writer.release("cart")
-    await run.obey(until="experiment 2")
-    assert "the cluster took too long" in run.text
+    await run.obey(until="start n1")
+    assert "the cluster took too long" in run.strip
+    await run.obey(until="split the network")
 
 
 @pytest.mark.slow
@@ -318,14 +369,14 @@ async def test_line_promises_no_hint_that_cannot_be_delivered(faults) -> None:
     run = ReaderRun().run(*faults)
     run.dashboard.state.selection = replace(run.dashboard.state.selection, selected="n1")
     await run.wait(2)
-    assert run.line == "Next, press  s  to start n1."
+    assert run.line == "Next, press  c  to start n1."
 
 
 @pytest.mark.slow
 async def test_early_join_does_not_renumber_the_experiments() -> None:
     run = ReaderRun().run("add", 3)
     await run.obey(until="on one side")
-    assert "Experiment 2 of 7: siblings" in run.text
+    assert "Experiment 2 of 7" in run.strip
 
 
 @pytest.mark.slow
@@ -345,6 +396,10 @@ async def test_path_has_only_what_the_cluster_can_show(options, names) -> None:
     witness = Witness(run)
     await run.obey((1, 1))
     assert witness.pictures >= {*names}
+    positions = re.findall(r"Experiment (\d) of (\d)", "".join(witness.strips))
+    expected = [(str(number), str(len(names))) for number in range(1, len(names) + 1)]
+    assert list(dict.fromkeys(positions)) == expected
+    assert unexplained_terms(witness.strips) == []
 
 
 @pytest.mark.slow
@@ -372,10 +427,10 @@ async def test_lost_hint_explains_its_failed_reads_and_its_repair() -> None:
         {"draws_controls": False},
     ],
 )
-def test_only_the_demo_has_a_path(change) -> None:
+def test_only_the_demo_has_a_strip(change) -> None:
     run = ReaderRun()
-    assert run.dashboard.guide.lead(run.scene).path is not None
-    assert run.dashboard.guide.lead(replace(run.scene, **change)).path is None
+    assert run.dashboard.guide.page(run.scene, 120, 36).scene.is_guided
+    assert run.dashboard.guide.page(replace(run.scene, **change), 120, 36).scene.narration is None
 
 
 @pytest.mark.slow

@@ -33,15 +33,17 @@ async def waiting_hint(**options) -> ReaderRun:
 
 async def check_countdown(run: ReaderRun) -> None:
     """Check that n1 leaves the ring when the screen says that it will."""
-    assert "on hold" not in run.text
-    run.run(int(re.search(r"In (\d+)\.\d s: n1 leaves the ring", run.text)[1]) - 1)
+    assert not re.search("on hold|[Tt]imers wait", run.text), run.text
+    run.run(
+        int(re.search(r"In (\d+)\.\d s: n1 (?:leaves the ring|will be removed)", run.text)[1]) - 1
+    )
     assert "n1" in run.ring()
     assert "n1" not in run.run(3).ring()
 
 
 async def test_escape_releases_the_removal_as_the_screen_says() -> None:
     run = await waiting_hint()
-    assert "The removal of n1 from the ring is on hold, unless Esc ends the experiment." in run.text
+    assert "The timers wait for you. Otherwise, n1 would be removed." in run.strip
     run.press("escape")
     await run.wait(1)
     await check_countdown(run)
@@ -62,8 +64,12 @@ async def test_removal_that_is_not_held_has_a_countdown_and_ends_the_experiment(
 async def test_other_fault_ends_the_experiment_but_removes_no_node(is_own) -> None:
     run = await waiting_hint()
     run.enter("kill n2") if is_own else run.run("kill n2")
+    await run.wait(2)
+    assert ("you took over" if is_own else "another fault occurred") in run.strip
+    assert run.narration.caption is None
     await run.wait(30)
-    assert ("you took over" if is_own else "another fault occurred") in run.text
+    assert "ended" not in run.strip
+    assert "Timers wait for Esc, or n1 and n2 would be removed." in run.strip
     assert len(run.ring()) == 5
     await run.obey(until="experiment 2")
     await run.wait(1)
@@ -83,21 +89,27 @@ async def test_fault_between_experiments_has_the_usual_timers() -> None:
 async def test_expired_hold_ends_the_experiment_even_if_it_has_been_renewed_since(monkeypatch):
     run = ReaderRun()
     run.choose("read repair")
-    await run.obey(until="so that the read repairs")
+    await run.obey(until="to read cart")
     with monkeypatch.context() as suspended:
         suspended.setattr(run.session.simulation.background, "_send_hold", lambda: None)
         assert not run.run(16).held_timers()
     await run.run(1).wait(2)
-    assert "Experiment 4 ended, because its hold expired." in run.text
+    assert "its hold expired." in run.strip
     assert not run.held_timers()
 
 
 async def test_recovery_time_says_whether_it_includes_a_hold() -> None:
     run = await waiting_hint()
     await run.obey(until="experiment 2")
-    assert re.search(r"recovered [\d.]+ s later(?! \()", run.text)
+    assert re.search(r"Recovered [\d.]+ s after the return", run.text)
     run.choose("anti-entropy")
-    await run.obey((1, 1), until="experiment 4")
+    await run.obey(until="compare their data")
+    await run.wait(20)
+    await run.click()
+    took = float(re.search(r"Recovered ([\d.]+) s after the timers resumed", run.text)[1])
+    assert 0 < took * SECOND <= run.now - run.pressed_at
+    run.press("escape")
+    await run.wait(1)
     assert re.search(r"recovered [\d.]+ s later \(including a hold\)", run.text)
     assert re.search(r"[\d.]+ s with hold|was held", run.text)
     first, *others = (summary(each, run.now) for each in run.feed.view.incidents)
@@ -145,4 +157,4 @@ async def test_small_window_names_the_hold(size) -> None:
     run = ReaderRun(size)
     run.press("k")
     await run.wait(4)
-    assert re.search("Node removal waits.* Esc aborts", run.text), run.text
+    assert "Timers wait, or n1 would be removed." in run.strip or "Otherwise" in run.strip, run.text

@@ -335,7 +335,7 @@ class Judge:
                 (each.source, each.target) == (source, target)
                 and self.since <= each.at <= self.until
                 and are_among(meaning.values, each.values)
-                and any(_purpose_of(body) == meaning.code for body in each.bodies)
+                and any(purpose_of(body) == meaning.code for body in each.bodies)
                 for each in self.wiretap.gains
             )
 
@@ -536,7 +536,7 @@ class Judge:
         return meaning.code in RULES and meaning == Meaning("no report", code=meaning.code)
 
 
-def _purpose_of(body: Any) -> str:
+def purpose_of(body: Any) -> str:
     if isinstance(body, ReplicaWrite):
         return "write" if body.number > 0 else "hint" if body.number < 0 else "read repair"
     if isinstance(body, LeafRecords | LeafPush):

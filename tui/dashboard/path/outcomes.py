@@ -150,7 +150,7 @@ REPAIRED_BY_READ: Final = Outcome(
 )
 REPAIRED_OTHERWISE: Final = Outcome(
     events=("{at.victim} received {at.value} in another way than this experiment shows.",),
-    has_happened=Situation.has_victim_caught_up,
+    has_happened=Situation.is_repaired,
 )
 
 # --- A change of the members ---------------------------------------------------------------------
@@ -187,12 +187,12 @@ GROWN: Final = Outcome(events=("A new node has joined the cluster.",))
 # --- Other designs -------------------------------------------------------------------------------
 
 _WRITERS: Final = (
-    "In the split, masterless took writes on {at.designs[masterless].writers}, "
-    "and majority on {at.designs[majority].writers}."
+    "In the split, masterless took writes on {at.designs[masterless].writers} nodes, "
+    "the majority design on {at.designs[majority].writers}."
 )
 COMPARING: Final = Outcome(
-    events=("Five designs get the same network split, each in its own simulation.",),
-    rule="The first four have a master: one node that takes every write.",
+    events=("Each design meets the same split.",),
+    rule="Four have a master, which takes every write.",
     term="master",
 )
 TRADE_OFF: Final = Outcome(
