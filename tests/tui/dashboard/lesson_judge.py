@@ -63,7 +63,7 @@ class LessonJudge:
             "return": (r"(n\d) is a member again, and has copied", self._has_returned),
             "join": (r"(n\d) joined, and copied (\d+) of the cluster's (\d+)", self._has_gained),
             "moves": (r"Of (\d+) replicas, (\d+) moved to (n\d)(?:, and (\d+))?", self._have_moved),
-            "trade-off": (r"(?s)writes on (\d) nodes, the majority design on (\d).*but (\d+) reads", self._is_measured),
+            "trade-off": (r"(?s)writes on (\d) nodes, the majority design on (\d).*lost none, but had (\d+) stale", self._is_measured),
         }  # fmt: skip
 
     def check_strip(self) -> None:
@@ -164,4 +164,5 @@ class LessonJudge:
             for name in ("masterless", "majority")
         ]
         is_counted = writers == [int(masterless), int(majority)]
-        return is_counted and rows["masterless"].measures.stale_count == int(stale)
+        measures = rows["masterless"].measures
+        return is_counted and (measures.stale_count, measures.lost_count) == (int(stale), 0)

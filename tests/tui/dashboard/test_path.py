@@ -167,7 +167,7 @@ async def test_reader_with_a_clicker_sees_every_result(seconds, size) -> None:
 
 def panel_rows(lines: list[str]) -> tuple[int, ...]:
     """Return the rows of the titles of the Overview's panels."""
-    title = re.compile(r"[╭├┏┣] (3 Membership|4 Messages|5 Recovery) ")
+    title = re.compile(r"[╭├┏┣┗] (3 Membership|4 Messages|5 Recovery) ")
     return tuple(y for y, line in enumerate(lines) if title.search(line))
 
 

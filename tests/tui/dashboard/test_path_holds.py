@@ -157,4 +157,4 @@ async def test_small_window_names_the_hold(size) -> None:
     run = ReaderRun(size)
     run.press("k")
     await run.wait(4)
-    assert "Timers wait, or n1 would be removed." in run.strip or "Otherwise" in run.strip, run.text
+    assert re.search("[Tt]imers wait.* n1 would be removed", run.strip), run.text

@@ -8,13 +8,15 @@ fits in 76 columns.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from typing import Final, NamedTuple
+from dataclasses import dataclass
+from typing import Final
 
 from tui.dashboard.path.situation import Situation
 from tui.explain.caption.moment import Caption
 
 
-class Outcome(NamedTuple):
+@dataclass(frozen=True)
+class Outcome:
     """One way in which a step can end. `{at}` in a text is the current `Situation`."""
 
     events: tuple[str, ...]
@@ -155,6 +157,7 @@ REPAIRED_OTHERWISE: Final = Outcome(
 
 # --- A change of the members ---------------------------------------------------------------------
 
+STILL_DEAD: Final = Outcome(events=("The timers run again, and {at.victim} is still dead.",))
 REBUILT: Final = Outcome(
     events=("{at.victim} was removed, and other nodes now store its replicas.",),
     rule="Re-replication: the remaining nodes copy the data that a dead node had.",
@@ -197,7 +200,7 @@ COMPARING: Final = Outcome(
 )
 TRADE_OFF: Final = Outcome(
     events=(f"{_WRITERS} Failover lost {{at.designs[failover].lost}}.", _WRITERS),
-    rule="Trade-off: masterless kept writing, but {at.designs[masterless].stale} returned old data.",
+    rule="Trade-off: masterless kept writing and lost none, but had {at.designs[masterless].stale}.",
     term="Trade-off",
     has_happened=Situation.shows_trade_off,
 )
