@@ -15,7 +15,7 @@ import pytest
 pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.wording]
 
 COMMAND = [sys.executable, str(Path(__file__).parents[2] / "masterless.py")]
-STAGES = "Silent,Suspect,Dead,Hinted handoff,Rejoin,Catch up,Anti-entropy,Converged"
+STAGES = "Silent,Suspect,Dead,Keep hints,Rejoin,Hinted handoff,Anti-entropy,Converged"
 
 
 def start(tmp_path: Path, *arguments: str) -> subprocess.Popen[str]:
@@ -64,7 +64,9 @@ def test_tour_shows_a_whole_recovery(tmp_path: Path) -> None:
     assert text.count("owns") == 8 * 3
     assert re.findall(r"(n\d) .*owns◆", text) == ["n1", "n3", "n4"]
     assert re.search(r"put .*quorum: 2 of 3.*> kill", text, re.DOTALL), text
-    assert re.search(r"n4 missed (\w+),.*outdated.*Catch up.*─ hint \1 ─", text, re.DOTALL), text
+    assert re.search(r"n4 missed (\w+),.*outdated.*Hinted handoff.*─ hint \1 ─", text, re.DOTALL), (
+        text
+    )
     assert text.count("is called hinted handoff") == 1
     assert re.findall(r"^  (\w.*?) +\+\d", result, re.MULTILINE) == stages
     assert "witness" not in result

@@ -114,7 +114,7 @@ def has_poor_links(scene: Scene) -> bool:
 
 
 def _running_stages(incident: IncidentAccount) -> list[IncidentStage]:
-    """Return the running stages, except for Hinted handoff, which is always a wait."""
+    """Return the running stages, except for Keep hints, which is always a wait."""
     return [stage for stage in incident.stages if stage.open and stage.name != "hints"]
 
 

@@ -26,7 +26,7 @@ _WITH_VALUES: Final = ("hints", "rebuilt", "back", "returned", "trees clean", "o
 """The stages whose cards can change with a poll that follows their moment."""
 _REPORT_DELAY_US: Final = 2 * SECOND
 _RESTART_US: Final = SECOND
-"""Time before the end of Hinted handoff at which the failed node is still away."""
+"""Time before the end of Keep hints at which the failed node is still away."""
 
 
 def walked_stages(incident: IncidentAccount) -> list[IncidentStage]:
@@ -90,7 +90,7 @@ def stage_cards(
         return None
     if snapshot.followed.key != past.followed.key:
         return None
-    # The snapshot of Hinted handoff can precede its stop, and another repair can come in between.
+    # The snapshot of Keep hints can precede its stop, and another repair can come in between.
     copies = dict(past.followed.copies)
     for name, copy in snapshot.followed.copies.items():
         if name not in copies or includes(copy.history, copies[name].history):

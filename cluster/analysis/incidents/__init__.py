@@ -8,5 +8,5 @@ Invariants
   supply its start and its sides, or the record marks them as unknown.
 - The times that the nodes report date a recovery (`return_times`, `stage_ends`), not the times at
   which the reports arrive. A late report can therefore move the boundary of a stage, or reopen
-  Catch up.
+  Hinted handoff.
 """

@@ -2,7 +2,7 @@
 
 A dashboard receives each node's reports with a different delay, whereas `incidents` reads them in
 order. The report that arrives last is therefore not always the one that ended the stage. Anti-entropy
-counts only the comparisons after the end of Catch up, so a few milliseconds can cost a whole round.
+counts only the comparisons after the end of Hinted handoff, so a few milliseconds can cost a whole round.
 """
 
 from __future__ import annotations

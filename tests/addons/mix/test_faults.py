@@ -106,7 +106,7 @@ def test_converged_waits_for_a_disagreement_that_the_fault_left() -> None:
     run.poll()
     assert "✓ Converged" in run.screen("recovery")
     assert not any(
-        word in run.screen("recovery") for word in ("hint", "sibling", "room", "Catch up")
+        word in run.screen("recovery") for word in ("hint", "sibling", "room", "Hinted handoff")
     )
 
 

@@ -53,7 +53,7 @@ def test_milestones_and_stages_are_in_chronological_order() -> None:
         "Suspect",
         "· confirmed",
         "· fallback write",
-        "Hinted handoff",
+        "Keep hints",
         "Dead",
     ]
 

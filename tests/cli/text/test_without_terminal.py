@@ -57,11 +57,11 @@ class Demo:
     [
         (
             {"kill n4": 4, "start n4": 4},
-            "kill n4,Silent,Suspect,Dead,Hinted handoff,start n4,Rejoin,Catch up,Anti-entropy,Converged",
+            "kill n4,Silent,Suspect,Dead,Keep hints,start n4,Rejoin,Hinted handoff,Anti-entropy,Converged",
         ),
         (
             {"pause n4": 1, "resume n4": 0},
-            "pause n4,Silent,Suspect,Hinted handoff,resume n4",
+            "pause n4,Silent,Suspect,Keep hints,resume n4",
         ),
         ({"add": 3}, "add,The join of n5"),
     ],

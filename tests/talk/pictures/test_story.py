@@ -70,7 +70,7 @@ def test_heal_marks_the_nodes_that_lost_the_answer() -> None:
 def test_recovery_highlights_one_stage_for_each_key_press(size: Size) -> None:
     stages = ["".join(text_on_fill(step, size, "selection")) for step in steps_of(RECOVERY)]
     ring = "Suspect › Dead" if size == (120, 36) else ""  # A small slide has only the ring.
-    assert stages == ["", "Suspect › Dead", ring, "Hinted handoff", "Catch up", "Anti-entropy"]
+    assert stages == ["", "Suspect › Dead", ring, "Keep hints", "Hinted handoff", "Anti-entropy"]
 
 
 @BOTH_SIZES

@@ -207,7 +207,7 @@ async def test_user_mark_is_labelled_and_added_to_the_timeline() -> None:
 async def test_recovery_tab_selects_a_stage_and_opens_its_chart_and_its_messages() -> None:
     app = dashboard(DEAD, options=DashboardOptions(screen="recovery"))
     async with app.run_test(size=(80, 24)) as pilot:
-        await see_text(pilot, "╭ Hinted handoff")
+        await see_text(pilot, "╭ Keep hints")
         await pilot.press("left")
         await see_text(pilot, "╭ Dead")
         await pilot.press("pagedown")
@@ -219,4 +219,4 @@ async def test_recovery_tab_selects_a_stage_and_opens_its_chart_and_its_messages
         await pilot.press("backspace")
         await see_text(pilot, "╭ Silent")
         await pilot.press("escape")
-        await see_text(pilot, "╭ Hinted handoff")
+        await see_text(pilot, "╭ Keep hints")

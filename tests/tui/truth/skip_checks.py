@@ -25,7 +25,7 @@ def unneeded_stages(run: Run, scene: Scene) -> Iterator[str]:
         return
     for name in sorted(run.lasting_down()):
         if all(_has_hints_for_member(truth, name) for truth in truths):
-            yield f"the strip skips Hinted handoff, but hints wait for {name}"
+            yield f"the strip skips Keep hints, but hints wait for {name}"
 
 
 def _unneeded(incident: Incident) -> set[StageName]:

@@ -144,7 +144,7 @@ def test_figures_are_bounds_if_a_witness_restarted_before_the_end() -> None:
     frame = paint_screen("recovery", Scene(observer.dashboard(), observer.now), 120, 36)
     for lines in (incidents_text(document), reported(observer).splitlines(), frame.lines()):
         text = "\n".join(lines)
-        assert re.search(r"Hinted handoff.*≥ \d.*at least \d+ hints stored", text), text
+        assert re.search(r"Keep hints.*≥ \d.*at least \d+ hints stored", text), text
         assert re.search(r"Anti-entropy.*unknown", text), text
 
 

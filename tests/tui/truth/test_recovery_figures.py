@@ -118,9 +118,9 @@ class Failure(CountedCluster):
         returned = self.first("n3", "running", bool, self.began)
         rejoined, hints = self.marked("alive", returned)[-1], self.hint_changes()
         yield rf"returned after {TIME}", period(self.began, returned)
-        yield rf"Hinted handoff\W+{TIME}", period(hints[0][0], rejoined)
+        yield rf"Keep hints\W+{TIME}", period(hints[0][0], rejoined)
         yield rf"Rejoin\W+{TIME}", period(returned, rejoined)
-        yield rf"Catch up\W+{TIME}", period(rejoined, hints[-1][0], REPORT_S)
+        yield rf"Hinted handoff\W+{TIME}", period(rejoined, hints[-1][0], REPORT_S)
         caught_up = self.view.incidents[0].stage("returned").ended
         compared: dict[frozenset[str], int] = {}
         for pair, messages in self.wiretap.delivered.items():
@@ -134,7 +134,7 @@ class Failure(CountedCluster):
     def truths_of_removal(self) -> Truths:
         removed = self.marked("removed", self.began)[0]
         copied = max(self.wiretap.changes(name, "receiving")[-1][0] for name in PEERS)
-        yield rf"Hinted handoff\W+{TIME}", period(self.hint_changes()[0][0], removed)
+        yield rf"Keep hints\W+{TIME}", period(self.hint_changes()[0][0], removed)
         yield rf"Re-replicate\W+{TIME}", period(removed, copied, REPORT_S)
         yield rf"Converged\W+{TIME}", (0, REPORT_S)
         yield rf"{COUNT} replicas rebuilt", exactly(self.replicas)
@@ -200,10 +200,10 @@ def truths_of_split(tap: Wiretap, began: int, healed: int) -> Truths:
     yield rf"Suspect\W+{TIME}", period(suspected, dead[0])
     yield rf"Dead\W+{TIME}", period(dead[0], dead[-1])
     yield rf"declared dead after {TIME}", period(began, dead[0])
-    yield rf"Hinted handoff\W+{TIME}", period(hints[0], healed)
+    yield rf"Keep hints\W+{TIME}", period(hints[0], healed)
     yield rf"returned after {TIME}", period(began, healed)
     yield rf"Rejoin\W+{TIME}", period(healed, rejoined)
-    yield rf"Catch up\W+{TIME}", period(healed, max(rejoined, hints[-1]), REPORT_S)
+    yield rf"Hinted handoff\W+{TIME}", period(healed, max(rejoined, hints[-1]), REPORT_S)
     yield rf"Converged\W+{TIME}", (0, REPORT_S)
 
 

@@ -47,7 +47,7 @@ from tui.status.text.incident_summary import (
     headline,
     qualify_duration,
 )
-from tui.status.text.stage_text import stage_title
+from tui.status.text.stage_text import needs_its_replicas, stage_title
 from tui.view.episodes.model import episode_id_of
 from tui.view.format import counted, duration, joined, log_source_label, with_verb
 from tui.view.model import EventLine
@@ -282,7 +282,8 @@ def _stage_diagrams(history: RecordedHistory, incident: Incident) -> Iterator[st
         picture = stage_picture(view, account, stage, view.followed.key)
         text = stage_as_text(scene, picture, episode_id_of(account), is_running=not stage.ended)
         if text.messages:
-            yield from ("", f"### Messages: {stage_title(stage.name, ())} ({nodes})", "")
+            title = stage_title(stage.name, (), copies_replicas=needs_its_replicas(incident))
+            yield from ("", f"### Messages: {title} ({nodes})", "")
             sentences = wrap_lines(text.caption.wordings[0], WIDTH)
             yield from _code_block([*sentences, "", *text.names, *text.messages, *text.values])
 
@@ -347,7 +348,7 @@ def _stage_rows(history: RecordedHistory, episode: _Episode) -> Iterator[Row]:
         nodes = joined(incident.subjects) or "all"
         begun = [s for s in displayed_stages(history, incident) if s.began and not s.skipped]
         for stage in sorted(begun, key=lambda each: each.began):
-            title = stage_title(stage.name, titles)
+            title = stage_title(stage.name, titles, copies_replicas=needs_its_replicas(incident))
             is_partial = has_partial_figures(incident, stage.name)
             result = format_stage_item_count(stage, is_partial=is_partial) or "done"
             if stage.name == "one view" and engine_info(history.view) is not None:

@@ -567,6 +567,13 @@ def _lacks_suspicion(incident: IncidentDocument) -> bool:
     )
 
 
+def _needs_its_replicas(incident: IncidentDocument) -> bool:
+    """Return the result of `needs_its_replicas` for the document of an incident."""
+    is_removed = any(each.name == "rebuilt" and each.began for each in incident.stages)
+    is_empty = incident.fault == "wipe" or incident.returned_empty
+    return (is_removed or is_empty) and not incident.sides
+
+
 def _stage_row(
     incident: IncidentDocument, stage: RecoveryStageDocument, titles: DeclaredTitles
 ) -> list[str]:
@@ -575,7 +582,7 @@ def _stage_row(
     took = qualify_duration(incident, stage.name, took)
     if stage.state == "done" and stage.name in _DETECTION and _lacks_suspicion(incident):
         took = "not measured"
-    title = stage_title(stage.name, titles)
+    title = stage_title(stage.name, titles, copies_replicas=_needs_its_replicas(incident))
     return ["", title, offset, took, stage.witness, _stage_details(incident, stage)]
 
 

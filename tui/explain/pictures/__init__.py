@@ -35,10 +35,10 @@ _PICTURES: Final[dict[StageName, Callable[[Stage], StagePicture]]] = {
     "dead": detection.dead,
     "promoted": masters.failover,
     "covered": masters.failover,
-    "hints": hints.hinted_handoff,
+    "hints": hints.keep_hints,
     "rebuilt": partitions.re_replicate,
     "back": rejoin.rejoin,
-    "returned": hints.catch_up,
+    "returned": hints.hinted_handoff,
     "trees clean": anti_entropy.anti_entropy,
     "one view": rejoin.converged,
 }

@@ -22,7 +22,7 @@ from tui.explain.meaning import Meaning
 from tui.explain.pictures import join_or_drain_picture, stage_picture
 from tui.explain.pictures.anti_entropy import repair_caption
 from tui.explain.pictures.hints import follows_mergeable_value, lacked_followed_key
-from tui.explain.pictures.key_repairs import key_name, repair_after_return
+from tui.explain.pictures.key_repairs import MECHANISMS, key_name, repair_after_return
 from tui.explain.pictures.model import Stage, stage_of
 from tui.explain.pictures.parts import arrival_meaning, values_text
 from tui.status.state.incident_accounts import IncidentAccount
@@ -161,7 +161,10 @@ def _repair_rule(view: ClusterView, incident: IncidentAccount) -> tuple[str, str
         return "siblings", "Conflicting values are kept as siblings."
     if incident.removed or incident.wiped:
         return "replicas", "A node copies its missing replicas from its peers."
-    return "anti-entropy", "Hints and anti-entropy bring a replica up to date."
+    repair = repair_after_return(stage_of(view, incident, "returned"))
+    if repair is not None and MECHANISMS[repair.kind].stage != "returned":
+        return "anti-entropy", "Reads and anti-entropy repair what no hint has delivered."
+    return "Hinted handoff", "Hinted handoff delivers the writes that a node missed."
 
 
 def _join_or_drain(view: ClusterView, episode: EpisodeId) -> Caption:

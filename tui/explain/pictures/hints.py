@@ -1,4 +1,4 @@
-"""The pictures of hints: Hinted handoff, in which they are stored, and Catch up, which delivers them."""
+"""The pictures of hints: Keep hints, and Hinted handoff, which delivers them."""
 
 from __future__ import annotations
 
@@ -61,6 +61,7 @@ from tui.status.stories.message_wording import KnownValues
 from tui.status.stories.sequence import sequence_diagram_of
 from tui.status.stories.story import LATE_US, CausalTrace, build_trace, operation_result
 from tui.status.stories.trace_index import TraceIndex
+from tui.status.text.stage_text import needs_its_replicas
 from tui.view.episodes.model import KeyArrival, Report, WriteExample
 from tui.view.format import counted, singular_or_plural
 from tui.view.memo import IdentityCache
@@ -76,7 +77,7 @@ class ExampleTrace(NamedTuple):
     trace: CausalTrace
 
 
-def hinted_handoff(stage: Stage) -> StagePicture:
+def keep_hints(stage: Stage) -> StagePicture:
     """Draw the followed key's latest write that left a hint, or one write for each side of a split."""
     writes = traced_writes(stage)
     if not writes:
@@ -208,7 +209,7 @@ def _hint_counts(stage: Stage) -> StagePicture:
     return picture(steps, steps, text.stating(Meaning("hints kept", nodes_of(reports))))
 
 
-def catch_up(stage: Stage) -> StagePicture:
+def hinted_handoff(stage: Stage) -> StagePicture:
     """Draw the delivery of the hints, and the replicas that a removed node copies back."""
     delivered = stage.reports("hints delivered", across_return=True)
     repairs, copied = key_repairs(stage), transfer_total(stage)
@@ -217,12 +218,15 @@ def catch_up(stage: Stage) -> StagePicture:
     pairs = list({(each.node, each.peer): each for each in delivered if each.peer}.values())
     counts = list(map(_hint_count_row, pairs)) if len(pairs) <= ROWS_MAX else []
     example = example_rows(repairs)
-    if not example and not lacked_followed_key(stage):
-        example = list(map(_other_hint_row, pairs[:1])) or transfer_example(stage)
     totals = [*_hints_total(stage, delivered), *copied]
+    if needs_its_replicas(stage.incident) and copied:  # The few late hints are a side effect.
+        totals.reverse()
+        example = transfer_example(stage)
+    elif not example and not lacked_followed_key(stage):
+        example = list(map(_other_hint_row, pairs[:1])) or transfer_example(stage)
     details = [*repair_rows(repairs, ROWS_MAX - 1), *counts] or example
     steps = [*details, *receiver_rows(stage), *totals]
-    text = _catch_up_caption(stage, delivered, repairs)
+    text = _return_caption(stage, delivered, repairs)
     snapshots = stage.episode.snapshots
     figure = partitions_figure(snapshots.get("rebuilt"), snapshots.get("returned"))
     figure = figure or _delivered_figure(stage, delivered)
@@ -294,7 +298,7 @@ def follows_mergeable_value(view: ClusterView) -> bool:
     return any(copy.held is not None and is_mergeable(copy.held) for copy in copies)
 
 
-def _catch_up_caption(stage: Stage, delivered: Sequence[Report], repairs: KeyRepairs) -> Caption:
+def _return_caption(stage: Stage, delivered: Sequence[Report], repairs: KeyRepairs) -> Caption:
     if siblings := [each for each in repairs.changes if len(each.after) > 1 and stage.is_split]:
         return _siblings_caption(stage, siblings)
     example = repairs.example
@@ -304,7 +308,8 @@ def _catch_up_caption(stage: Stage, delivered: Sequence[Report], repairs: KeyRep
         return text.stating(example.meaning)
     if example is not None and example.kind == "hint":
         return _followed_hint_caption(example)
-    if example is not None or not delivered:
+    is_refill = needs_its_replicas(stage.incident) and received_replicas(stage) is not None
+    if example is not None or is_refill or not delivered:
         return _transfer_caption(stage, example)
     hints = _delivered_meaning(delivered)
     count = bounded(stage, counted(hints.count, "hint"))

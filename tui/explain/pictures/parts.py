@@ -187,7 +187,7 @@ def partitions_figure(before: ClusterSnapshot | None, after: ClusterSnapshot | N
         if now != had:
             texts = f"{had:,} → {now:,}", f"{had}→{now}", f"→{now}"
             cells[node.name] = Cell(texts, DATA, meaning)
-    return Figure("replicas", cells)
+    return Figure("partitions", cells)
 
 
 def picture(

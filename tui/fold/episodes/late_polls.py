@@ -54,7 +54,7 @@ def with_polled_copy(
 
 
 def _has_only_hinted_write(held: ReplicaJson, scope: Scope, snapshot: ClusterSnapshot) -> bool:
-    """Return whether a copy precedes the repair and any later write. The snapshot of Hinted handoff
+    """Return whether a copy precedes the repair and any later write. The snapshot of Keep hints
     shows one whole write, whose other messages can arrive after its hint.
     """
     if not held.siblings or any(each.written_at > snapshot.at for each in held.siblings):
@@ -108,7 +108,7 @@ def _hints_at(
 
 
 def with_write_result(episode: Episode, followed: FollowedKey) -> Episode:
-    """Add the result of the write that the snapshot of Hinted handoff shows, once it is reported."""
+    """Add the result of the write that the snapshot of Keep hints shows, once it is reported."""
     snapshot = episode.snapshots.get("hints")
     if snapshot is None or snapshot.followed.key != followed.key:
         return episode

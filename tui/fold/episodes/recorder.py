@@ -317,7 +317,7 @@ def _with_snapshots(episode: Episode, state: DraftState, scope: Scope, names: li
 
 
 def _with_hint(episode: Episode, state: DraftState, scope: Scope, fact: Fact) -> Episode:
-    """Move the snapshot of Hinted handoff to the followed key's latest hint. That hint can follow the
+    """Move the snapshot of Keep hints to the followed key's latest hint. That hint can follow the
     return, so the snapshot takes only the copies that no repair has changed.
     """
     hinted = with_stored_hint(episode, scope, fact, state.followed.key)

@@ -235,7 +235,8 @@ def _paint_heading(
         return frame.text(box.x, box.y, fit("Other events ", box.width), "faint")
     stage = incident.stage(name)
     role, fill = _CHIP_COLOURS.get(stage_state(stage), ("title", "done.bg"))
-    chip = fit(f" {stage_symbol(scene, stage)} {stage_titles(scene, [stage])[0]} ", box.width)
+    (title,) = stage_titles(scene, [stage], incident)
+    chip = fit(f" {stage_symbol(scene, stage)} {title} ", box.width)
     x = frame.text(box.x, box.y, chip, role, bg=fill, bold=True)
     note = "cut short" if stage.overtaken else "in progress" * stage.open
     return frame.text(x, box.y, first_fitting([f" {note} "] * bool(note), box.right - x), "muted")

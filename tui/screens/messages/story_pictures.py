@@ -26,7 +26,7 @@ def picture_entries(scene: Scene) -> list[TraceListEntry]:
             role=_ROLES.get(stage_state(stage), "muted"),
             picture=(incident, stage.name),
         )
-        for stage, title in zip(stages, stage_titles(scene, stages), strict=True)
+        for stage, title in zip(stages, stage_titles(scene, stages, incident), strict=True)
     ]
 
 

@@ -141,7 +141,7 @@ def paint_chart(
         frame.text(columns.notes, box.y, "details" if columns.notes else "", "muted")
     frame.text(box.x, box.y, "stage", "muted")
     step = max(1, min(3, (rows - len(costs)) // len(stages)))
-    titles, y = stage_titles(scene, stages), box.y + 1
+    titles, y = stage_titles(scene, stages, incident), box.y + 1
     shown = _fitting_stage_indexes(stages, rows - len(costs))
     for number, stage in enumerate(
         stages if recovery is None else merge_in_recovery_stages(stages, recovery)

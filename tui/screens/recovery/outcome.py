@@ -43,7 +43,7 @@ def explanation_title_and_body(
     """
     if incident is None:
         return "How recovery works", [(INTRODUCTION, "muted")]
-    titles, index = stage_titles(scene, stages), current_stage_index(stages)
+    titles, index = stage_titles(scene, stages, incident), current_stage_index(stages)
     if incident.ended:
         outcome: list[StyledSpan] = [(f"{_describe_incident(scene, incident)}.", "")]
         if read_back := read_back_result(scene.view):

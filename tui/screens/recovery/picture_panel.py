@@ -41,7 +41,7 @@ def paint_picture_panel(
     has_second_page: bool,
 ) -> None:
     index = drawn_stage_index(scene, incident, stages)
-    stage, title = stages[index], stage_titles(scene, stages)[index]
+    stage, title = stages[index], stage_titles(scene, stages, incident)[index]
     has_happened = incident is not None and bool(stage.began) and not stage.skipped
     shortcuts: list[Shortcut] = []
     if has_second_page:

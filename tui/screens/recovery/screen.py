@@ -184,7 +184,7 @@ def _describe_stage_blockers(
     if incident is None or incident.ended:
         return []
     lines: list[StyledVariants] = []
-    for stage, title in zip(stages, stage_titles(scene, stages), strict=True):
+    for stage, title in zip(stages, stage_titles(scene, stages, incident), strict=True):
         if not stage.settled and (stage.wait_code or stage.waiting_on):
             variants, role = describe_stage_status(scene, incident, stage)
             texts = [f"{title}: {text}" for text in variants]

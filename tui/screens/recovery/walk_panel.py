@@ -50,7 +50,7 @@ def paint_walk_panel(frame: Frame, scene: Scene, box: Box, stop: WalkStop) -> No
 
 
 def stop_title(scene: Scene, stop: WalkStop) -> str:
-    (title,) = stage_titles(scene, [stop.incident.stage(stop.stage)])
+    (title,) = stage_titles(scene, [stop.incident.stage(stop.stage)], stop.incident)
     incident = stop.latest_incident
     drawn = stage_picture(
         stop.latest_view, incident, incident.stage(stop.stage), highlighted_key(scene)

@@ -254,7 +254,7 @@ def _stages_skipped_by_replacement(
     view: ClusterView, incident: Incident
 ) -> dict[StageName, IncidentStage]:
     """Mark the stages of a return as skipped if the cluster converges without the failed node. The
-    record keeps those stages pending, because a return reopens the incident. Hinted handoff is
+    record keeps those stages pending, because a return reopens the incident. Keep hints is
     skipped too if no write was addressed to the node.
     """
     if not _is_replaced(view, incident):

@@ -36,5 +36,5 @@ def comparison_time_suffix(view: ClusterView, waited_us: int) -> str:
         return ""
     if waited_us < first + _NOTICEABLE_US:
         return f" (usually up to {first // SECOND} s)"
-    # The first comparison preceded the end of Catch up, or skipped keys that were being written.
+    # The first comparison preceded the end of Hinted handoff, or skipped keys that were being written.
     return f" (up to {interval // (60 * SECOND)} min per round)"

@@ -66,7 +66,7 @@ def _at_least(is_bound: bool) -> str:
 
 
 def hint_outcome_texts(incidents: Sequence[Incident], scope: str = "") -> list[str]:
-    """Describe what happened to the hints that were stored for the failed nodes of these incidents.
+    """Describe the hints that the failed nodes of these incidents received when they returned.
     `scope` follows each count, as in "3 hints for n4".
     """
     bound = _at_least(any(each.lacks_witnesses for each in incidents))
@@ -74,15 +74,19 @@ def hint_outcome_texts(incidents: Sequence[Incident], scope: str = "") -> list[s
     def hints(count: int) -> str:
         return f"{bound}{counted(count, 'hint')} {scope}".rstrip()
 
-    moved = sum(i.stage("hints").count for i in incidents if i.removed and not i.sides)
     stored = sum(i.stage("hints").count for i in incidents if not i.removed and not i.sides)
     delivered = sum(i.stage("returned").count for i in incidents)
-    outcomes = [f"{hints(moved)} sent to new replicas"] if moved else []
-    if (
-        not moved and 0 < delivered < stored
-    ):  # The remaining hints are on a node that is down or was wiped.
+    if 0 < delivered < stored:  # The remaining hints are on a node that is down or was wiped.
         return [f"{delivered:,} of {hints(stored)} delivered"]
-    return [*outcomes, f"{hints(delivered)} delivered"] if delivered else outcomes
+    return [f"{hints(delivered)} delivered"] if delivered else []
+
+
+def _rerouted_hints_text(incident: Incident) -> str:
+    """Describe the hints that went to other nodes when the failed node left the ring, if any did."""
+    count = incident.stage("hints").count
+    if not (incident.removed and count) or incident.sides:
+        return ""
+    return f"{_at_least(incident.lacks_witnesses)}{counted(count, 'hint')} sent to new replicas"
 
 
 _COUNTED_NOUNS: Final[dict[StageName, tuple[str, str]]] = {
@@ -284,6 +288,7 @@ def summary(incident: Incident, now: int, states: NodeStates = NO_STATES) -> str
         parts.append(f"rejoined and failed again after {total}")
     else:
         away, recovery = outage_and_recovery_us([incident])
+        parts.append(_rerouted_hints_text(incident))
         parts.append(f"returned after {time_since_failure(incident, incident.began + away)}")
         parts += hint_outcome_texts([incident])
         if recovery and not missing and incident.stage("one view").ended:

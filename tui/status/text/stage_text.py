@@ -37,7 +37,7 @@ class StageTexts(NamedTuple):
 # fmt: off
 TERMS: Final[dict[StageName, StageTexts]] = {
     "silent": StageTexts(
-        "Silent", ("a probe gets no ack", "no ack"),
+        "Silent", ("a probe gets no reply", "no reply"),
         "{node} has stopped responding, but no node suspects it yet. A node is suspected only "
         "after a probe or heartbeat has timed out.",
         result="{node} missed a probe",
@@ -85,7 +85,7 @@ TERMS: Final[dict[StageName, StageTexts]] = {
             "Another node has replaced {node} as leader. The stage ends when every live node "
             "follows it.")),
     "hints": StageTexts(
-        "Hinted handoff", ("others store its writes", "keep its writes", "store hints"),
+        "Keep hints", ("others keep its writes", "keep its writes", "for later"),
         "Other nodes keep the writes that {node} misses as hints. They deliver the hints when "
         "{node} returns.",
         result="no hint was needed",
@@ -108,7 +108,7 @@ TERMS: Final[dict[StageName, StageTexts]] = {
         on_every_link="The stage ends when the network is healed and every node has marked the others as "
             "alive."),
     "returned": StageTexts(
-        "Catch up", ("it receives its hints", "gets hints", "hints"),
+        "Hinted handoff", ("hints are delivered", "deliver hints", "hints"),
         "{node} receives the hints that other nodes stored for it, and copies the partitions that "
         "it lacks.",
         result="no hints remain for {node}",
@@ -132,8 +132,19 @@ TERMS: Final[dict[StageName, StageTexts]] = {
 # fmt: on
 
 
-def stage_title(name: StageName, declared: DeclaredTitles) -> str:
-    """Return the name of a recovery stage in all text output. An adapter can declare its own."""
+def needs_its_replicas(incident: Incident | None) -> bool:
+    """Return whether a failed node must copy whole replicas when it returns, and not only hints."""
+    if incident is None or incident.sides:
+        return False
+    return incident.removed or incident.wiped or incident.returned_empty
+
+
+def stage_title(name: StageName, declared: DeclaredTitles, *, copies_replicas: bool = False) -> str:
+    """Return the name of a recovery stage in all text output. An adapter can declare its own.
+    `copies_replicas` is the result of `needs_its_replicas`.
+    """
+    if name == "returned" and copies_replicas:
+        return "Catch up"
     return dict(declared).get(name) or TERMS[name].title
 
 

@@ -133,6 +133,6 @@ def test_stages_of_a_return_appear_in_order_under_one_caption() -> None:
         rows = shown_in(cluster.scene, (120, 36)).stage_rows
         if caption is not None:
             terms[tuple(sorted(rows, key=rows.__getitem__))] = caption.term
-    stages = ("Rejoin", "Catch up", "Anti-entropy", "Converged")
+    stages = ("Rejoin", "Hinted handoff", "Anti-entropy", "Converged")
     assert list(terms) == [stages[:3], stages]
     assert set(terms.values()) == {"anti-entropy"}

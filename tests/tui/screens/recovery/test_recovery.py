@@ -305,6 +305,6 @@ def test_a_small_terminal_keeps_the_costs() -> None:
 @pytest.mark.wording
 def test_a_narrow_chart_shows_the_running_stage_and_counts_the_others() -> None:
     frame = paint(scene_at(DEAD), 40, 12)
-    assert re.search(r"Hinted handoff .*▸.* [\d.]+ s │", row(frame, 4))
+    assert re.search(r"Keep hints .*▸.* [\d.]+ s │", row(frame, 4))
     assert "5 stages not in view" in text(frame)
     assert "n4 leaves the ring" in text(frame)

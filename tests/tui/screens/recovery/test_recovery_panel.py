@@ -53,7 +53,7 @@ def test_finished_running_and_later_stages_differ_without_colour() -> None:
         "✓ Silent",
         "✓ Suspect",
         "✓ Dead",
-        "▸ Hinted handoff",
+        "▸ Keep hints",
         "Re-replicate",
     ]
     assert "– Re-replicate" in chips(scene_at(RECOVERED))
@@ -63,7 +63,7 @@ def test_finished_running_and_later_stages_differ_without_colour() -> None:
 @pytest.mark.wording
 def test_a_narrow_strip_drops_stages_but_keeps_their_names(width: int) -> None:
     shown = chips(scene_at(DEAD), width)
-    assert "▸ Hinted handoff" in shown
+    assert "▸ Keep hints" in shown
     assert all(chip.lstrip("✓▸– ") in TITLES for chip in shown)
     assert (len(shown) == len(TITLES)) == (width >= 120)
     assert ("…" in panel(scene_at(DEAD), width)[1]) == (width < 120)
@@ -109,7 +109,7 @@ def test_architectures_with_a_master_have_their_own_stages(architecture: str, el
         name: replace(node, architecture=architecture) for name, node in scene.view.nodes.items()
     }
     shown = chips(replace(scene, view=replace(scene.view, nodes=nodes)))
-    assert "Hinted handoff" not in shown
+    assert "Keep hints" not in shown
     assert ("Failover" in shown) == elects
 
 
