@@ -37,6 +37,7 @@ _SPOKE_OVERLAP_MAX: Final = 1.0
 _RIM_DOTS_MIN: Final = 3
 """Number of the rim's dots in a cell from which no name may cover that cell."""
 _HUB_RADIUS: Final = 4
+_NO_BLOCK: Final = Box(0, 0, 0, 0)
 _DOTS: Final[dict[GlyphSet, str]] = {"block": "·", "ascii": "."}
 
 
@@ -71,7 +72,9 @@ def draw_slices(ring: RingGeometry, slices: tuple[Slice, ...], glyphs: GlyphSet)
     blocks: list[Box] = []
     for index, each in enumerate(slices):
         width = max(map(row_width, each.rows), default=0)
-        block = _place_block(ring, index, len(slices), width, len(each.rows))
+        block = (
+            _place_block(ring, index, len(slices), width, len(each.rows)) if width else _NO_BLOCK
+        )
         if block is None:
             return None
         blocks.append(block)

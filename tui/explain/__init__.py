@@ -9,7 +9,8 @@ From an episode to a picture
 3. `pictures` derives a `StagePicture` and its caption from the episode, for each stage.
 4. `chapters` combines neighbouring stages, and keeps each chapter until its caption can have been read.
 5. `chapter_story` takes one example from each stage of a chapter.
-6. `pictured_story` chooses between that chapter and a traced request.
+6. `pictured_story` chooses between that chapter and a traced request. `guided_story` reduces the
+   result for the guided demo.
 
 Other modules
 -------------

@@ -75,6 +75,8 @@ class Section(NamedTuple):
     slot: Slot
     rank: int = 0
     """The most important section has the lowest rank."""
+    stage: StageName | None = None
+    """None for a join, a drain or the loss of a hint."""
     steps: tuple[Step, ...] = ()
     """Empty until the stage begins."""
     title: str = ""
@@ -145,11 +147,11 @@ def _sections(
 ) -> tuple[Section, ...]:
     sections = _loss_sections(pictures["back"].lost_hint if "back" in pictures else None, source)
     slots = _WITHOUT_HINT if _is_repaired_without_hint(pictures) else _SLOTS
-    for stage, title in zip(stages, stage_titles(scene, stages), strict=True):
+    for stage, title in zip(stages, stage_titles(scene, stages, source), strict=True):
         slot = slots.get(stage.name, _WHOLE)
         if stage.name == "one view" and architecture_of(scene.view) != "masterless":
             slot = _REPAIR_BY_MASTER
-        section = Section(slot, [*slots, stage.name].index(stage.name))
+        section = Section(slot, [*slots, stage.name].index(stage.name), stage.name)
         picture = pictures.get(stage.name)
         if picture is not None and picture.brief_steps:
             if scene.walk is not None and scene.walk.stage == stage.name:

@@ -6,6 +6,7 @@ points to it. Every value and vector in it was observed on some node.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Sequence
 from functools import reduce
 from itertools import combinations
@@ -13,7 +14,7 @@ from typing import Final, NamedTuple
 
 from cluster.config import SECOND
 from cluster.values.members import NodeId
-from cluster.values.versions import Context, join_contexts
+from cluster.values.versions import Context, join_contexts, node_of_actor
 from tui.status.details.counter_names import counter_names, explain_further_counters
 from tui.status.details.key_writes import unquoted_text
 from tui.status.details.short_values import shortened
@@ -63,8 +64,12 @@ class ForkPicture(NamedTuple):
         return (self.ancestor, *self.branches, *self.later)
 
 
-def fork_picture(view: ClusterView, inspection: KeyInspection, now: int) -> ForkPicture | None:
-    """Return the picture of the inspected key's latest conflict, if there is one to show."""
+def fork_picture(
+    view: ClusterView, inspection: KeyInspection, now: int, *, is_brief: bool = False
+) -> ForkPicture | None:
+    """Return the picture of the inspected key's latest conflict, if there is one to show. A brief
+    picture has only the counters that differ, and the sentence that compares them.
+    """
     fork = _shown_fork(view, inspection, now)
     if (
         fork is None
@@ -76,7 +81,7 @@ def fork_picture(view: ClusterView, inspection: KeyInspection, now: int) -> Fork
     counters = counter_names(contexts)
     written = filter(None, (*fork.branches, fork.successor))
     is_split = _is_caused_by_split(view, fork, now)
-    return ForkPicture(
+    picture = ForkPicture(
         ancestor=_ancestor_card(fork),
         branches=tuple(_written_card(each, _rivals_of(each, fork)) for each in fork.branches),
         later=_later_cards(fork),
@@ -88,6 +93,38 @@ def fork_picture(view: ClusterView, inspection: KeyInspection, now: int) -> Fork
         cause=_cause(fork, is_split=is_split),
         resolution=_resolution(fork),
         resolved_at=fork.successor.at if fork.successor is not None else None,
+    )
+    return _brief_picture(picture, fork) if is_brief else picture
+
+
+def _brief_picture(picture: ForkPicture, fork: Fork) -> ForkPicture:
+    """Add up the counters of each node. Two that both differ stay apart, because a sum would hide which
+    version is ahead.
+    """
+    picture = picture._replace(cause="", resolution="", resolved_at=None)
+    contexts = [card.context for card in picture.cards if card.context]
+    differing = [
+        actor for actor in picture.counters if len({each.get(actor) for each in contexts}) > 1
+    ]
+    nodes: dict[str, str] = {actor: node_of_actor(actor) for actor in differing}
+    if len(set(nodes.values())) < len(nodes) or not picture.writers <= nodes.keys():
+        return picture
+
+    def summed(card: VersionCard) -> VersionCard:
+        if not card.context:
+            return card
+        totals = Counter[str]()
+        for actor, count in card.context.items():
+            totals[node_of_actor(actor)] += count
+        return card._replace(context={actor: totals[node] for actor, node in nodes.items()})
+
+    return picture._replace(
+        ancestor=summed(picture.ancestor),
+        branches=tuple(map(summed, picture.branches)),
+        later=tuple(map(summed, picture.later)),
+        counters=nodes,
+        counter_notes={},
+        comparison=_comparison(fork, nodes)[1:],  # The longest wording has the separate counters.
     )
 
 

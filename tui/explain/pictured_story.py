@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from cluster.values.members import NodeId
 from tui.explain.caption.drawn import DrawnOperation, drawn_operation
 from tui.explain.caption.moment import Caption
+from tui.explain.chapter_story import Section, chapter_story
 from tui.explain.chapters import (
     Chapter,
     chapter_of_stage,
@@ -33,14 +34,13 @@ from tui.explain.ring_state import ring_state
 from tui.explain.write_steps import Step, has_client, most_important, steps_of
 from tui.recording.stage_moments import is_shown_in_progress
 from tui.scene import Scene, WalkStop
-from tui.explain.chapter_story import Section, chapter_story
 from tui.status.details.key_copies import KeyCopies
 from tui.status.state.holds import held_timers
 from tui.status.state.incident_accounts import IncidentAccount, unresolved_incidents
 from tui.status.state.placement import PartitionLocation, locate_partition
 from tui.status.stories.sequence import CLIENT
 from tui.status.stories.story import CausalTrace, operation_kind, operation_result
-from tui.status.stories.story_playback import PLAY_US, ROW_US, precedes_fault_or_repair
+from tui.status.stories.story_playback import precedes_fault_or_repair
 from tui.status.stories.story_text import trace_title
 from tui.view.episodes.model import episode_id_of
 from tui.view.followed_key import TracedWrite
@@ -58,10 +58,6 @@ _UNCOUNTED_MAX: Final = 2
 """Largest number of an operation's uncounted nodes that need columns. A master writes to all nodes."""
 _STEPS: Final = IdentityCache[tuple[Step, ...]](8)
 _BOTH_SIDES: Final = IdentityCache[tuple[tuple[Step, ...], DrawnOperation | None]](2)
-_QUIET: Final = IdentityCache[tuple[Section, ...]](4)
-_IN_TIME: Final = IdentityCache[tuple[Step, ...]](4)
-_TIMED_SECTIONS: Final = ("Silent", "Suspect", "Dead")
-"""The times of the later stages mostly measure how long the guide waited for a key."""
 
 
 class PicturedStory(NamedTuple):
@@ -92,25 +88,6 @@ class PicturedStory(NamedTuple):
     @property
     def has_client(self) -> bool:
         return has_client(self.steps)
-
-
-def quiet_story(story: PicturedStory) -> PicturedStory:
-    """Return a story with only the detection's times, and without a coordinator's late copy."""
-
-    def quiet(section: Section) -> Section:
-        return section if section.title in _TIMED_SECTIONS else section._replace(time="")
-
-    def in_time() -> tuple[Step, ...]:
-        steps = (step._replace(remark=None) if _is_late(step) else step for step in story.steps)
-        return tuple(step for step in steps if step.links or step.remark or step.marks or step.note)
-
-    sections = _QUIET.get(story.sections, None, lambda: tuple(map(quiet, story.sections)))
-    steps = story.steps if sections else _IN_TIME.get(story.steps, None, in_time)
-    return story._replace(steps=steps, sections=sections)
-
-
-def _is_late(step: Step) -> bool:
-    return step.remark is not None and "also stored here" in step.remark.labels
 
 
 def _nodes_of_operation(steps: tuple[Step, ...]) -> list[NodeId]:

@@ -202,6 +202,11 @@ def shorter_forms(steps: tuple[Step, ...]) -> Iterator[tuple[Step, ...]]:
         yield steps
 
 
+def with_merged_copies(steps: tuple[Step, ...]) -> tuple[Step, ...]:
+    """Return an operation whose replies are one row of marks. Each request keeps its own arrow."""
+    return tuple(_merge_copies(tuple(_drop_uncounted_replies(steps))))
+
+
 def _drop_uncounted_replies(steps: tuple[Step, ...]) -> Iterator[Step]:
     for step in steps:
         if not (step.is_reply and step.role == "muted" and step.links[0].target != CLIENT):

@@ -72,7 +72,7 @@ def test_node_that_owns_nothing_says_so_and_is_healthy() -> None:
     for size in ((80, 24), (120, 36)):
         assert "none of the 8 partitions" in screen_text(cluster, "node", *size)
     overview = paint_screen("home", replace(cluster.scene, selected=IDLE), 120, 36)
-    assert [name for name, cell in figures(overview, "│ replicas").items() if cell == "none"] == [IDLE]  # fmt: skip
+    assert [name for name, cell in figures(overview, "│ partitions").items() if cell == "none"] == [IDLE]  # fmt: skip
     (row,) = (row for row in screen_text(cluster, "matrix", 120, 36).split("\n") if " none " in row)
     assert IDLE in row
 

@@ -46,8 +46,10 @@ from tui.scene import ON_STAGE, CompareState, Scene
 from tui.screens.chrome.layout import body_box
 from tui.screens.chrome.painter import paint_chrome
 from tui.screens.compare.conclusion import conclusion_of, failed_reads_text, outage_text
+from tui.screens.compare.results_table import DESIGN_WIDTH, DESIGNS, TABLE_ROWS, paint_results_table
 from tui.screens.glossary import find_glossary_terms
 from tui.screens.glossary.entry import definition_text
+from tui.screens.panels.spotlight import spotlight
 from tui.screens.panels.wrapping import wrap
 from tui.status.state.system import engine_info
 
@@ -82,14 +84,6 @@ _ONE_RUN_NOTES: Final = (
     "from one run",
 )
 _TABLE_WIDTH: Final = NAME + sum(HEAD.values())
-_DESIGNS: Final[dict[ArchitectureName, str]] = {
-    "single": "one server",
-    "primary": "a master with workers",
-    "failover": "a master with followers",
-    "majority": "an elected master",
-    "masterless": "equal nodes",
-}
-_DESIGN_WIDTH: Final = max(map(len, _DESIGNS.values()))
 _SIDEBAR_MIN_WIDTH: Final = 160
 _SIDEBAR_WIDTH: Final = 48
 _COUNT: Final = len(ARCHITECTURES)
@@ -109,6 +103,14 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
         ]
         frame.text(note.x + 1, note.y, first_fitting(texts, note.width - 2), "notice")
     comparison = scene.compare.found.get(scene.compare.chosen)
+    if comparison is not None and len(comparison.rows) == _COUNT:
+        frame.pictures.add("compare")
+    if comparison is not None and scene.is_quiet:
+        strips, results = body.split_bottom(TABLE_ROWS)
+        _paint_availability(frame, scene, strips, comparison, ARCHITECTURES)
+        paint_results_table(frame, results, comparison)
+        spotlight(frame, scene, "designs", results)
+        return frame
     has_sidebar = width >= _SIDEBAR_MIN_WIDTH and body.height >= 40
     if has_sidebar:
         sidebar, body = body.split_left(_SIDEBAR_WIDTH)
@@ -125,8 +127,6 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
             _paint_metric_definitions(frame, scene, measures)
         _paint_architectures(frame, scene, body, show_hint=True)
         return frame
-    if len(comparison.rows) == _COUNT:
-        frame.pictures.add("compare")
     row_height = 1 if body.height < 23 else 2 if body.height < 36 else 3
     result_rows = 2 + (row_height > 1) + _COUNT * row_height if body.height >= 16 else 0
     strips, results = body.split_bottom(result_rows)
@@ -416,8 +416,8 @@ def _paint_results(
     for index, result in enumerate(comparison.rows):
         y = inner.y + bool(edges) + index * row_height
         frame.text(inner.x, y, result.architecture, "title", bold=True)
-        if edges and inner.width >= _TABLE_WIDTH + _DESIGN_WIDTH:
-            frame.text(inner.x + NAME, y, _DESIGNS[result.architecture], "muted")
+        if edges and inner.width >= _TABLE_WIDTH + DESIGN_WIDTH:
+            frame.text(inner.x + NAME, y, DESIGNS[result.architecture], "muted")
         for edge, (text, role) in zip(edges, result_cells(result), strict=False):
             frame.text_right(edge, y, text, role or "muted")
         texts, role = conclusion_of(result, comparison.schedule)
@@ -433,7 +433,7 @@ def _paint_results(
 def _paint_table_header(frame: Frame, box: Box) -> list[int]:
     """Draw the headings that fit, and return the right edge of each."""
     spare = box.width - _TABLE_WIDTH
-    indent = _DESIGN_WIDTH if spare >= _DESIGN_WIDTH else 0
+    indent = DESIGN_WIDTH if spare >= DESIGN_WIDTH else 0
     x, edges = box.x + NAME + indent, list[int]()
     for heading, width in HEAD.items():
         x += width + max(0, (spare - indent) // len(HEAD))

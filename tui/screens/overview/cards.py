@@ -28,6 +28,8 @@ from tui.view.episodes.model import MasterRole
 
 _BODY: Final = CellStyle("muted", "bar.bg")
 _NEUTRAL_HEADER: Final = CellStyle("title", "done.bg", bold=True)
+_OUTDATED: Final = CellStyle("badge", "bad", bold=True)
+_BESIDE_OUTDATED: Final = CellStyle("accent", "bar.bg", bold=True)
 _ROLES: Final = {"single": "proxy", "primary": "worker"}
 """The role of the nodes other than the master, where they aren't followers."""
 
@@ -47,6 +49,11 @@ def card_labels(scene: Scene, copies: KeyCopies, width: int) -> list[str]:
         key = escape_key(copies.key)
         labels += [first_fitting([f"value of {key}"], width) or shorten(key, width), ""]
     return labels
+
+
+def full_card_rows(scene: Scene) -> int:
+    """Return the rows of a card that has a value."""
+    return 3 + (architecture_of(scene.view) != "masterless")
 
 
 def paint_cards(
@@ -115,8 +122,22 @@ def _node_card(
     if architecture_of(scene.view) != "masterless":
         rows.append(_role_row(scene, nodes.role_of(scene, name), column.width))
     if copies.caption.text:
-        rows += _copy_rows(scene, copies.nodes.get(name, NodeCopy(name, "unknown")), column.width)
+        copy = copies.nodes.get(name, NodeCopy(name, "unknown"))
+        value, note = _copy_rows(scene, copy, column.width)
+        if scene.is_quiet and copy.values and _awaits_repair(scene, nodes, copies):
+            value = value._replace(
+                style=_OUTDATED if copy.state == "outdated" else _BESIDE_OUTDATED
+            )
+        rows += [value, note]
     return rows
+
+
+def _awaits_repair(scene: Scene, nodes: PicturedNodes, copies: KeyCopies) -> bool:
+    """Return whether an experiment has left a running replica outdated, which is then its point."""
+    if nodes.sides or not scene.shows_experiment:
+        return False
+    running = (copy for copy in copies.nodes.values() if copy.is_replica and not copy.last_known)
+    return any(copy.state == "outdated" for copy in running)
 
 
 def _copy_rows(scene: Scene, copy: NodeCopy, width: int) -> list[CardRow]:

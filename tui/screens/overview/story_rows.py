@@ -13,6 +13,7 @@ from tui.screens.overview.columns import ColumnLayout
 from tui.screens.overview.step_labels import margin_width
 from tui.screens.overview.step_rows import BLANK, condensed, fitted, most_detailed, spread
 from tui.status.stories.story_playback import PLAY_US, ROW_US
+from tui.view.format import capitalized
 from tui.view.memo import IdentityCache
 
 ROWS_MIN: Final = 5
@@ -121,9 +122,12 @@ def _add_margin(
     """
     if start >= len(rows) or not section.title:
         return
-    margin = (section.time,)
-    if layout.gutter.width >= _NAMES_FROM > len(section.title):
-        margin = (f"{section.time} {section.title}".strip(), *margin)
+    margin, both = (section.time,), f"{section.time} {section.title}"
+    is_short = len(section.title) < _NAMES_FROM or len(both) <= margin_width(layout)
+    if not section.time:
+        margin = section.title, capitalized(section.title.split()[-1])
+    elif layout.gutter.width >= _NAMES_FROM and is_short:
+        margin = (both, *margin)
     elif has_gaps and rows[start - 1] is BLANK and len(section.title) <= margin_width(layout):
         rows[start - 1] = Step(margin=(section.title,))
     rows[start] = rows[start]._replace(margin=margin)
@@ -133,9 +137,9 @@ def highlighted_step(scene: Scene, story: PicturedStory) -> int | None:
     """Return the index that the moving highlight has reached. It passes the last step, and pauses.
     A chapter has no highlight, because its arrows appear when they happen.
     """
-    simulated, focus = scene.simulated, scene.focus
-    if focus and "messages" not in focus:  # Motion would draw the eye away from the spotlight.
-        return None
+    simulated = scene.simulated
+    if scene.focus and "messages" not in scene.focus:
+        return None  # Motion would draw the eye away from the spotlight.
     if story.sections or not scene.motion or (simulated is not None and simulated.paused):
         return None
     elapsed_us = (scene.now - story.played_since) / (

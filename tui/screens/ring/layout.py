@@ -74,11 +74,14 @@ def _compact_layout(scene: Scene, body: Box) -> RingLayout:
     return RingLayout(picture, lookup, details=details)
 
 
+def split_off_slices(body: Box) -> tuple[Box, Box]:
+    """Return the place of a ring with slices, and the rest of the body."""
+    return body.split_left(min(max(_SLICES_WIDTH_MIN, body.width * 5 // 12), 2 * body.height))
+
+
 def _layout_beside_slices(scene: Scene, body: Box) -> RingLayout:
     _, table_rows = ownership_panel_size(scene)
-    picture, side = body.split_left(
-        min(max(_SLICES_WIDTH_MIN, body.width * 5 // 12), 2 * body.height)
-    )
+    picture, side = split_off_slices(body)
     lookup_rows = _LOOKUP_ROWS if body.height >= TALL else _LOOKUP_ROWS - 1
     lookup_rows = max(_SHORT_LOOKUP_ROWS, min(lookup_rows, side.height - table_rows - 1))
     lookup, ownership = side.split_top(lookup_rows)

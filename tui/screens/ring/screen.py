@@ -26,32 +26,53 @@ from tui.screens.panels.cluster_picture.panel import (
 )
 from tui.screens.panels.cluster_picture.summary import ClusterSummary, summarise_cluster
 from tui.screens.panels.node_roles import paint_roles_panel
-from tui.screens.panels.ownership import paint_ownership
+from tui.screens.panels.ownership import ownership_panel_size, paint_ownership
+from tui.screens.panels.spotlight import spotlight
 from tui.screens.ring.band_panel import paint_band_panel
 from tui.screens.ring.explanations import paint_explanations, scores_offer
-from tui.screens.ring.join_panel import fits_whole_join_result
+from tui.screens.ring.join_panel import fits_whole_join_result, paint_join_panel
 from tui.screens.ring.key_lookup import paint_lookup_panel
-from tui.screens.ring.layout import TALL, RingLayout, is_compact, ring_layout
+from tui.screens.ring.layout import TALL, RingLayout, is_compact, ring_layout, split_off_slices
 from tui.screens.ring.notes import paint_join_result_and_notes, paint_ring_notes
 from tui.screens.ring.replica_shares import paint_shares_panel
 from tui.status.state.observed import ring_to_display
 from tui.status.state.placement import PartitionLocation
-from tui.status.stories.last_join import last_join_result
+from tui.status.stories.last_join import JoinResult, last_join_result
 from tui.view.format import percent_of_ring
 
 _COUNT_ROWS: Final = 3
+_JOIN_ROWS: Final = range(9, 12)
+"""The heights of the join's result above the table."""
 
 
 def paint(scene: Scene, width: int, height: int) -> Frame:
     frame, body = Frame(width, height), body_box(width, height)
+    is_quiet = scene.is_quiet and scene.partition is None
     if (named := ring_to_display(scene.view, scene.now, scene.ring)) is not None:
         paint_rings(frame, scene, body, named)
+    elif is_quiet and (join := last_join_result(scene.view, scene.now)) is not None:
+        _paint_moves(frame, scene, body, join)
     elif is_compact(scene, body):
         _paint_compact_layout(frame, scene, ring_layout(scene, body))
     else:
         _paint_panels(frame, scene, ring_layout(scene, body))
     paint_chrome(frame, scene, "ring")
     return frame
+
+
+def _paint_moves(frame: Frame, scene: Scene, body: Box, join: JoinResult) -> None:
+    """Draw only what a join has moved, for the guided demo. The table needs spare rows."""
+    picture, side = split_off_slices(body)
+    paint_band_panel(frame, scene, picture, None)
+    _, table_rows = ownership_panel_size(scene)
+    has_table = side.height - table_rows >= _JOIN_ROWS[0]
+    rows = min(side.height - table_rows, _JOIN_ROWS[-1]) if has_table else side.height
+    result, table = side.split_top(rows)
+    paint_join_panel(frame, scene, result, join, [])
+    spotlight(frame, scene, "moves", picture)
+    spotlight(frame, scene, "moves", result)
+    if has_table:
+        paint_ownership(frame, scene, table, None, join.move)
 
 
 def _paint_compact_layout(frame: Frame, scene: Scene, layout: RingLayout) -> None:

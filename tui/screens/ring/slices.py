@@ -7,7 +7,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Container, Iterator, Sequence
 from itertools import product, zip_longest
 from typing import Final, NamedTuple
 
@@ -32,7 +32,7 @@ from tui.screens.panels.sliced_ring import (
     SliceReplica,
     replica_symbol,
 )
-from tui.status.state.placement import PartitionLocation
+from tui.status.state.placement import PartitionLocation, RingDiff
 from tui.view.format import join_spaced
 from tui.view.memo import IdentityCache
 from tui.view.text_width import text_width
@@ -59,21 +59,24 @@ def draw_sliced_ring(
     *,
     size: tuple[int, int],
     has_numbers: bool = False,
+    is_sparse: bool = False,
 ) -> Frame | None:
     """Return a cached picture of at most `size`, or None if the names don't fit. With `has_numbers`,
-    each slice starts with its partition's number if there is room.
+    each slice starts with its partition's number if there is room. With `is_sparse`, a slice without
+    a followed key names only the replicas that have a symbol.
     """
 
     def draw() -> Frame | None:
         geometry = slice_geometry(*size)
         keys = {each.partition: _key_labels(followed, each.partition) for each in followed}
+        named = _without_plain_names(ring, keys) if is_sparse and keys else ring
         for form in _forms(
             scene, has_numbers=has_numbers and geometry.height >= _NUMBERED_ROWS_MIN
         ):
             slices = tuple(
                 Slice(
                     arc,
-                    _rows(scene, form, ring, partition, partition in keys),
+                    _rows(scene, form, named, partition, partition in keys),
                     keys.get(partition, ()),
                 )
                 for partition, arc in enumerate(summary.arcs)
@@ -82,8 +85,17 @@ def draw_sliced_ring(
                 return picture
         return None
 
-    key = followed, size, has_numbers, scene.selected, scene.glyphs, len(scene.view.nodes)
+    options = size, has_numbers, is_sparse
+    key = followed, options, scene.selected, scene.glyphs, len(scene.view.nodes)
     return _PICTURES.get_for_all((summary, ring), (key, scene.label_width), draw)
+
+
+def _without_plain_names(ring: SlicedRing, kept: Container[int]) -> SlicedRing:
+    partitions = (
+        tuple(each for each in replicas if partition in kept or each.state != "up")
+        for partition, replicas in enumerate(ring.partitions)
+    )
+    return ring._replace(partitions=tuple(partitions))
 
 
 def slice_geometry(width: int, height: int) -> RingGeometry:
@@ -208,6 +220,18 @@ def marks_legend(scene: Scene, ring: SlicedRing, width: int) -> list[StyledText]
             symbol, text = replica_symbol(state, scene.glyphs), first_fitting(variants, width - 3)
             lines.append([(f" {symbol}", REPLICA_ROLES[state]), (f" {text}", "muted")])
     return lines
+
+
+def balance_legend(move: RingDiff | None, width: int) -> list[StyledText]:
+    """Explain why an old node has gained a replica in a join, if one has."""
+    if move is None or not move.joined or move.left:
+        return []
+    takers = [name for name, gained in move.gained.items() if gained and name not in move.joined]
+    if not takers:
+        return []
+    mark = f"+{takers[0]}" if len(takers) == 1 else "+ on old nodes"
+    text = first_fitting(["evens out the load", "evens the load"], width - text_width(mark) - 3)
+    return [[(mark, REPLICA_ROLES["new"]), (f" {text}", "muted")]] if text else []
 
 
 def explanation_legend(ring: SlicedRing, width: int, rows: int) -> list[StyledText]:

@@ -75,7 +75,7 @@ def test_the_table_stays_through_a_failure_and_displaces_nothing(size) -> None:
         assert panel_text(frame, "Ownership")
         assert panel_text(frame, "What to do") or second < 8
         assert {"hints", "ops/s", "p99"} <= set(panel_text(frame, "3 Membership").split())
-        assert "replicas" not in panel_text(frame, "3 Membership")
+        assert "partitions" not in panel_text(frame, "3 Membership")
         assert panel_text(frame, "4 Messages").count("╎" if second > 8 else "│") >= 5
         assert len(panel_text(frame, "4 Messages").splitlines()) >= 15
 

@@ -1,0 +1,28 @@
+"""The guided demo's form of a write."""
+
+import pytest
+
+from tui.explain.guided_story import guided_story
+from tui.explain.meaning import Meaning
+from tui.explain.pictured_story import PicturedStory
+from tui.explain.write_steps import Link, Remark, Step
+from tui.status.stories.sequence import CLIENT
+
+
+def reply(node: str, number: int) -> Step:
+    meaning = Meaning("message", count=number, code="replicawritten")
+    return Step((Link(node, "n1"),), ("ack",), "good", is_reply=True, meaning=meaning)
+
+
+@pytest.mark.parametrize("is_split", [False, True])
+def test_late_copy_of_the_coordinator_is_drawn(is_split: bool) -> None:
+    quorum = Remark("n1", ("quorum",), "good", True, Meaning("quorum", ("n2", "n3"), count=2))
+    late = Step(remark=Remark("n1", ("also stored here",), "muted", meaning=Meaning("copy")))
+    steps = (
+        Step((Link(CLIENT, "n1"),), ("put",), meaning=Meaning("request", code="put")),
+        reply("n2", 1),
+        reply("n3", 2),
+        Step((Link("n1", CLIENT),), ("saved",), "good", is_reply=True, remark=quorum),
+        late,
+    )
+    assert guided_story(PicturedStory(steps), is_split=is_split).steps[-1] == late
