@@ -46,12 +46,21 @@ def _guided_steps(steps: tuple[Step, ...], *, is_split: bool) -> tuple[Step, ...
     if not requests or any(each.code != "put" for each in requests):
         return steps
     if is_split:  # A side has too little width for a remark beside each arrow.
-        steps = tuple(filter(_is_drawn, map(_with_hint_on_arrow, with_merged_copies(steps))))
+        shortened = map(_with_short_label, map(_with_hint_on_arrow, with_merged_copies(steps)))
+        steps = tuple(filter(_is_drawn, shortened))
     return tuple(map(_with_plain_copies, steps))
 
 
 def _is_drawn(step: Step) -> bool:
     return bool(step.links or step.remark or step.marks or step.note)
+
+
+def _with_short_label(step: Step) -> Step:
+    """Label a write to a replica with its value alone, so that a short arrow keeps its shaft."""
+    meaning = step.meaning
+    if meaning is None or meaning.code != "replicawrite" or step.role == "warn":
+        return step
+    return step._replace(labels=(*meaning.values, step.labels[-1]))
 
 
 def _with_hint_on_arrow(step: Step) -> Step:
