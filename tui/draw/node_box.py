@@ -67,8 +67,6 @@ class StoredValue(NamedTuple):
     note_role: ColourRole = "muted"
     placeholder: str = ""
     """The text in place of a missing value, such as "no value"."""
-    coloured_as: ValueKind | None = None
-    """The kind whose colour the value takes. Hints of concurrent values must not look alike."""
 
 
 _VALUE_STYLES: Final[dict[ValueKind, CellStyle]] = {
@@ -127,7 +125,7 @@ def value_style(stored: StoredValue) -> CellStyle:
     """Return the style of a value. Only a value that its node can serve has a bright fill."""
     if stored.is_last_known and stored.kind not in ("outdated", "missing", "unconfirmed"):
         return CellStyle("", _BODY)
-    return _VALUE_STYLES[stored.coloured_as or stored.kind]
+    return _VALUE_STYLES[stored.kind]
 
 
 def paint_node(frame: Frame, node: NodeBox, box: Box, *, use_colour: bool) -> None:

@@ -182,7 +182,7 @@ class NumberJudge:
                 n == self.owned[name] == owned_before[name] + int(change)
             ),
             r"^ (n\d) [^\d\n]+ (\d+)(?: replicas?)? *$": lambda name, n: n == self.owned[name],
-            r"^ *replicas  +(\d.*)": self._is_row_of_partitions,
+            r"^ *partitions  +(\d.*)": self._is_row_of_partitions,
             r"(n\d) holds (\d+) of (\d+)": lambda name, n, m: (
                 (n, m) == (self.owned[name], len(owners))
             ),

@@ -146,6 +146,8 @@ def _copy_rows(scene: Scene, copy: NodeCopy, width: int) -> list[CardRow]:
     notes = (*stored.notes, "old") if copy.state == "outdated" else stored.notes
     if stored.kind == "hint":  # In a column, "hint n4" would seem to name the node itself.
         notes = (copy.label, "hint")
+    if stored.kind == "hint" and copy.state == "conflicting":  # Rival hints must not look alike.
+        stored = stored._replace(kind="concurrent" if copy.branch else "current")
     note = first_fitting(notes, width)
     return [CardRow(value, value_style(stored)), CardRow(note, _BODY._replace(fg=stored.note_role))]
 

@@ -7,6 +7,7 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.config import MS
+from cluster.demo_key.writer import DemoKeyWriter
 from tests.tui.dashboard.obedient_reader import ReaderRun, short_comparison, speed_up
 from tests.tui.draw.colour_vision import contrast
 from tests.tui.screens.overview.guided_steps import (
@@ -128,11 +129,12 @@ def test_split_has_one_colour_and_one_opinion_for_each_side(size) -> None:
 
 
 @pytest.mark.parametrize("size", [LARGE, SMALL])
-def test_every_hint_in_a_split_has_a_visible_shaft(size) -> None:
-    messages = below(steps_of_experiment("fork")[2].frame(size), "4 Messages")
-    arrows = [line for line in messages.splitlines() if re.search(r"hint\b", line)]
-    assert arrows
-    assert all(re.search(r"─ ?hint|hint( for n\d)? ?─", line) for line in arrows), messages
+def test_no_label_covers_an_arrow_in_a_split(size) -> None:
+    for step in steps_of_experiment("fork")[1:3]:
+        messages = below(step.frame(size), "4 Messages")
+        arrows = [line for line in messages.splitlines() if re.search("[◀▶]", line)]
+        assert arrows
+        assert all(re.search("[─╌]", line) for line in arrows), messages
 
 
 @pytest.mark.wording
@@ -232,7 +234,15 @@ def test_fork_counts_the_writes_through_each_node() -> None:
 
 async def test_immediate_kill_leaves_values_on_the_cards(monkeypatch) -> None:
     speed_up(monkeypatch)
+    next_write = DemoKeyWriter.next_write
+
+    def only_if_ordered(writer, *arguments):
+        return next_write(writer, *arguments) if writer._has_ordered_write else None
+
+    # The key comes before the writer's first scheduled write.
+    monkeypatch.setattr(DemoKeyWriter, "next_write", only_if_ordered)
     run = ReaderRun(LARGE)
+    assert not any(map(run.stored, run.world.hosts))
     run.press("k")
     for _ in range(12):
         await run.next_frame(250 * MS)

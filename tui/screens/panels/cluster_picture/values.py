@@ -45,7 +45,6 @@ def caption_variants(copies: KeyCopies) -> tuple[str, ...]:
 def stored_value(copy: NodeCopy) -> StoredValue:
     """Return the content of a node's card."""
     kind, notes = _KINDS[copy.state], (copy.label,)
-    coloured_as: ValueKind | None = None
     if copy.state == "conflicting" and copy.branch:
         kind = "concurrent"
     if copy.state == "missing":
@@ -60,7 +59,7 @@ def stored_value(copy: NodeCopy) -> StoredValue:
         elif copy.last_known:
             notes += ("on disk",)
         elif copy.hints_for and not copy.is_replica:
-            kind, coloured_as = "hint", kind if copy.state == "conflicting" else None
+            kind = "hint"
             notes += (f"hint {' '.join(copy.hints_for)}", "hint")
         elif copy.dropped:
             notes += ("lost a write", "lost one")
@@ -75,5 +74,4 @@ def stored_value(copy: NodeCopy) -> StoredValue:
         is_last_known=copy.last_known,
         note_role=copy.tone,
         placeholder=_PLACEHOLDERS.get(copy.state, ""),
-        coloured_as=coloured_as,
     )
