@@ -108,6 +108,7 @@ async def test_page_up_shows_earlier_steps_and_page_down_acts_only_in_the_presen
 async def test_other_key_on_an_earlier_step_only_returns_to_the_present() -> None:
     run = await after_kill()
     await run.click("pageup")
+    assert "nothing was undone" in run.strip
     await run.click("s")
     await run.wait(2)
     assert "EARLIER" not in run.text

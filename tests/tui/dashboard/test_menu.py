@@ -103,11 +103,11 @@ async def test_a_double_click_does_not_press_the_menu_that_it_opens() -> None:
         await see(pilot, lambda: "5 of 5 alive" in shown(app))
         widget = app.query_one(FrameView)
         for chain in (1, 2):
-            widget.on_click(Click(widget, 21, 3, 0, 0, 1, False, False, False, chain=chain))
+            widget.on_click(Click(widget, 21, 4, 0, 0, 1, False, False, False, chain=chain))
             await pilot.pause()
             app.paint(app.feed.live_time())
         assert hands.done == []
-        assert "Kill n2" in shown(app).splitlines()[3]
+        assert "Pause n2" in shown(app).splitlines()[4]
 
 
 @pytest.fixture(scope="module")

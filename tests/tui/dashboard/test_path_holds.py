@@ -101,7 +101,7 @@ async def test_expired_hold_ends_the_experiment_even_if_it_has_been_renewed_sinc
 async def test_recovery_time_says_whether_it_includes_a_hold() -> None:
     run = await waiting_hint()
     await run.obey(until="experiment 2")
-    assert re.search(r"Recovered [\d.]+ s after the return", run.text)
+    assert re.search(r"Recovered [\d.]+ s after n1's return", run.text)
     run.choose("anti-entropy")
     await run.obey(until="compare their data")
     await run.wait(20)

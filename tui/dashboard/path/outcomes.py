@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from tui.dashboard.path.situation import Situation
-from tui.explain.caption.moment import Caption
+from tui.scene import StepCaption
 
 
 @dataclass(frozen=True)
@@ -28,14 +28,13 @@ class Outcome:
     has_happened: Callable[[Situation], bool] = lambda _: True
 
 
-def describe(outcomes: Iterable[Outcome], at: Situation) -> Caption:
+def describe(outcomes: Iterable[Outcome], at: Situation) -> StepCaption:
     """Return the caption of the first outcome that has happened. Without one, it is blank."""
     for outcome in outcomes:
         if outcome.has_happened(at):
-            rule = outcome.rule.format(at=at)
-            wordings = tuple((event.format(at=at), rule) for event in outcome.events)
-            return Caption(outcome.term, "plain", wordings)
-    return Caption("", "plain", (("", ""),))
+            events = tuple(event.format(at=at) for event in outcome.events)
+            return StepCaption(events, outcome.rule.format(at=at), outcome.term)
+    return StepCaption()
 
 
 # --- A failed node -------------------------------------------------------------------------------
