@@ -83,7 +83,7 @@ def main() -> None:
     densities = [density_of(step.text(size)) for step in guided_steps()]
     print("words  numbers  step")
     for step, (words, numbers) in zip(guided_steps(), densities, strict=True):
-        print(f"{words:5}  {numbers:7}  {step.narration.heading}, step {step.narration.dots[0]}")
+        print(f"{words:5}  {numbers:7}  {step.narration.heading[0]}, step {step.narration.dots[0]}")
     for name, combine in (("median", median), ("maximum", max)):
         words, numbers = (combine(column) for column in zip(*densities, strict=True))
         print(f"{words:5g}  {numbers:7g}  {name}")
