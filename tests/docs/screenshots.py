@@ -1,8 +1,8 @@
 """Generates the screenshots in docs/images: `python -m tests.docs.screenshots`.
 
 The product's own painters draw each screen. Most screens show a seeded simulation, which follows the
-steps of a guide page or the scenario of a concept page. The README's animation, the slide
-and `elixir.svg` show recordings of real nodes. The picture of `mix` runs real nodes, so it needs Elixir.
+steps of a guide page or the scenario of a concept page. The slide and `elixir.svg` show recordings of
+real nodes. The picture of `mix` runs real nodes, so it needs Elixir.
 """
 
 from __future__ import annotations
@@ -18,7 +18,6 @@ from msgspec.structs import replace
 
 from cluster.analysis.incidents.model import StageName
 from cluster.config import MS, SECOND, ArchitectureName
-from cluster.demo_key.writer import REAL_PREFIX, DemoKeyWriter, WriterOrder
 from cluster.experiments.compare import simulated as compare
 from cluster.experiments.compare.results import ARCHITECTURES
 from cluster.facts import FaultInjected, ProcessObserved, WorkloadCounted
@@ -41,11 +40,15 @@ from masterless_addons.site.manual import SCENARIO
 from tests.docs.external_screenshots import cassandra_scene, couchdb_scene, final_scene, mix_scene
 from tests.docs.printed_commands import command_above, option_value, text_above, typed_commands
 from tests.docs.talk_screenshots import talk_frames
-from tests.tui.export.readme_animation import PICTURE, readme_animation
+from tests.tui.export.readme_animation import (
+    PICTURE,
+    readme_animation,
+    readme_steps,
+    use_keys_of_real_demo,
+)
 from tui.dashboard.key_operations import choose_coordinator
-from tui.dashboard.path.experiments import USUAL_TIMERS
 from tui.dashboard.path.narration import narrate
-from tui.dashboard.path.progress import Progress, Run
+from tui.dashboard.path.progress import Progress
 from tui.dashboard.path.steps import next_step
 from tui.draw.frame import Frame
 from tui.export.files import render_animated_svg
@@ -103,14 +106,7 @@ class Tutorial:
         self._stepping: StepState | None = None
         self._send(start)
         if isinstance(start, Setup) and start.background_writes:
-            self._use_keys_of_real_demo()
-
-    def _use_keys_of_real_demo(self) -> None:
-        simulation = self._session.simulation
-        setup = simulation.setup
-        writer = DemoKeyWriter(REAL_PREFIX, setup.profile, rotates=setup.rotate_writes)
-        simulation.background.writer = writer
-        simulation.copies.follow(writer.key)
+            use_keys_of_real_demo(self._session)
 
     def _send(self, order: SimCommand) -> SimResponse:
         answer = self._session.handle_command(order)
@@ -140,9 +136,6 @@ class Tutorial:
             self.put(key, value, selected)
         else:
             self._send(parse_fault(command))
-
-    def order_writer(self, order: WriterOrder) -> None:
-        self._send(order)
 
     def follow(self, key: str) -> None:
         self._send(ObserveKey(key))
@@ -202,28 +195,11 @@ class InspectedCluster(Tutorial):
         super().__init__(replace(DEMO, rooms=0, background_writes=False, rotate_writes=False))
 
 
-def with_path(scene: Scene, progress: Progress | None = None) -> Scene:
+def with_path(scene: Scene) -> Scene:
     """Add the guide strip that stands above the full dashboard."""
-    scene, progress = replace(scene, can_lose_hint=True), progress or Progress(has_writer=True)
+    scene, progress = replace(scene, can_lose_hint=True), Progress(has_writer=True)
     step = next_step(scene, "home", progress)
     return replace(scene, narration=narrate(scene, "home", step, progress, is_guided=False))
-
-
-def waiting_hint_scene() -> Scene:
-    """Perform the first two moves of the first experiment."""
-    cluster = Tutorial()
-    cluster.run(16 * SECOND)
-    cluster.order_writer(WriterOrder("pause", USUAL_TIMERS))
-    cluster.inject("kill", VICTIM)
-    cluster.run(4 * SECOND)
-    cluster.order_writer(WriterOrder("write"))
-    cluster.run(2 * SECOND)
-    scene = replace(cluster.scene(VICTIM), can_lose_hint=True)
-    progress = Progress(has_writer=True, timers=USUAL_TIMERS)
-    first = progress.next_experiment(scene)
-    place = progress.place_of(first, scene)
-    progress.run = Run(first, place, "held", 0, VICTIM, granted=2, phase="offering", index=2)
-    return with_path(scene, progress)
 
 
 def with_stage(scene: Scene, name: StageName) -> Scene:
@@ -317,13 +293,10 @@ def inspected_scene() -> Scene:
 def scenes() -> Iterator[tuple[str, ScreenName, Scene]]:
     """Yield the file name, the screen name and the dashboard state of each screenshot."""
     cluster = Tutorial()
-    cluster.run(11 * SECOND)  # The demo's second write has just been acknowledged.
-    yield "start", "home", with_path(cluster.scene())
-
-    cluster.run(5 * SECOND)
+    cluster.run(16 * SECOND)
     cluster.inject("kill", VICTIM)
     cluster.run(6 * SECOND)
-    yield "kill", "home", waiting_hint_scene()
+    yield "kill", "home", with_path(cluster.scene(VICTIM))
     yield "members", "matrix", gossip_scene()
     yield "rooms", "rooms", cluster.scene()
 
@@ -366,6 +339,8 @@ def screenshots() -> dict[str, Frame]:
         name: paint_screen(screen, scene, *SIZES.get(name, (WIDTH, HEIGHT)))
         for name, screen, scene in scenes()
     }
+    first_screen, *_, missed_write, _delivery = readme_steps()
+    frames |= {"start": first_screen.result, "hint": missed_write.result}
     return frames | asyncio.run(talk_frames())
 
 

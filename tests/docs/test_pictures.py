@@ -39,7 +39,9 @@ def test_picture_of_mix_runs_the_project_and_workload_that_are_printed_above_it(
         ("members", "n4 is dead.*gossip from"),
         ("slide", "HEALED.*hint B.*your B is on n1, n2 and n5"),
         ("inspect", "n4 is stopped or cut off.*Messages.*hint.*SIMULATED"),
-        ("start", "forward.*2nd ack.*quorum: 2 of 3.*saved"),
+        ("start", "Guided demo.*to kill n4.*demo/cart.*quorum: 2 of 3"),
+        ("hint", "n2 keeps a hint.*hint for n4.*outdated"),
+        ("kill", "n4 was killed.*Ring.*Membership.*Messages.*Recovery"),
         ("node", r"removal from ring after 20\.0 s dead"),  # The timing of `demo`
         ("split", r"NETWORK SPLIT.*Messages.*put (\w+).*hint \1"),
         ("siblings", "bread.*honey|honey.*bread"),
