@@ -135,4 +135,4 @@ def test_stages_of_a_return_appear_in_order_under_one_caption() -> None:
             terms[tuple(sorted(rows, key=rows.__getitem__))] = caption.term
     stages = ("Rejoin", "Hinted handoff", "Anti-entropy", "Converged")
     assert list(terms) == [stages[:3], stages]
-    assert set(terms.values()) == {"anti-entropy"}
+    assert set(terms.values()) == {"Hinted handoff"}
