@@ -4,14 +4,17 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+from cluster.sim.cluster import NotReachedError
 from tests.search.history import Finding, History
 from tests.search.majority.history import MajorityHistory
 from tests.search.masterless.history import MasterlessHistory
 from tests.search.nemesis import Plan
+from tests.search.steps import Step
 from tests.search.trace import Trace
 
 ARCHITECTURES = {"majority": MajorityHistory, "masterless": MasterlessHistory}
-SHRINK_RUNS_MAX = 80
+SHRINK_STEPS_MAX = 100_000
+"""Number of steps that each phase of shrinking may use, which takes about ten CPU seconds."""
 STEPS_SHOWN = 25
 
 
@@ -29,27 +32,8 @@ class Search(NamedTuple):
         return self.create(plan).run()
 
     def shrink(self, plan: Plan) -> Plan:
-        """Return a plan with fewer faults and the same kind of finding.
-
-        It omits ever smaller groups of faults, as in delta debugging (Zeller and Hildebrandt 2002).
-        """
-        history = self.create(plan)
-        kind = history.run().kind
-        labels, runs = history.nemesis.labels, 0
-        size = len(labels)
-        while size and runs < SHRINK_RUNS_MAX:
-            start = 0
-            while start < len(labels) and runs < SHRINK_RUNS_MAX:
-                runs += 1
-                history = self.create(Plan(plan.seed, (*labels[:start], *labels[start + size :])))
-                finding = history.run()
-                if finding is not None and finding.kind == kind:
-                    labels = history.nemesis.labels
-                    plan = Plan(plan.seed, tuple(labels))
-                else:
-                    start += size
-            size //= 2
-        return plan
+        """Return a plan with fewer faults and the same kind of finding."""
+        return _Shrinker(self, plan).run()
 
     def replay(self, plan: Plan, steps_max: int | None = None) -> tuple[Finding | None, str]:
         """Run a history, and return its finding and its trace."""
@@ -65,3 +49,51 @@ class Search(NamedTuple):
         if self.ignored:
             command += f" --ignore {' '.join(sorted(self.ignored))}"
         return f"{trace}\n{finding.kind}: {finding.message}\nTo see every step, run: {command}"
+
+
+class _Shrinker:
+    """Searches for a history with fewer faults.
+
+    Without an early fault, the later steps happen at other times, so most failures vanish. The first
+    phase therefore tries variants of the seed, and ends each one when it has as many faults as the
+    best. The second phase omits ever smaller groups of faults (Zeller and Hildebrandt 2002).
+    """
+
+    def __init__(self, search: Search, plan: Plan) -> None:
+        self._search = search
+        history = search.create(plan)
+        self._kind = history.run().kind
+        self._best, self._labels = plan, history.nemesis.labels
+        self._steps = 0
+
+    def run(self) -> Plan:
+        variant = 0
+        while self._steps < SHRINK_STEPS_MAX and len(self._labels) > 1:
+            variant += 1
+            self._try(Plan(self._best.seed, variant=variant))
+        self._steps, size = 0, len(self._labels)
+        while size:
+            start = 0
+            while start < len(self._labels) and self._steps < SHRINK_STEPS_MAX:
+                rest = (*self._labels[:start], *self._labels[start + size :])
+                if not self._try(self._best._replace(only=rest)):
+                    start += size
+            size //= 2
+        return self._best
+
+    def _try(self, plan: Plan) -> bool:
+        """Run a plan, and keep it if it has the same kind of finding with fewer faults."""
+        history = self._search.create(plan)
+        labels = history.nemesis.labels
+
+        def give_up_without_gain(_step: Step) -> None:
+            if len(labels) >= len(self._labels):
+                raise NotReachedError("the history has too many faults")
+
+        history.world.step_watchers.append(give_up_without_gain)
+        finding = history.run()
+        self._steps += history.world.handled
+        if finding is None or finding.kind != self._kind or len(labels) >= len(self._labels):
+            return False
+        self._best, self._labels = plan, labels
+        return True
