@@ -99,6 +99,7 @@ class MasterRules:
         world.on_send[Relayed].append(self._on_relayed)
         world.on_effect[MasterChosen].append(self._on_master_chosen)
         world.on_input[TimerFired].append(self._on_timer)
+        world.on_effect[PutRecord].append(self._on_record)
         world.on_effect[TermBegan].append(self._on_serving)
         world.on_effect[Reply].append(self._on_reply)
 
@@ -277,6 +278,18 @@ class MasterRules:
 
     def _on_accept(self, step: Step, _to: NodeId, accept: Accept) -> None:
         self._current_term(step).writes.setdefault(accept.number, _Write(accept, self._world.now))
+
+    def _on_record(self, step: Step, write: PutRecord) -> None:
+        """Record a write that a master has sent to no follower, because all of them seem to be dead."""
+        term = self._latest.get(step.name)
+        if term is None or term.number != self._history.promises.promise(step.name):
+            return
+        versions = write.record.versions
+        if not any(sent.accept.versions is versions for sent in term.writes.values()):
+            stamp, number = write_stamp_of(versions), -len(term.writes)
+            seq = stamp.seq if stamp.term == term.number else 1
+            accept = Accept(number, term.number, seq, write.partition, write.key, versions)
+            term.writes[number] = _Write(accept, self._world.now)
 
     def _term_of_ack(self, step: Step, ack: HeartbeatAck | Accepted) -> _Term | None:
         """Return the term in which an acknowledgement counts, if any."""
