@@ -63,7 +63,12 @@ from tui.status.text.incident_summary import (
     qualify_duration,
 )
 from tui.status.text.older_failures import absent_without_incident, older_failure_texts
-from tui.status.text.stage_text import DeclaredTitles, describe_stage_blocker, stage_title
+from tui.status.text.stage_text import (
+    DeclaredTitles,
+    describe_stage_blocker,
+    needs_its_replicas,
+    stage_title,
+)
 from tui.view.format import counted, duration, joined, with_verb
 from tui.view.model import ClusterView
 
@@ -157,6 +162,14 @@ class IncidentDocument(Struct, frozen=True):
     """The index of the unstable period that the text lists in place of the incident."""
     held_stages: tuple[StageName, ...] = ()
     """The stages that had to wait because a demo held their timers."""
+
+    @property
+    def removed(self) -> bool:
+        return any(each.name == "rebuilt" and each.began for each in self.stages)
+
+    @property
+    def wiped(self) -> bool:
+        return self.fault == "wipe"
 
 
 class UnstablePeriodDocument(Struct, frozen=True):
@@ -567,13 +580,6 @@ def _lacks_suspicion(incident: IncidentDocument) -> bool:
     )
 
 
-def _needs_its_replicas(incident: IncidentDocument) -> bool:
-    """Return the result of `needs_its_replicas` for the document of an incident."""
-    is_removed = any(each.name == "rebuilt" and each.began for each in incident.stages)
-    is_empty = incident.fault == "wipe" or incident.returned_empty
-    return (is_removed or is_empty) and not incident.sides
-
-
 def _stage_row(
     incident: IncidentDocument, stage: RecoveryStageDocument, titles: DeclaredTitles
 ) -> list[str]:
@@ -582,7 +588,7 @@ def _stage_row(
     took = qualify_duration(incident, stage.name, took)
     if stage.state == "done" and stage.name in _DETECTION and _lacks_suspicion(incident):
         took = "not measured"
-    title = stage_title(stage.name, titles, copies_replicas=_needs_its_replicas(incident))
+    title = stage_title(stage.name, titles, copies_replicas=needs_its_replicas(incident))
     return ["", title, offset, took, stage.witness, _stage_details(incident, stage)]
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, Protocol
 
 from cluster.analysis.incidents.model import (
     Incident,
@@ -132,7 +132,20 @@ TERMS: Final[dict[StageName, StageTexts]] = {
 # fmt: on
 
 
-def needs_its_replicas(incident: Incident | None) -> bool:
+class Failure(Protocol):
+    """The facts that an incident and its JSON document have in common."""
+
+    @property
+    def sides(self) -> Sequence[Sequence[str]]: ...
+    @property
+    def removed(self) -> bool: ...
+    @property
+    def wiped(self) -> bool: ...
+    @property
+    def returned_empty(self) -> bool: ...
+
+
+def needs_its_replicas(incident: Failure | None) -> bool:
     """Return whether a failed node must copy whole replicas when it returns, and not only hints."""
     if incident is None or incident.sides:
         return False
