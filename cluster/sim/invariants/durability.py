@@ -46,6 +46,8 @@ class SafeDeletionInvariant(Invariant):
         stored = host.disk.load(partition, key)
         if stored is None or all(sibling.value is None for sibling in stored.versions.siblings):
             return
+        if host.disk.durable.metas.get("left"):
+            return  # The other members no longer count this disk, and can reap its deleted keys.
         self.checked += 1
         others = [name for name in self.world.hosts if name != host.name]
         if any(self._stores_or_lost_versions(name, drop, stored.versions) for name in others):
