@@ -96,6 +96,21 @@ def test_operator_can_accept_the_remaining_copy() -> None:
     assert cluster.serves("k", "old")
 
 
+def test_damaged_voter_beside_an_empty_founder_is_recovered_by_a_new_disk() -> None:
+    # n3 has never copied the data, and n1 loses its vote.
+    cluster = ThreeVoters("n1", "n2")
+    assert cluster.put("n1", "k", "new") == "ok"
+    cluster.world._deliver_input(cluster.world.host("n1"), CorruptionFound("record", 0, 1))
+    cluster.start("n3")
+    assert cluster.stays_without_master()
+    assert [cluster.voting(name).role for name in THREE] == ["damaged", "voter", "empty"]
+
+    # The operator follows the manual.
+    cluster.replace_disk("n1")
+    cluster.start("n1")
+    assert cluster.serves("k", "new")
+
+
 def test_damage_to_unknown_keys_still_costs_the_vote() -> None:
     cluster = ThreeVoters(*THREE)
     cluster.world.kill("n1")
