@@ -67,7 +67,7 @@ class DiskChecks:
         """For each write of a key that any disk has stored, whether it isn't a delete."""
         self._in_use: set[Disk] = set()
         """The disks whose vote state is their own, and not that of a backup."""
-        self._once_intact: set[str] = set()
+        self._first_intact_at: dict[str, int] = {}
         self._has_changed = False
         self._world.on_durable.append(self._on_durable)
         self._world.on_input[Persisted].append(self._on_commit)
@@ -78,7 +78,10 @@ class DiskChecks:
         return max(self._stored[name, key], default=NO_WRITE) >= stamp
 
     def has_been_intact(self, name: str) -> bool:
-        return name in self._once_intact
+        return name in self._first_intact_at
+
+    def was_intact_at(self, name: str, at: int) -> bool:
+        return self.has_been_intact(name) and self._first_intact_at[name] <= at
 
     def count_holders(self, key: bytes, stamp: WriteStamp) -> int:
         """Count the voters that have ever had exactly this stamp on disk."""
@@ -94,7 +97,7 @@ class DiskChecks:
         for state in vote_states_in(writes):
             self._in_use.add(host.disk)
             if state.intact:
-                self._once_intact.add(host.name)
+                self._first_intact_at.setdefault(host.name, self._world.now)
 
     def _on_commit(self, _step: Step, _event: Persisted | Booted) -> None:
         if self._has_changed:

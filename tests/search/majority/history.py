@@ -20,7 +20,7 @@ from cluster.values.members import NodeId
 from tests.search.faults import Fault, Faults, Injection, Target
 from tests.search.history import History, ListCheck
 from tests.search.majority.clients import FewKeyClients
-from tests.search.majority.disks import DiskChecks, vote_states_in
+from tests.search.majority.disks import DiskChecks, durable_vote_state, vote_states_in
 from tests.search.majority.master_rules import MasterRules
 from tests.search.majority.voter_rules import VoterRules
 from tests.search.nemesis import Nemesis, Plan
@@ -98,7 +98,8 @@ class MajorityHistory(History):
         self.voters = node_names(size)
         self.needed = size // 2 + 1
         self._has_faults_while_founding = rng.random() < 0.2
-        self.faults = MajorityFaults(self.world, rng.sample(self.voters, self.needed - 1))
+        self._victims = rng.sample(self.voters, self.needed - 1)
+        self.faults = MajorityFaults(self.world, self._victims)
         nodes = self.faults.expected
         self.clients = FewKeyClients(self.world, nodes, ELECTION_TIMEOUT_US)
         self._draw_disks(rng)
@@ -139,6 +140,20 @@ class MajorityHistory(History):
 
     def may_exit(self, name: str, kind: HaltKind) -> bool:
         return kind == "founders-differ" and self.world.host(name).config is not None
+
+    def awaits_operator(self) -> bool:
+        """Return whether corruption has left too few intact voters, because another founder had never
+        copied the data. "Corrupt records" in docs/operations/majority.md has the repairs.
+        """
+        states = [durable_vote_state(self.world.hosts[name].disk) for name in self.voters]
+        if sum(state.intact and not state.lost for state in states) >= self.needed:
+            return False
+        return any(
+            loss.cause == "rot" and not self.disks.was_intact_at(name, loss.at)
+            for loss in self.faults.losses
+            for name in self.voters
+            if name not in self._victims
+        )
 
     def begin_list(self) -> ListCheck:
         return self.disks.begin_list()
