@@ -78,6 +78,8 @@ class MasterRules:
         self._voters, self._needed = history.voters, history.needed
         self._votes: dict[str, dict[tuple[int, str], Vote]] = {}
         """The votes that each process has been granted, by term and voter."""
+        self._sent_votes: dict[int, tuple[Vote, tuple[str, ...]]] = {}
+        """Each vote by identity, with the founders that its sender had."""
         self._terms: dict[int, _Term] = {}
         self._latest: dict[str, _Term] = {}
         """The latest term that each running process has won."""
@@ -93,6 +95,7 @@ class MasterRules:
         world.on_input[Accepted].append(self._on_accepted)
         world.on_input[RequestReceived].append(self._on_request)
         world.on_input[Relay].append(self._on_relay)
+        world.on_send[Vote].append(self._on_vote_sent)
         world.on_send[CopyPage].append(self._on_page_sent)
         world.on_send[Heartbeat].append(self._on_heartbeat)
         world.on_send[Accept].append(self._on_accept)
@@ -142,13 +145,14 @@ class MasterRules:
 
     # --- elections -----------------------------------------------------------------------------
 
+    def _on_vote_sent(self, step: Step, _to: NodeId, vote: Vote) -> None:
+        self._sent_votes[id(vote)] = vote, step.host.node.config.architecture.founders
+
     def _on_vote(self, step: Step, vote: Vote) -> None:
-        has_same_founders = self._founders(step.name) == self._founders(step.sender)
+        _, founders = self._sent_votes[id(vote)]
+        has_same_founders = founders == step.host.node.config.architecture.founders
         if vote.granted and not vote.pre_vote and step.sender in self._voters and has_same_founders:
             self._votes[step.name][vote.term, step.sender] = vote
-
-    def _founders(self, name: str) -> tuple[str, ...]:
-        return (self._world.hosts[name].config or self._world.config).architecture.founders
 
     def _on_master_chosen(self, step: Step, fact: MasterChosen) -> None:
         if fact.master != step.name:
