@@ -180,6 +180,17 @@ class Transfers:
         saved = msgspec.msgpack.decode(blob, type=StoredTransfer)
         return saved if saved.digest == self._placement.ring.digest else None
 
+    def obsolete_progress_deletions(self) -> tuple[PutMeta, ...]:
+        """Return the disk writes that delete the saved progress of transfers that have ended.
+
+        Such progress remains after a rejected commit. It must be deleted in the commit that saves
+        a ring. If its own ring returned, a restart would otherwise resume it, and skip the writes
+        from the rings in between.
+        """
+        partitions = range(self._placement.ring.partitions)
+        names = (_progress_meta_key(p) for p in partitions if p not in self._stored)
+        return tuple(PutMeta(name, b"") for name in names if self._records.meta(name))
+
     def restart_all(self) -> None:
         """Restart the transfer of every owned partition, because this node is joining or was
         removed from the ring.

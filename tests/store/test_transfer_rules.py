@@ -99,6 +99,21 @@ def test_restart_keeps_the_finished_sources_and_the_position():
     assert (node.core.transfers.is_complete(), node.disk.meta("filling/0")) == (True, b"")
 
 
+def test_progress_is_not_resumed_after_the_node_has_lost_and_regained_the_partition():
+    node = new_owner()
+    send_page(node, B, KEY, last=False)
+    send_page(node, B)
+    node.mark(A, ALIVE, epoch=EPOCH + 1)
+    node.disk.full = True  # The disk rejects the deletion of the progress.
+    node.update_ring()
+    assert node.core.transfers.status_rows() == (), "B now receives writes that D doesn't"
+    node.disk.full = False
+    node.mark(A, REMOVED)
+    node.update_ring()
+    node.restart()
+    assert status(node).merged == ()
+
+
 def test_incomplete_source_is_read_from_its_first_key_after_a_restart():
     node = new_owner()
     send_page(node, B, KEY, last=False, complete=False)
