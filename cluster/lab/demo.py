@@ -37,8 +37,9 @@ from cluster.lab.fork_server import ForkServer
 from cluster.lab.lab_facts import LabError, LabFactEmitter, OnFact, OutcomeMessage
 from cluster.lab.ledger import LostWriteReport
 from cluster.lab.options import DemoOptions
-from cluster.lab.processes import StartedNode
+from cluster.lab.processes import NodeAddresses, StartedNode
 from cluster.lab.quiz_load import Workload, WorkloadOptions
+from cluster.lab.readiness import POLL_INTERVAL_S, has_joined
 from cluster.lab.room_load import QuizRoomWorkload, RoomsOptions
 from cluster.runtime.process import without_ignored_sighup
 from cluster.runtime.tasks import TaskSet, cancel_and_wait
@@ -89,18 +90,21 @@ class Demo:
             ),
             self._facts,
             Random(options.seed),
-            self.lab.addresses,
+            self._joined_nodes,
             PeerConnections(self.lab.cluster),
         )
         supports_rooms = options.architecture in ("masterless", "single")
         self.players = QuizRoomWorkload(
             RoomsOptions(rooms=options.rooms if supports_rooms else 0),
             Random(options.seed + 1),
-            self.lab.addresses,
+            self._joined_nodes,
             self.lab.cluster,
         )
         self._workload_starter: asyncio.Task[None] | None = None
         self._audit_task: asyncio.Task[None] | None = None
+        self._joining: set[NodeId] = set()
+        """The added nodes that would still reject requests, because they are alone on their ring."""
+        self._join_watchers = TaskSet()
         self._quizzes: dict[str, tuple[Durability, int]] = {}
         """The state retention mode and the number of acknowledged answers of each room that `run_quiz_room`
         opened.
@@ -123,7 +127,7 @@ class Demo:
         """Stop the workload and all nodes. This method is idempotent, and safe to call during
         `start`.
         """
-        await cancel_and_wait(self._workload_starter, self._audit_task)
+        await cancel_and_wait(self._workload_starter, self._audit_task, *self._join_watchers)
         await asyncio.gather(self.workload.stop(), self.players.stop())
         await self.lab.stop()
 
@@ -255,7 +259,31 @@ class Demo:
         has_stopped = isinstance(payload, ProcessObserved) and payload.state in ("gone", "paused")
         if has_stopped or isinstance(payload, FaultInjected):
             self.discard_audit()
+        if isinstance(payload, ProcessObserved):
+            self._track_join(payload)
         self._forward_fact(fact)
+
+    # --- the nodes that the workload uses --------------------------------------------------------
+
+    def _joined_nodes(self) -> list[NodeAddresses]:
+        return [node for node in self.lab.addresses() if node.name not in self._joining]
+
+    def _track_join(self, process: ProcessObserved) -> None:
+        name = process.subject
+        if process.state == "gone":
+            self._joining.discard(name)
+        elif process.state == "starting" and self._workload_starter is not None:
+            is_new = all(node.name != name for node in self.lab.addresses())
+            if is_new:
+                self._joining.add(name)
+                self._join_watchers.spawn(self._wait_for_join(name))
+
+    async def _wait_for_join(self, name: NodeId) -> None:
+        while name in self._joining:
+            address = self.http_addresses_by_node().get(name)
+            if address is not None and await has_joined(address):
+                self._joining.discard(name)
+            await asyncio.sleep(POLL_INTERVAL_S)
 
 
 # --- `masterless up`: a cluster without a dashboard ----------------------------------------------------

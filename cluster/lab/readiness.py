@@ -57,6 +57,16 @@ async def is_serving(
     return ring_complete and members_visible and (has_master or architecture.kind == "masterless")
 
 
+async def has_joined(http_address: Address) -> bool:
+    """Return whether a node responds, and has found the cluster that it was started to join. A
+    masterless node adds the other members to its ring a moment after it learns of them.
+    """
+    snapshot = await _snapshot(http_address)
+    if snapshot is None or snapshot.is_joining:
+        return False
+    return snapshot.architecture != "masterless" or len(snapshot.ring.members) > 1
+
+
 async def fetch_master_term(http_address: Address) -> int:
     """Ask a node whether it is the master, and return its election term if so. Return 0 if the node
     is not the master or doesn't respond.

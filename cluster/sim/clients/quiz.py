@@ -94,6 +94,8 @@ class QuizClients(KeyClients):
         self.totals = WorkloadLedger(world.now)
         self._skipped: tuple[str, ...] = ()
         """The nodes that refused the connection when the latest node was chosen."""
+        self._joined = set(node_names)
+        """The first nodes, and the added nodes that have joined their cluster."""
         self._started_audits = 0
         self.is_auditing = True
         """Whether audits start periodically, and report their results."""
@@ -213,10 +215,21 @@ class QuizClients(KeyClients):
     def choose_node(self, rng: Random) -> str:
         """Choose a random node, or the next one that accepts connections, as the real client does."""
         first = self.names.index(super().choose_node(rng))
-        in_order = *self.names[first:], *self.names[:first]
+        in_order = tuple(filter(self._has_joined, (*self.names[first:], *self.names[:first])))
         chosen = next(filter(self.nodes.takes, in_order), in_order[0])
         self._skipped = in_order[: in_order.index(chosen)]
         return chosen
+
+    def _has_joined(self, name: str) -> bool:
+        """Return False while an added node is alone on its ring, so that it has no quorum."""
+        if name not in self._joined:
+            node = self._world.host(name).node
+            if node is None or node.members.is_joining:
+                return False
+            if node.policy.merges and len(node.placement.ring.members) < 2:
+                return False
+            self._joined.add(name)
+        return True
 
     def send_attempt(
         self,
