@@ -27,7 +27,7 @@ from tui.commands import (
     parse_command,
     time_of_day_to_timestamp_us,
 )
-from tui.dashboard.actions import FaultQueue
+from tui.dashboard.actions import SHOWING_PAST, FaultQueue
 from tui.dashboard.feed import FactFeed
 from tui.dashboard.key_controls import KeyValueControls
 from tui.dashboard.key_operations import READ_ONLY
@@ -150,6 +150,8 @@ class CommandLine:
         self._mark_time, self._truncated, self._write_key = None, False, ""
         if action == "write" and self._keys.operations.store is None:
             self._state.show_notice(READ_ONLY)
+        elif action == "write" and not self._feed.playback.is_following_live:
+            self._state.show_notice(SHOWING_PAST)
         elif action == "write":
             self._default_write = self._host.default_write("")
             self._prompt.open(":")

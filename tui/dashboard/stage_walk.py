@@ -98,7 +98,7 @@ class StageWalk:
                 self._ignores_space_until = clock.now() + _EXTRA_PRESS_US
             return True
         is_return = action == "live" or (is_shown and action == "back")
-        if is_return or action == "diagnosis":  # Advice must be about the present.
+        if is_return or action in ("diagnosis", "write"):  # Both concern the present.
             self._leave(visit.route)
         return is_return
 

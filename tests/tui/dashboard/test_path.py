@@ -346,7 +346,8 @@ async def test_line_asks_for_a_write_of_the_users_own_key() -> None:
     await run.wait_for("misses a write")
     assert "a|b" in run.line
     run.press("c")
-    assert run.scene.typing is not None
+    await run.wait(1)
+    assert "v1" in {value for name in run.world.hosts for value in run.stored(name, "a|b")}
 
 
 @pytest.mark.slow

@@ -5,11 +5,12 @@ from __future__ import annotations
 from cluster.analysis.incidents.member_views import ActiveFault
 from cluster.values.fault_actions import FaultAction
 from cluster.values.members import NodeId
-from tui.commands import PressKey
 from tui.dashboard.path.model import Step, press
 from tui.dashboard.path.situation import Situation, needed_repairs
 from tui.explain.pictured_story import offers_rewrite
 from tui.keys import has_cut_links, node_to_restart
+from tui.names import Action
+from tui.offers.data import suggested_write
 from tui.offers.faults import members_of
 from tui.scene import Scene
 from tui.status.state.assessment import assess
@@ -46,9 +47,18 @@ def _absence_step(scene: Scene, node: NodeId) -> Step:
     if at.has_hint():  # The writer can replace the value before the user acts.
         return _return_step(scene, node, f", so that it receives {at.holder}'s hint")
     if offers_rewrite(scene) and _can_get_hint(at):
-        effects = f"to write {at.key}, so that {node} misses a write", f"to write {at.key}"
-        return press("write", PressKey("write"), *effects)
+        return _write_step(scene, "write", f", so that {node} misses a write")
     return _return_step(scene, node)
+
+
+def _write_step(scene: Scene, action: Action, *clauses: str) -> Step:
+    """Offer to write the user's key with a value that the step names, so that it needs no prompt."""
+    if scene.operation is not None and scene.operation.outcome == "pending":
+        return Step(("Wait for your request.",))
+    write = suggested_write(scene, scene.followed_key)
+    effect = f"to write {Situation(scene.view, scene.now).key} = {write.value}"
+    effects = *(effect + clause for clause in clauses), effect, f"to write {write.value}"
+    return press(action, write, *effects)
 
 
 def _can_get_hint(at: Situation) -> bool:
@@ -95,8 +105,7 @@ def _own_write_step(scene: Scene, at: Situation, split: ActiveFault) -> Step | N
     if not unwritten:
         return None
     if not writers:
-        effects = f"to write {at.key} on one side", f"to write {at.key}"
-        return press("write", PressKey("write"), *effects)
+        return _write_step(scene, "write", " on one side")
     node = min(unwritten[0])
-    effects = f"to write {at.key} through {node}, on the other side", f"to write through {node}"
-    return press("continue", PressKey("write"), *effects)._replace(node=node)
+    clauses = f" through {node}, on the other side", f" through {node}"
+    return _write_step(scene, "continue", *clauses)._replace(node=node)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from cluster.values.fault_actions import FaultAction
 from tui.dashboard.path.situation import Situation, needed_repairs
+from tui.view.format import joined
 
 
 class FaultWatch:
@@ -33,6 +34,8 @@ class FaultWatch:
 
     def foreign_change(self, at: Situation, *, since: int) -> str:
         """Return a clause about an unannounced change since the last call, or an empty string."""
+        if at.unresponsive:
+            return f"{joined(at.unresponsive)} stopped responding"
         active = set(needed_repairs(at.view))
         if self._active - active - self._expected:
             return "its fault was repaired early"
