@@ -68,7 +68,7 @@ def fork_picture(
     view: ClusterView, inspection: KeyInspection, now: int, *, is_brief: bool = False
 ) -> ForkPicture | None:
     """Return the picture of the inspected key's latest conflict, if there is one to show. A brief
-    picture has only the counters that differ, and the sentence that compares them.
+    picture has one counter for each node, and the sentence that compares them.
     """
     fork = _shown_fork(view, inspection, now)
     if (
@@ -106,8 +106,9 @@ def _brief_picture(picture: ForkPicture, fork: Fork) -> ForkPicture:
     differing = [
         actor for actor in picture.counters if len({each.get(actor) for each in contexts}) > 1
     ]
-    nodes: dict[str, str] = {actor: node_of_actor(actor) for actor in differing}
-    if len(set(nodes.values())) < len(nodes) or not picture.writers <= nodes.keys():
+    actors = {node_of_actor(actor): actor for actor in (*picture.counters, *differing)}
+    nodes: dict[str, str] = {actor: node for node, actor in actors.items()}
+    if not {*differing, *picture.writers} <= nodes.keys():
         return picture
 
     def summed(card: VersionCard) -> VersionCard:

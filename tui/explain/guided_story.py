@@ -64,12 +64,12 @@ def _with_short_label(step: Step) -> Step:
 
 
 def _with_hint_on_arrow(step: Step) -> Step:
-    """Replace the remark about a hint. A coordinator's own hint has no arrow, and is left out."""
+    """Replace the remark about a hint. A coordinator's own hint has no arrow, so it stays a remark."""
     meaning = step.remark.meaning if step.remark is not None else None
-    if meaning is None or meaning.kind != "fallback":
+    if step.remark is None or meaning is None or meaning.kind != "fallback":
         return step
     if step.role != "warn":
-        return step._replace(remark=None)
+        return step._replace(remark=step.remark._replace(labels=("+ hint",)))
     return step._replace(labels=(f"hint for {meaning.about}", "hint"), remark=None)
 
 
@@ -79,6 +79,9 @@ def _with_plain_copies(step: Step) -> Step:
         step = step._replace(labels=_copy_labels(step.meaning.count))
     if (remark := step.remark) and remark.meaning is not None and is_counted_copy(remark):
         step = step._replace(remark=remark._replace(labels=_copy_labels(remark.meaning.count)))
+    elif remark and remark.meaning is not None and remark.meaning.kind == "copy":
+        # A longer label would reach the next node's lifeline.
+        step = step._replace(remark=remark._replace(labels=remark.labels[-1:]))
     return step
 
 

@@ -63,7 +63,7 @@ class LessonJudge:
             "return": (r"(n\d) is a member again, and has copied", self._has_returned),
             "join": (r"(n\d) joined, and copied (\d+) of the cluster's (\d+)", self._has_gained),
             "moves": (r"Of (\d+) replicas, (\d+) moved to (n\d)(?:, and (\d+))?", self._have_moved),
-            "trade-off": (r"(?s)writes on (\d) nodes, the majority design on (\d).*lost none, but had (\d+) stale", self._is_measured),
+            "trade-off": (r"(?s)writes through (\d) nodes, majority through (\d).*lost no write, but had (\d+) stale", self._is_measured),
         }  # fmt: skip
 
     def check_strip(self) -> None:

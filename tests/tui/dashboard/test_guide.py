@@ -7,7 +7,7 @@ import re
 import pytest
 from msgspec.structs import replace
 
-from cluster.messages import GetRequest, ReadResponse
+from cluster.messages import GetRequest, PutRequest, ReadResponse
 from tests.tui.dashboard import obedient_reader
 from tests.tui.dashboard.lesson_judge import unexplained_terms
 from tests.tui.dashboard.obedient_reader import ReaderRun, short_comparison, speed_up
@@ -181,7 +181,16 @@ async def test_failed_requests_stay_counted_at_the_result(size) -> None:
     await run.wait(20)
     assert sum(not isinstance(each, ReadResponse) for each in responses) == 3
     assert "HEALTHY" in run.text
-    assert "3 requests failed" in run.strip
+    assert "3 reads by other clients failed" in run.strip or "3 reads failed" in run.strip
+
+
+async def test_failed_write_is_not_called_a_read() -> None:
+    run = ReaderRun(operations_per_s=0)
+    run.choose("fork")
+    await run.obey(until="on one side")
+    run.world.ask("n1", PutRequest(b"other", b"value", w=3, pw=3), lambda _: None)
+    await run.wait(6)
+    assert "1 request failed" in run.strip
 
 
 @pytest.mark.parametrize("way", ["escape", "fault"])
@@ -235,5 +244,5 @@ async def test_comparison_without_a_trade_off_has_no_lesson(monkeypatch) -> None
     run = ReaderRun()
     run.choose("compare")
     await run.obey(until="for the summary")
-    assert "masterless took writes on 2 nodes, the majority design on 2." in run.strip
+    assert "masterless took writes through 2 nodes, majority through 2." in run.strip
     assert "Trade-off" not in run.strip

@@ -43,7 +43,7 @@ async def check_countdown(run: ReaderRun) -> None:
 
 async def test_escape_releases_the_removal_as_the_screen_says() -> None:
     run = await waiting_hint()
-    assert "The timers wait for you. Otherwise, n1 would be removed." in run.strip
+    assert "Timers wait for you, or the cluster would remove n1." in run.strip
     run.press("escape")
     await run.wait(1)
     await check_countdown(run)
@@ -69,7 +69,7 @@ async def test_other_fault_ends_the_experiment_but_removes_no_node(is_own) -> No
     assert run.narration.caption is None
     await run.wait(30)
     assert "ended" not in run.strip
-    assert "Timers wait for Esc, or n1 and n2 would be removed." in run.strip
+    assert "Timers wait for Esc, so n1 and n2 stay members." in run.strip
     assert len(run.ring()) == 5
     await run.obey(until="experiment 2")
     await run.wait(1)
@@ -157,4 +157,4 @@ async def test_small_window_names_the_hold(size) -> None:
     run = ReaderRun(size)
     run.press("k")
     await run.wait(4)
-    assert re.search("[Tt]imers wait.* n1 would be removed", run.strip), run.text
+    assert re.search("[Tt]imers wait.* (would remove n1|n1 stays a member)", run.strip), run.text

@@ -17,7 +17,8 @@ def reply(node: str, number: int) -> Step:
 @pytest.mark.parametrize("is_split", [False, True])
 def test_late_copy_of_the_coordinator_is_drawn(is_split: bool) -> None:
     quorum = Remark("n1", ("quorum",), "good", True, Meaning("quorum", ("n2", "n3"), count=2))
-    late = Step(remark=Remark("n1", ("also stored here",), "muted", meaning=Meaning("copy")))
+    labels = ("also stored here", "stored")
+    late = Step(remark=Remark("n1", labels, "muted", meaning=Meaning("copy")))
     steps = (
         Step((Link(CLIENT, "n1"),), ("put",), meaning=Meaning("request", code="put")),
         reply("n2", 1),
@@ -25,4 +26,5 @@ def test_late_copy_of_the_coordinator_is_drawn(is_split: bool) -> None:
         Step((Link("n1", CLIENT),), ("saved",), "good", is_reply=True, remark=quorum),
         late,
     )
-    assert guided_story(PicturedStory(steps), is_split=is_split).steps[-1] == late
+    remark = guided_story(PicturedStory(steps), is_split=is_split).steps[-1].remark
+    assert (remark.node, remark.labels) == ("n1", ("stored",))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Final, NamedTuple
 
 from tui.dashboard.path.outcomes import Outcome
@@ -42,7 +43,7 @@ WELCOME: Final = (
 
 _RING: Final = Outcome(
     events=("The ring divides all keys into slices, called partitions.",),
-    rule="Each partition has its own nodes. {at.key} is on {at.replica_names}.",
+    rule="A replica holds a whole partition. {at.key} is on {at.replica_names}.",
     term="partition",
     has_happened=_has_replicas,
 )
@@ -59,7 +60,7 @@ _MESSAGES: Final = Outcome(
 )
 _MESSAGES_OF_MASTER: Final = Outcome(
     events=_MESSAGES.events,
-    rule="A node that receives a write passes it to the master.",
+    rule="Every write goes through the master, whichever node receives it.",
     term="master",
     has_happened=lambda at: not at.is_masterless(),
 )
@@ -68,11 +69,19 @@ _RECOVERY: Final = Outcome(
     rule="Recovery: the nodes detect the failure, and later repair the data.",
     term="Recovery",
 )
+_RECOVERY_UNDER_LOAD: Final = replace(
+    _RECOVERY,
+    events=(
+        f"{_RECOVERY.events[0]} Meanwhile, other clients keep using other keys.",
+        "After a failure, these stages light up while other clients use other keys.",
+    ),
+    has_happened=lambda at: bool(at.view.clients.samples),
+)
 _PAGES: Final = (
     Page("ring", "the ring", (_RING,)),
     Page("membership", "the nodes", (_MEMBERSHIP,)),
     Page("messages", "the messages", (_MESSAGES, _MESSAGES_OF_MASTER)),
-    Page("recovery", "the recovery", (_RECOVERY,)),
+    Page("recovery", "the recovery", (_RECOVERY_UNDER_LOAD, _RECOVERY)),
 )
 
 

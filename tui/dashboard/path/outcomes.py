@@ -13,6 +13,7 @@ from typing import Final
 
 from tui.dashboard.path.situation import Situation
 from tui.scene import StepCaption
+from tui.status.details.key_writes import key_writes
 
 
 @dataclass(frozen=True)
@@ -26,32 +27,68 @@ class Outcome:
     term: str = ""
     """The words to emphasize in the rule."""
     has_happened: Callable[[Situation], bool] = lambda _: True
+    special_case: Outcome | None = None
+    """The outcome that replaces this one if both have happened."""
 
 
 def describe(outcomes: Iterable[Outcome], at: Situation) -> StepCaption:
     """Return the caption of the first outcome that has happened. Without one, it is blank."""
     for outcome in outcomes:
         if outcome.has_happened(at):
+            if outcome.special_case is not None and outcome.special_case.has_happened(at):
+                return describe([outcome.special_case], at)
             events = tuple(event.format(at=at) for event in outcome.events)
             return StepCaption(events, outcome.rule.format(at=at), outcome.term)
     return StepCaption()
 
 
+def _has_sloppy_quorum(at: Situation) -> bool:
+    """Return whether the quorum of the latest write counted a hint."""
+    results = (each.result for each in key_writes(at.view.followed)[-1:])
+    return at.is_saved() and any(each and each.primaries < len(each.replicas) for each in results)
+
+
+def _has_any_hint(at: Situation) -> bool:
+    """Return whether any node has a hint for the victim. In a small cluster, a replica keeps it."""
+    return any(at.victim in copy.hints_for for copy in at.copies.values())
+
+
+def _replaces_master(at: Situation) -> bool:
+    incidents = (each for each in at.open_incidents if each.is_failure_of(at.victim))
+    stages = (stage for each in incidents for stage in each.stages if stage.name == "promoted")
+    return any(stage.began and not stage.skipped for stage in stages)
+
+
 # --- A failed node -------------------------------------------------------------------------------
 
+_DECLARED_DEAD: Final = ("{at.victim} was killed, and the other nodes have declared it dead.",)
+_MISSED: Final = (
+    "{at.victim} missed the write of {at.value}, so {at.holder} keeps a hint: a copy to deliver later.",
+    "{at.victim} missed {at.value}, so {at.holder} keeps a hint: a copy to deliver later.",
+)
+_QUORUM: Final = "Quorum: a write needs only {at.quorum} of its {at.replica_count} replicas."
 DETECTED: Final = Outcome(
-    events=("{at.victim} was killed, and the other nodes have declared it dead.",),
+    events=_DECLARED_DEAD,
     rule="Failure detection: a node that stops answering is suspected, then dead.",
     term="Failure detection",
+    special_case=Outcome(
+        events=_DECLARED_DEAD,
+        rule="{at.victim} was the master, so writes fail until another node is the new master.",
+        term="new master",
+        has_happened=_replaces_master,
+    ),
 )
 HINT_KEPT: Final = Outcome(
-    events=(
-        "{at.victim} missed the write of {at.value}, so {at.holder} keeps a hint: a copy to deliver later.",
-        "{at.victim} missed {at.value}, so {at.holder} keeps a hint: a copy to deliver later.",
-    ),
-    rule="Sloppy quorum: a hint counts toward the {at.quorum} copies that a write needs.",
-    term="Sloppy quorum",
+    events=_MISSED,
+    rule=_QUORUM,
+    term="Quorum",
     has_happened=Situation.has_hint,
+    special_case=Outcome(
+        events=_MISSED,
+        rule="Sloppy quorum: a hint counts toward the {at.quorum} copies that a write needs.",
+        term="Sloppy quorum",
+        has_happened=_has_sloppy_quorum,
+    ),
 )
 HINT_DELIVERED: Final = Outcome(
     events=("{at.victim} is back, and received {at.value} from {at.repairer}'s hint.",),
@@ -61,9 +98,18 @@ HINT_DELIVERED: Final = Outcome(
 )
 SAVED_BY_QUORUM: Final = Outcome(
     events=("The cluster saved {at.value} without {at.victim}.",),
-    rule="Quorum: a write needs only {at.quorum} of its {at.replica_count} replicas.",
+    rule=_QUORUM,
     term="Quorum",
     has_happened=lambda at: at.is_saved() and at.quorum < at.replica_count,
+    special_case=Outcome(
+        events=(
+            "The cluster saved {at.value} without {at.victim}, and keeps a hint: a copy to deliver later.",
+            "The cluster saved {at.value} without {at.victim}, and keeps a hint: a copy for {at.victim}.",
+        ),
+        rule=_QUORUM,
+        term="Quorum",
+        has_happened=_has_any_hint,
+    ),
 )
 SAVED_BY_MASTER: Final = Outcome(
     events=("The cluster saved {at.value} without {at.victim}.",),
@@ -95,11 +141,18 @@ SPLIT: Final = Outcome(
     rule="Network split: all nodes keep running, but no message crosses the wall.",
     term="Network split",
 )
+_ONE_SIDE: Final = ("One side saved {at.value}. The other side doesn't know about it.",)
 SAVED_ON_ONE_SIDE: Final = Outcome(
-    events=("One side saved {at.value}. The other side doesn't know about it.",),
+    events=_ONE_SIDE,
     rule="Availability: without a master, any side with {at.quorum} nodes can save a write.",
     term="Availability",
     has_happened=Situation.is_saved,
+    special_case=Outcome(
+        events=_ONE_SIDE,
+        rule="Sloppy quorum: a hint counts as a copy, so any {at.quorum} nodes can save a write.",
+        term="Sloppy quorum",
+        has_happened=_has_sloppy_quorum,
+    ),
 )
 CONFLICT: Final = Outcome(
     events=("The two sides now store different values: {at.value}.",),
@@ -159,7 +212,7 @@ REPAIRED_OTHERWISE: Final = Outcome(
 STILL_DEAD: Final = Outcome(events=("The timers run again, and {at.victim} is still dead.",))
 REBUILT: Final = Outcome(
     events=("{at.victim} was removed, and other nodes now store its replicas.",),
-    rule="Re-replication: the remaining nodes copy the data that a dead node had.",
+    rule="Re-replication: the remaining nodes copy the partitions of a dead node.",
     term="Re-replication",
     has_happened=Situation.is_rebuilt,
 )
@@ -169,14 +222,22 @@ RETURNED: Final = Outcome(
     term="Re-replication",
     has_happened=lambda at: at.victim in at.replicas and at.has_victim_caught_up(),
 )
+_COPIED: Final = (
+    "{at.newcomer} joined, and copied {at.join.to_new_nodes} of the cluster's "
+    "{at.ring_replica_count} replicas"
+)
+_REBALANCING: Final = "Rebalancing: a new node takes over its share of the data."
 JOINED: Final = Outcome(
-    events=(
-        "{at.newcomer} joined, and copied {at.join.to_new_nodes} of the cluster's "
-        "{at.ring_replica_count} replicas.",
-    ),
-    rule="Rebalancing: a new node takes over its share of the data.",
+    events=(f"{_COPIED}.",),
+    rule=_REBALANCING,
     term="Rebalancing",
     has_happened=lambda at: at.join is not None,
+    special_case=Outcome(
+        events=(f"{_COPIED} ({{at.replica_count}} per partition).",),
+        rule=_REBALANCING,
+        term="Rebalancing",
+        has_happened=lambda at: bool(at.replicas),
+    ),
 )
 MOVED: Final = Outcome(
     events=("Of {at.ring_replica_count} replicas, {at.moves}.",),
@@ -189,8 +250,8 @@ GROWN: Final = Outcome(events=("A new node has joined the cluster.",))
 # --- Other designs -------------------------------------------------------------------------------
 
 _WRITERS: Final = (
-    "In the split, masterless took writes on {at.designs[masterless].writers} nodes, "
-    "the majority design on {at.designs[majority].writers}."
+    "In the split, masterless took writes through {at.designs[masterless].writers} nodes, "
+    "majority through {at.designs[majority].writers}."
 )
 COMPARING: Final = Outcome(
     events=("Each design meets the same split.",),
@@ -199,7 +260,7 @@ COMPARING: Final = Outcome(
 )
 TRADE_OFF: Final = Outcome(
     events=(f"{_WRITERS} Failover lost {{at.designs[failover].lost}}.", _WRITERS),
-    rule="Trade-off: masterless kept writing and lost none, but had {at.designs[masterless].stale}.",
+    rule="Trade-off: masterless lost no write, but had {at.designs[masterless].stale} (old values).",
     term="Trade-off",
     has_happened=Situation.shows_trade_off,
 )

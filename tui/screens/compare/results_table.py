@@ -6,8 +6,9 @@ from typing import Final
 
 from cluster.config import ArchitectureName
 from cluster.experiments.compare.results import ARCHITECTURES, ArchitectureResult, Comparison
-from tui.draw.frame import Frame, StyledSpan
+from tui.draw.frame import Frame, StyledSpan, StyledText
 from tui.draw.panel import Box, paint_panel
+from tui.screens.compare.conclusion import failed_reads_text
 
 DESIGNS: Final[dict[ArchitectureName, str]] = {
     "single": "one server",
@@ -20,11 +21,13 @@ DESIGN_WIDTH: Final = max(map(len, DESIGNS.values()))
 TABLE_ROWS: Final = len(ARCHITECTURES) + 3
 _NAME_WIDTH: Final = 11
 _WIDTH_MIN: Final = 76
-_HEADINGS: Final = ("took writes during the fault", "lost writes", "stale reads")
+_HEADINGS: Final = ("clients could write through", "lost writes", "stale reads")
 
 
 def paint_results_table(frame: Frame, box: Box, comparison: Comparison) -> None:
-    inner = paint_panel(frame, box, "Results", subtitle="of one simulated run")
+    reason = failed_reads_text(comparison)
+    legend: list[StyledText] = [[(reason, "warn")]] if reason else []
+    inner = paint_panel(frame, box, "Results", subtitle="of one simulated run", legend=legend)
     gap = max(2, (inner.width - _WIDTH_MIN) // len(_HEADINGS))
     x, edges = inner.right, list[int]()
     for heading in reversed(_HEADINGS):
@@ -51,7 +54,7 @@ def _writers_cell(result: ArchitectureResult) -> StyledSpan:
     """Count the nodes through which a write succeeded during the fault."""
     writers = sum(bool(counts.written) for counts in result.asked)
     if not writers:
-        return "on no node", "bad"
+        return "no node", "bad"
     if writers == len(result.asked):
-        return "on all nodes", "good"
-    return f"on {writers} of {len(result.asked)} nodes", "warn"
+        return "all nodes", "good"
+    return f"{writers} of {len(result.asked)} nodes", "warn"

@@ -47,7 +47,7 @@ ENTRIES: Final = (
     E(("got",), "The result of a read. The arrow names the value only if you or a lesson made the read.", screens=_BOTH),
     E(("not counted", "extra"), "This node has no vote, has an incomplete replica, or rejected the write.", screens=_BOTH),
     E(("ping",), "A probe. The receiver responds with an ack if it is alive.", screens=_BOTH),
-    E(("for me", "ping-req", "nack"),
+    E(("for me", "up?", "ping-req", "nack"),
       "An indirect probe asks another node to ping a silent node. A nack reports that this also failed.", screens=_BOTH),
     E(("anti-entropy",), "Replicas compare their data in the background and repair the differences.", screens=_FLOW),
     E(("transfer",), "A node copies a partition from another node, one page at a time.", screens=_FLOW),

@@ -74,7 +74,7 @@ def unanswered_ping_labels(target: NodeId) -> tuple[str, ...]:
 
 def indirect_probe_labels(target: NodeId) -> tuple[str, ...]:
     """Return the labels of a request that another node ping `target`."""
-    return f"ping {target} for me", f"try {target}"
+    return f"ping {target} for me", f"{target} up?"
 
 
 def ordinal(number: int) -> str:

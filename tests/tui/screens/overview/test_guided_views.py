@@ -217,7 +217,7 @@ def test_comparison_has_the_results_of_every_design(size) -> None:
     for row in short_comparison().rows:
         writers = sum(counts.written > 0 for counts in row.asked)
         nodes = "all" if writers == 5 else f"{writers} of 5"
-        cells = f"on {nodes} nodes +{row.measures.lost_count} +{row.measures.stale_count} "
+        cells = f"{nodes} nodes +{row.measures.lost_count} +{row.measures.stale_count} "
         assert re.search(rf"{row.architecture} .* {cells}", table), table
 
 
@@ -230,6 +230,68 @@ def test_fork_counts_the_writes_through_each_node() -> None:
         node = branch.siblings[0].replica
         total = sum(n for actor, n in branch.context.items() if actor.startswith(f"{node}."))
         assert f"{node}:{total}" in vectors
+
+
+def test_replacing_the_siblings_changes_no_earlier_vector() -> None:
+    before, after = (
+        set(re.findall(r"n\d:\d+(?: n\d:\d+)*", step.text()))
+        for step in steps_of_experiment("fork")[-2:]
+    )
+    assert before < after
+    fork = steps_of_experiment("fork")[-2].scene.view.followed.fork
+    writers = {actor.partition(".")[0] for record in fork.records for actor in record.context}
+    assert all(set(re.findall(r"n\d", vector)) == writers for vector in before)
+
+
+@pytest.mark.wording
+@pytest.mark.parametrize("experiment", ["anti-entropy", "read repair"])
+def test_handoff_of_a_lost_hint_is_no_success(experiment) -> None:
+    for step in steps_of_experiment(experiment)[-2:]:
+        assert "hint lost" in below(step.frame(), "5 Recovery")
+        assert all("✓ Hinted handoff" not in step.text(size) for size in SIZES)
+
+
+@pytest.mark.wording
+def test_strip_names_the_quorum_that_is_drawn() -> None:
+    kinds = set()
+    for step in overview_steps():
+        if (term := step.narration.caption.term) in ("Quorum", "Sloppy quorum"):
+            kinds.add(term)
+            is_sloppy = "sloppy" in below(step.frame(), "4 Messages")
+            assert is_sloppy == (term == "Sloppy quorum"), step.text()
+    assert len(kinds) == 2
+
+
+@pytest.mark.wording
+@pytest.mark.parametrize("size", [LARGE, SMALL])
+def test_split_shows_every_node_that_has_a_hint(size) -> None:
+    step = steps_of_experiment("fork")[2]
+    holders = [copy for copy in followed_copies(step.scene).nodes.values() if copy.hints_for]
+    assert any(copy.is_replica for copy in holders)
+    drawn = cards(step.frame(size))
+    assert all("hint" in " ".join(drawn[copy.node]) for copy in holders), step.text(size)
+
+
+def test_every_sentence_fits_the_smallest_window() -> None:
+    for step in guided_steps():
+        caption = step.narration.caption
+        assert max(map(len, (caption.rule, *caption.events[-1:]))) <= 76, caption
+
+
+@pytest.mark.wording
+@pytest.mark.parametrize(
+    ("options", "until", "words"),
+    [
+        ({"architecture": "failover"}, "to write", "another node is the new master"),
+        ({"nodes": 3}, "to start n", "a hint: a copy"),
+    ],
+)
+async def test_strip_explains_what_another_cluster_shows(monkeypatch, options, until, words):
+    speed_up(monkeypatch)
+    run = ReaderRun(SMALL, **options)
+    await run.obey(until=until)
+    await run.wait(2)
+    assert words in run.strip, run.text
 
 
 async def test_immediate_kill_leaves_values_on_the_cards(monkeypatch) -> None:

@@ -66,7 +66,7 @@ def stored_value(copy: NodeCopy) -> StoredValue:
         elif copy.caught_up:
             notes += ("arrived",)
         elif not copy.is_replica:
-            notes += ("temp.",)
+            notes += ("leftover", "spare")
     return StoredValue(
         kind=kind,
         values=copy.values,
