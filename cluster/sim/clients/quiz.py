@@ -94,8 +94,8 @@ class QuizClients(KeyClients):
         self.totals = WorkloadLedger(world.now)
         self._skipped: tuple[str, ...] = ()
         """The nodes that refused the connection when the latest node was chosen."""
-        self._joined = set(node_names)
-        """The first nodes, and the added nodes that have joined their cluster."""
+        self._joined: set[str] = set()
+        """The nodes at the time of the first request, and the added nodes that have joined them."""
         self._started_audits = 0
         self.is_auditing = True
         """Whether audits start periodically, and report their results."""
@@ -215,7 +215,9 @@ class QuizClients(KeyClients):
     def choose_node(self, rng: Random) -> str:
         """Choose a random node, or the next one that accepts connections, as the real client does."""
         first = self.names.index(super().choose_node(rng))
-        in_order = tuple(filter(self._has_joined, (*self.names[first:], *self.names[:first])))
+        self._joined = self._joined or set(self.names)
+        in_order = *self.names[first:], *self.names[:first]
+        in_order = tuple(filter(self._has_joined, in_order)) or in_order
         chosen = next(filter(self.nodes.takes, in_order), in_order[0])
         self._skipped = in_order[: in_order.index(chosen)]
         return chosen
