@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 import pytest
 
 from cluster.config import MS
@@ -76,7 +78,7 @@ async def test_failed_requests_are_counted_on_every_tab_and_in_a_small_window(si
         run.world.ask("n1", GetRequest(b"cart", r=3), lambda _: None)
     run.press(tab)
     await run.wait(5)
-    assert "3 requests failed" in run.strip
+    assert re.search("3 reads (by other clients )?failed", run.strip)
 
 
 @pytest.mark.parametrize("page", ["Introduction", "Summary"])

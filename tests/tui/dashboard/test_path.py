@@ -411,7 +411,7 @@ async def test_lost_hint_explains_its_failed_reads_and_its_repair() -> None:
     await run.wait(2)
     assert re.search(r"\d+% of reads fail", run.text)
     killed, wiped = re.search(
-        r"Reads fail because (n\d) was killed and (n\d) was wiped", run.text
+        r"Reads need 2 replicas, but (n\d) was killed and (n\d) was wiped", run.text
     ).groups()
     assert run.world.hosts[killed].node is None
     assert len(run.wiretap.changes(wiped, "disk")) == 2
