@@ -38,6 +38,7 @@ async def test_frozen_node_ends_a_split_before_any_result_of_the_write() -> None
     await run.wait(8)
     assert run.progress.run.end_reason in ("n1 stopped responding", "its write wasn't confirmed")
     assert not any("different values" in strip or "keep" in strip for strip in strips)
+    assert run.line == "Next, press  c  to heal the split."
     await run.obey(until="n1 responds again")
 
 
