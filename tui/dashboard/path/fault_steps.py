@@ -87,7 +87,8 @@ def _split_step(scene: Scene) -> Step:
     splits = [each for each in faults if each.kind in ("partition", "isolate")]
     if not splits:
         return press("undo", heal, "to heal the network")
-    if at.replicas and at.has_conflict():
+    is_certain = not (at.unresponsive or at.is_unconfirmed())
+    if at.replicas and is_certain and at.has_conflict():
         effect = "to heal the split, so that the values become siblings"
         return press("undo", heal, effect, "to heal the split")
     return _own_write_step(scene, at, splits[0]) or press("undo", heal, "to heal the split")
