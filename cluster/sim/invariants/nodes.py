@@ -77,7 +77,7 @@ class FactConsistencyInvariant(Invariant):
     - A node's incarnation never decreases within a boot, and only that node raises it.
     - A node's view of a member never moves backwards.
     - A push/pull exchange never marks a member as dead.
-    - Equal member sets produce equal partition owners.
+    - Equal member sets produce equal partition owners under the same architecture.
     """
 
     name = "facts"
@@ -92,7 +92,7 @@ class FactConsistencyInvariant(Invariant):
         self._seqs: dict[Boot, int] = {}
         self._incarnations: dict[Boot, int] = {}
         self._beliefs: dict[tuple[NodeId, int, NodeId], tuple[int, int, int]] = {}
-        self._rings: dict[tuple[tuple[NodeId, ...], int, int], RingTable] = {}
+        self._rings: dict[tuple[str, tuple[NodeId, ...], int, int], RingTable] = {}
 
     def own_incarnation(self, name: NodeId, epoch: int) -> int | None:
         """Return the incarnation number that a node currently uses for itself. `epoch` identifies
@@ -185,7 +185,9 @@ class FactConsistencyInvariant(Invariant):
             )
 
     def _check_ring(self, fact: Fact, ring: RingTable) -> None:
-        key = (ring.members, ring.partitions, ring.replicas)
+        host = self.world.hosts.get(fact.node)
+        config = self.world.config if host is None or host.node is None else host.node.config
+        key = (config.architecture.kind, ring.members, ring.partitions, ring.replicas)
         known = self._rings.setdefault(key, ring)
         if known.owners != ring.owners or known.digest != ring.digest:
             raise InvariantBrokenError(
