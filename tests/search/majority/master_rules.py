@@ -220,7 +220,8 @@ class MasterRules:
             readable = [c.records.get(key, EMPTY) for c in copies if key not in c.unreadable]
             is_blocked = len(readable) < (self._needed if term.is_ordinary else len(copies))
             if not is_blocked:
-                own = step.host.disk.latest(self._history.partition(key), key)
+                disk, partition = step.host.disk, self._history.partition(key)
+                own = EMPTY if disk.is_corrupt(partition, key) else disk.latest(partition, key)
                 term.recovered[key] = stored.get(key, own)
                 self._check_recovered_key(term, key, max(readable, key=write_stamp_of))
 
