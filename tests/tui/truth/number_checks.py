@@ -168,6 +168,7 @@ class NumberJudge:
                 (n, wanted) == (up[m], replicas)
             ),
             count + r"(?:have|has|with) (\d) (?:replicas|up)": lambda n, m: n == up[m],
+            count + r"lacks? a replica": lambda n: n == up[replicas - 1],
             r"(n\d)(?: received| got|:) (\d+) of (\d+)": lambda name, n, m: (
                 (n, m) == (self.owned[name] - owned_before[name], total)
             ),

@@ -308,7 +308,7 @@ def test_a_narrow_ring_legend_says_what_it_counts() -> None:
     for problems, name in enumerate(("n1", "n2"), 1):
         lines = paint_screen("home", cluster.run(f"kill {name}", 2).scene, 80, 24).lines()
         panel = "\n".join(line[:24] for line in lines[3:])
-        assert len(re.findall(r"\d (?:have|are|need) ", panel)) == problems
+        assert len(re.findall(r"\d (?:have|are|need|lack) ", panel)) == problems
         assert "partitions" in panel.lower()
 
 

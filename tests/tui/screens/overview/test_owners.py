@@ -93,7 +93,7 @@ def test_the_ring_is_amber_after_one_of_three_nodes_is_removed() -> None:
     summary = summarise_cluster(scene)
     assert summary.move.left == ("masterless-0",)
     assert {summary.status_role, *(arc.role for arc in summary.arcs)} == {"warn"}
-    assert "have 2 of 3" in panel_text(paint_screen("home", scene, 120, 36), "2 Ring")
+    assert "lack a replica" in panel_text(paint_screen("home", scene, 120, 36), "2 Ring")
 
 
 def test_the_ring_tab_counts_the_removed_replica() -> None:
