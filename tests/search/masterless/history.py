@@ -78,8 +78,17 @@ class MasterlessHistory(History):
     # --- the limits of the guarantees ----------------------------------------------------------
 
     def _on_data_loss(self) -> None:
-        if len({loss.node for loss in self.faults.losses}) >= self.options.write_quorum:
+        lost = {loss.node for loss in self.faults.losses}
+        if len(lost) >= self.options.write_quorum or self._has_drained_only_to(lost):
             self._end_guarantees()
+
+    def _has_drained_only_to(self, names: set[str]) -> bool:
+        """Return whether a draining node has a ring with no other members than these."""
+        return any(
+            node.drain.progress() is not None and names.issuperset(node.placement.ring.members)
+            for name, host in self.world.hosts.items()
+            if (node := host.node) is not None and name not in names
+        )
 
     def _on_reply(self, step: Step, reply: Reply) -> None:
         """Handle a node with wrong options that serves, which the manual allows while it is alone."""
