@@ -201,6 +201,8 @@ class Majority(ForwardingPolicy):
         """The first heartbeat round that this node received from its master."""
         self._master_confirmed = False
         """Whether a majority has confirmed the master since `_first_round`."""
+        self._master_compares_founders = False
+        """Whether the master's heartbeats carry its founders, which those of earlier releases don't."""
         self._booted_at = 0
         self._round_at = -1
         # A corrupt record reads as absent, and the driver reports the corruption only after the
@@ -669,9 +671,7 @@ class Majority(ForwardingPolicy):
                 election.mark_fully_synced(body.origin)  # A new cluster has no data to copy.
             self._mark_synced_if_caught_up()
         if body.serves:
-            election.record_master_has_served(body.enrolled)
-            if body.voters:
-                self._members.founders.save()
+            self._record_that_master_serves(body.enrolled)
         copy.on_heartbeat(body.seq)
         ack = HeartbeatAck(
             body.term,
@@ -682,6 +682,14 @@ class Majority(ForwardingPolicy):
             has_disk_error=self._out.has_disk_error,
         )
         self._members.send(sender, ack)
+
+    def _record_that_master_serves(self, enrolled: int = 0) -> None:
+        """Record that the cluster is established, together with its founders. A restart with a
+        mistyped list would otherwise make the peers with the right list exit.
+        """
+        self._election.record_master_has_served(enrolled)
+        if self._master_compares_founders:
+            self._members.founders.save()
 
     def _try_follow_master(self, body: Heartbeat, sender: NodeId) -> bool:
         """Start following the sender of a heartbeat. Return False if this node must not follow it."""
@@ -700,6 +708,7 @@ class Majority(ForwardingPolicy):
         if body.term > election.voted_term:
             self._enter_term(body.term, sender)
         self._origin, self._first_round, self._master_confirmed = body.origin, body.round, False
+        self._master_compares_founders = bool(body.voters)
         election.adopt_cluster_id(body.origin)
         self._copy.follow_master(sender, body.term)
         return True
@@ -713,7 +722,7 @@ class Majority(ForwardingPolicy):
             return  # Only a heartbeat shows the master's founders and origin. The copy will include this write.
         self._last_contact_at = self._out.now
         self._reset_election_timeout()
-        election.record_master_has_served()
+        self._record_that_master_serves()
         address, counts = self._members.address(sender), election.may_ack_master(sender)
 
         def on_stored(error: str) -> None:

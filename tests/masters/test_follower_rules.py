@@ -9,6 +9,7 @@ from cluster.config import SECOND
 from cluster.facts import OperationFinished, TermEnded, WritesDiscarded
 from cluster.inputs import AcceptLossCommand, Persisted
 from cluster.masters.copying import read_sync_page
+from cluster.membership.founders import SAVED_FOUNDERS
 from cluster.messages import (
     Accept,
     Accepted,
@@ -222,6 +223,16 @@ def test_write_is_ignored_until_a_heartbeat_has_introduced_its_master(kind, send
     node = follower(kind=kind)
     replicate(node, 2, sender=sender, term=term)
     assert node.stored() == EMPTY
+
+
+@pytest.mark.parametrize(("fields", "is_saved"), [({}, True), ({"voters": 0}, False)])
+def test_first_replicated_write_saves_the_founders_that_the_master_has_confirmed(fields, is_saved):
+    # The master starts serving, and its first write precedes its next heartbeat.
+    node = new_node()
+    heartbeat(node, serves=False, **fields)
+    replicate(node, 2)
+    assert node.members.founders.established
+    assert bool(node.disk.meta(SAVED_FOUNDERS)) == is_saved
 
 
 def test_voter_rejects_its_master_after_a_vote_in_a_later_term():
