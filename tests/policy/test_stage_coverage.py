@@ -31,7 +31,7 @@ install_programs() { :; }
 results=
 for stage in ${steps[*]}; do
     case $stage in
-        environment | clone | javascript | lock) ;;
+        environment | clone | javascript | lock | search | search_sweep) ;;
         *) ("stage_$stage") ;;
     esac
 done
