@@ -126,7 +126,8 @@ def test_return_draws_one_amber_hint_with_a_badge_and_a_total() -> None:
     scene = interactive(answers_per_s=20).run("kill n4", 6, "start n4", 2).scene
     for size in ((80, 24), (120, 36)):
         drawing = Drawing(partial(paint, scene, *size))
-        hint, change, total = [step for step in drawing.steps if step != Step()][1:4]
+        drawn = [step for step in drawing.steps if step._replace(margin=()) != Step()]
+        hint, change, total = drawn[1:4]
         assert ([link.target for link in hint.links], hint.role) == (["n4"], "warn")
         assert [(mark.node, mark.is_decision) for mark in change.marks] == [("n4", True)]
         assert (total.meaning.kind, total.links) == ("hints delivered", ())

@@ -49,7 +49,7 @@ def captions(cluster: SimulatedCluster, steps) -> Iterator[Caption]:
         (
             "masterless",
             ("kill n4", 6, "start n4", 3),
-            ["suspect", "hinted handoff", "anti-entropy"],
+            ["suspect", "hinted handoff", "Hinted handoff"],
         ),
         ("masterless", ("split n4,n5", 7, "heal", 4), ["siblings"]),
         ("masterless", ("add", 3), ["Rebalancing"]),
