@@ -182,7 +182,8 @@ def checked_json_of_all(releases: list[Path], output: str, *args: object, **opti
     """Run a command once, and check its output as `checked_json` does for each of the releases."""
     document = json.loads(masterless(*args, "--json", **options))
     for release in releases:
-        assert not missing_keys(release, output, json_keys(document)), release.name
+        missing = missing_keys(release, output, json_keys(document))
+        assert not missing, f"{release.name} had {sorted(missing)}"
     return document
 
 

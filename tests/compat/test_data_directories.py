@@ -316,6 +316,7 @@ def test_other_cluster_is_reported_and_stays_separate(release: Path, tmp_path: P
     data = unpack(release / "disks-other.tar.gz", tmp_path)
     with ExitStack() as stack:
         new = start_saved_node(stack, data, "n1")
+        wait_until(lambda: re.search(r"(?m)^masterless_disk_free_bytes", metrics([new])))
         status = checked_json(release, "status, another cluster", "status", new.http, status=1)
         assert "same-members" in subcodes(status)
         old = start_saved_node(stack, data, "n2", "--join", new.gossip)
