@@ -156,6 +156,9 @@ class Words(FactConsistencyInvariant):
     def own_incarnation(self, name: NodeId, epoch: int) -> int | None:
         return self._own(name, epoch)
 
+    def _architecture_of(self, name: NodeId) -> str:  # noqa: ARG002
+        return ""  # The old class has no simulator, so it compares the rings of all nodes.
+
     hear = FactConsistencyInvariant.on_fact
 
 

@@ -184,10 +184,13 @@ class FactConsistencyInvariant(Invariant):
                 "incarnation-raised-by-peer",
             )
 
-    def _check_ring(self, fact: Fact, ring: RingTable) -> None:
-        host = self.world.hosts.get(fact.node)
+    def _architecture_of(self, name: NodeId) -> str:
+        host = self.world.hosts.get(name)
         config = self.world.config if host is None or host.node is None else host.node.config
-        key = (config.architecture.kind, ring.members, ring.partitions, ring.replicas)
+        return config.architecture.kind
+
+    def _check_ring(self, fact: Fact, ring: RingTable) -> None:
+        key = (self._architecture_of(fact.node), ring.members, ring.partitions, ring.replicas)
         known = self._rings.setdefault(key, ring)
         if known.owners != ring.owners or known.digest != ring.digest:
             raise InvariantBrokenError(
