@@ -208,6 +208,7 @@ async def _run_until_shutdown(
     from cluster.runtime.network import addresses
     from cluster.runtime.network.names import (
         build_advertised_addresses,
+        hostname_of,
         resolve_own_addresses,
         watch_dns_changes,
     )
@@ -232,10 +233,12 @@ async def _run_until_shutdown(
         # A node that accepted connections during that wait would look paused, and delay its clients.
         addresses.start_listening(tcp, listener)
         gossip, http_address = resolved.gossip, resolved.http_address
-        faults = seeded_random(options.seed, name, "faults")
+        faults, rng = (seeded_random(options.seed, name, use) for use in ("faults", "node"))
         driver = Driver(name, config, store, faults, security.keyring)
-        rng = seeded_random(options.seed, name, "node")
-        node = Node(name, store.epoch, gossip, http_address, config, store, rng)
+        hostname = hostname_of(names.http_address) or hostname_of(options.window)
+        node = Node(
+            name, store.epoch, gossip, http_address, config, store, rng, http_hostname=hostname
+        )
         shutdown = ShutdownRequests(driver.halt_on_error)
         api = HttpApi(driver, security.tokens, security.tls, driver.handle_inputs)
         await driver.start(node, udp, tcp, gossip, http_address)

@@ -17,7 +17,7 @@ SKIPPED_CLAIMS_MAX: Final = 8
 def max_encoded_size(claim: Claim) -> int:
     """Return an upper bound for the encoded size of a membership record, in bytes."""
     text_length = len(claim.name) + len(claim.gossip) + len(claim.http_address) + len(claim.accuser)
-    return 4 * text_length // 3 + 53
+    return 4 * text_length // 3 + len(claim.http_hostname) + 53
 
 
 class GossipQueue:

@@ -128,6 +128,11 @@ class KeyLister:
             lost=self._lost_partitions(),
             handed_over=dict(self._handed_over),
             reaped=dict(self._reaped),
+            hostnames={
+                name: claim.http_hostname
+                for name, claim in self._members.claims.items()
+                if claim.http_hostname
+            },
         )
 
     def _lost_partitions(self) -> frozenset[int]:

@@ -7,6 +7,7 @@ from typing import Annotated
 from msgspec import Meta, Struct
 
 from cluster.config import ArchitectureName
+from cluster.values.members import Hostname
 
 
 class KeyEntry(Struct, frozen=True, gc=False):
@@ -65,3 +66,5 @@ class KeyCoverage(Struct, frozen=True, kw_only=True):
     """For each partition, the number of records that this process has dropped as a non-owner."""
     reaped: dict[int, int]
     """For each partition, the number of records that this process has dropped as an owner."""
+    hostnames: dict[str, Hostname] = {}
+    """The host name of each member that advertises one. It serves only to verify TLS certificates."""

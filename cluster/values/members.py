@@ -44,6 +44,9 @@ masterless node ignores records whose name doesn't match `NAME_PATTERN`.
 NameOrNobody = Annotated[NodeId, Meta(pattern=r"^[A-Za-z0-9_.@-]{0,64}$")]
 ADDRESS_PATTERN: Final = r"^[A-Za-z0-9_.:\[\]-]{1,100}:[0-9]{1,5}$"
 WireAddress = Annotated[Address, Meta(pattern=ADDRESS_PATTERN)]
+HOSTNAME_PATTERN: Final = r"^([A-Za-z0-9_-]{1,63}(\.[A-Za-z0-9_-]{1,63})*)?\Z"
+Hostname = Annotated[str, Meta(pattern=HOSTNAME_PATTERN, max_length=253)]
+"""A DNS name without a final dot, or an empty string."""
 UNKNOWN_ADDRESS: Final = Address("unknown:0")
 """Placeholder for the address of an external system's member whose address is unknown."""
 Count = Annotated[int, Meta(ge=0, le=2**53)]
@@ -96,6 +99,11 @@ class Claim(Struct, frozen=True, array_like=True):
     disk: Count = 0
     """Boot epoch in which the member's disk was first used, or 0 if unknown. A disk that is older
     than the member's newest known disk is rejected, because it would bring back deleted keys.
+    """
+    http_hostname: Hostname = ""
+    """The host name from which the member resolved `http_address`, if any. Clients use it only to
+    verify the member's TLS certificate. It is constant within a boot epoch, and nodes of earlier
+    releases omit it when they relay the record.
     """
 
     @property

@@ -1660,6 +1660,10 @@ components:
         reaped:
           type: object
           description: For each partition, the number of records that the process has dropped as an owner.
+        hostnames:
+          type: object
+          description: The host name of each member that advertises one. Use it only to verify the member's TLS
+            certificate.
       required:
       - node
       - epoch

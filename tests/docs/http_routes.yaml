@@ -281,6 +281,7 @@ schemas:
     lost: ["[integer]", The partitions that might have lost writes.]
     handed_over: [object, "For each partition, the number of records that the process has dropped as a non-owner."]
     reaped: [object, "For each partition, the number of records that the process has dropped as an owner."]
+    hostnames: ["object?", "The host name of each member that advertises one. Use it only to verify the member's TLS certificate."]
   Update:
     add: ["any?", "The amount to add to a counter, or an array of elements to add to a set."]
     remove: ["any?", "An array of elements to remove from a set, or the name of a field to remove from a map."]

@@ -8,6 +8,7 @@ new address after that host restarts. The protocol itself uses only numeric addr
 from __future__ import annotations
 
 import asyncio
+import re
 from collections.abc import Callable
 from concurrent.futures import Future
 from threading import Thread
@@ -27,7 +28,7 @@ from cluster.runtime.network.addresses import (
     resolve_all,
     split_host_port,
 )
-from cluster.values.members import Address
+from cluster.values.members import HOSTNAME_PATTERN, Address
 
 RESOLVE_INTERVAL_S: Final = 10.0
 """Seconds between DNS lookups."""
@@ -142,6 +143,13 @@ def build_advertised_addresses(
     if is_wildcard(http_host) or (advertise_gossip and not is_loopback(http_host)):
         bound_http = format_address(host, http_port)
     return ConfiguredAddresses(advertised, bound_http, seeds, exposed, ipv4)
+
+
+def hostname_of(address: str) -> str:
+    """Return the host name in an address, or an empty string if it has none that peers accept."""
+    host, _ = split_host_port(address) or ("", 0)
+    host = host.removesuffix(".")
+    return host if parse_address(address) is None and re.match(HOSTNAME_PATTERN, host) else ""
 
 
 def _with_default_port(address: str, port: int) -> str:
