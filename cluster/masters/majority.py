@@ -750,7 +750,9 @@ class Majority(ForwardingPolicy):
         promised = self._election.voted_term
         match body:
             case Heartbeat():
-                self._members.send(sender, HeartbeatAck(promised, 0, body.round))
+                # The sender might be the master of `promised` by now. It must not mistake the
+                # rejection for an acknowledgement of that term's round with the same number.
+                self._members.send(sender, HeartbeatAck(promised, 0, 0, counts=False))
             case Accept():
                 self._out.emit(TermRefused(sender, body.term, promised))
                 reason = f"term {body.term} has ended; the current term is {promised}"

@@ -35,7 +35,9 @@ from tests.masters.scripted_voter import (
     acknowledge,
     finish_reading,
     follower,
+    heartbeat,
     master,
+    new_node,
     role,
     send_copy,
     stamped,
@@ -179,6 +181,22 @@ def test_reads_wait_for_a_heartbeat_that_was_sent_after_they_arrived():
     node.receive(B, HeartbeatAck(2, 1, latest))
     assert [reply.versions for reply in node.replies] == [FIRST, EMPTY]
     assert [fact.outcome for fact in node.facts(OperationFinished)] == ["ok", "absent"]
+
+
+def test_rejection_of_an_earlier_heartbeat_confirms_no_read():
+    # B is in term 2 when it receives a delayed heartbeat from A's earlier term.
+    voter = new_node(B)
+    heartbeat(voter, A, term=2)
+    rejection = heartbeat(voter, A, term=1, round=50)
+    assert rejection.term == 2
+
+    # A is the master again, and its heartbeat rounds have restarted.
+    node = master({KEY: FIRST})
+    node.receive(B, rejection)
+    node.ask(GetRequest(KEY))
+    assert node.replies == []
+    acknowledge(node)
+    assert [reply.versions for reply in node.replies] == [FIRST]
 
 
 @pytest.mark.parametrize("term", [2, 3], ids=["confirmed", "deposed"])
