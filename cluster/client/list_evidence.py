@@ -43,6 +43,20 @@ class Plan(NamedTuple):
     """The number of sources that need a complete replica of each partition."""
 
 
+def find_obstacles(responses: dict[str, KeyCoverage]) -> dict[str, str]:
+    """Return the responding nodes on which a list can't rely, each with the reason.
+
+    Every serving node must count a source as a member. It could otherwise have removed tombstones
+    while the source, which it might have forgotten, still has the deleted values.
+    """
+    obstacles = {name: each.obstacle for name, each in responses.items() if each.obstacle}
+    for peer in responses.values():
+        if not peer.obstacle:
+            for name in responses.keys() - peer.members.keys():
+                obstacles.setdefault(name, f"{peer.node} doesn't count it as a member")
+    return obstacles
+
+
 def plan_scan(census: Census) -> Plan:
     """Choose the sources of a list of the whole cluster."""
     if not census.nodes:

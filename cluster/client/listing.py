@@ -32,6 +32,7 @@ from cluster.client.list_evidence import (
     changed_partitions,
     find_corruption,
     find_missing_replicas,
+    find_obstacles,
     has_same_role,
     plan_scan,
 )
@@ -136,8 +137,9 @@ class _Members:
                 if coverage.members[name]:
                     reason = "only other nodes know this member. Use one of their addresses"
                 unread[name] = self._unread.get(name, reason)
-        unread |= {name: each.obstacle for name, each in responses.items() if each.obstacle}
-        nodes = {name: each for name, each in responses.items() if not each.obstacle}
+        obstacles = find_obstacles(responses)
+        unread |= obstacles
+        nodes = {name: each for name, each in responses.items() if name not in obstacles}
         first = next(iter((nodes or responses).values()))
         return Census(
             first, nodes, {name: unread[name] for name in sorted(unread, key=natural_sort_key)}

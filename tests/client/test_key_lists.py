@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from cluster.client.protocol import Request
 from cluster.config import DEMO, SECOND, ArchitectureConfig, ArchitectureName, RingConfig
 from cluster.facts import Fact, TombstonesReaped
+from cluster.inputs import ForgetCommand
 from cluster.store.ring import partition_of
 from cluster.values.members import NodeId
 from masterless import KeyList, OutcomeUnknownError, RequestError, Simulation
@@ -148,6 +149,23 @@ def test_removal_of_tombstones_during_the_scan_revives_no_key() -> None:
         assert any(isinstance(fact.payload, TombstonesReaped) for fact in facts)
         assert (listed, listed.complete) == (KEYS[:1], True), at
     assert at > 9
+
+
+def test_forgotten_node_revives_no_key() -> None:
+    config = replace(SMALL, reap=replace(SMALL.reap, tombstone_grace_us=SECOND))
+    facts: list[Fact] = []
+    cluster = Simulation(3, seed=1, config=config, on_fact=facts.append)
+    contexts = {key: cluster.client().put(key, "value", w=3).context for key in KEYS[:2]}
+    cluster.split("n1")
+    cluster.run(5)
+    cluster._world.ask("n2", ForgetCommand(("n1",)), lambda _response: None)
+    cluster.client("n2").delete(KEYS[1], context=contexts[KEYS[1]])
+    cluster.run(10)
+    assert any(isinstance(fact.payload, TombstonesReaped) for fact in facts)
+    assert cluster.client("n1").keys(here=True) == KEYS[:2]
+
+    listed = cluster.client("n1").keys()
+    assert (listed, list(listed.unread)) == (KEYS[:1], ["n1"])
 
 
 def test_node_that_is_wiped_during_the_scan_is_not_trusted() -> None:
