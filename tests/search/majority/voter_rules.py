@@ -181,7 +181,9 @@ class VoterRules:
     def _on_heartbeat_ack(self, step: Step, _master: NodeId, ack: HeartbeatAck) -> None:
         self._enter_term(step, ack.term)
         if type(step.cause) is Heartbeat and step.cause.term < ack.term:
-            return  # This is a rejection.
+            message = f"{step.name} rejects a heartbeat with a response that counts"
+            self._require(not ack.counts, "rejection-counts", message)
+            return
         if ack.counts:
             self._check_may_count(step, ack.term)
         if ack.seq:
