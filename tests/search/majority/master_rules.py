@@ -179,7 +179,12 @@ class MasterRules:
 
     def _on_page_sent(self, step: Step, _to: NodeId, page: CopyPage) -> None:
         keys, disk = self._history.clients.keys, step.host.disk
-        corrupt = {key for key in keys if disk.is_corrupt(page.partition, key)}
+        corrupt = {
+            key
+            for key in keys
+            if disk.is_corrupt(page.partition, key)
+            and not self._history.promises.has_abandoned(step.name, key)
+        }
         self._corrupt_keys[id(page)] = page, corrupt - dict(page.records).keys()
 
     def _on_page(self, step: Step, page: CopyPage) -> None:
@@ -233,7 +238,8 @@ class MasterRules:
                 copies.append(copy)
         own, disk = _Copy(), step.host.disk
         for key in self._history.clients.keys:
-            own.records[key] = disk.latest(self._history.partition(key), key)
+            if not self._history.promises.has_abandoned(step.name, key):
+                own.records[key] = disk.latest(self._history.partition(key), key)
             if self._history.promises.has_lost_record(step.name, key):
                 own.unreadable.add(key)
         return [*copies, own] if term.counts_own_copy else copies

@@ -22,6 +22,7 @@ from cluster.messages import (
 )
 from cluster.sim.disk import Disk, position
 from cluster.values.members import NodeId
+from tests.search.disk import SmallDisk
 from tests.search.majority.disks import (
     decode_vote_state,
     durable_vote_state,
@@ -63,6 +64,8 @@ class VoterRules:
         """The candidate for which each disk has voted in a term."""
         self._intact: set[Disk] = set()
         """The disks that have earned the right to count."""
+        self._abandoned: set[tuple[Disk, bytes]] = set()
+        """The corrupt records that remain on a disk because its master had no record of the key."""
         world.on_input[Booted].append(self._on_boot)
         world.on_input[Accept].append(self._on_accept)
         world.on_send[VoteRequest].append(self._on_vote_request)
@@ -86,6 +89,10 @@ class VoterRules:
         """Return whether a node has found a corrupt record of the key, and hasn't caught up since."""
         location = self._history.partition(key), position(key)
         return location in self._processes[name].state.unreadable
+
+    def has_abandoned(self, name: str, key: bytes) -> bool:
+        """Return whether a node has rightly treated a corrupt record as absent since it caught up."""
+        return (self._world.hosts[name].disk, key) in self._abandoned
 
     def _on_boot(self, step: Step, booted: Booted) -> None:
         disk, revealed = step.host.disk, dict(self._history.disks.revealed)
@@ -116,7 +123,14 @@ class VoterRules:
             self._intact.add(step.host.disk)
         if type(step.cause) is VoteRequest and step.cause.term == state.term:
             process.voted_terms.add(state.term)  # A full disk might keep it from sending the vote.
+        if process.state.lost and not state.lost:
+            self._record_abandoned(step.host.disk)
         process.state = state
+
+    def _record_abandoned(self, disk: SmallDisk) -> None:
+        for key, write in self._history.disks.revealed.items():
+            if write == NO_WRITE and disk.is_corrupt(self._history.partition(key), key):
+                self._abandoned.add((disk, key))
 
     def _on_vote_request(self, step: Step, _to: NodeId, request: VoteRequest) -> None:
         if not request.pre_vote:
@@ -234,6 +248,7 @@ class VoterRules:
             f"{promise}",
         )
         disk = step.host.disk
+        self._abandoned.discard((disk, write.key))
         old = write_stamp_of(disk.latest(write.partition, write.key))
         new = write_stamp_of(write.record.versions) if type(write) is PutRecord else NO_WRITE
         self._require(
