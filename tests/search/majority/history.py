@@ -142,12 +142,15 @@ class MajorityHistory(History):
         return kind == "founders-differ" and self.world.host(name).config is not None
 
     def awaits_operator(self) -> bool:
-        """Return whether corruption has left too few intact voters, because another founder had never
-        copied the data. "Corrupt records" in docs/operations/majority.md has the repairs.
+        """Return whether too few voters are intact, because one has lost data while another had never
+        copied it. docs/operations/majority.md has the repairs, under "Corrupt records" and "Recover
+        after a majority of the disks is lost".
         """
         states = [durable_vote_state(self.world.hosts[name].disk) for name in self.voters]
         if sum(state.intact and not state.lost for state in states) >= self.needed:
             return False
+        if self.masters.has_any_served and not any(state.enrolled for state in states):
+            return True  # No voter knows which founders have had the data.
         return any(
             loss.cause == "rot" and not self.disks.was_intact_at(name, loss.at)
             for loss in self.faults.losses
