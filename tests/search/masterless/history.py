@@ -69,6 +69,14 @@ class MasterlessHistory(History):
     def may_exit(self, name: str, kind: HaltKind) -> bool:
         return kind == "forgotten" and name in self.faults.forgotten
 
+    def awaits_operator(self) -> bool:
+        """Return whether nodes that lost their disks have founded another cluster and stored keys.
+        "n4 is in a different cluster" in docs/operations/troubleshooting.md has the repairs.
+        """
+        nodes = [host.node for host in self.world.hosts.values() if host.node is not None]
+        clusters = {node._out.identity for node in nodes if node.identity.has_data}
+        return not self.has_guarantees and len(clusters) > 1
+
     def begin_list(self) -> ListCheck:
         return self.disks.begin_list()
 
