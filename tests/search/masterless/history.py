@@ -9,6 +9,7 @@ from msgspec.structs import replace
 from cluster.config import MS, SECOND, Config
 from cluster.effects import HaltKind, Reply
 from cluster.messages import ReadResponse, WriteResponse
+from cluster.sim.clients.keys import KeyOperation
 from cluster.sim.cluster import SimulatedCluster
 from cluster.sim.faults import node_names
 from cluster.sim.invariants.durability import UniqueDotInvariant
@@ -18,6 +19,7 @@ from cluster.sim.invariants.nodes import (
     QueueLimitInvariant,
 )
 from cluster.sim.invariants.registry import INVARIANTS
+from cluster.sim.invariants.responses import ResponseInvariant
 from cluster.sim.options import SimOptions, options_from_seed
 from tests.search.history import History, ListCheck
 from tests.search.masterless.clients import DeletingClients
@@ -36,6 +38,18 @@ UNCONDITIONAL_INVARIANTS = (QueueLimitInvariant, FactConsistencyInvariant, Uniqu
 """The invariants that hold however much data the operator has destroyed."""
 
 
+class _Responses(ResponseInvariant):
+    """The checks of responses, for a grace period of tombstones that is shorter than a request.
+
+    A node that has agreed to reap a tombstone acknowledges it without storing it again.
+    """
+
+    def wrote(self, op: KeyOperation, response: WriteResponse) -> None:
+        grace_us = self.world.config.reap.tombstone_grace_us
+        if op.kind != "delete" or self.world.now - op.invoked < grace_us:
+            super().wrote(op, response)
+
+
 class MasterlessHistory(History):
     """A history of three to five nodes, with short timers so that data moves and is discarded often."""
 
@@ -51,7 +65,8 @@ class MasterlessHistory(History):
         self.faults.on_data_loss = self._on_data_loss
         nodes = self.faults.expected
         self.clients = DeletingClients(self.world, options, nodes)
-        self.add_invariants(each for each in INVARIANTS if each is not IncidentInvariant)
+        omitted = (IncidentInvariant, ResponseInvariant)
+        self.add_invariants((_Responses, *(each for each in INVARIANTS if each not in omitted)))
         self.has_guarantees = True
         """Whether the faults so far permit no loss of an acknowledged write."""
         self.disks = DiskChecks(self)
