@@ -146,8 +146,13 @@ class ReapingRules:
         """Check that an owner deletes only a record that every member has agreed to reap."""
         record = step.host.disk.latest(drop.partition, drop.key)
         if step.host.node.placement.owns(drop.partition) or type(step.cause) is ReapCommit:
+            # An agreement that isn't on disk yet is committed no later than the deletion.
+            has_agreed = self._has_confirmed(step.name, drop.key, record) or any(
+                entry.key == drop.key and context_covers(entry.context, record.context)
+                for entry in self._entries[step.name]
+            )
             self._require(
-                not has_value(record) and self._has_confirmed(step.name, drop.key, record),
+                not has_value(record) and has_agreed,
                 "unconfirmed-record-dropped",
                 f"{step.name} deletes a record of {drop.key.decode()} that it hasn't agreed to reap",
             )
