@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from cluster.analysis.history import decode_value
 from cluster.effects import DropHint, Persist, PutHint, PutRecord, Reply
-from cluster.inputs import PersistRefused, RequestReceived
+from cluster.inputs import Booted, PersistRefused, RequestReceived
 from cluster.messages import (
     GetRequest,
     LeafPush,
@@ -57,7 +57,8 @@ class ReplicaRules:
         world.on_input[ReplicaWrite].append(self._on_replica_write)
         world.on_input[LeafPush].append(self._on_leaf_push)
         world.on_input[ReplicaValue].append(self._on_value)
-        world.on_input[PersistRefused].append(self._on_commit_rejected)
+        world.on_input[PersistRefused].append(self._on_writes_lost)
+        world.on_input[Booted].append(self._on_writes_lost)
         world.on_send[ReplicaWritten].append(self._on_written)
         world.on_send[ReplicaRead].append(self._on_replica_read)
         world.on_send[ReplicaValue].append(self._on_value_sent)
@@ -125,7 +126,7 @@ class ReplicaRules:
         disk = step.host.disk
         self._owed[disk, hint.target, hint.key] = disk.latest(hint.partition, hint.key), hint.at
 
-    def _on_commit_rejected(self, step: Step, _event: PersistRefused) -> None:
+    def _on_writes_lost(self, step: Step, _event: PersistRefused | Booted) -> None:
         """Cancel the debt for each hinted write that the disk hasn't stored."""
         for (disk, target, key), (owed, _) in list(self._owed.items()):
             record = disk.latest(self._history.partition(key), key)
