@@ -138,7 +138,10 @@ class NotFoundInvariant(Invariant):
         if any(change.kind == "delete" and change.may_have_applied for change in changes):
             return
         ring = node.placement.ring
-        holders = ring.owners[partition_of(op.key.encode(), ring.partitions)]
+        partition = partition_of(op.key.encode(), ring.partitions)
+        if any(loss.is_open for loss in node.transfers.losses.of(partition)):
+            return  # The node reports that the partition started empty.
+        holders = ring.owners[partition]
         if not response.out_of_reach:
             holders = (*ring.members, *node.members.ring_members())
         for change in changes:
