@@ -362,6 +362,8 @@ class GracefulLeave:
             self._announce_leave(drained=False)
 
     def _announce_leave(self, *, drained: bool) -> None:
+        if self._members.leaving:
+            return  # Two announcements have the same version, so the peers would never agree on one.
         self._members.leave(drained=drained)
         self.notify_members()
         self._out.set_timer(("left",), self._out.now + self._out.config.membership.leave_linger_us)

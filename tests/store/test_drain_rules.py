@@ -16,6 +16,7 @@ from cluster.messages import (
     TreeRoots,
 )
 from cluster.values.members import NodeId
+from cluster.values.versions import EMPTY
 from tests.scripted import DEAD, LEFT, OLD, REMOVED, STRANGER, A, B, C, D, ScriptedNode
 
 
@@ -175,6 +176,54 @@ def test_data_is_given_up_only_with_a_write_quorum_and_a_durable_mark(members, f
     answer_poll(node)
     own = node.members.own_claim
     assert (own.state, own.draining, bool(node.disk.meta("left"))) == (LEFT, discarded, discarded)
+
+
+@pytest.mark.parametrize("leaves", [True, False], ids=["leave", "misplaced-copy"])
+def test_restart_claims_no_partition_that_was_discarded_after_a_rejected_commit(leaves):
+    node = ScriptedNode(members=(A, B, C, D))
+    node.store(OLD)
+    assert node.core.transfers.source.complete == {0}
+    node.ask(LeaveCommand() if leaves else DrainCommand(True))
+
+    # The disk rejects the ring in which the node has given up its partition.
+    node.disk.full = True
+    node.update_ring()
+    node.disk.full = False
+
+    # The owners confirm the data, and the node discards it.
+    while not node.core.trees.is_built(0):
+        node.fire("trees")
+    node.fire("drain")
+    if leaves:
+        confirm_copy(node, B, C)
+        assert answer_poll(node) == ["drained"]
+        node.restart()
+    else:
+        confirm_copy(node, B, C, D)
+        node.fire("misplaced")
+    assert node.stored() == EMPTY
+
+    node.restart()
+    assert not node.core.transfers.source.complete
+
+
+def test_second_stop_does_not_change_an_announced_leave():
+    node = draining(LeaveCommand())
+    with node.slow_disk():
+        assert answer_poll(node) == ["drained"]
+        node.ask(LeaveCommand())  # This restarts the drain, while its mark is being stored.
+    announced = node.members.own_claim
+    assert announced.has_left_drained
+
+    # The second drain ends without a peer that could take over.
+    for peer in (B, C, D):
+        node.mark(peer, DEAD)
+    node.fire("drain")
+    node.now += node.config.membership.leave_linger_us
+    node.fire("drain")
+    assert node.members.own_claim == announced
+    node.fire("left")
+    assert node.replies == [None, None]
 
 
 @pytest.mark.parametrize(
