@@ -26,6 +26,7 @@ from cluster.sim.disk import position
 from cluster.store.conditions import CHANGED
 from cluster.values.members import NodeId
 from cluster.values.versions import EMPTY, Sibling, Versions
+from tests.search.disk import SmallDisk
 from tests.search.majority.disks import format_stamp
 from tests.search.steps import Step
 
@@ -87,6 +88,8 @@ class MasterRules:
         """Each request with its time of arrival, by recipient, relaying node and number."""
         self._corrupt_keys: dict[int, tuple[CopyPage, set[bytes]]] = {}
         """Each page by identity, with the keys whose records were corrupt when it was sent."""
+        self._disks: set[SmallDisk] = set()
+        """The voters' disks, including those that have been replaced."""
         self.has_any_served = False
         world.on_input[Booted].append(self._on_boot)
         world.on_input[Vote].append(self._on_vote)
@@ -125,6 +128,8 @@ class MasterRules:
 
     def _on_boot(self, step: Step, _booted: Booted) -> None:
         self._votes[step.name] = {}
+        if step.name in self._voters:
+            self._disks.add(step.host.disk)
         self._latest.pop(step.name, None)
 
     def _current_term(self, step: Step) -> _Term:
@@ -261,7 +266,7 @@ class MasterRules:
         )
 
     def _on_serving(self, step: Step, _fact: TermBegan) -> None:
-        term, hosts = self._current_term(step), self._world.hosts
+        term = self._current_term(step)
         if not self.has_any_served:
             first_founders = self._voters[: self._needed]
             self._require(
@@ -270,7 +275,7 @@ class MasterRules:
                 f"{step.name} is the first master to serve, but a first founder isn't intact yet",
             )
         self.has_any_served = True
-        if any(hosts[name].disk.has_rejected or hosts[name].disk.full for name in self._voters):
+        if any(disk.has_rejected or disk.full for disk in self._disks):
             return  # Under rule 6, the master serves the other keys.
         for key, versions in term.recovered.items():
             stamp = write_stamp_of(versions)
