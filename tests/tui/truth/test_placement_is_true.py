@@ -13,7 +13,7 @@ from cluster.store.ring import Ring, build_ring
 from cluster.values.snapshot import RingTable
 from tests.tui.truth.delivery import StreamedCluster
 from tests.tui.truth.number_checks import panels
-from tests.tui.truth.placement_checks import BAR, false_statements, modulo_percent, outcomes
+from tests.tui.truth.placement_checks import BAR, false_statements, limit, modulo_percent, outcomes
 from tui.scene import Scene
 from tui.screens.registry import paint_screen
 from tui.status.state.placement_rule import partition_ranking
@@ -66,6 +66,16 @@ def test_join_and_scores_of_the_demo_are_true() -> None:
 )  # fmt: skip
 def test_join_and_scores_of_other_clusters_are_true(shape: tuple[int, int, int]) -> None:
     assert_join_and_scores_are_true(*shape)
+
+
+@pytest.mark.wording
+def test_no_load_limit_is_stated_if_a_node_exceeds_it() -> None:
+    cluster = StreamedCluster(4, profile="interactive", partitions=11).run("add", 4)
+    assert max(ring_of(cluster).replica_counts().values()) > limit(ring_of(cluster))
+    scenes = [replace(cluster.scene, partition=number) for number in (None, *range(11))]
+    text = " ".join(ring_tab(scene, size) for scene, size in product(scenes, SIZES[:2]))
+    assert re.search(r"moved \d+ between.*skipped", text)
+    assert not re.search(r"limit(:| of) \d", text)
 
 
 def ring_and_table(nodes: int, replicas: int, max_load_ratio: float) -> tuple[Ring, RingTable]:

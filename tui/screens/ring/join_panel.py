@@ -92,8 +92,10 @@ def _takeover_texts(result: JoinResult) -> TextVariants:
 def _other_moves_texts(result: JoinResult) -> TextVariants:
     if not result.between_old_nodes:
         return ("Nothing moved between the old nodes.",)
-    limit = f"load limit of {result.load_limit} per node"
     moved = f"moved {result.between_old_nodes} between old nodes"
+    if result.load_limit is None:
+        return f"Balancing the load also {moved}.", f"Balancing {moved}."
+    limit = f"load limit of {result.load_limit} per node"
     texts = f"The {limit} also {moved}.", f"The load limit {moved}."
     if result.shed is None:
         return texts

@@ -46,7 +46,7 @@ def _fits(box: Box, ranking: Ranking, bar_rows: int) -> bool:
 def paint_rule_panel(
     frame: Frame, scene: Scene, box: Box, ranking: Ranking, legend: list[StyledText]
 ) -> None:
-    if ranking.nodes_with("skipped"):
+    if ranking.nodes_with("skipped") and ranking.load_limit is not None:
         limit = f"{counted(ranking.load_limit, 'replica')} per node"
         legend = [*legend, [("load limit: ", "warn"), (limit, "muted")]]
     status = [f"partition {ranking.partition}", f"#{ranking.partition}"]

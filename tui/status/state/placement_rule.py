@@ -38,7 +38,8 @@ class Ranking(NamedTuple):
     partition: int
     scores: tuple[NodeScore, ...]
     """The score of every member, highest first."""
-    load_limit: int
+    load_limit: int | None
+    """The result of `observed_load_limit`."""
 
     def nodes_with(self, outcome: Outcome) -> tuple[NodeId, ...]:
         return tuple(each.node for each in self.scores if each.outcome == outcome)
@@ -51,8 +52,18 @@ def uses_rendezvous_hashing(view: ClusterView) -> bool:
     return engine_info(view) is None and architecture_of(view) == "masterless"
 
 
-def load_limit_of(ring: RingTable) -> int:
+def _load_limit_of(ring: RingTable) -> int:
     return load_limit(ring.partitions * ring.replicas, len(ring.members), RingConfig().load_slack)
+
+
+def observed_load_limit(ring: RingTable) -> int | None:
+    """Return the load limit, or None if a node exceeds it. A node does so if a partition still lacks
+    a replica, and every node that could store it is full.
+    """
+    limit = _load_limit_of(ring)
+    if any(len(owned) > limit for owned in partitions_by_node(ring).values()):
+        return None
+    return limit
 
 
 def partition_ranking(view: ClusterView, ring: RingTable, partition: int) -> Ranking | None:
@@ -65,7 +76,7 @@ def partition_ranking(view: ClusterView, ring: RingTable, partition: int) -> Ran
 
 
 def _rank_members(ring: RingTable, partition: int) -> Ranking | None:
-    owned, limit = partitions_by_node(ring), load_limit_of(ring)
+    owned, limit = partitions_by_node(ring), _load_limit_of(ring)
     scores: list[NodeScore] = []
     missing = ring.replicas
     for name in members_by_score(partition, ring.members):
@@ -78,7 +89,7 @@ def _rank_members(ring: RingTable, partition: int) -> Ranking | None:
             outcome = "replica"
             missing -= 1
         scores.append(NodeScore(name, rendezvous_score_percent(partition, name), outcome))
-    ranking = Ranking(partition, tuple(scores), limit)
+    ranking = Ranking(partition, tuple(scores), observed_load_limit(ring))
     if ranking.nodes_with("replica") != locate_partition(ring, partition).replicas:
         return None
     return ranking

@@ -11,7 +11,7 @@ from cluster.values.snapshot import RingTable
 from tui.status.state.assessment import Assessment, assess
 from tui.status.state.placement import RingDiff, ring_change_since
 from tui.status.state.placement_rule import (
-    load_limit_of,
+    observed_load_limit,
     partition_ranking,
     uses_rendezvous_hashing,
 )
@@ -35,7 +35,8 @@ class JoinResult(NamedTuple):
     """Number of other moves. A join changes no score, so only the load limit can cause them."""
     shed: ShedReplica | None
     """The move between old nodes, if there is exactly one and its giver is at the load limit."""
-    load_limit: int
+    load_limit: int | None
+    """The result of `observed_load_limit`."""
     moved_share: float
     """The fraction of all replicas that moved."""
     modulo_share: float
@@ -92,7 +93,7 @@ def _find_result(view: ClusterView, now: int) -> JoinResult | None:
         to_new_nodes=to_new_nodes,
         between_old_nodes=move.replicas - to_new_nodes,
         shed=_only_shed_replica(view, ring, move),
-        load_limit=load_limit_of(ring),
+        load_limit=observed_load_limit(ring),
         moved_share=move.replicas / (ring.partitions * ring.replicas),
         modulo_share=modulo_moved_share(nodes_before, len(ring.members), ring.replicas),
     )
