@@ -12,7 +12,14 @@ from cluster.values.key_names import is_about_key
 from cluster.values.members import NodeId
 from cluster.values.versions import Context, ReplicaJson, join_contexts
 from tui.fold.forks import track_fork
-from tui.view.followed_key import FollowedKey, ObservedCopy, TracedWrite, includes, key_switch_text
+from tui.view.followed_key import (
+    FollowedKey,
+    ObservedCopy,
+    TracedWrite,
+    includes,
+    key_switch_text,
+    lacks_write,
+)
 from tui.view.format import Phrase
 
 LATE_US: Final = 700 * MS
@@ -69,7 +76,8 @@ def apply_copy(
     if held is None:
         copies[name] = replace(old, responds=False)
     elif old.held is not None and old.held.context == held.context:
-        copies[name] = replace(old, held=held, responds=True)
+        is_outdated = lacks_write(held, (copy.held for copy in copies.values() if copy.held))
+        copies[name] = replace(old, held=held, responds=True, stayed_outdated=is_outdated)
     else:
         has_master = architecture in _REPLACES_RECORDS
         is_late = _was_missed(followed, old, held, at, is_numbered_by_master=has_master)

@@ -22,6 +22,7 @@ from cluster.runtime.tasks import cancel_and_wait
 from cluster.undecodable import UNDECODABLE
 from cluster.values.members import Address, NodeId
 from cluster.values.versions import ReplicaJson
+from tui.view.followed_key import lacks_write
 
 LOCAL_INTERVAL_S: Final = 0.25
 """Seconds between two queries to a node that this process has started."""
@@ -46,7 +47,9 @@ async def read_local_copy(client: HttpApiClient, key: str) -> ReplicaJson | None
 
 
 class CopyPoller:
-    """Reports each change of the followed key as a fact."""
+    """Reports each change of the followed key as a fact. A copy that is still outdated at the next
+    poll is reported once more, which distinguishes a missed write from one that was in flight.
+    """
 
     def __init__(
         self,
@@ -58,6 +61,7 @@ class CopyPoller:
         self._addresses, self._emit = addresses, emit
         self._is_chosen = False
         self._reported: dict[NodeId, ReplicaJson | None] = {}
+        self._repeated: dict[NodeId, ReplicaJson] = {}
         self._task: asyncio.Task[None] | None = None
 
     def follow(self, key: str) -> None:
@@ -80,7 +84,7 @@ class CopyPoller:
     def _switch_to(self, key: str, replaces: str = "") -> None:
         if key == self.key:
             return
-        self.key, self._reported = key, {}
+        self.key, self._reported, self._repeated = key, {}, {}
         self._emit(KeyFollowed(key, replaces))
         if self._task is not None:
             self._task.cancel()
@@ -92,9 +96,22 @@ class CopyPoller:
             held = None  # Another node has taken over the address.
         if key == self.key and held != self._reported.get(name):
             self._reported[name] = held
-            if held is not None and not self._is_chosen:
-                held = without_user_values(held)
-            self._emit(CopyObserved(key, name, held))
+            self._emit_copy(name, held)
+
+    def _repeat_outdated(self, copies: Mapping[NodeId, ReplicaJson | None]) -> None:
+        """Report the unchanged copies that lack a write which an earlier poll has found."""
+        earlier = [held for held in self._reported.values() if held is not None]
+        for name, held in copies.items():
+            if held is None or held != self._reported.get(name) or held == self._repeated.get(name):
+                continue
+            if held.owner and lacks_write(held, earlier):
+                self._repeated[name] = held
+                self._emit_copy(name, held)
+
+    def _emit_copy(self, name: NodeId, held: ReplicaJson | None) -> None:
+        if held is not None and not self._is_chosen:
+            held = without_user_values(held)
+        self._emit(CopyObserved(self.key, name, held))
 
     async def stop(self) -> None:
         task, self._task = self._task, None
@@ -110,6 +127,7 @@ class CopyPoller:
                     # A write in flight would make the nodes that were asked first look outdated.
                     await asyncio.sleep(REPLICATION_S)
                     copies |= await queries.ask_all(key, self.interval_s)
+                self._repeat_outdated(copies)
                 for name, held in copies.items():
                     self.report(key, name, held if name in self._addresses() else None)
                 await asyncio.sleep(self.interval_s)

@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 
 from msgspec import Struct
 
@@ -33,6 +33,8 @@ class ObservedCopy(Struct, frozen=True, gc=False):
     """
     dropped: ReplicaJson | None = None
     """The node's previous record, if a master replaced it with one that doesn't descend from it."""
+    stayed_outdated: bool = False
+    """Whether the node was seen with these versions again, after another node had a further one."""
 
 
 class TracedWrite(Struct, frozen=True, gc=False):
@@ -98,6 +100,17 @@ class FollowedKey(Struct, frozen=True, gc=False):
 def includes(history: Context, other: Context) -> bool:
     """Return whether one version vector contains every write of another."""
     return all(history.get(actor, 0) >= count for actor, count in other.items())
+
+
+def lacks_write(record: ReplicaJson, others: Iterable[ReplicaJson]) -> bool:
+    """Return whether another record has a write that this one lacks. The nodes remove a tombstone
+    one after another, so an empty record lacks nothing that has been deleted.
+    """
+    for other in others:
+        has_value = any(sibling.kind != "deleted" for sibling in other.siblings)
+        if (has_value or record.siblings) and not includes(record.context, other.context):
+            return True
+    return False
 
 
 def shared_writes(contexts: Sequence[Context]) -> Context:

@@ -7,6 +7,7 @@ from base64 import b64encode
 from collections.abc import Callable
 
 import pytest
+from msgspec.structs import replace
 
 from cluster.api.http_client import HttpApiClient, key_url_path
 from cluster.demo_key.writer import CONTENT_TYPE, DemoKeyWriter
@@ -19,12 +20,12 @@ from cluster.messages import GetRequest, ReadResponse
 from cluster.runtime import clock
 from cluster.runtime.tasks import cancel_and_wait
 from cluster.values.fault_actions import FaultAction
-from cluster.values.members import NodeId
+from cluster.values.members import Address, NodeId
 from cluster.values.versions import EMPTY, ReplicaJson, SiblingJson
 from tests.api.fake_node import FakeNode, window
 from tui.dashboard.key_inspector import could_read_repair
 from tui.fold.fold import fold
-from tui.sources.copy_poller import CopyPoller
+from tui.sources.copy_poller import CopyPoller, _NodeQueries
 from tui.sources.demo import DemoSource
 from tui.sources.live import LiveSource
 from tui.status.details.key_copies import NodeCopy, key_copies
@@ -67,6 +68,29 @@ def record_of(value: bytes, content_type: str) -> ReplicaJson:
     encoded = b64encode(value).decode()
     sibling = SiblingJson("n1.1.1", 1, N1, 0, "value", content_type, len(value), encoded)
     return ReplicaJson(N1, True, {"n1.1.1": 1}, (sibling,))
+
+
+@pytest.mark.parametrize(("lagging_polls", "reports"), [(1, 0), (2, 1), (5, 1)])
+async def test_poller_repeats_a_copy_once_if_it_stays_outdated(
+    lagging_polls: int, reports: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def record(name: NodeId, counter: int) -> ReplicaJson:
+        return replace(record_of(b"milk", CONTENT_TYPE), node=name, context={"n1.1.1": counter})
+
+    facts: list[KeyFollowed | CopyObserved] = []
+    # A poll that finds a change asks twice.
+    counters = [(1, 1), (1, 1), (2, 1), *[(2, 1)] * lagging_polls, (2, 2)]
+
+    async def ask_all(*_arguments: object) -> dict[NodeId, ReplicaJson]:
+        first, second = counters.pop(0) if len(counters) > 1 else counters[0]
+        return {N1: record(N1, first), N2: record(N2, second)}
+
+    monkeypatch.setattr(_NodeQueries, "ask_all", ask_all)
+    poller = CopyPoller(lambda: dict.fromkeys((N1, N2), Address("")), facts.append)
+    poller.follow(KEY)
+    await until(lambda: CopyObserved(KEY, N2, record(N2, 2)) in facts)
+    await poller.stop()
+    assert facts.count(CopyObserved(KEY, N2, record(N2, 1))) == 1 + reports
 
 
 @pytest.mark.parametrize(
