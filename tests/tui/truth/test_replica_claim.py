@@ -72,6 +72,7 @@ class DiskJudge:
 
 
 @pytest.mark.slow
+@pytest.mark.wording
 @pytest.mark.parametrize("experiment", ["anti-entropy", "read repair"])
 async def test_guided_experiment_claims_no_replica_that_a_disk_lacks(
     experiment, monkeypatch
@@ -91,6 +92,7 @@ async def test_guided_experiment_claims_no_replica_that_a_disk_lacks(
     await run.obey((5, 5), until="compare" if experiment == "anti-entropy" else "read cart")
     await run.wait(4)
     assert judge.frames[-1] == ("unrepaired", True)
+    assert "Some replicas may lack writes" in run.lines[1]
     await run.click()
     await run.wait(4)
     judge.assert_doubt_lasted_until_the_repair()
