@@ -129,7 +129,8 @@ class ClusterIdentity:
 
     def _save(self) -> None:
         saved = SavedIdentity(self._out.identity, self.before, self.has_data)
-        self._out.persist((PutMeta(SAVED_IDENTITY, msgspec.msgpack.encode(saved)),))
+        write = PutMeta(SAVED_IDENTITY, msgspec.msgpack.encode(saved))
+        self._out.persist_or_repeat((write,), self._save)
 
     @property
     def cluster_id(self) -> str:

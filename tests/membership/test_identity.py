@@ -248,3 +248,25 @@ def test_node_with_a_different_partition_count_is_rejected_and_halts() -> None:
     assert halt.kind == "partitions-differ"
     assert "--partitions 64" in halt.reason
     assert joiner.identity.cluster_id == identity
+
+
+def test_node_stays_in_its_cluster_although_its_disk_rejected_the_identity() -> None:
+    world = World(1, DEMO)
+    found(world, A[:2])
+
+    # The disk fills after the first commit, before any peer has responded.
+    world.pause("a1")
+    world.start("a3", ("a1",))
+    world.run(world.now + SECOND // 10)
+    world.host("a3").disk.full = True
+    world.resume("a1")
+    assert world.run_until(lambda: whole(world, A), 20 * SECOND)
+
+    # Later writes succeed, such as the list of members.
+    world.host("a3").disk.full = False
+    world.run(world.now + 2 * SECOND)
+    assert world.host("a3").disk.meta(cluster.node.SAVED_STATE)
+
+    world.kill("a3")
+    world.start("a3", ("a1",))
+    assert len(identities(world, A)) == 1

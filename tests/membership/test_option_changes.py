@@ -91,6 +91,25 @@ def test_corrected_joiners_can_later_change_the_options(rejected: World) -> None
     assert not out_of_service(rejected)
 
 
+@pytest.mark.parametrize("crashes", [0, 1])
+def test_corrected_joiner_counts_as_no_replica_until_it_has_the_data(crashes: int) -> None:
+    world = formed(3, with_slow_repair("masterless"))
+    exists: dict[bytes, bool] = {}
+    replace_keys(world, exists)
+
+    # The replacement of n3 first starts as a fixed master, which owns every partition.
+    start(world, options("single", ("n3",)), "n3", wipe=True)
+    world.run(3)
+    assert out_of_service(world) == {"n3"}
+    world.node("n3")._save_state()  # The node does this whenever a member leaves.
+    world.run(0.1)
+
+    for _ in range(1 + crashes):
+        start(world, None, "n3")
+        assert not world.node("n3").transfers.source.complete
+        world.run(0.02)
+
+
 def status_of(world: World) -> Status:
     snapshots = [world.call(node.name, SnapshotQuery()) for node in world.live()]
     return build_status(fold(ClusterView(), snapshots), world.now)
