@@ -144,8 +144,12 @@ class MajorityHistory(History):
     def awaits_operator(self) -> bool:
         """Return whether too few voters are intact, because one has lost data while another had never
         copied it. docs/operations/majority.md has the repairs, under "Corrupt records" and "Recover
-        after a majority of the disks is lost".
+        after a majority of the disks is lost". Founders that crash before they have all met can also
+        form two empty clusters, which they report until the operator joins them.
         """
+        nodes = [host.node for host in self.world.hosts.values() if host.node is not None]
+        if any(node.members.other_clusters.status_rows() for node in nodes):
+            return not self.masters.has_any_served
         states = [durable_vote_state(self.world.hosts[name].disk) for name in self.voters]
         if sum(state.intact and not state.lost for state in states) >= self.needed:
             return False
