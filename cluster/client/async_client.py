@@ -21,6 +21,7 @@ from cluster.client.failover import (
     parse_addresses,
 )
 from cluster.client.heartbeat import HEARTBEAT_LINE, deadline_after
+from cluster.client.hostnames import private_hostnames
 from cluster.client.operations import (
     SUCCESS,
     Durability,
@@ -104,11 +105,11 @@ class AsyncClient:
         on_progress: OnProgress | None = None,
     ) -> KeyList:
         """List the keys that start with `prefix`. See `Client.keys`."""
-        return await self._run(
-            operations.keys(
-                self._nodes, prefix, here=here, partial=partial, on_progress=on_progress
-            )
+        scan = operations.keys(
+            self._nodes, prefix, here=here, partial=partial, on_progress=on_progress
         )
+        with private_hostnames():
+            return await self._run(scan)
 
     async def put(
         self,

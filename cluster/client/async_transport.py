@@ -10,7 +10,7 @@ from typing import Final
 import aiohttp
 from yarl import URL
 
-from cluster.client.connector import RoutedConnector
+from cluster.client.connector import RoutedConnector, verify_member_names
 from cluster.client.forking import disable_after_fork
 from cluster.client.gossip_port import is_gossip_port, is_plaintext_response
 from cluster.client.heartbeat import LAST_CHANCE_S, StreamIdleTimer
@@ -92,6 +92,7 @@ class AsyncTransport:
             timeout=aiohttp.ClientTimeout(total=timeout_s, connect=timeout_s * CONNECT_SHARE),
             headers=headers,
             auto_decompress=False,  # A value is returned as it was stored.
+            middlewares=(verify_member_names,),
         )
 
     def _create_connector(self, limit: int) -> aiohttp.BaseConnector:
@@ -125,7 +126,7 @@ class AsyncTransport:
                 data=request.body or None,
                 headers=request.headers,
                 allow_redirects=False,
-                middlewares=(_prevent_retry,) if at_most_once else None,
+                middlewares=(_prevent_retry, verify_member_names) if at_most_once else None,
             ) as response:
                 return await _read_reply(response)
         except _NoRetryError as wrapper:

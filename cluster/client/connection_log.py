@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Generator
 from contextlib import contextmanager
 from contextvars import ContextVar
-from ssl import SSLContext
+from ssl import SSLContext, SSLError
 from typing import Final
 
 
@@ -29,12 +29,19 @@ class ConnectionLog:
         """The time of that handshake, in seconds since 1970."""
         self.certificate_expires_s: float | None = None
         """The end of the validity of the server's certificate, in seconds since 1970."""
+        self.certificate_lifetime_s = 0.0
+        """The whole period of validity of the certificate in the chain that expires first."""
+        self.is_ca_expiring_first = False
         self.certificate_expired = False
         """Whether the certificate had already expired when the server presented it."""
         self.was_verified = False
         """Whether any certificate of the server has ever passed verification."""
         self.certificate_rejection = ""
         """The reason why the latest certificate failed verification, unless it had only expired."""
+        self.server_name = ""
+        """The name that the latest handshake of an HTTP client verified, or tried to verify."""
+        self.tls_error: SSLError | None = None
+        """The error with which that handshake failed."""
 
 
 _current: Final[ContextVar[ConnectionLog | None]] = ContextVar("connection_log", default=None)
@@ -53,3 +60,16 @@ def log_connections(log: ConnectionLog) -> Generator[None]:
         yield
     finally:
         _current.reset(token)
+
+
+@contextmanager
+def log_handshake(server_name: str) -> Generator[None]:
+    """Record the result of the block's TLS handshake, whichever context performs it."""
+    log = current_connection_log()
+    log.server_name, log.tls_error = server_name, None
+    try:
+        yield
+    except SSLError as error:
+        log.tls_error = error
+        raise
+    log.was_verified = True

@@ -4,13 +4,16 @@ from __future__ import annotations
 
 import asyncio
 import ssl
+from contextlib import nullcontext
 from functools import cache
 from typing import Any
 
 import aiohttp
 from aiohttp.client_proto import ResponseHandler
 
+from cluster.client.connection_log import log_handshake
 from cluster.client.connections import open_socket
+from cluster.client.hostnames import is_name_mismatch, names_to_verify, prefer_name
 
 _default_tls = cache(ssl.create_default_context)
 
@@ -33,14 +36,17 @@ class RoutedConnector(aiohttp.BaseConnector):
         del traces
         loop, host = asyncio.get_running_loop(), req.url.raw_host or ""
         tls = (self._tls or _default_tls()) if req.is_ssl() else None
+        name = (req.server_hostname or host).rstrip(".")
         try:
             async with asyncio.timeout(timeout.sock_connect):
-                _, protocol = await loop.create_connection(
-                    lambda: ResponseHandler(loop),
-                    sock=await open_socket(host, req.port or 0),
-                    ssl=tls,
-                    server_hostname=host.rstrip(".") if tls else None,
-                )
+                sock = await open_socket(host, req.port or 0)
+                with log_handshake(name) if tls else nullcontext():
+                    _, protocol = await loop.create_connection(
+                        lambda: ResponseHandler(loop),
+                        sock=sock,
+                        ssl=tls,
+                        server_hostname=name if tls else None,
+                    )
         except ssl.CertificateError as error:
             raise aiohttp.ClientConnectorCertificateError(req.connection_key, error) from error
         except ssl.SSLError as error:
@@ -52,3 +58,25 @@ class RoutedConnector(aiohttp.BaseConnector):
         except OSError as error:
             raise aiohttp.ClientConnectorError(req.connection_key, error) from error
         return protocol
+
+
+async def verify_member_names(
+    request: aiohttp.ClientRequest, handler: aiohttp.ClientHandlerType
+) -> aiohttp.ClientResponse:
+    """Send a request once a certificate has passed with one of the names of its address. This is a
+    middleware for any connector.
+    """
+    host, port = request.url.raw_host or "", request.port or 0
+    names = names_to_verify(host, port)
+    if request.is_ssl() and len(names) > 1:
+        for name in names:
+            request.server_hostname = name
+            try:
+                response = await handler(request)
+            except aiohttp.ClientConnectorCertificateError as error:
+                if name == names[-1] or not is_name_mismatch(error.certificate_error):
+                    raise
+                continue
+            prefer_name(host, port, name)
+            return response
+    return await handler(request)

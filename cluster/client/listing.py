@@ -26,6 +26,7 @@ import msgspec
 
 from cluster.client.errors import RequestError
 from cluster.client.failover import Operation, read_from_node
+from cluster.client.hostnames import learn_hostname
 from cluster.client.list_evidence import (
     Census,
     Plan,
@@ -125,6 +126,7 @@ class _Members:
         if self._here or coverage.node not in self._seed_names:
             return
         for name, address in coverage.members.items():
+            learn_hostname(address, coverage.hostnames.get(name, ""))
             if address and address not in self._addresses.setdefault(name, []):
                 self._addresses[name].append(address)
 

@@ -17,6 +17,7 @@ from cluster.client.failover import (
     parse_addresses,
 )
 from cluster.client.heartbeat import HEARTBEAT_LINE, deadline_after
+from cluster.client.hostnames import private_hostnames
 from cluster.client.operations import (
     SUCCESS,
     Durability,
@@ -102,11 +103,11 @@ class Client:
         only the records at the client's first address, which might be stale. `on_progress` receives
         the number of partitions that have been read, and their total number.
         """
-        return self._run(
-            operations.keys(
-                self._nodes, prefix, here=here, partial=partial, on_progress=on_progress
-            )
+        scan = operations.keys(
+            self._nodes, prefix, here=here, partial=partial, on_progress=on_progress
         )
+        with private_hostnames():
+            return self._run(scan)
 
     def put(
         self,

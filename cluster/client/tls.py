@@ -6,7 +6,8 @@ import errno
 import os
 import ssl
 import time
-from contextlib import suppress
+from collections.abc import Generator, Mapping, Sequence
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any, Final
 
@@ -14,43 +15,68 @@ from cluster.client.connection_log import ConnectionLog, current_connection_log
 from cluster.input_limits import PEM_FILE_BYTES_MAX, check_regular_file
 from cluster.text_files import SecretFile
 
-_CERTIFICATE_HAS_EXPIRED: Final = 10
+CERTIFICATE_IS_NOT_YET_VALID: Final = 9
+CERTIFICATE_HAS_EXPIRED: Final = 10
 """OpenSSL's verification code for a complete chain in which a certificate has expired."""
 
 
 class _LoggingSslObject(ssl.SSLObject):
-    """Records the expiry and the verification of the server's certificate, even if the handshake
-    fails.
-    """
-
     _log: ConnectionLog | None = None
-    _sslobj: Any
-    """The only access to the certificate chain before Python 3.13."""
 
     def do_handshake(self) -> None:
         self._log = self._log or current_connection_log()
-        try:
+        with _log_certificate(self._log, self):
             super().do_handshake()
-        except ssl.SSLError as error:
-            has_chain = getattr(error, "verify_code", 0) == _CERTIFICATE_HAS_EXPIRED
-            self._record_expiry(self._log, is_verified=has_chain)
-            if isinstance(error, ssl.SSLCertVerificationError):
-                self._log.certificate_rejection = "" if has_chain else error.verify_message
-            raise
-        self._log.was_verified, self._log.certificate_rejection = True, ""
-        self._record_expiry(self._log, is_verified=self.context.verify_mode != ssl.CERT_NONE)
 
-    def _record_expiry(self, log: ConnectionLog, *, is_verified: bool) -> None:
-        if is_verified:
-            chain = self._sslobj.get_verified_chain()
-        else:  # A server can send expired CA certificates that no client needs.
-            chain = (self._sslobj.get_unverified_chain() or [])[:1]
-        try:
-            expires_s = min(ssl.cert_time_to_seconds(c.get_info()["notAfter"]) for c in chain or ())
-        except (ValueError, ssl.SSLError):  # No certificate has arrived, or it is malformed.
-            return
-        log.certificate_expires_s = expires_s
-        log.certificate_expired = expires_s < time.time()  # noqa: TID251 (OpenSSL uses this clock.)
+
+class _LoggingSslSocket(ssl.SSLSocket):
+    def do_handshake(self, block: bool = False) -> None:
+        with _log_certificate(current_connection_log(), self):
+            super().do_handshake(block)
+
+
+@contextmanager
+def _log_certificate(log: ConnectionLog, connection: Any) -> Generator[None]:
+    """Record the expiry and the verification of the server's certificate, even if the block's
+    handshake fails.
+    """
+    tls = connection._sslobj  # The only access to the certificate chain before Python 3.13.
+    try:
+        yield
+    except ssl.SSLError as error:
+        has_chain = getattr(error, "verify_code", 0) == CERTIFICATE_HAS_EXPIRED
+        record_expiry(log, _read_chain(tls, is_verified=has_chain))
+        if isinstance(error, ssl.SSLCertVerificationError):
+            log.certificate_rejection = "" if has_chain else error.verify_message
+        raise
+    log.was_verified, log.certificate_rejection = True, ""
+    is_verified = connection.context.verify_mode != ssl.CERT_NONE
+    record_expiry(log, _read_chain(tls, is_verified=is_verified))
+
+
+def _read_chain(tls: Any, *, is_verified: bool) -> list[Mapping[str, Any]]:
+    if is_verified:
+        chain = tls.get_verified_chain() or []
+    else:  # A server can send expired CA certificates that no client needs.
+        chain = (tls.get_unverified_chain() or [])[:1]
+    try:
+        return [certificate.get_info() for certificate in chain]
+    except (ValueError, ssl.SSLError):  # A certificate is malformed.
+        return []
+
+
+def record_expiry(log: ConnectionLog, chain: Sequence[Mapping[str, Any]]) -> None:
+    """Record the earliest expiry in a chain, which starts with the server's own certificate."""
+    try:
+        expiries_s = [ssl.cert_time_to_seconds(each["notAfter"]) for each in chain]
+        expires_s = min(expiries_s)
+        first = expiries_s.index(expires_s)
+        starts_s = ssl.cert_time_to_seconds(chain[first]["notBefore"])
+    except (KeyError, ValueError):  # No certificate has arrived, or it is malformed.
+        return
+    log.certificate_expires_s = expires_s
+    log.certificate_lifetime_s, log.is_ca_expiring_first = expires_s - starts_s, first > 0
+    log.certificate_expired = expires_s < time.time()  # noqa: TID251 (OpenSSL uses this clock.)
 
 
 def certificate_reading_context() -> ssl.SSLContext:
@@ -137,6 +163,7 @@ def _load_files(
     if key_log := os.environ.get("SSLKEYLOGFILE"):
         context.keylog_filename = key_log
     context.sslobject_class = _LoggingSslObject
+    context.sslsocket_class = _LoggingSslSocket
     if cert_file:
         _load_client_certificate(context, cert_file, key_file, pass_phrase)
 

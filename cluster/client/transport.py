@@ -18,12 +18,14 @@ from threading import RLock
 from time import monotonic, sleep
 from typing import Any, Final
 
+from cluster.client.connection_log import current_connection_log, log_handshake
 from cluster.client.forking import disable_after_fork
 from cluster.client.gossip_port import is_gossip_port, is_plaintext_response
 from cluster.client.heartbeat import LAST_CHANCE_S, StreamIdleTimer
+from cluster.client.hostnames import is_name_mismatch, names_to_verify, prefer_name
 from cluster.client.protocol import HttpReply, Request, TransportError, TransportErrorKind
 from cluster.client.routing import open_blocking_socket
-from cluster.client.tls import client_context
+from cluster.client.tls import client_context, record_expiry
 
 SLOWEST_BYTES_PER_S: Final = 10_000
 """Minimum transfer rate in bytes per second. A slower response times out."""
@@ -273,11 +275,10 @@ class Transport:
         else:
             connection = HTTPSConnection(address, timeout=self._timeout_s, context=self._tls)
         try:
-            sock = open_blocking_socket(connection.host, connection.port, self._timeout_s)
-            connection.sock = sock
-            sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            if self._tls is not None:
-                connection.sock = self._tls.wrap_socket(sock, server_hostname=connection.host)
+            if self._tls is None:
+                self._open_socket(connection)
+            else:
+                self._open_tls_socket(connection, self._tls)
         except OSError as error:
             connection.close()
             if is_plaintext_response(error) and is_gossip_port(address):
@@ -285,6 +286,28 @@ class Transport:
             raise _to_transport_error(address, error, sent=False) from error
         disable_after_fork(connection.sock)
         return connection
+
+    def _open_socket(self, connection: HTTPConnection) -> None:
+        connection.sock = open_blocking_socket(connection.host, connection.port, self._timeout_s)
+        connection.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+
+    def _open_tls_socket(self, connection: HTTPConnection, tls: ssl.SSLContext) -> None:
+        names = names_to_verify(connection.host, connection.port)
+        for name in names:
+            self._open_socket(connection)
+            try:
+                with log_handshake(name):
+                    sock = connection.sock = tls.wrap_socket(connection.sock, server_hostname=name)
+            except ssl.SSLError as error:
+                if name == names[-1] or not is_name_mismatch(error):
+                    raise
+                connection.close()
+                continue
+            prefer_name(connection.host, connection.port, name)
+            log = current_connection_log()
+            if log.certificate_expires_s is None:  # A caller's own context records nothing.
+                record_expiry(log, [sock.getpeercert() or {}])
+            return
 
     def _take_idle_connection(self, address: str) -> HTTPConnection | None:
         """Return an idle connection that is still open, or None if there is none.

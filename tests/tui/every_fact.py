@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from cluster.facts import (
+    CertificatesObserved,
     ChecksSkipped,
     ClockCompared,
     CopiesDropped,
@@ -97,6 +98,7 @@ from cluster.facts import (
     WritesCounted,
     WritesDiscarded,
 )
+from cluster.values.certificates import ObservedCertificate
 from cluster.values.evidence import Evidence, Requirement
 from cluster.values.findings import Finding
 from cluster.values.members import Address, Claim, MemberState, NodeId
@@ -220,6 +222,7 @@ EVERY: list[Payload] = [
     RecoveryObserved(NodeRecovery(N2, START, (RecoveryStage(N2, "Repair", "manual"),))),
     ChecksSkipped((SkippedCheck("the alarms", "permission denied", (N2,)),)),
     EvidenceObserved(Evidence((N2,), (Requirement("quorum", "the quorum", (N2,)),))),
+    CertificatesObserved((ObservedCertificate(N2, "expired", "", "n2.example", 1_700_000_000, 86_400),)),
     MessagesObserved(
         (ProcessMessage(1, START, "call", ProcessRef(N2), ProcessRef(N1, "<0.9.0>", ":cart", ":global"), ":add", "{:add, _}", 80, held=True),),
         (MessageUpdate(1, START, "lost"),),

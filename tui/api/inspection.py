@@ -12,6 +12,7 @@ from typing import Final
 
 from cluster.client.errors import ErrorKind, RequestError
 from cluster.client.failover import join_addresses, parse_addresses
+from cluster.client.hostnames import private_hostnames
 from cluster.client.sync_client import Client
 from cluster.client.tls import client_context
 from tui.api.status import Status
@@ -91,7 +92,8 @@ def _inspect(addresses: str, token: str, tls: bool | SSLContext) -> Status:
     errors: list[RequestError] = []
     for seed in seeds:
         try:
-            return _inspect_via_seed_node(resolve_seed_address(seed), token, context)
+            with private_hostnames():
+                return _inspect_via_seed_node(resolve_seed_address(seed), token, context)
         except RequestError as error:
             errors.append(error)
     worst = min(errors, key=lambda error: error.kind == "unreachable")

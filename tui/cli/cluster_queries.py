@@ -7,20 +7,24 @@ longer than all of the requests together.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextvars import copy_context
 from time import sleep
-from typing import Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple, TypeVar
 
 from cluster.analysis.node_clocks import clock_skew_or_zero_us, to_local_time
 from cluster.api.http_client import HANGS, OVERLOADED, REFUSES
+from cluster.client.connection_log import ConnectionLog, log_connections
+from cluster.client.hostnames import learn_hostname
 from cluster.errors import ErrorText
 from cluster.facts import (
+    CertificatesObserved,
     ClockCompared,
     EvidenceObserved,
     Fact,
     FactsLost,
+    Payload,
     ServiceObserved,
     SnapshotTaken,
     WindowTried,
@@ -29,11 +33,13 @@ from cluster.facts import (
 )
 from cluster.runtime.clock import now
 from cluster.undecodable import UNDECODABLE
+from cluster.values.certificates import ObservedCertificate
 from cluster.values.members import Address, Claim, MemberState, NodeId
 from tui.cli.errors import NoAnswerError, OverloadError
 from tui.fold.fold import fold
 from tui.routes.opening import current_tunnel
 from tui.sources.live import has_usable_http_address, is_port_forwarded, with_access
+from tui.sources.node_certificates import observed_certificate
 from tui.sources.routed import check_route_to_members, locate_members
 from tui.view.model import OBSERVER, ClusterView
 
@@ -64,6 +70,8 @@ def fetch_cluster_view(
     If `retry` is given, it is used to retry unreachable nodes, with a longer timeout, before they
     are reported.
     """
+    logs: dict[str, ConnectionLog] = {}
+    send, retry = _with_logs(send, logs), retry and _with_logs(retry, logs)
     snapshots, silent = _fetch_snapshots_and_unreachable(send, address, error_type)
     failing: dict[Address, WindowTried] = {}
     silent = [claim for claim in silent if has_usable_http_address(claim)]
@@ -82,23 +90,57 @@ def fetch_cluster_view(
         for snapshot in snapshots
         if snapshot.ahead_us
     ]
-    route = _diagnose_route(address, snapshots, failing.values())
+    first = snapshots[0].fact.payload if snapshots else None
+    certificates = _read_certificates(address, first, logs)
+    route = _diagnose_route(address, snapshots, failing.values(), certificates)
+    tls = [CertificatesObserved(certificates)] if certificates else []
     at = now()
     facts = [snapshot.fact for snapshot in snapshots] + [
         Fact(OBSERVER, 1, number, at, at, payload, (), "inferred")
         for number, payload in enumerate(
-            [*clock_offsets, *failing.values(), *lost, *route], start=1
+            [*clock_offsets, *failing.values(), *lost, *route, *tls], start=1
         )
     ]
-    first = snapshots[0].fact.payload if snapshots else None
     is_forwarded = isinstance(first, SnapshotTaken) and is_port_forwarded(
         address, first.http_address
     )
     return with_access(fold(ClusterView(), facts), is_forwarded=is_forwarded), at
 
 
+def _with_logs(send: RequestSender, logs: dict[str, ConnectionLog]) -> RequestSender:
+    """Return a sender that keeps the log of the latest request to each address in `logs`."""
+
+    def send_and_log(address: str, *request: Any) -> tuple[int, dict[str, str], bytes]:
+        log = logs[address] = ConnectionLog()
+        with log_connections(log):
+            return send(address, *request)
+
+    return send_and_log
+
+
+def _read_certificates(
+    address: str, first: Payload | None, logs: Mapping[str, ConnectionLog]
+) -> tuple[ObservedCertificate, ...]:
+    """Return the results of the TLS handshakes. `first` is the snapshot of the node at `address`."""
+    if not isinstance(first, SnapshotTaken):
+        return ()
+    certificates: list[ObservedCertificate] = []
+    for member in sorted((each.claim for each in first.members), key=lambda claim: claim.name):
+        log = None
+        if member.name == first.name:
+            log = logs.get(address)
+        elif member.state <= MemberState.SUSPECT and has_usable_http_address(member):
+            log = logs.get(member.http_address)
+        if log is not None and (certificate := observed_certificate(member, log)):
+            certificates.append(certificate)
+    return tuple(certificates)
+
+
 def _diagnose_route(
-    address: str, snapshots: Sequence[_NodeSnapshot], failed_probes: Iterable[WindowTried]
+    address: str,
+    snapshots: Sequence[_NodeSnapshot],
+    failed_probes: Iterable[WindowTried],
+    certificates: Iterable[ObservedCertificate],
 ) -> list[ServiceObserved | EvidenceObserved]:
     """Return the findings about the route to the cluster, or about the need for one."""
     reports = [s.fact.payload for s in snapshots if isinstance(s.fact.payload, SnapshotTaken)]
@@ -108,6 +150,7 @@ def _diagnose_route(
     tunnel, read = current_tunnel(), {report.name for report in reports}
     if tunnel is None:  # A node that refuses connections or hangs doesn't need a route.
         read |= {tried.subject for tried in failed_probes}
+    read |= {certificate.node for certificate in certificates}
     read_directly = [report.http_address for report in reports]
     if address != read_directly[0]:  # The first node might be behind a forwarded port.
         del read_directly[0]
@@ -166,6 +209,7 @@ class FailureHistory(NamedTuple):
     forgotten: dict[NodeId, int]
     """Number of old events that each node has discarded. The history of such a node is incomplete.
     """
+    certificates: tuple[ObservedCertificate, ...] = ()
 
 
 def fetch_failure_history(
@@ -176,6 +220,8 @@ def fetch_failure_history(
     Return None if the server at `address` is not a node. `error_type` is the exception that `send`
     raises if there is no response.
     """
+    logs: dict[str, ConnectionLog] = {}
+    send = _with_logs(send, logs)
     first = _fetch_snapshot_payload(send, address)
     if first is None:
         return None
@@ -190,7 +236,8 @@ def fetch_failure_history(
     facts = [fact for history in histories.values() for fact in history]
     facts.sort(key=lambda fact: (fact.hlc, fact.node, fact.seq))
     silent = [claim.name for claim, history in peers if not history]
-    return FailureHistory(facts, list(histories), silent, forgotten)
+    certificates = _read_certificates(address, first, logs)
+    return FailureHistory(facts, list(histories), silent, forgotten, certificates)
 
 
 def query_each_node(
@@ -240,9 +287,11 @@ def unknown_peers_error(send: RequestSender, address: str, peers: Sequence[str])
 
 def _other_members(snapshot: SnapshotTaken) -> list[Claim]:
     """Return the other members in a snapshot that have an HTTP address and have not left the
-    cluster.
+    cluster. From now on, their certificates can be valid for the hostnames in the snapshot.
     """
-    claims = (member.claim for member in snapshot.members)
+    claims = [member.claim for member in snapshot.members]
+    for claim in claims:
+        learn_hostname(claim.http_address, claim.http_hostname)
     return [
         claim
         for claim in claims

@@ -112,6 +112,13 @@ class NoAnswerError(CommandError):
         self.how = failure_type
 
 
+class ExpiredCertificateError(NoAnswerError):
+    """Raised when the TLS certificate at an address has expired."""
+
+    def __init__(self, message: str) -> None:
+        super().__init__(message, kind="tls")
+
+
 class NotANodeError(CommandError):
     """Raised when the server at an address is not a masterless node."""
 

@@ -17,6 +17,7 @@ from tui.cli.errors import (
     EXIT_USAGE,
     CommandError,
     CommandErrorKind,
+    ExpiredCertificateError,
     NoAnswerError,
     NotANodeError,
     OverloadError,
@@ -28,6 +29,8 @@ from tui.cli.routes import add_route_diagnosis, tunnel_advice
 from tui.terminal import is_ansi_terminal
 
 if TYPE_CHECKING:
+    from ssl import SSLCertVerificationError
+
     from cluster.client.errors import ClientError
     from cluster.client.protocol import TransportError
     from cluster.client.sync_client import Client
@@ -53,11 +56,6 @@ _QUORUM_ERRORS: Final = ("no quorum", "quorum not reached", "no master")
 """Error codes that mean that the node can't reach enough of its peers."""
 _announced: Final[list[str]] = []
 """The address for which a "still waiting" notice is already scheduled, if any."""
-
-
-CERTIFICATE_EXPIRED: Final = 10
-CERTIFICATE_FOR_OTHER_ADDRESS: Final = (62, 64)
-"""OpenSSL's verification codes for a wrong host name and a wrong IP address."""
 
 
 @contextmanager
@@ -150,22 +148,8 @@ def _no_response_error(
         failure = HANGS
     kind: CommandErrorKind = "connection-refused" if error.kind == "refused" else "no-answer"
     if isinstance(cause, SSLCertVerificationError):
-        kind = "tls"
-        if cause.verify_code == CERTIFICATE_EXPIRED:
-            message = (
-                f"the TLS certificate of {address} has expired. Renew the certificate on that node."
-            )
-        elif cause.verify_code in CERTIFICATE_FOR_OTHER_ADDRESS:
-            message = (
-                f"the TLS certificate of {address} is not valid for this address. Connect with a "
-                "host name or IP address that the certificate lists."
-            )
-        else:
-            message = (
-                f"the TLS certificate of {address} is not trusted. Set SSL_CERT_FILE to the "
-                "certificate or its CA."
-            )
-    elif outcome_unknown:
+        return _certificate_error(address, cause)
+    if outcome_unknown:
         kind = "outcome-unknown"
         message = f"no response from {address} ({reason}). The request was sent and might still take effect."
     elif isinstance(cause, ResponseTooLongError):
@@ -195,6 +179,28 @@ def _no_response_error(
         hint = tunnel_advice("unreachable" if error.kind == "timeout" else error.kind, address)
         message = f"{message[:-1]}{hint}."
     return NoAnswerError(message, failure, kind)
+
+
+def _certificate_error(address: str, cause: SSLCertVerificationError) -> NoAnswerError:
+    from cluster.client.hostnames import is_name_mismatch
+    from cluster.client.tls import CERTIFICATE_HAS_EXPIRED, CERTIFICATE_IS_NOT_YET_VALID
+
+    subject = f"the TLS certificate of {address}"
+    if cause.verify_code == CERTIFICATE_HAS_EXPIRED:
+        return ExpiredCertificateError(
+            f"{subject} has expired. Renew it, or its CA if that has expired, and replace the "
+            "node's files of --tls-cert and --tls-key; no restart is needed."
+        )
+    if cause.verify_code == CERTIFICATE_IS_NOT_YET_VALID:
+        problem = "is not valid yet. Check this computer's clock, and the certificate's start date"
+    elif is_name_mismatch(cause):
+        problem = (
+            "is not valid for this address. Connect with a host name or IP address that the "
+            "certificate lists"
+        )
+    else:
+        problem = "is not trusted. Set SSL_CERT_FILE to the certificate or its CA"
+    return NoAnswerError(f"{subject} {problem}.", kind="tls")
 
 
 def send_command(
@@ -355,10 +361,14 @@ def query_failure_history(address: str) -> HistoryAndTime:
     """Fetch the incident history of every node, and return it with the current time."""
     from cluster.runtime.clock import now
     from tui.cli.cluster_queries import fetch_failure_history
+    from tui.view.certificates import tls_failure_text
 
     result = fetch_failure_history(make_request_sender(address), address, CommandError)
     if result is None:
         raise NotANodeError(address)
+    for each in result.certificates:
+        if each.failure:
+            warn(f"warning: cannot read {each.node}: {tls_failure_text(each)}")
     return result, now()
 
 

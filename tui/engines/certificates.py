@@ -11,7 +11,6 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
-from datetime import UTC, datetime
 from typing import Final
 
 from msgspec.structs import replace
@@ -25,9 +24,9 @@ from cluster.values.evidence import Caveat
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from tui.engines.poll import Poll
+from tui.view.certificates import EXPIRES_SOON_S, expired_finding, expiring_caveat
 from tui.view.format import joined
 
-EXPIRES_SOON_S: Final = 30 * 86_400
 INTERVAL_S: Final = 600.0
 """Seconds between two handshakes with a server whose certificate causes no warning."""
 WARNING_INTERVAL_S: Final = 60.0
@@ -125,20 +124,14 @@ def with_certificate_checks(
         )
         poll = _with_alarm(poll, alarm)
     if expired:
-        names = tuple(sorted(expired))
-        alarm = Finding(
-            "certificate-expired",
-            f"The {kind} certificate has expired on {joined(names)}",
-            f"new connections that verify it fail since {_format_date(min(expired.values()))}",
-            names,
+        alarm = replace(
+            expired_finding(expired, kind),
             next_step="renew it before you restart any node, because open connections still work",
             short_step="renew it before any restart",
         )
         poll = _with_alarm(poll, alarm)
     if expiring:
-        where, date = joined(sorted(expiring)), _format_date(min(expiring.values()))
-        text = f"The {kind} certificate expires soon on {where}; renew it before {date}"
-        poll = with_caveat(poll, Caveat("certificate-expiring", text))
+        poll = with_caveat(poll, expiring_caveat(expiring, kind))
     return poll
 
 
@@ -151,7 +144,3 @@ def with_caveat(poll: Poll, caveat: Caveat) -> Poll:
     if poll.evidence is None:
         return poll
     return replace(poll, evidence=replace(poll.evidence, caveats=(*poll.evidence.caveats, caveat)))
-
-
-def _format_date(time_s: float) -> str:
-    return f"{datetime.fromtimestamp(time_s, UTC):%Y-%m-%d %H:%M} UTC"

@@ -1,10 +1,13 @@
-"""Folds the facts about an external system's groups, rings, traffic and named processes."""
+"""Folds the facts about an external system's groups, rings, traffic and named processes, and about
+the certificates of masterless nodes.
+"""
 
 from __future__ import annotations
 
 from msgspec.structs import replace
 
 from cluster.facts import (
+    CertificatesObserved,
     ChecksSkipped,
     EvidenceObserved,
     GroupsObserved,
@@ -13,11 +16,13 @@ from cluster.facts import (
     RingsObserved,
     TrafficObserved,
 )
+from cluster.values.certificates import ObservedCertificate
 from cluster.values.evidence import Evidence
 from cluster.values.members import NodeId
 from cluster.values.observed import NodeRecovery, ObservedGroup, ObservedRing
 from tui.status.state.observed import ring_title, skipped_text, stage_progress_text
 from tui.status.state.requirements import replicas_in_state
+from tui.view.certificates import tls_failure_text
 from tui.view.format import Phrase, counted, duration, joined
 from tui.view.leader_history import with_observed_leaders
 from tui.view.model import ObservedState
@@ -31,6 +36,7 @@ Observation = (
     | RecoveryObserved
     | ChecksSkipped
     | EvidenceObserved
+    | CertificatesObserved
 )
 
 
@@ -59,6 +65,8 @@ def apply_observation(state: ObservedState, payload: Observation, at: int = 0) -
             if payload.evidence is not None:
                 leaders = with_observed_leaders(leaders, payload.evidence, at)
             return replace(state, evidence=payload.evidence, leaders=leaders)
+        case CertificatesObserved():
+            return replace(state, certificates=payload.certificates)
 
 
 def describe_observed_change(before: ObservedState, payload: Observation) -> Phrase | None:
@@ -82,8 +90,23 @@ def describe_observed_change(before: ObservedState, payload: Observation) -> Phr
             return Phrase(skipped_text(new[0]), "warn") if new else None
         case EvidenceObserved():
             return _describe_replica_change(before.evidence, payload.evidence)
+        case CertificatesObserved():
+            return _describe_certificate_change(before.certificates, payload.certificates)
         case TrafficObserved() | NamesObserved():
             return None
+
+
+def _describe_certificate_change(
+    old: tuple[ObservedCertificate, ...], new: tuple[ObservedCertificate, ...]
+) -> Phrase | None:
+    failures = {each.node: each.failure for each in old}
+    if failed := [each for each in new if each.failure not in ("", failures.get(each.node))]:
+        reason = tls_failure_text(failed[0])
+        names = [each.node for each in failed if tls_failure_text(each) == reason]
+        return Phrase(f"On {joined(names)}, {reason}", "warn")
+    if names := [each.node for each in new if failures.get(each.node) and not each.failure]:
+        return Phrase(f"TLS works again on {joined(names)}", "good")
+    return None
 
 
 def _describe_replica_change(old: Evidence | None, new: Evidence | None) -> Phrase | None:

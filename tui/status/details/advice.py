@@ -15,6 +15,7 @@ from cluster.membership.founders import permanent_member_error
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from tui.status.details.advice_step import AdviceStep
+from tui.status.details.certificate_advice import certificate_advice
 from tui.status.details.discards import discard_advice
 from tui.status.health.checks.members import member_state_text
 from tui.status.health.checks.slow_nodes import STALL_CAUSES, reports_stalls
@@ -22,6 +23,7 @@ from tui.status.health.findings import assess_health
 from tui.status.health.statements import sorted_nodes
 from tui.status.state.agreement import member_agreement
 from tui.status.state.assessment import Assessment, assess
+from tui.status.state.certificates import failed_handshakes
 from tui.status.state.coverage import has_left
 from tui.status.state.diagnoses import ABSENT
 from tui.status.state.forgotten import ForgetConflict, find_forget_conflict
@@ -73,6 +75,7 @@ def advice_steps(view: ClusterView, now: int) -> list[AdviceStep]:
     has_own_step = has_master and any(a.next_step and a.subcode != "voters-down" for a in alarms)
     if not is_other_cluster and not has_own_step:
         advice += _recovery_advice(view, now, alarms, has_master=has_master)
+    advice += certificate_advice(assess(view, now))
     advice += _unread_advice(assess(view, now))
     if len(view.nodes) == 1 and alarms and view.forgotten:
         step = "The other members were forgotten, so start a new node with --join."
@@ -130,6 +133,7 @@ def _storage_advice(assessment: Assessment) -> Iterator[AdviceStep]:
 def _unread_advice(assessment: Assessment) -> Iterator[AdviceStep]:
     view = assessment.view
     names = [name for name in assessment.nodes_with("unread") if not view.nodes[name].window_fails]
+    names = [name for name in names if name not in failed_handshakes(view, assessment.membership)]
     names = [name for name in names if not has_unstable_link(view, assessment.now, (name,))]
     # A node that has just stopped reporting had a route. Its peers will soon show whether it has failed.
     names = [

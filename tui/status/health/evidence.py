@@ -14,6 +14,7 @@ from cluster.values.evidence import Evidence, Replica
 from cluster.values.findings import OUT_OF_REACH, Finding
 from cluster.values.members import MemberState, NodeId
 from cluster.values.observed import SkippedCheck
+from tui.status.health.checks.certificates import unverified_certificates
 from tui.status.health.statements import drop_none, info_finding
 from tui.status.state.agreement import MemberViews, is_node_monitored
 from tui.status.state.assessment import JOIN_US, Assessment
@@ -49,7 +50,9 @@ def conclusions(
     if membership.observers:
         unread = members_without_reports(view, membership, evidence, alarms)
         unread = [name for name in unread if not _is_reconnecting(assessment, name)]
-        unverified = unverified_checks(view, evidence, unread)
+        rejected = unverified_certificates(assessment)
+        unread = [name for name in unread if not any(name in each.nodes for each in rejected)]
+        unverified = (*rejected, *unverified_checks(view, evidence, unread))
         if not alarms and not unverified:
             unverified = unknown_replica_checks(replicas_in_state(evidence, "unknown"))
         if assessment.is_external and not alarms and not unread:

@@ -39,6 +39,9 @@ def address_of(view: ClusterView, name: NodeId) -> str:
     address = view.nodes[name].window
     if view.access == "indirect" or address in ("", UNKNOWN_ADDRESS):
         return PLACEHOLDER
+    for certificate in view.observed.certificates:
+        if certificate.node == name and certificate.hostname:
+            address = f"{certificate.hostname}:{address.rpartition(':')[2]}"
     return f"https://{address}" if view.access == "https" else address
 
 
@@ -78,8 +81,9 @@ def resume_command(view: ClusterView, names: Sequence[NodeId]) -> str:
 def _steadiest_address(view: ClusterView, now: int, names: Sequence[NodeId]) -> str:
     if not names:
         return PLACEHOLDER
-    unstable = unstable_nodes(view, now)
-    name = min(names, key=lambda each: each in unstable or bool(view.nodes[each].window_fails))
+    unsteady = {each.node for each in view.observed.certificates if each.failure}
+    unsteady.update(unstable_nodes(view, now))
+    name = min(names, key=lambda each: each in unsteady or bool(view.nodes[each].window_fails))
     return address_of(view, name)
 
 

@@ -1,0 +1,36 @@
+"""The result of an observer's TLS handshake with the HTTP API of a masterless node.
+
+Field order is part of the recording format. Add new fields at the end, each with a default.
+"""
+
+from __future__ import annotations
+
+from typing import Literal
+
+from msgspec import Struct
+
+from cluster.values.members import NodeId
+
+TlsFailure = Literal[
+    "", "expired", "not-yet-valid", "wrong-name", "untrusted", "no-tls", "unfinished", "other"
+]
+"""The reason why a handshake failed. OpenSSL checks the dates last, so an expired certificate is
+otherwise valid. A handshake is "unfinished" if the node accepted the connection, and then closed it
+or stayed silent.
+"""
+
+
+class ObservedCertificate(Struct, frozen=True, array_like=True):
+    """The latest evidence about the certificate that a node presents to new connections."""
+
+    node: NodeId
+    failure: TlsFailure = ""
+    detail: str = ""
+    """OpenSSL's description of the failure."""
+    hostname: str = ""
+    """The node's advertised host name, if the handshake used it instead of the IP address."""
+    expires_s: int = 0
+    """The earliest expiry in the certificate's chain, in seconds since 1970, or 0 if it is unknown."""
+    lifetime_s: int = 0
+    """The whole period of validity of the certificate that expires first, in seconds."""
+    is_ca_expiring_first: bool = False

@@ -1,0 +1,309 @@
+"""Commands, clients and dashboards diagnose the TLS of real nodes, and accept certificates for hostnames."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import ssl
+from collections.abc import Generator
+from datetime import UTC, datetime
+from ipaddress import ip_address
+from pathlib import Path
+
+import pytest
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes, serialization
+from cryptography.hazmat.primitives.asymmetric import ec
+from cryptography.x509.oid import NameOID
+
+from cluster.api.http_client import TLS, HttpApiClient
+from cluster.client.hostnames import private_hostnames
+from cluster.runtime.clock import now
+from cluster.runtime.tasks import cancel_and_wait
+from cluster.values.certificates import ObservedCertificate
+from masterless import AsyncClient, Client, RequestError, inspect
+from tests.compat.release_nodes import Nodes, nodes_in, source
+from tests.compat.support import ROOT, masterless, wait_until
+from tui.cli.http_requests import query_failure_history
+from tui.fold.fold import fold
+from tui.sources.live import LiveSource
+from tui.status.details.advice import operator_advice
+from tui.status.health.findings import assess_health
+from tui.status.text.commands import address_of
+from tui.view.certificates import tls_failure_text
+from tui.view.model import ClusterView
+
+pytestmark = [pytest.mark.slow, pytest.mark.real]
+
+NAMES = ("n1", "n2", "n3")
+HOSTNAME = x509.DNSName("localhost")
+IP = x509.IPAddress(ip_address("127.0.0.1"))
+PEM = serialization.Encoding.PEM
+
+
+class Authority:
+    def __init__(self, name: str, days=(-400, 400)) -> None:
+        self._key = ec.generate_private_key(ec.SECP256R1())
+        self._name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, name)])
+        self.pem = self._sign(self._name, self._key, x509.BasicConstraints(True, None), days)
+
+    def _sign(self, subject, key, extension, days) -> bytes:
+        starts, ends = (datetime.fromtimestamp(now() / 1e6 + each * 86_400, UTC) for each in days)
+        builder = x509.CertificateBuilder(
+            self._name, subject, key.public_key(), x509.random_serial_number(), starts, ends
+        )
+        builder = builder.add_extension(extension, critical=False)
+        return builder.sign(self._key, hashes.SHA256()).public_bytes(PEM)
+
+    def issue(self, name=HOSTNAME, days=(-1, 90)) -> bytes:
+        """Return a certificate and its key. `days` has the start and the end, counted from now."""
+        key = ec.generate_private_key(ec.SECP256R1())
+        subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, "a node")])
+        private = key.private_bytes(
+            PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
+        )
+        return self._sign(subject, key, x509.SubjectAlternativeName([name]), days) + private
+
+
+class TlsCluster:
+    """Three nodes that advertise the hostname localhost."""
+
+    def __init__(self, nodes: Nodes, folder: Path) -> None:
+        self.nodes, self._folder = nodes, folder
+        self.ca, self.expired_ca = Authority("the CA"), Authority("the old CA", (-400, -1))
+        self.ca_file = folder / "ca.pem"
+        self.ca_file.write_bytes(self.ca.pem + self.expired_ca.pem)
+
+    def start(self, name: str, pem: bytes, program: Path = ROOT) -> None:
+        file = self._folder / f"{name}.pem"
+        file.write_bytes(pem)
+        options = ("--tls-cert", str(file), "--tls-key", str(file), "--profile", "lan")
+        self.nodes.start(name, program, *options, "--advertise-http", "localhost:0", "--no-leave")
+
+    def install(self, name: str, pem: bytes) -> None:
+        """Replace a node's certificate, and wait until the node presents it."""
+        (self._folder / "new.pem").write_bytes(pem)
+        (self._folder / "new.pem").replace(self._folder / f"{name}.pem")
+        address = ("127.0.0.1", int(self.port(name)))
+        wait_until(lambda: pem.decode().startswith(ssl.get_server_certificate(address)), 60)
+
+    def port(self, name: str) -> str:
+        return self.nodes.places[name]["window"].rpartition(":")[2]
+
+    def url(self, name: str) -> str:
+        return f"https://localhost:{self.port(name)}"
+
+    def run(self, *arguments: str, status: int = 0):
+        return masterless(*arguments, env={"SSL_CERT_FILE": str(self.ca_file)}, status=status)
+
+    def context(self) -> ssl.SSLContext:
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        context.load_verify_locations(self.ca_file)
+        return context
+
+    def health(self, seed: str = "n1"):
+        status = inspect(self.url(seed), tls=self.context())
+        return status.view, assess_health(status.view, status.at)
+
+    def wait_until_healthy(self, seed: str = "n1") -> None:
+        def is_healthy() -> bool:
+            view, report = self.health(seed)
+            return report.state == "HEALTHY" and len(view.nodes) == len(NAMES)
+
+        wait_until(is_healthy, 120)
+
+
+@pytest.fixture(scope="module")
+def running(tmp_path_factory) -> Generator[TlsCluster]:
+    folder = tmp_path_factory.mktemp("tls")
+    with nodes_in(folder) as nodes:
+        cluster = TlsCluster(nodes, folder)
+        for name in NAMES:
+            cluster.start(name, cluster.ca.issue(IP if name == "n3" else HOSTNAME))
+        cluster.wait_until_healthy()
+        yield cluster
+
+
+@pytest.fixture
+def cluster(running: TlsCluster) -> TlsCluster:
+    """A cluster in which n1 and n2 have certificates for the hostname, and n3 for its IP address."""
+    running.install("n2", running.ca.issue())
+    return running
+
+
+def failures(view: ClusterView) -> dict[str, str]:
+    return {each.node: each.failure for each in view.observed.certificates if each.failure}
+
+
+def test_commands_read_members_with_either_kind_of_certificate(cluster: TlsCluster) -> None:
+    cluster.run("kv", "put", "cart", "milk", "--at", cluster.url("n1"))
+    assert cluster.run("kv", "list", "--at", cluster.url("n1")).split() == ["cart"]
+    status = json.loads(cluster.run("status", cluster.url("n1"), "--strict", "--json"))
+    assert [node["window"] for node in status["nodes"]] == [
+        f"127.0.0.1:{cluster.port(name)}" for name in NAMES
+    ]
+    assert json.loads(cluster.run("incidents", cluster.url("n1"), "--json"))["silent"] == []
+
+
+def test_advice_has_an_address_that_the_certificate_lists(cluster: TlsCluster, monkeypatch) -> None:
+    monkeypatch.setenv(TLS, "1")
+    view, _ = cluster.health()
+    for name in NAMES:
+        with Client(address_of(view, name), tls=cluster.context()) as client:
+            assert json.loads(client.request("GET", "/healthz")[2])["name"] == name
+
+
+async def test_hostname_that_one_call_learns_applies_to_no_other(cluster: TlsCluster) -> None:
+    async with AsyncClient(cluster.url("n1"), tls=cluster.context()) as client:
+        assert (await client.keys()).unread == {}
+    with Client(cluster.url("n1"), tls=cluster.context()) as client:
+        assert client.keys().unread == {}
+    cluster.health()
+    numeric = Client(f"127.0.0.1:{cluster.port('n2')}", tls=cluster.context())
+    with numeric, pytest.raises(RequestError) as failure:
+        numeric.get("cart")
+    assert failure.value.kind == "tls"
+
+
+def test_expired_certificate_is_an_alarm_until_it_is_replaced(cluster: TlsCluster) -> None:
+    cluster.install("n2", cluster.ca.issue(days=(-90, -1)))
+    status = json.loads(cluster.run("status", cluster.url("n1"), "--json", status=1))
+    assert [(r["word"], r["nodes"]) for r in status["reasons"]] == [("certificate-expired", ["n2"])]
+    assert "firewall" not in json.dumps(status)
+    assert "--via" not in json.dumps(status)
+    cluster.run("status", cluster.url("n1"), "--wait", "1", status=1)
+    own = json.loads(cluster.run("status", cluster.url("n2"), "--json", status=3))
+    assert [reason["word"] for reason in own["reasons"]] == ["no-answer", "certificate-expired"]
+
+    cluster.install("n2", cluster.ca.issue())
+    cluster.run("status", cluster.url("n1"), "--strict")
+
+
+def test_incidents_names_the_cause_of_a_missing_history(cluster, monkeypatch, capsys) -> None:
+    monkeypatch.setenv(TLS, "1")
+    monkeypatch.setenv("SSL_CERT_FILE", str(cluster.ca_file))
+    cluster.install("n2", cluster.ca.issue(days=(-90, -1)))
+    with private_hostnames():
+        history, _ = query_failure_history(f"localhost:{cluster.port('n1')}")
+    assert history.silent == ["n2"]
+    assert tls_failure_text(ObservedCertificate("n2", "expired")) in capsys.readouterr().err
+
+
+def test_expired_ca_is_distinguished_from_the_certificate(cluster: TlsCluster, monkeypatch) -> None:
+    monkeypatch.setenv("SSL_CERT_FILE", str(cluster.ca_file))
+    for pem, is_ca in [
+        (cluster.expired_ca.issue(), True),
+        (cluster.ca.issue(days=(-9, -1)), False),
+    ]:
+        cluster.install("n2", pem)
+        n2 = inspect(cluster.url("n1")).view.observed.certificates[1]
+        assert (n2.failure, n2.is_ca_expiring_first) == ("expired", is_ca)
+        assert n2.expires_s == pytest.approx(now() / 1e6 - 86_400, abs=3_600)
+
+
+@pytest.mark.parametrize("failure", ["wrong-name", "untrusted", "not-yet-valid"])
+def test_other_failure_is_unverified_and_blocks_no_upgrade(cluster: TlsCluster, failure) -> None:
+    pems = {
+        "wrong-name": cluster.ca.issue(x509.DNSName("other.example")),
+        "untrusted": Authority("another CA").issue(),
+        "not-yet-valid": cluster.ca.issue(days=(1, 90)),
+    }
+    cluster.install("n2", pems[failure])
+    view, report = cluster.health()
+    assert failures(view) == {"n2": failure}
+    assert (report.state, report.alarms) == ("UNVERIFIED", ())
+    assert [check.nodes for check in report.unverified] == [("n2",)]
+    assert "route-needed" not in [finding.code for finding in report.findings]
+    assert "firewall" not in cluster.run("status", cluster.url("n1"), "--wait", "60")
+    with Client(cluster.url("n1"), tls=cluster.context()) as client:
+        assert list(client.keys(partial=True).unread) == ["n2"]
+
+
+@pytest.mark.parametrize(
+    ("days", "warns"),
+    [
+        ((-0.7, 0.3), False),  # A certificate for one day, which is renewed with a third remaining.
+        ((-0.9, 0.1), True),
+        ((-61, 29), False),
+        ((-80, 10), True),
+        ((-334, 31), False),
+        ((-336, 29), True),
+    ],
+)
+def test_warning_waits_until_the_renewal_is_overdue(cluster: TlsCluster, days, warns) -> None:
+    cluster.install("n2", cluster.ca.issue(days=days))
+    view, report = cluster.health()
+    caveats = [each.nodes for each in report.findings if each.subcode == "certificate-expiring"]
+    assert caveats == ([("n2",)] if warns else [])
+    assert len(operator_advice(view, now())) == len(caveats)
+    assert report.state == "HEALTHY"
+
+
+async def test_open_dashboard_notices_each_new_certificate(
+    cluster: TlsCluster, monkeypatch
+) -> None:
+    monkeypatch.setenv(TLS, "1")
+    monkeypatch.setenv("SSL_CERT_FILE", str(cluster.ca_file))
+    monkeypatch.setattr("tui.sources.node_certificates.INTERVAL_S", 0.2)
+    view = ClusterView()
+
+    def on_fact(fact) -> None:
+        nonlocal view
+        view = fold(view, [fact])
+
+    async def expect(state: str, failed: dict[str, str]):
+        async with asyncio.timeout(60):
+            while True:
+                report = assess_health(view, max(now(), view.at))
+                is_read = [node.connected for node in view.nodes.values()] == [True] * len(NAMES)
+                if is_read and (report.state, failures(view)) == (state, failed):
+                    return report
+                await asyncio.sleep(0.1)
+
+    with private_hostnames():
+        source = LiveSource([f"localhost:{cluster.port('n1')}"], probe_http=True)
+        task = asyncio.create_task(source.run(on_fact))
+        try:
+            await expect("HEALTHY", {})
+            async with HttpApiClient(view.nodes["n2"].window) as client:  # As the Keys tab does.
+                assert (await client.snapshot())[1].name == "n2"
+            await asyncio.to_thread(cluster.install, "n2", cluster.ca.issue(days=(-90, -1)))
+            report = await expect("DEGRADED", {"n2": "expired"})
+            assert [(a.code, a.nodes) for a in report.alarms] == [("certificate-expired", ("n2",))]
+            assert "n2" not in report.effect.outcomes
+            await asyncio.to_thread(cluster.install, "n2", Authority("another CA").issue())
+            assert not (await expect("UNVERIFIED", {"n2": "untrusted"})).alarms
+            await asyncio.to_thread(cluster.install, "n2", cluster.ca.issue())
+            await expect("HEALTHY", {})
+        finally:
+            await cancel_and_wait(task)
+
+
+def test_upgrade_and_rollback_of_nodes_with_certificates_for_hostnames(tmp_path: Path) -> None:
+    release = source("d247aaac", tmp_path / "release")  # The last release without hostnames.
+    with nodes_in(tmp_path) as nodes:
+        cluster = TlsCluster(nodes, tmp_path)
+
+        def expect_unverified(seed: str, names: set[str]) -> None:
+            def has_settled() -> bool:
+                view, report = cluster.health(seed)
+                is_calm = len(view.nodes) == len(NAMES) and not report.alarms
+                return is_calm and failures(view) == dict.fromkeys(names, "wrong-name")
+
+            wait_until(has_settled, 120)
+
+        def restart(name: str, program: Path) -> None:
+            nodes.end(name)
+            cluster.start(name, cluster.ca.issue(), program)
+
+        for name in NAMES:
+            cluster.start(name, cluster.ca.issue(), release)
+        expect_unverified("n1", {"n2", "n3"})
+        restart("n1", ROOT)
+        restart("n2", ROOT)
+        expect_unverified("n1", {"n3"})
+        expect_unverified("n3", {"n1", "n2"})
+        restart("n3", ROOT)
+        cluster.wait_until_healthy()
+        restart("n2", release)
+        expect_unverified("n1", {"n2"})

@@ -1,0 +1,55 @@
+"""Checks the TLS certificates of masterless nodes.
+
+Only an expired certificate is an alarm. Any other failure can be due to this computer's trusted CAs,
+or to a node of an earlier release that drops the hostname, so it leaves the node unverified.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from msgspec.structs import replace
+
+from cluster.values.certificates import ObservedCertificate
+from cluster.values.findings import Finding
+from cluster.values.members import NodeId
+from cluster.values.observed import SkippedCheck
+from tui.status.health.statements import info_finding
+from tui.status.state.assessment import Assessment
+from tui.status.state.certificates import (
+    expired_certificates,
+    expiring_certificates,
+    failed_handshakes,
+)
+from tui.view.certificates import expired_finding, expiring_caveat, tls_failure_text
+from tui.view.format import joined
+
+
+def check_certificates(assessment: Assessment) -> Iterator[Finding]:
+    """Report the expired certificates, and those whose renewal is overdue."""
+    if expired := expired_certificates(assessment.view, assessment.membership):
+        alarm = expired_finding({each.node: each.expires_s for each in expired}, _kind(expired))
+        short = f"The certificate has expired on {joined(alarm.nodes, 3)}"
+        yield replace(alarm, subcode="http-api", short=short)
+    if expiring := expiring_certificates(assessment.view, assessment.now):
+        caveat = expiring_caveat({each.node: each.expires_s for each in expiring}, _kind(expiring))
+        names = [each.node for each in expiring]
+        yield info_finding("caveat", caveat.text, subcode=caveat.kind, nodes=names)
+
+
+def _kind(certificates: Sequence[ObservedCertificate]) -> str:
+    return "CA" if all(each.is_ca_expiring_first for each in certificates) else "TLS"
+
+
+def unverified_certificates(assessment: Assessment) -> list[SkippedCheck]:
+    """Return one skipped check for each reason, other than expiry, for which handshakes fail."""
+    nodes: dict[str, list[NodeId]] = {}
+    for name, each in failed_handshakes(assessment.view, assessment.membership).items():
+        if each.failure != "expired":
+            nodes.setdefault(tls_failure_text(each), []).append(name)
+    observers = set(assessment.membership.observers)
+    checks: list[SkippedCheck] = []
+    for reason, names in nodes.items():
+        subject = "new connections" if observers.issuperset(names) else "health"
+        checks.append(SkippedCheck(subject, reason, tuple(names)))
+    return checks

@@ -1,0 +1,61 @@
+"""The findings and sentences about TLS certificates, for masterless nodes and external systems."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from datetime import UTC, datetime
+from typing import Final
+
+from cluster.values.certificates import ObservedCertificate
+from cluster.values.evidence import Caveat
+from cluster.values.findings import Finding
+from cluster.values.members import NodeId
+from tui.view.format import joined
+
+EXPIRES_SOON_S: Final = 30 * 86_400
+
+
+def expired_finding(expiries_s: Mapping[NodeId, float], kind: str = "TLS") -> Finding:
+    """Return the alarm about expired certificates, without a next step. An unknown time is 0."""
+    names = tuple(sorted(expiries_s))
+    since_s = min(expiries_s.values())
+    since = f" since {format_expiry(since_s)}" if since_s else ""
+    return Finding(
+        "certificate-expired",
+        f"The {kind} certificate has expired on {joined(names)}",
+        f"new connections that verify it fail{since}",
+        names,
+    )
+
+
+def expiring_caveat(expiries_s: Mapping[NodeId, float], kind: str = "TLS") -> Caveat:
+    where, date = joined(sorted(expiries_s)), format_expiry(min(expiries_s.values()))
+    text = f"The {kind} certificate expires soon on {where}; renew it before {date}"
+    return Caveat("certificate-expiring", text)
+
+
+def format_expiry(time_s: float) -> str:
+    return f"{datetime.fromtimestamp(time_s, UTC):%Y-%m-%d %H:%M} UTC"
+
+
+def tls_failure_text(certificate: ObservedCertificate) -> str:
+    """Return a clause about a failed handshake. It names no node, so several nodes can share it."""
+    match certificate.failure:
+        case "expired":
+            return "the TLS certificate has expired"
+        case "not-yet-valid":
+            return "the TLS certificate is not valid yet"
+        case "wrong-name" if certificate.hostname:
+            return "the TLS certificate lists neither the advertised hostname nor the IP address"
+        case "wrong-name":
+            return "the TLS certificate doesn't list the IP address, and no hostname is known"
+        case "untrusted":
+            return f"the TLS certificate is not trusted ({certificate.detail})"
+        case "no-tls":
+            return "the HTTP address responds without TLS"
+        case "unfinished":
+            return "the connection was accepted, but the TLS handshake did not finish"
+        case "other":
+            return f"the TLS handshake failed ({certificate.detail})"
+        case "":
+            return ""
