@@ -21,6 +21,7 @@ from masterless_addons.systems.erlang.rpc.calls import RemoteCall
 CALLS_PER_BATCH: Final = 200
 _MAX_LENGTH: Final = b"max-length"
 _OVERFLOW: Final = b"overflow"
+_DEAD_LETTER_COUNTS: Final = ("num_discarded", "num_discard_checked_out")
 
 
 class _LimitedQueue(NamedTuple):
@@ -29,9 +30,21 @@ class _LimitedQueue(NamedTuple):
     queue: FullQueue
     length_call: RemoteCall
     capacity: int
-    """The number of ready messages at which it rejects the next one."""
+    """The length at which it rejects the next message."""
     resumes_at: int
-    """The number of ready messages at which it accepts all publishers again."""
+    """The length at which it accepts all publishers again."""
+
+
+class _Length(NamedTuple):
+    """The messages that count towards a queue's limit. Those that a consumer has taken don't."""
+
+    ready: int
+    dead_letters: int = 0
+    """The messages that a quorum queue keeps until its dead-letter queues have confirmed them."""
+
+    @property
+    def total(self) -> int:
+        return self.ready + self.dead_letters
 
 
 async def read_full_queues(
@@ -53,8 +66,12 @@ async def read_full_queues(
         for each, length in zip(batch, map(_parse_length, responses), strict=True):
             if length is None:
                 is_complete = False
-            elif length > each.resumes_at:
-                full.add(each.queue._replace(is_nearly_full=length < each.capacity))
+            elif length.total > each.resumes_at:
+                queue = each.queue._replace(
+                    is_nearly_full=length.total < each.capacity,
+                    is_held_by_dead_letters=length.dead_letters > each.resumes_at,
+                )
+                full.add(queue)
     return frozenset(full), is_complete
 
 
@@ -116,13 +133,14 @@ def _as_dict(term: Term | None) -> dict[Atom | bytes, Term]:
     return entries
 
 
-def _parse_length(response: object) -> int | None:
-    """Return the number of messages that wait for a consumer. Only these count towards the limit."""
+def _parse_length(response: object) -> _Length | None:
     match response:
         case ("ok", [("messages_ready", int(length))]):
-            return length
+            return _Length(length)
         case ("ok", (_, overview), _):
             ready = get_map_value(overview, "num_ready_messages")
-            return ready if isinstance(ready, int) else None
+            counts = (get_map_value(overview, name) for name in _DEAD_LETTER_COUNTS)
+            dead_letters = sum(count for count in counts if isinstance(count, int))
+            return _Length(ready, dead_letters) if isinstance(ready, int) else None
         case _:
             return None

@@ -392,16 +392,27 @@ def _find_full_queues(cluster: BrokerCluster) -> Iterator[Finding]:
     else:
         queues, verb = list(cluster.full_queues), "might reject"
         cause = f"a quorum queue that was full must first drain to {RESUME_SHARE:.0%} of max-length"
-    first = queues[0]
-    arguments = ["list_queues", "-p", first.virtual_host, "name", "messages_ready", "consumers"]
+    if held := [queue for queue in queues if cluster.full_queues[queue].is_held_by_dead_letters]:
+        first, columns = held[0], ["arguments", "policy"]
+        short_step = "check the dead-letter exchange"
+        step = (
+            f"undelivered dead letters fill {format_replica_sets(held)}, so create the dead-letter "
+            "exchange, bind it to a queue with room, and allow a few minutes for the retry; its "
+            "name is in the arguments or the policy, which you can list with"
+        )
+    else:
+        first, columns = queues[0], ["messages_ready", "consumers"]
+        short_step = "check the consumers"
+        step = "start or speed up the consumers, which you can count with"
+    arguments = ["list_queues", "-p", first.virtual_host, "name", *columns]
     listing = cluster.format_command("rabbitmqctl", cluster.serving[0], shlex.join(arguments))
     yield Finding(
         "quota-used",
         f"RabbitMQ's {format_replica_sets(queues)} {verb} new messages",
         cause,
         alarm=False,
-        next_step=f"start or speed up the consumers, which you can count with {listing}",
-        short_step="check the consumers",
+        next_step=f"{step} {listing}",
+        short_step=short_step,
         subcode="rabbitmq-queue-full",
     )
 

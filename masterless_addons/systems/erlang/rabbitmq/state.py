@@ -55,6 +55,8 @@ class FullQueue(NamedTuple):
     limit: int
     is_nearly_full: bool = False
     """Whether this is a quorum queue that has room, but still rejects its publishers if it was full."""
+    is_held_by_dead_letters: bool = False
+    """Whether the queue has so many undelivered dead letters that consumers can't make enough room."""
 
 
 RESUME_SHARE: Final = 0.8

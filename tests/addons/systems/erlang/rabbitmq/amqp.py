@@ -5,7 +5,7 @@ import struct
 
 from tests.addons.systems.erlang.beams import HOST
 
-CONNECTION, CHANNEL, QUEUE, BASIC, CONFIRM = 10, 20, 50, 60, 85
+CONNECTION, CHANNEL, EXCHANGE, QUEUE, BASIC, CONFIRM = 10, 20, 40, 50, 60, 85
 ACK, NACK, GET_OK = (BASIC, 80), (BASIC, 120), (BASIC, 71)
 
 
@@ -75,6 +75,14 @@ class Client:
         """Declare a durable queue."""
         request = method(QUEUE, 10, b"\0\0" + short_string(queue) + b"\2" + table(arguments))
         assert await self._request(request) == (QUEUE, 11)
+
+    async def route(self, exchange, queue):
+        """Declare a fanout exchange, and bind a queue to it."""
+        name = short_string(exchange)
+        request = method(EXCHANGE, 10, b"\0\0" + name + short_string("fanout") + b"\2" + table({}))
+        assert await self._request(request) == (EXCHANGE, 11)
+        request = method(QUEUE, 20, b"\0\0" + short_string(queue) + name + b"\0\0" + table({}))
+        assert await self._request(request) == (QUEUE, 21)
 
     async def publish(self, queue):
         """Publish an empty message, and return whether the broker has confirmed it."""

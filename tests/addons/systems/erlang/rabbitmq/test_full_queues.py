@@ -94,34 +94,58 @@ async def test_queue_is_full_exactly_if_it_rejects_the_next_message(brokers, cli
         await node.close()
 
 
-async def test_full_queue_has_a_notice_until_a_consumer_drains_it(brokers, client):
-    async def status():
-        output = await asyncio.to_thread(masterless, "status", brokers.address(MQ1), "--json")
-        report = json.loads(output)
-        assert report["verified"]
-        notices = [each for each in report["notices"] if each["subcode"] == "rabbitmq-queue-full"]
-        return report["verdict"], notices
+async def read_status(brokers):
+    output = await asyncio.to_thread(masterless, "status", brokers.address(MQ1), "--json")
+    report = json.loads(output)
+    assert report["verified"]
+    notices = [each for each in report["notices"] if each["subcode"] == "rabbitmq-queue-full"]
+    return report["verdict"], notices
 
+
+async def test_dead_letters_fill_a_queue_until_their_exchange_exists(brokers, client):
+    # RabbitMQ's default is to retry after three minutes.
+    setting = "application:set_env(rabbit, dead_letter_worker_publisher_confirm_timeout, 500)"
+    assert await brokers.evaluate(MQ1, setting) == "ok"
+    expiring = {"message-ttl": 1, "dead-letter-strategy": "at-least-once"}
+    limit = REJECT | {"max-length": 50}  # The broker tries to deliver 32 dead letters at a time.
+    await declare(client, "orders", "quorum", limit | expiring | {"dead-letter-exchange": "late"})
+    assert sum([await client.publish("orders") for _ in range(100)]) == 51
+    verdict, (notice,) = await read_status(brokers)
+    assert "publishers" not in verdict
+    listing = re.search("rabbitmqctl .*", notice["next_step"])[0]
+    assert await brokers.run_command(f"{listing} | grep late") == 0
+
+    await declare(client, "expired", "classic", {})
+    await client.route("late", "expired")
+    deadline = monotonic() + 60
+    while not await client.publish("orders"):
+        assert monotonic() < deadline
+        await asyncio.sleep(0.1)
+    verdict, notices = await read_status(brokers)
+    assert ("publishers" in verdict, notices) == (True, [])
+
+
+async def test_full_queue_has_a_notice_until_a_consumer_drains_it(brokers, client):
     await declare(client, "orders", "quorum", REJECT | {"max-length": 20})
     await declare(client, "samples", "quorum", {"max-length": 20})
     assert all([await client.publish("samples") for _ in range(100)])
-    verdict, notices = await status()
+    verdict, notices = await read_status(brokers)
     assert ("publishers" in verdict, notices) == (True, [])
 
     assert sum([await client.publish("orders") for _ in range(100)]) == 21
-    verdict, (notice,) = await status()
+    verdict, (notice,) = await read_status(brokers)
     assert "orders" in verdict
     assert "publishers" not in verdict
     assert await brokers.run_command(re.search("rabbitmqctl .*", notice["next_step"])[0]) == 0
 
     for _ in range(4):  # The queue has room again, but is still above 80% of its limit.
         assert await client.consume("orders")
-    verdict, (notice,) = await status()
+    verdict, (notice,) = await read_status(brokers)
     assert "publishers" not in verdict
     assert not await client.publish("orders")
 
     while await client.consume("orders"):
         pass
     assert await client.publish("orders")
-    verdict, notices = await status()
+    verdict, notices = await read_status(brokers)
     assert ("publishers" in verdict, notices) == (True, [])

@@ -518,6 +518,33 @@ async def test_length_of_a_limited_queue_is_read_or_reported_as_unknown(
     assert (bool(full), not is_complete) == (is_full, is_skipped)
 
 
+@pytest.mark.parametrize(
+    ("ready", "waiting", "sent", "expected"),
+    [(0, 8, 8, []), (0, 9, 8, [(True, True)]), (5, 8, 8, [(False, False)]), (0, 1, 20, [(False, True)])],
+)  # fmt: skip
+async def test_undelivered_dead_letters_count_towards_the_limit(ready, waiting, sent, expected):
+    limit = [
+        (b"x-max-length", Atom("long"), 20),
+        (b"x-overflow", Atom("longstr"), b"reject-publish"),
+    ]
+    process, none = (RAFT_NAME, Atom(MQ1)), Atom("undefined")
+    counts = (
+        (Atom("num_ready_messages"), ready),
+        (Atom("num_discarded"), waiting),
+        (Atom("num_discard_checked_out"), sent),
+    )
+    responses = {
+        "select": rows((ORDERS, process, limit, none, none)),
+        "local_query": (Atom("ok"), ((1, 1), Map(counts)), process),
+    }
+
+    async def send_calls(calls):
+        return [responses[call.function] for call in calls]
+
+    full, _ = await read_full_queues(send_calls, "khepri", [])
+    assert [(each.is_nearly_full, each.is_held_by_dead_letters) for each in full] == expected
+
+
 async def test_full_queue_is_a_notice_and_only_consumers_count_as_served():
     answers = await replay("healthy")
     assert "publishers" in evidence_for(answers).service
