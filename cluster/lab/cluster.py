@@ -71,7 +71,7 @@ from cluster.lab.readiness import (
 )
 from cluster.lab.shortages import explain_shortages, require_open_files
 from cluster.lab.undo import UndoStack, UndoStep
-from cluster.runtime.storage.datadir import describe_lock_conflict
+from cluster.runtime.storage.datadir import classify_os_error, describe_lock_conflict
 from cluster.runtime.tasks import TaskSet, cancel_and_wait
 from cluster.values.fault_actions import FaultRequest, ToggledFault, resolve_toggle
 from cluster.values.faults import FaultCommand
@@ -645,7 +645,4 @@ def _make_directory(path: Path) -> None:
     try:
         path.mkdir(mode=0o700, parents=True, exist_ok=True)
     except OSError as error:
-        raise LabError(
-            f"Cannot use {path}: {error.strerror}. Choose another directory.",
-            kind="directory-unusable",
-        ) from None
+        raise LabError(str(classify_os_error(path, error)), kind="directory-unusable") from None

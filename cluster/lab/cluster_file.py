@@ -16,6 +16,7 @@ from cluster.config import (
 )
 from cluster.input_limits import METADATA_FILE_BYTES_MAX, read_file
 from cluster.lab.lab_facts import LabError
+from cluster.runtime.storage.datadir import KEEP_ADVICE, classify_os_error
 from cluster.undecodable import UNDECODABLE
 from cluster.values.members import NodeId
 
@@ -69,7 +70,7 @@ def load_or_save_replica_count(root: Path, wanted: int | None) -> int | None:
     if wanted not in (None, stored or RingConfig().replicas):
         raise LabError(
             f"{root} contains a cluster that was not created with --replicas {wanted}. Omit the "
-            "option or choose another data directory.",
+            "option, or choose another data directory for a new, empty cluster.",
             kind="bad-replicas",
         )
     return stored
@@ -80,10 +81,13 @@ def _file_errors_as_lab_errors(file: Path) -> Generator[None]:
     try:
         yield
     except OSError as error:
-        raise LabError(f"Cannot use {file}: {error.strerror}.", kind="directory-unusable") from None
+        message = str(classify_os_error(file.parent, error))
+        raise LabError(message, kind="directory-unusable") from None
     except UNDECODABLE:
         raise LabError(
-            f"{file} is damaged. Choose another data directory.", kind="cluster-file-damaged"
+            f"{file} is damaged. {KEEP_ADVICE} Restore the file, or copy it from a new cluster that "
+            "you start with the original options.",
+            kind="cluster-file-damaged",
         ) from None
 
 
@@ -92,7 +96,7 @@ def _require_same_architecture(
 ) -> ArchitectureConfig:
     if stored.kind == wanted.kind:
         return stored
-    advice = f"Use --architecture {stored.kind} or choose another data directory"
+    advice = f"Use --architecture {stored.kind}, or choose another data directory for a new, empty cluster"
     raise LabError(
         f"{data_dir} contains a {stored.kind} cluster, not a {wanted.kind} cluster. {advice}.",
         kind="other-architecture",

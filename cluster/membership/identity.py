@@ -191,7 +191,7 @@ class ClusterIdentity:
             self._out.halt(
                 f"cannot join: the cluster has {view.partitions} partitions, but "
                 f"{self._out.name} was started with {partitions}. Start it with --partitions "
-                f"{view.partitions} and a new data directory",
+                f"{view.partitions} and a new data directory, and keep the old one if it has keys",
                 failed=True,
                 kind="partitions-differ",
             )

@@ -96,7 +96,8 @@ def _build_architecture(options: NodeOptions) -> ArchitectureConfig:
         )
     if options.restored and kind != "majority":
         raise InvalidOptionsError(
-            "--restored requires --architecture majority. To replace one node's disk, start the node "
+            "--restored requires --architecture majority. Omit it if you are restoring all nodes from "
+            "one backup. Don't restore a single node: if the other nodes have its data, start it "
             "with an empty --data.",
             kind="restored-without-majority",
         )

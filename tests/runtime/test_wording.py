@@ -79,6 +79,9 @@ def store_messages(path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[str]
     for number in (errno.ENOSPC, errno.EACCES, errno.ENOTDIR, errno.EIO):
         yield explain_os_error(path, OSError(number, "REASON"))
     store = Store(path, "n1", "test", 64)
+    for number in (errno.EACCES, errno.EROFS):
+        message = explain_os_error(path, OSError(number, "REASON"))
+        yield message.replace(f"-R {os.geteuid()} ", "-R UID ")
     yield rejection().replace(f" {os.getpid()}.", " PID.")
     monkeypatch.setattr(DiskHealth, "_has_space", lambda _health: False)
     yield store.health.describe_commit_error(OSError())
@@ -94,6 +97,8 @@ def store_messages(path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[str]
     yield rejection()
     identity = path / "node.json"
     identity.write_bytes(identity.read_bytes().replace(b'"format":2', b'"format":1'))
+    yield rejection()
+    identity.write_text("{")
     yield rejection()
 
 

@@ -163,7 +163,8 @@ def partitions_of_own_cluster(seeds: Collection[str], cluster_name: str) -> int 
             return snapshot.ring.partitions
         warn(
             f"This node can't join your `{cluster.command}` cluster, which has another name. "
-            f"Restart the node with --cluster {name} and a new --data directory."
+            f"Restart the node with --cluster {name} and a new --data directory, and keep the old one "
+            "if it has keys."
         )
     return None
 

@@ -18,6 +18,7 @@ from cluster.runtime.storage.datadir import (
     StoreError,
     classify_os_error,
     has_room_for,
+    unusable_directory_error,
 )
 from cluster.runtime.storage.lock_file import prepare_lock_file
 
@@ -111,11 +112,10 @@ def classify_lmdb_error(path: Path, error: lmdb.Error) -> StoreError:
     text = str(error)
     if isinstance(error, DAMAGE_ERRORS):
         return _damaged_file_error(path)
-    for number in (errno.ENOSPC, errno.EACCES, errno.EROFS):
+    for number in (errno.ENOSPC, errno.EACCES, errno.EPERM, errno.EROFS):
         if os.strerror(number) in text:
             return classify_os_error(path, OSError(number, text))
-    message = f"Cannot open the store in {path}: {text}. Choose another --data directory."
-    return StoreError(message, kind="directory-unusable")
+    return unusable_directory_error(f"Cannot open the store in {path}: {text}")
 
 
 def open_lmdb_and_tables(

@@ -513,11 +513,18 @@ def test_path_that_is_not_a_directory_is_rejected(tmp_path: Path) -> None:
         Store(tmp_path / "file" / "n1", "n1", "test", 64)
 
 
-def test_corrupt_identity_file_is_rejected(tmp_path: Path) -> None:
-    Store(tmp_path, "n1", "test", 64).close()
+async def test_corrupt_identity_file_is_rejected_until_it_is_renamed(tmp_path: Path) -> None:
+    disk = Disk(tmp_path)
+    disk.start()
+    await disk.write(1, put(b"k"))
+    disk.store.close()
     (tmp_path / "node.json").write_text("{")
-    with pytest.raises(StoreError, match="damaged"):
+    with raises_kind(StoreError, "identity-damaged"):
         Store(tmp_path, "n1", "test", 64)
+    (tmp_path / "node.json").rename(tmp_path / "node.json.damaged")
+    store = Store(tmp_path, "n1", "test", 64)
+    assert store.keys(3) == 1
+    store.close()
 
 
 def test_corrupt_store_is_rejected(tmp_path: Path) -> None:
