@@ -63,6 +63,17 @@ def test_an_outage_without_missed_probes_has_an_entry(architecture) -> None:
     assert recording.stop().failure_runs == [run]
 
 
+def test_a_run_lasts_as_long_as_its_calms_are_short() -> None:
+    cluster = WrittenCluster()
+    for _ in range(5):
+        cluster.fail_writes(3, "n2")
+        cluster.simulation.run(20)
+    (run,) = listing(cluster)[0].failure_runs
+    assert run.failed_requests == len(cluster.failures) == 15
+    assert run.began == pytest.approx(cluster.failures[0][0], abs=3 * SECOND)
+    assert run.ended == pytest.approx(cluster.failures[-1][0], abs=SECOND)
+
+
 def test_an_open_incident_hides_no_failures() -> None:
     cluster = WrittenCluster(nodes=4)
     cluster.do("kill", "n4")
