@@ -16,6 +16,7 @@ from cluster.analysis.incidents.model import Incident, IncidentStage
 from cluster.values.findings import ROUTE_FAILED, Finding
 from cluster.values.members import NodeId
 from cluster.values.observed import NodeRecovery
+from tui.recording.cluster_restart import ClusterRestart
 from tui.recording.failed_requests import FailureRun
 from tui.recording.timeline import FactTimeline
 from tui.recording.unstable_periods import PeriodCollector, UnstablePeriod
@@ -88,6 +89,8 @@ class RecordedHistory(Struct):
     """Whether the source shows alarms. If it doesn't, the impact is unknown."""
     unstable_periods: list[UnstablePeriod] = []
     failure_runs: list[FailureRun] = []
+    cluster_restart: ClusterRestart | None = None
+    """The restart of all nodes that erased their history. A recording keeps its history."""
 
     def period_index(self, incident: Incident) -> int | None:
         """Return the index of the unstable period that is listed in place of an incident."""

@@ -103,6 +103,7 @@ def test_json_has_the_documented_keys() -> None:
         "unstable_periods",
         "failure_runs",
         "remembered_since",
+        "cluster_restart",
     } == set(report)
     promised = {"subject", "epoch", "fault", "open", "summary", "began", "ended", "took_us"}
     assert promised <= set(report["incidents"][0])

@@ -23,6 +23,7 @@ from tui.cli.text.layout import wrap_lines
 from tui.cli.text.pictures import WIDTH, stage_as_text, text_scene
 from tui.engines.grouping import group_pairs
 from tui.explain.pictures import stage_picture
+from tui.recording.cluster_restart import LOST_HISTORY, ClusterRestart
 from tui.recording.failed_requests import FailureRun
 from tui.recording.history import (
     Impact,
@@ -102,6 +103,8 @@ def incident_report(history: RecordedHistory, notes: Sequence[str]) -> list[str]
             lines += _summary(history, kind, alike)
             omitted += [each for each in alike if each is not worst and not each.is_open]
     sections = [(each.began, _section(history, each)) for each in episodes if each not in omitted]
+    if restart := history.cluster_restart:
+        sections.insert(0, (restart.first_started_at, _restart_section(restart)))
     for period in history.unstable_periods:
         effects = effects_text(period.failed_requests, len(period.symptoms))
         sections.append((period.began, _period_section(history, period, period.title, effects)))
@@ -111,6 +114,13 @@ def incident_report(history: RecordedHistory, notes: Sequence[str]) -> list[str]
     for _, section in sorted(sections, key=lambda each: each[0]):
         lines += section
     return lines if sections else [*lines, "", "No incidents recorded."]
+
+
+def _restart_section(restart: ClusterRestart) -> Iterator[str]:
+    yield from ("", f"## {_escape(restart.summary)}", "")
+    yield f"- **First node started:** {_date_and_time(restart.first_started_at)}"
+    yield f"- **Last node started:** {_date_and_time(restart.last_started_at)}"
+    yield from ("", LOST_HISTORY)
 
 
 def _period_section(

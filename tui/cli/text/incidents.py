@@ -11,7 +11,7 @@ received from that peer. A dashboard that injected the fault shows the exact tim
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from functools import partial
 from typing import Literal
 
@@ -27,6 +27,7 @@ from cluster.analysis.incidents.model import (
     StageName,
     one_incident_per_node,
 )
+from cluster.config import SECOND
 from cluster.facts import FactId, SnapshotTaken
 from cluster.values.members import NodeId
 from cluster.values.snapshot import RECENT_US
@@ -35,6 +36,7 @@ from tui.cli.text.incident_report import REPEATS_MIN, displayed_stages
 from tui.cli.text.layout import format_table, format_time
 from tui.fold.fold import fold
 from tui.fold.outcomes import reported_as_missing, with_missing_data
+from tui.recording.cluster_restart import LOST_HISTORY, ClusterRestart, find_cluster_restart
 from tui.recording.failed_requests import FailureRun
 from tui.recording.history import (
     Impact,
@@ -217,6 +219,7 @@ class IncidentsDocument(Struct, frozen=True):
     failure_runs: list[FailureRun] = []
     remembered_since: dict[NodeId, int] = {}
     """Time of each running node's oldest event. A node's earlier failed requests are unknown."""
+    cluster_restart: ClusterRestart | None = None
 
 
 def _incidents_of(history: FailureHistory, collector: PeriodCollector) -> list[Incident]:
@@ -246,6 +249,7 @@ def history_of_running_nodes(history: FailureHistory, now: int) -> RecordedHisto
         has_alarms=False,
         unstable_periods=periods,
         failure_runs=collector.failures.runs(now, [each.instability for each in periods]),
+        cluster_restart=find_cluster_restart(history.facts),
     )
 
 
@@ -308,6 +312,7 @@ def build_incidents_document(
         unstable_periods=_period_documents(recorded),
         failure_runs=recorded.failure_runs,
         remembered_since={name: _remembered_since(history, name) for name in history.reporting},
+        cluster_restart=recorded.cluster_restart,
     )
 
 
@@ -428,6 +433,8 @@ def incidents_text(
     lines = [document.cause, ""] if document.cause else []
     listed = [i for i in document.incidents if not i.sides or i.subject == i.sides[-1][0]]
     entries: list[tuple[int, list[str]]] = []
+    if restart := document.cluster_restart:
+        entries.append((restart.first_started_at, [_restart_heading(restart), f"  {LOST_HISTORY}"]))
     for index, period in enumerate(document.unstable_periods):
         effects = effects_text(period.failed_requests, sum(i.part_of == index for i in listed))
         entries.append((period.began, [_period_heading(period, document.at), f"  {effects}"]))
@@ -447,10 +454,7 @@ def incidents_text(
             for i in merged_impacts(impacts)
         ]
         lines += [*format_table([["from", "until", "impact"], *cells]), ""]
-    if document.unstable_periods:
-        lines.append(f"{counted(len(document.unstable_periods), 'unstable period')} recorded.")
-    if document.failure_runs:
-        lines.append(f"{counted(len(document.failure_runs), 'run')} of failed requests recorded.")
+    lines += _other_entry_totals(document)
     if not listed:
         if not entries:
             lines.append("No node failures recorded." if impacts else "No incidents recorded.")
@@ -462,6 +466,22 @@ def incidents_text(
     label = "Active alarm" if document.history_begins_at else "Alarm at the end of the recording"
     lines += [f"{label}: {impact}." for impact in dict.fromkeys(document.active_alarms)]
     return lines + missing_history_lines(document)
+
+
+def _other_entry_totals(document: IncidentsDocument) -> Iterator[str]:
+    """Count the entries that aren't incidents."""
+    if document.cluster_restart:
+        yield "1 restart of all nodes recorded."
+    if document.unstable_periods:
+        yield f"{counted(len(document.unstable_periods), 'unstable period')} recorded."
+    if document.failure_runs:
+        yield f"{counted(len(document.failure_runs), 'run')} of failed requests recorded."
+
+
+def _restart_heading(restart: ClusterRestart) -> str:
+    if restart.last_started_at - restart.first_started_at < SECOND:
+        return restart.summary
+    return f"{restart.summary}, the last one at {format_time(restart.last_started_at)}"
 
 
 def _run_heading(run: FailureRun, now: int) -> str:
@@ -518,7 +538,7 @@ def missing_history_lines(document: IncidentsDocument) -> list[str]:
     if document.damage:
         lines.append(f"Incidents might be missing, because {document.damage}.")
     lines += [
-        f"{name} is not responding, so its event history is not included."
+        f"{name} could not be read, so its event history is not included."
         for name in document.silent
     ]
     lines += [
