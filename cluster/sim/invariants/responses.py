@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from cluster.analysis.history import decode_value
+from cluster.facts import Fact, RingChanged
 from cluster.messages import ReadResponse, WriteResponse
 from cluster.sim.clients.keys import KeyOperation
 from cluster.sim.invariants.base import (
@@ -129,6 +130,14 @@ class NotFoundInvariant(Invariant):
 
     name = "absences"
 
+    def __init__(self, context: InvariantContext) -> None:
+        super().__init__(context)
+        self._ring_changed_at: dict[str, int] = {}
+
+    def on_fact(self, fact: Fact) -> None:
+        if type(fact.payload) is RingChanged:
+            self._ring_changed_at[fact.node] = self.world.now
+
     def was_told(self, op: KeyOperation, response: ReadResponse) -> None:
         node = self.world.host(op.node).node
         if was_ever_written(response.versions) or op.tries != 1 or node is None:
@@ -144,6 +153,8 @@ class NotFoundInvariant(Invariant):
         holders = ring.owners[partition]
         if not response.out_of_reach:
             holders = (*ring.members, *node.members.ring_members())
+        elif self._ring_changed_at.get(op.node, 0) > op.invoked:
+            return  # The read has queried the owners of an earlier ring.
         for change in changes:
             if (
                 change.outcome != "ok"
