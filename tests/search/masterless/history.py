@@ -85,12 +85,13 @@ class MasterlessHistory(History):
         return kind == "forgotten" and name in self.faults.forgotten
 
     def awaits_operator(self) -> bool:
-        """Return whether nodes that lost their disks have founded another cluster and stored keys.
+        """Return whether the nodes report two clusters, of which one is empty or began on lost disks.
         "n4 is in a different cluster" in docs/operations/troubleshooting.md has the repairs.
         """
         nodes = [host.node for host in self.world.hosts.values() if host.node is not None]
         clusters = {node._out.identity for node in nodes if node.identity.has_data}
-        return not self.has_guarantees and len(clusters) > 1
+        is_reported = any(node.members.other_clusters.status_rows() for node in nodes)
+        return is_reported and (len(clusters) < 2 or not self.has_guarantees)
 
     def begin_list(self) -> ListCheck:
         return self.disks.begin_list()
