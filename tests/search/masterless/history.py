@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from cluster.config import MS, SECOND, Config
 from cluster.effects import HaltKind, Reply
+from cluster.membership.identity import FOUNDER
 from cluster.messages import ReadResponse, WriteResponse
 from cluster.sim.clients.keys import KeyOperation
 from cluster.sim.cluster import SimulatedCluster
@@ -85,13 +86,15 @@ class MasterlessHistory(History):
         return kind == "forgotten" and name in self.faults.forgotten
 
     def awaits_operator(self) -> bool:
-        """Return whether the nodes report two clusters, of which one is empty or began on lost disks.
-        "n4 is in a different cluster" in docs/operations/troubleshooting.md has the repairs.
+        """Return whether the nodes report two clusters, of which one is empty, began on lost disks, or
+        consists of joiners that reached only each other. "n4 is in a different cluster" in
+        docs/operations/troubleshooting.md has the repairs.
         """
         nodes = [host.node for host in self.world.hosts.values() if host.node is not None]
         clusters = {node._out.identity for node in nodes if node.identity.has_data}
         is_reported = any(node.members.other_clusters.status_rows() for node in nodes)
-        return is_reported and (len(clusters) < 2 or not self.has_guarantees)
+        founded = {identity for identity in clusters if identity.startswith(FOUNDER)}
+        return is_reported and (len(founded) < 2 or not self.has_guarantees)
 
     def begin_list(self) -> ListCheck:
         return self.disks.begin_list()
