@@ -137,7 +137,9 @@ def failures(view: ClusterView) -> dict[str, str]:
 
 def test_commands_read_members_with_either_kind_of_certificate(cluster: TlsCluster) -> None:
     cluster.run("kv", "put", "cart", "milk", "--at", cluster.url("n1"))
-    assert cluster.run("kv", "list", "--at", cluster.url("n1")).split() == ["cart"]
+    listing = json.loads(cluster.run("kv", "list", "--at", cluster.url("n1"), "--json"))
+    assert listing["keys"] == ["cart"]
+    assert not listing["unread"]
     status = json.loads(cluster.run("status", cluster.url("n1"), "--strict", "--json"))
     assert [node["window"] for node in status["nodes"]] == [
         f"127.0.0.1:{cluster.port(name)}" for name in NAMES
