@@ -83,6 +83,10 @@ class MasterlessHistory(History):
         return cluster.has_converged()
 
     def may_exit(self, name: str, kind: HaltKind) -> bool:
+        host = self.world.hosts[name]
+        if kind == "newer-disk":  # Only `single` keeps the identity of a disk that is still empty.
+            is_single = host.node.config.architecture.kind == "single"
+            return is_single and not host.disk.partition_key_pairs()
         return kind == "forgotten" and name in self.faults.forgotten
 
     def awaits_operator(self) -> bool:
