@@ -7,12 +7,14 @@ import pytest
 from cluster.inputs import ForgetCommand
 from tests.tui.truth.late_observer import LateObserver, Schedule
 from tui.explain.forecast import RECONNECTED, upcoming_events
+from tui.fold.fold import fold
 from tui.scene import Scene
 from tui.screens.registry import paint_screen
 from tui.status.details.advice import operator_advice
 from tui.status.health.findings import assess_health
 from tui.status.state.agreement import split_sides
 from tui.status.state.forgotten import find_forget_conflict
+from tui.view.model import ClusterView
 
 MINORITY, MAJORITY = ("n1", "n2"), ("n3", "n4", "n5")
 
@@ -113,3 +115,17 @@ def test_forgotten_name_with_an_empty_directory_is_no_conflict() -> None:
     view = observer.status()
     assert "n1" in view.nodes
     assert find_forget_conflict(view, observer.now) is None
+
+
+@pytest.mark.parametrize("unread", [(), ("n4", "n5")])
+def test_nodes_that_joined_the_forgetter_are_on_its_side(unread: tuple[str, ...]) -> None:
+    observer = LateObserver(Schedule([("split", "n1"), 12], nodes=3))
+    observer.world.ask("n1", ForgetCommand(("n2", "n3")), lambda _response: None)
+    observer.play([2, ("heal",), 10])
+    for name in ("n4", "n5"):
+        observer.world.start(name, ("n1",))
+    observer.play([10])
+    view = fold(ClusterView(), [each for each in observer._snapshots() if each.node not in unread])
+    conflict = find_forget_conflict(view, observer.now)
+    assert (conflict.forgetters, conflict.rejected) == (("n1", "n4", "n5"), ("n2", "n3"))
+    assert not conflict.overruling

@@ -267,7 +267,8 @@ def _forget_conflict_advice(conflict: ForgetConflict, *, has_master: bool) -> It
         yield AdviceStep(f"{cause}, so the split can't heal.")
         repair = (
             f"Copy the keys that only {forgetters} {verb} to {conflict.overruling[0]}. Then restart "
-            f"{forgetters} with an empty data directory, which loses any uncopied write."
+            f"{forgetters} with an empty data directory, and keep the old one. The steps are under "
+            '"Recover a forgotten majority" in the manual.'
         )
     else:
         yield AdviceStep(f"{cause}, which can't rejoin with the old data, and might exit.")

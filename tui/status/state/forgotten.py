@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from cluster.values.members import NodeId
+from cluster.values.members import NodeId, natural_sort_key
 from tui.status.state.agreement import is_in_live_majority, member_agreement
 from tui.view.model import ClusterView, NodeView
 
@@ -38,11 +38,14 @@ def find_forget_conflict(view: ClusterView, now: int) -> ForgetConflict | None:
     forgetters = [node for node in candidates if any(_rejects(node, peer) for peer in live)]
     if not forgetters:
         return None
-    names = tuple(node.name for node in forgetters)
     rejected = [peer for peer in live if any(_rejects(node, peer) for node in forgetters)]
+    # A node that joined after the `forget` has accepted it too, even if that node can't be read.
+    joined = {name for node in forgetters for name in node.beliefs}
+    joined.difference_update((node.name for node in live), *(peer.beliefs for peer in rejected))
+    names = (*(node.name for node in forgetters), *sorted(joined, key=natural_sort_key))
     others = [node for node in live if node.name not in names]
     is_overruled = (
-        len(others) > len(forgetters)
+        len(others) > len(names)
         and all(is_in_live_majority(node, now) for node in rejected)
         and any(_was_never_lost(node, forgetters[0]) for node in others)
     )
