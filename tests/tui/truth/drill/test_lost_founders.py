@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from cluster.config import DEMO, LAN, SECOND
+from cluster.inputs import CorruptionFound
 from tests.tui.truth.drill.cluster import SERVED, DrillCluster, Vantage
 from tests.tui.truth.late_observer import Schedule
 from tui.cli.text.status_report import build_status
@@ -53,6 +54,18 @@ def test_replacing_most_voters_disks_leads_to_the_next_step() -> None:
     cluster.simulation.run(STARTUP_US / SECOND)
     alarms = assess_health(cluster.view_from(ALL), cluster.now).alarms
     assert "voters-lost-data" in {alarm.subcode for alarm in alarms}
+
+
+def test_damaged_voters_are_not_told_to_restart_as_restored() -> None:
+    cluster = cluster_without("majority", "n3")
+    world = cluster.simulation._world
+    for name in ("n1", "n2"):  # A corrupt page hides which keys are affected.
+        world._deliver_input(world.host(name), CorruptionFound("record", 0, 1))
+    cluster.do("start", "n3")
+    cluster.simulation.run(STARTUP_US / SECOND + 5)
+    alarms = assess_health(cluster.view_from(ALL), cluster.now).alarms
+    (alarm,) = (each for each in alarms if each.subcode == "voters-lost-data")
+    assert "--restored" not in alarm.next_step
 
 
 def test_an_empty_disk_is_not_offered_for_a_fixed_master() -> None:

@@ -150,7 +150,10 @@ def blocked_election_finding(
     lost = sorted_nodes(n for n in electorate.voteless if electorate.reports[n].role != "restored")
     # With all founders running, an election fails only if a majority has no vote and some aren't restored.
     can_elect = len(electorate.voteless) < electorate.majority_size or not lost
-    return None if can_elect or _is_starting(view, lost, now) else _voter_data_loss_alarm(lost)
+    if can_elect or _is_starting(view, lost, now):
+        return None
+    is_damaged = any(electorate.reports[name].role == "damaged" for name in lost)
+    return _voter_data_loss_alarm(lost, is_damaged=is_damaged)
 
 
 def _unstarted_voters_alarm(names: tuple[NodeId, ...]) -> Finding:
@@ -183,17 +186,24 @@ def _voters_down_alarm(electorate: _Electorate) -> Finding:
     )
 
 
-def _voter_data_loss_alarm(names: tuple[NodeId, ...]) -> Finding:
+def _voter_data_loss_alarm(names: tuple[NodeId, ...], *, is_damaged: bool) -> Finding:
+    next_step = (
+        f"restart {joined(names)} with the original data, "
+        "or with --restored to accept that acknowledged writes might be lost"
+    )
+    short_step = "restart with the old disks, or see --restored"
+    if is_damaged:  # A damaged directory would lose its vote again after `--restored`.
+        next_step = 'keep the data directories, and follow "Corrupt records" in the manual'
+        short_step = "keep the data directories"
     return build_alarm(
         "no-master",
         "voters-lost-data",
         names,
         impact="No master can be elected",
         cause=f"{with_verb(names, 'has', 'have')} empty or damaged data and cannot vote",
-        next_step=f"restart {joined(names)} with the original data, "
-        "or with --restored to accept that acknowledged writes might be lost",
+        next_step=next_step,
         short_text=f"There is no master, because {joined(names, SHORT_NAMES_MAX)} lost data",
-        short_step="restart with the old disks, or see --restored",
+        short_step=short_step,
     )
 
 
