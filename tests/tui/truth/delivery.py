@@ -6,6 +6,7 @@ stream for each process:
 - A stream starts with a snapshot that is taken at connection. Earlier facts never arrive.
 - A node sends a batch at most every `GATHER_S`, and each stream has its own changing delay.
 - A pause holds back the unsent batch, and a kill loses it.
+- On an overloaded machine, a stream is seconds late and polls time out. See `Delivery.overload`.
 
 The facts of the launcher and its workload arrive at once, because they come from the dashboard's own
 process. `polled_copies` models the followed key. The delays depend only on the simulation's seed, and
@@ -15,7 +16,7 @@ don't change the course of the simulation.
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from functools import cached_property
 from math import log
 from random import Random
@@ -99,9 +100,10 @@ class _Stream:
         self._held = []
         self.send(replace(self.snapshot, payload=WindowClosed(self.snapshot.node)), now)
 
-    def take_arrived(self, now: int) -> Iterator[_InFlight]:
-        while self._in_flight and self._in_flight[0].arrives_at <= now:
-            yield self._in_flight.popleft()
+    def take_arrived(self, now: int, late_us: int, not_before: int) -> Iterator[_InFlight]:
+        while self._in_flight and self._in_flight[0].arrives_at + late_us <= now:
+            each = self._in_flight.popleft()
+            yield each._replace(arrives_at=max(each.arrives_at + late_us, not_before))
 
     def _delay_us(self) -> int:
         """Return the delay of the next batch. It changes once per second."""
@@ -122,6 +124,8 @@ class Delivery:
         self._copies = PolledCopies(self._observe)
         self._arrived: list[Fact] = []
         self._observations = 0
+        self._late_us: Mapping[NodeId, int] = {}
+        self._late_since = 0
         world.watchers.append(lambda fact: self._plan_connection(world.hosts.get(fact.node)))
         for host in world.hosts.values():
             self._plan_connection(host)
@@ -140,6 +144,11 @@ class Delivery:
         self._receive_until(self._world.now)
         arrived, self._arrived = self._arrived, []
         return arrived
+
+    def overload(self, late_us: Mapping[NodeId, int], timeouts: Iterable[NodeId]) -> None:
+        """From now on, add a delay to some nodes' streams, and let the polls of some nodes time out."""
+        self._late_us, self._late_since = late_us, self._world.now
+        self._copies.timeouts = frozenset(timeouts)
 
     def _plan_connection(self, host: Host | None) -> None:
         if host is None or (host.name, host.boots) in self._awaited:
@@ -185,7 +194,9 @@ class Delivery:
         self._arrived.append(fact)
 
     def _receive_until(self, now: int) -> None:
-        due = [each for stream in self._streams.values() for each in stream.take_arrived(now)]
+        due: list[_InFlight] = []
+        for (name, _), stream in self._streams.items():
+            due += stream.take_arrived(now, self._late_us.get(name, 0), self._late_since)
         for _, at, fact in sorted(due, key=lambda each: each.arrives_at):
             self._copies.poll_until(at)
             if not isinstance(fact.payload, WindowClosed):

@@ -23,6 +23,8 @@ class PolledCopies:
     def __init__(self, emit: Callable[[KeyFollowed | CopyObserved, int], None]) -> None:
         self.connected: dict[NodeId, int] = {}
         """The epoch of each node whose stream is open."""
+        self.timeouts: frozenset[NodeId] = frozenset()
+        """The nodes whose polls time out, even if they run."""
         self._emit = emit
         self._key = ""
         self._stored: dict[NodeId, CopyObserved] = {}
@@ -70,7 +72,9 @@ class PolledCopies:
         for name, copy in self._stored.items():
             if name not in self.connected:
                 continue
-            if name not in self._paused_at:
+            if name in self.timeouts:
+                results.append(self._no_response(name))
+            elif name not in self._paused_at:
                 results.append(copy)
             elif at >= self._paused_at[name] + TIMEOUT_US:
                 results.append(self._no_response(name))
