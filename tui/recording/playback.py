@@ -52,6 +52,8 @@ class TimelinePosition(Struct, frozen=True):
 
     seq: int
     t: int
+    ends_at_time: bool = False
+    """Whether to leave out the facts from `t` onwards, which can precede a late report on the timeline."""
 
 
 class Player(Struct, frozen=True):
@@ -248,7 +250,7 @@ class PlaybackController:
         if timeline is not None:
             self.player = Player(first_drawable_position(timeline), playing=True)
         self._label = ""
-        self._view_position = -1
+        self._view_position: tuple[int, int | None] = -1, None
         self._view = ClusterView()
 
     @property
@@ -335,8 +337,14 @@ class PlaybackController:
         if position.seq < self.timeline.first:  # The buffer has since dropped this position.
             position = TimelinePosition(self.timeline.first, self.timeline.begin_us)
             self.player = replace(self.player, position=position, stepped=False)
-        if position.seq != self._view_position:
-            self._view_position, self._view = position.seq, self.timeline.view(position.seq)
+        until = position.t if position.ends_at_time else None
+        if (position.seq, until) != self._view_position:
+            self._view_position = position.seq, until
+            self._view = (
+                self.timeline.view(position.seq)
+                if until is None
+                else self.timeline.view_until(position.seq, until)
+            )
         return self._view, max(position.t, self._view.at)
 
     def status(self, now: int) -> TimelineStatus:

@@ -25,6 +25,8 @@ _WAITS: Final = ("silent", "suspected")
 _WITH_VALUES: Final = ("hints", "rebuilt", "back", "returned", "trees clean", "one view")
 """The stages whose cards can change with a poll that follows their moment."""
 _REPORT_DELAY_US: Final = 2 * SECOND
+_REPORT_DELAY_MAX_US: Final = 12 * SECOND
+"""The usual limit of a report's delay, and the limit on an overloaded machine."""
 _RESTART_US: Final = SECOND
 """Time before the end of Keep hints at which the failed node is still away."""
 
@@ -72,9 +74,10 @@ def stage_moment(
     if is_shown_in_progress(incident, stage.name):
         return _before_return(timeline, incident, _time_in_progress(view, incident, stage))
     seq = _position_of_end(timeline, incident, stage)
-    if stage.name in _WAITS or stage.overtaken:
+    is_before_end = stage.name in _WAITS or stage.overtaken
+    if is_before_end:
         seq -= 1
-    return TimelinePosition(max(seq, timeline.first_drawable_seq()), at)
+    return TimelinePosition(max(seq, timeline.first_drawable_seq()), at, ends_at_time=is_before_end)
 
 
 def stage_cards(
@@ -146,5 +149,7 @@ def _position_of_end(
         return view.at >= stage.ended if account is None else bool(account.stage(stage.name).ended)
 
     first = timeline.seq_at_time(stage.ended - 1)
-    last = timeline.seq_at_time(stage.ended + _REPORT_DELAY_US)
+    delays_us = range(_REPORT_DELAY_US, _REPORT_DELAY_MAX_US + 1, _REPORT_DELAY_US)
+    limits = [timeline.seq_at_time(stage.ended + delay_us) for delay_us in delays_us]
+    last = next(filter(has_ended, limits), limits[0])
     return first + bisect_left(range(first, last), True, key=has_ended)

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import re
 from itertools import pairwise
 
 import pytest
 from msgspec.structs import replace
 
-from cluster.config import MS
+from cluster.config import MS, SECOND
 from cluster.facts import CopyObserved, Fact, MemberChanged
 from cluster.sim.interactive.manual_requests import ManualRequest
 from cluster.store.arrivals import ArrivalLog
@@ -16,6 +17,8 @@ from cluster.store.ring import partition_of
 from tests.tui.truth.scenarios import Scenario
 from tests.tui.truth.schedules import Schedule
 from tests.tui.truth.walk_checks import DashboardRun
+from tui.scene import Scene
+from tui.screens.overview.screen import paint
 from tui.view.followed_key import includes
 
 # The replicas of the demo's key are n1, n2 and n5, and n4 keeps its hints.
@@ -179,3 +182,31 @@ def test_no_replica_has_an_older_value_at_a_later_stop(steps) -> None:
     for earlier, later in pairwise(stops.values()):
         for name in ("n1", "n2", "n5"):
             assert includes(later.cards[name].context, earlier.cards[name].context), name
+
+
+def drawn_durations(scene: Scene) -> dict[int, str]:
+    """Return the durations below the Recovery panel's stages, by the index of the stage."""
+    frame = paint(scene, 160, 45)
+    lines = frame.lines()
+    y = next(y for y, line in enumerate(lines) if "Silent" in line and "Converged" in line)
+    cells = sorted(hit for hit in frame.hits if hit.y == y)
+    texts = (lines[y + 1][hit.x : hit.x + hit.width] for hit in cells)
+    found = (re.search(r"^[\d.]+ m?s\b", text.strip()) for text in texts)
+    return {index: match[0] for index, match in enumerate(found) if match}
+
+
+@pytest.mark.wording
+@pytest.mark.parametrize("late_s", [1, 0, 10])
+def test_stage_has_one_duration_throughout_the_walk(late_s: int) -> None:
+    run = Run(load=2).run("kill n2")
+    run.delivery.overload(dict.fromkeys(run.world.hosts, late_s * SECOND), ())
+    run.run(late_s + 2).delivery.overload({}, ())
+    final = drawn_durations(run.run("start n2", 5).scene)
+    assert len(final) >= 4
+    run.dashboard.action_do("replay")
+    while walk := run.scene.walk:
+        assert drawn_durations(run.scene).items() <= final.items(), walk.stage
+        if walk.stage in ("silent", "suspected"):
+            assert run.scene.now == walk.latest_incident.stage(walk.stage).ended
+            assert walk.incident.stage(walk.stage).open
+        run.dashboard.action_do("freeze")
