@@ -7,6 +7,7 @@ import re
 import pytest
 from msgspec.structs import replace
 
+from cluster.api.http_client import REFUSES
 from cluster.client.errors import RequestError
 from cluster.config import SECOND
 from cluster.inputs import ForgetCommand
@@ -92,8 +93,10 @@ def test_every_output_reports_the_discarded_writes(waited_s, facts_max) -> None:
 @pytest.mark.wording
 def test_only_the_advice_for_a_demo_mentions_its_keys() -> None:
     observer = LateObserver(Schedule([("kill", "n3"), 3], nodes=3))
+    status = observer.status()
+    probed = status.nodes | {"n3": replace(status.nodes["n3"], window_fails=REFUSES)}
     for launcher in ("", "demo", "plain-demo", "up"):
-        view = replace(observer.status(), launcher=launcher)
+        view = replace(status, nodes=probed, launcher=launcher)
         step = build_status(view, observer.now).advice[0]
         assert ("press s" in step, "--data" in step) == (launcher == "demo", launcher == "up")
 

@@ -20,6 +20,7 @@ from tui.explain.caption.values import SPLIT_BRAIN_RULE
 from tui.explain.meaning import Meaning
 from tui.status.health.checks.clients import client_effect
 from tui.status.health.cluster_state import cluster_state
+from tui.status.state.liveness import is_cluster_stopped
 from tui.status.state.sides import blocked_links
 from tui.view.format import counted, singular_or_plural
 
@@ -32,7 +33,7 @@ UNRELIABLE_NETWORK: Final = caption(
 def no_running_node(moment: Moment) -> Caption | None:
     if moment.assessment.membership.observers or moment.nodes_in("starting", "joining"):
         return None
-    if not (stopped := moment.nodes_in("gone", "paused")):
+    if not is_cluster_stopped(moment.view, moment.assessment.now):
         sentences = "No node is reporting.", "The picture shows the last known state."
         return caption("node", "bad", sentences).without_report("running")
     if all(state.cause == "wiped" for state in moment.states.values()):
@@ -40,7 +41,7 @@ def no_running_node(moment: Moment) -> Caption | None:
         return caption("replica", "bad", sentences).about("wiped", moment.states)
     first = "No node is running, so no request is answered."
     second = "Saved writes are durable: they wait on disk."
-    return caption("durable", "bad", (first, second)).about("stopped", stopped)
+    return caption("durable", "bad", (first, second)).about("stopped", moment.states)
 
 
 def forming(moment: Moment) -> Caption | None:
@@ -77,7 +78,10 @@ def suspected_node(moment: Moment) -> Caption | None:
         first = f"{subject(suspects, 'has', 'have')} missed a probe."
         second = "A node stays suspect until it replies or times out."
         return caption("suspect", "warn", (first, second)).about("absent", suspects)
-    stopped = [name for name in moment.nodes_in("gone", "paused") if moment.states[name].observers]
+    unnoticed = (
+        name for name in moment.nodes_in("gone", "paused") if moment.states[name].observers
+    )
+    stopped = [name for name in unnoticed if moment.liveness_of(name) == "stopped"]
     if not stopped:
         return None
     first = f"{subject(stopped, 'has', 'have')} stopped, but the peers don't know it yet."
@@ -135,7 +139,10 @@ def failed_node(moment: Moment) -> Caption | None:
     away = moment.absence_of(absent)
     running = with_same_values([c for c in moment.newest if not c.last_known and c.is_replica])
     if not running or moment.draws_other_key:
-        first = f"{away}, and the other nodes keep running."
+        others = moment.states.keys() - {*absent, *moment.nodes_in("left")}
+        first = f"{away}."
+        if {moment.liveness_of(name) for name in others} == {"running"}:
+            first = f"{away}, and the other nodes keep running."
         second = "Each key is on several nodes, its replicas."
         return caption("replicas", "warn", (first, second)).about("absent", absent)
     first = f"{away}, but {moment.key} is on {names(holders(running))}."

@@ -2,9 +2,19 @@
 
 from __future__ import annotations
 
+from typing import Final
+
 from cluster.values.members import NodeId
 from tui.explain.caption.moment import Caption, Moment, caption, names, stored_on
 from tui.status.details.key_copies import value_phrase
+from tui.status.state.liveness import Liveness
+from tui.status.state.masters import fixed_master
+
+_ABSENT_MASTER: Final[dict[Liveness, str]] = {
+    "running": "isn't serving",
+    "stopped": "isn't running",
+    "unread": "isn't reporting",
+}
 
 
 def several_masters(moment: Moment) -> Caption | None:
@@ -28,7 +38,8 @@ def no_master(moment: Moment) -> Caption | None:
 def _vacancy_caption(moment: Moment) -> Caption:
     assessment = moment.assessment
     if assessment.has_fixed_master:
-        first = "The master isn't running, and no node can replace it."
+        absence = _ABSENT_MASTER[moment.liveness_of(fixed_master(moment.view))]
+        first = f"The master {absence}, and no node can replace it."
         return caption("single point of failure", "bad", (first, "It is a single point of failure."))  # fmt: skip
     first = "No node acts as master, so no write can be saved."
     if assessment.architecture == "failover":
@@ -65,7 +76,9 @@ def failed_follower(moment: Moment) -> Caption | None:
         second = "Without a replica, a worker's keys go down with it."
         return caption("replica", "bad", (first, second)).about("absent", absent)
     master = assessment.masters[0]
-    first = f"{away}, but the master, {master}, is running."
+    first = f"{away}, but {master} is still the master."
+    if moment.liveness_of(master) == "running":
+        first = f"{away}, but the master, {master}, is running."
     text = caption("master", "warn", (first, "A write needs only the master."))
     if assessment.architecture == "majority":
         text = caption(

@@ -16,6 +16,7 @@ from tui.status.details.key_writes import KeyWrite
 from tui.status.details.short_values import shortened
 from tui.status.state.assessment import Assessment, assess
 from tui.status.state.diagnoses import ABSENT
+from tui.status.state.liveness import Liveness, liveness
 from tui.status.state.node_states import NodeState, node_states, state_predicate
 from tui.view.episodes.model import OBSERVATION_US
 from tui.view.format import Tone, joined, singular_or_plural
@@ -103,6 +104,9 @@ class Moment(NamedTuple):
     def nodes_in(self, *words: str) -> list[NodeId]:
         """Return the nodes that have one of these states."""
         return [name for name, state in self.states.items() if state.word in words]
+
+    def liveness_of(self, name: NodeId) -> Liveness:
+        return liveness(self.view, name, self.assessment.now)
 
     def absence_of(self, nodes: Sequence[NodeId]) -> str:
         """Return a clause with the word on the nodes' cards, such as "n3 was killed"."""

@@ -22,6 +22,7 @@ from tui.explain.meaning import Meaning
 from tui.status.details.key_copies import NodeCopy, lagging_copies, value_phrase
 from tui.status.details.key_detail import key_hash_partition_and_owners
 from tui.status.details.short_values import shortened
+from tui.status.state.liveness import are_stopped
 from tui.view.episodes.model import OBSERVATION_US
 from tui.view.format import counted, singular_or_plural
 from tui.view.key_operation import STALE_CAUSES
@@ -187,10 +188,14 @@ def _conflict_caption(moment: Moment, left: NodeCopy, right: NodeCopy) -> Captio
 def unreachable_value(moment: Moment) -> Caption | None:
     if not moment.newest or not all(copy.last_known for copy in moment.newest):
         return None
+    if any(moment.states[name].healthy for name in holders(moment.newest)):
+        return None  # Only the poll has failed, and clients can still read the value.
     stored = stored_on(with_same_values(moment.newest))
-    are = singular_or_plural(stored.nodes, "it isn't", "they aren't")
+    absence = singular_or_plural(stored.nodes, "it can't be read", "they can't be read")
+    if are_stopped(moment.view, stored.nodes, moment.assessment.now):
+        absence = singular_or_plural(stored.nodes, "it isn't running", "they aren't running")
     value = value_phrase(moment.newest[0])
-    first = f"Only {subject(stored.nodes, 'has', 'have')} {value}, and {are} running."
+    first = f"Only {subject(stored.nodes, 'has', 'have')} {value}, and {absence}."
     second = "The value is durable: it waits on disk."
     return caption("durable", "bad", (first, second)).stating(stored)
 

@@ -25,7 +25,9 @@ from tui.explain.pictures.hints import follows_mergeable_value, lacked_followed_
 from tui.explain.pictures.key_repairs import MECHANISMS, key_name, repair_after_return
 from tui.explain.pictures.model import Stage, stage_of
 from tui.explain.pictures.parts import arrival_meaning, values_text
+from tui.explain.pictures.rejoin import return_clause
 from tui.status.state.incident_accounts import IncidentAccount
+from tui.status.state.liveness import has_returned, is_cluster_stopped
 from tui.status.state.masters import architecture_of
 from tui.status.state.stability import is_mere_suspicion, is_symptom
 from tui.view.episodes.model import EpisodeId
@@ -90,7 +92,7 @@ def _detection(view: ClusterView, incident: IncidentAccount) -> Caption:
         first = "Pings keep going unanswered."
     might_relapse = is_repeated or (is_mere_suspicion(incident) and not incident.ended)
     text = caption("suspect", "warn", (first, "Unanswered pings make a node suspect, then dead."))
-    if view.is_stopped:
+    if is_cluster_stopped(view, view.at):
         text = caption("probe", "bad", (first, "No node is left to probe it."))
     elif incident.false_alarm and not might_relapse:
         text = caption("suspect", "good", ("That was a false alarm.", "A suspect that replies in time stays alive."))  # fmt: skip
@@ -110,10 +112,10 @@ def _return(view: ClusterView, incident: IncidentAccount) -> Caption:
     if stage.lost_hint is not None and not (incident.removed or incident.missing_partitions):
         return repair_caption(stage, repair_after_return(stage))
     term, rule = _repair_rule(view, incident)
-    if incident.sides or incident.is_network_wide:
+    if incident.sides or incident.is_network_wide or not has_returned(view, incident, view.at):
         text = caption(term, "good", ("The network has healed.", rule)).stating(Meaning("healed"))
     else:
-        text = caption(term, "good", (f"{incident.subject} is back.", rule))
+        text = caption(term, "good", (f"{return_clause(stage)}.", rule))
         text = text.about("running", [incident.subject])
     text = _with_result_first(stage, text)
     is_loss = incident.missing_partitions or term == "split brain"
@@ -130,7 +132,7 @@ def _with_result_first(stage: Stage, text: Caption) -> Caption:
         return text
     if stage.subject and repair is not None and repair.values:
         source = f"{repair.source}'s hint" if repair.kind == "hint" else repair.source
-        result = f"{stage.subject} is back, and got {values_text(repair.values)} from {source}."
+        result = f"{return_clause(stage)}, and got {values_text(repair.values)} from {source}."
         meaning = repair.meaning
     elif stage.is_split and change is not None and len(change.after) > 1:
         result = f"After the heal, {key_name(stage)} kept {values_text(sorted(change.after))}."

@@ -19,6 +19,7 @@ from tui.explain.pictures.parts import (
 )
 from tui.explain.write_steps import Remark, Step
 from tui.status.state.incident_accounts import unresolved_incidents
+from tui.status.state.liveness import has_returned, liveness
 from tui.view.format import counted
 
 
@@ -58,8 +59,21 @@ def rejoin(stage: Stage) -> StagePicture:
     )
 
 
+def return_clause(stage: Stage) -> str:
+    """Return "n4 is back", or the past tense if the node has since stopped or fallen silent."""
+    view, name, incident = stage.view, stage.subject, stage.incident
+    if not name or incident is None or not has_returned(view, incident, view.at):
+        return "The network has healed"
+    state = liveness(view, name, view.at)
+    has_reported = (
+        name not in view.nodes or view.nodes[name].reported_at > incident.stage("back").began
+    )
+    is_past = state == "stopped" or (state == "unread" and has_reported)
+    return f"{name} returned" if is_past else f"{name} is back"
+
+
 def _rejoin_without_news(stage: Stage) -> StagePicture:
-    returned = f"{stage.subject} is back" if stage.subject else "The network has healed"
+    returned = return_clause(stage)
     if stage.is_running:
         steps = [no_report("news", "no node has reported the return yet", "no news yet")]
         second = "The news will spread by gossip."

@@ -30,6 +30,7 @@ from tui.screens.panels.members_table import (
     summarize_members,
 )
 from tui.screens.panels.parts import filtered_nodes, hidden_rows_text, paint_master_symbol
+from tui.status.health.absences import down_or_unreachable
 from tui.status.state.agreement import is_live, member_agreement
 from tui.status.state.connection import is_disconnected
 from tui.status.state.node_states import node_states
@@ -86,10 +87,12 @@ def membership_status(scene: Scene) -> StyledVariants:
         return (f"{glyphs.silent} no reports",), "warn"
     if len(membership.network_groups) > 1:
         return (f"{glyphs.no} {len(membership.network_groups)} sides",), "bad"
-    states = [s for s in node_states(scene.view, scene.now).values() if s.word != "left"]
-    alive = sum(s.word in _RUNNING and not (s.unready or s.lacks_peers) for s in states)
-    accused = sum(state.is_wrongly_accused for state in states)
-    count, word = alive + accused, "running" if accused else "alive"
+    members = {n: s for n, s in node_states(scene.view, scene.now).items() if s.word != "left"}
+    states = members.values()
+    alive = {n for n, s in members.items() if s.word in _RUNNING and not (s.unready or s.lacks_peers)}  # fmt: skip
+    accused = {name for name, state in members.items() if state.is_wrongly_accused}
+    others = members.keys() - alive - accused
+    count, word = len(members) - len(others), "running" if accused else "alive"
     roles = {state.theme_role for state in states if not state.healthy}
     if not states or (roles and roles <= {"joining"}):
         mark, role = glyphs.joining, "muted"
@@ -99,6 +102,8 @@ def membership_status(scene: Scene) -> StyledVariants:
         mark, role = glyphs.yes, "good"
     else:
         mark, role = (glyphs.no, "bad") if "dead" in roles else (glyphs.suspect, "warn")
+    if accused and others and down_or_unreachable(scene.view, scene.now, others) != "down":
+        return (f"{mark} at least {count:,} running", f"{count:,}+ running"), role
     return (
         f"{mark} {count:,} of {len(states):,} {word}",
         f"{count:,}/{len(states):,} {word}",

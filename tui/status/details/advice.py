@@ -189,9 +189,9 @@ def _recovery_advice(
         yield _restart_step(view, killed, view.launcher)
         unexplained = {name: state for name, state in unexplained.items() if name not in killed}
     suspects = [n for n, s in unexplained.items() if s.word == "suspect" and n not in reporting]
-    silent = [name for name in suspects if states[name].diagnosis == "silent"]
+    # On the launcher's machine, an exit would have closed the node's port.
+    silent = [n for n in suspects if states[n].diagnosis == "silent" and not view.launcher]
     exited = [name for name in suspects if _restart_command(assess(view, now), name)]
-    exited = [name for name in exited if _has_exited(view.nodes[name])]
     if others := [name for name in suspects if name not in (*silent, *exited)]:
         yield AdviceStep(
             f"Check {joined(others, len(others))} with ps: resume a paused process with "
@@ -218,11 +218,6 @@ def _recovery_advice(
         yield from _replacement_advice(assess(view, now), lost, can_restart=can_restart)
     else:
         yield from _replacement_advice_with_master(assess(view, now), lost)
-
-
-def _has_exited(node: NodeView) -> bool:
-    """Return whether a silent node is known to have exited. Otherwise, it might only be paused."""
-    return node.process == "gone" or node.window_fails == REFUSES
 
 
 def _killed_in_demo(view: ClusterView, now: int) -> list[NodeId]:

@@ -27,7 +27,8 @@ from tui.status.details.key_writes import (
 )
 from tui.status.details.short_values import shortened
 from tui.status.state.coverage import most_common_ring
-from tui.status.state.node_states import node_states
+from tui.status.state.liveness import liveness
+from tui.status.state.node_states import node_states, state_predicate
 from tui.status.state.system import has_left
 from tui.view.episodes.model import ClusterSnapshot
 from tui.view.followed_key import FollowedKey, ObservedCopy, includes
@@ -155,13 +156,12 @@ def key_copies(view: ClusterView, key: str, now: int) -> KeyCopies:
     _, _, owners = key_hash_partition_and_owners(key, most_common_ring(view.nodes, now))
     names = tuple(view.nodes)
     paused = tuple(n.name for n in view.nodes.values() if n.process == "paused")
-    exited = tuple(n.name for n in view.nodes.values() if n.process == "gone" or n.departed)
-    departed = tuple(name for name in exited if has_left(view, name))
+    departed = tuple(name for name in names if has_left(view, name))
     situation = _Situation(
         key,
         names,
         owners,
-        stopped=paused + exited,
+        stopped=tuple(name for name in names if liveness(view, name, now) == "stopped"),
         paused=paused,
         departed=departed,
         silent=tuple(
@@ -236,7 +236,7 @@ def _compare_copies(followed: FollowedKey, situation: _Situation) -> KeyCopies:
             is_owner = name in situation.owners
             nodes[name] = _with_label(NodeCopy(name, "unknown", is_replica=is_owner))
             continue
-        responds = copy.responds and name not in situation.stopped
+        responds = copy.responds and name not in situation.stopped + situation.departed
         is_replica = held.owner if responds else name in situation.owners
         state = _state_of(copy, newest, is_expected=is_replica and followed.was_stored)
         has_arrived = responds and is_replica and name in situation.arrived and state == "current"
@@ -376,12 +376,10 @@ def _caption(situation: _Situation, copies: list[NodeCopy], *, was_stored: bool)
         return StatusLine(text, "plain", f"{key} is deleted.")
     value = value_phrase(holders[0])
     write = f"{key} = {value}"
-    absent = {copy.node for copy in holders if copy.last_known}
-    condition = "paused" if absent.issubset(situation.paused) else "down"
-    if len(absent) == len(holders):
+    if all(copy.last_known for copy in holders):
         names = joined(_names(holders))
         verb = singular_or_plural(holders, "has", "have")
-        text = f"Only {names} {verb} {write}, and {singular_or_plural(holders, 'it is', 'they are')} {condition}."
+        text = f"Only {names} {verb} {write}, and {singular_or_plural(holders, 'it', 'they')} {_absence(situation, holders)}."
         return StatusLine(text, "bad", f"Only {names} {verb} {value}.")
     if holders[0].state == "siblings" and not holders[0].is_mergeable:
         text = f"Concurrent writes left siblings: {write}."
@@ -401,10 +399,20 @@ def _caption(situation: _Situation, copies: list[NodeCopy], *, was_stored: bool)
     running = [copy for copy in holders if not copy.last_known]
     names = joined(_names([copy for copy in running if copy.is_replica] or running))
     if down := [copy for copy in holders if copy.last_known and copy.is_replica]:
-        text = f"{joined(_names(down))} {singular_or_plural(down, 'is', 'are')} {condition}. {write} is still on {names}."
+        text = f"{joined(_names(down))} {_absence(situation, down)}. {write} is still on {names}."
         return StatusLine(text, "plain", f"{value} is still on {names}.")
     text = f"{write} is stored on {names}.{_absent_replica_note(copies, running)}"
     return StatusLine(text, "plain", f"{write} on {names}.")
+
+
+def _absence(situation: _Situation, copies: list[NodeCopy]) -> str:
+    """Return why only the last known values of some copies are shown, such as "is paused"."""
+    names = set(_names(copies))
+    if not names.issubset(situation.stopped):
+        return "can't be read"
+    return state_predicate(
+        "paused" if names.issubset(situation.paused) else "down", many=len(names) > 1
+    )
 
 
 def _absent_replica_note(copies: list[NodeCopy], running: list[NodeCopy]) -> str:

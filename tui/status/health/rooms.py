@@ -16,25 +16,27 @@ from cluster.config import TimeUs
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from tui.status.health.statements import info_finding
-from tui.status.state.agreement import MemberViews, is_live, member_agreement, split_sides
+from tui.status.state.agreement import MemberViews, member_agreement, split_sides
 from tui.status.state.assessment import Assessment
 from tui.status.state.coverage import is_serving
 from tui.status.state.incident_accounts import incident_accounts
+from tui.status.state.liveness import liveness
 from tui.status.text.event_log import recovery_time_text
 from tui.view.format import counted, duration, joined
 from tui.view.memo import IdentityCache
-from tui.view.model import ClusterView, NodeView
+from tui.view.model import ClusterView
 from tui.view.rooms import RoomInstance, RoomsRecovery, RoomView
 
 
-def can_host_rooms(node: NodeView | None, now: int, membership: MemberViews) -> bool:
+def can_host_rooms(view: ClusterView, name: NodeId, now: int, membership: MemberViews) -> bool:
     """Return whether the rooms that a node last reported are presumed to be running.
 
-    A node that is disconnected from the dashboard is presumed to run unless its peers suspect it.
+    An unread node is presumed to run unless its peers suspect it.
     """
-    if node is None or node.process in ("gone", "paused") or node.departed:
+    node = view.nodes.get(name)
+    if node is None or node.departed:
         return False
-    return is_live(node, now) or (not node.connected and is_serving(node, membership))
+    return liveness(view, name, now) == "running" or is_serving(node, membership)
 
 
 def room_host_liveness(view: ClusterView, now: int, membership: MemberViews) -> dict[NodeId, bool]:
@@ -42,8 +44,7 @@ def room_host_liveness(view: ClusterView, now: int, membership: MemberViews) -> 
     running.
     """
     return {
-        name: can_host_rooms(view.nodes.get(name), now, membership)
-        for name in view.rooms.instance_counts
+        name: can_host_rooms(view, name, now, membership) for name in view.rooms.instance_counts
     }
 
 
@@ -218,7 +219,7 @@ def _healthy_rooms_findings(view: ClusterView, now: int) -> list[Finding]:
     rooms, or if any room has a problem.
     """
     check = check_rooms(view, now)
-    if not check.total or not check.healthy:
+    if not check.total or not check.healthy or not member_agreement(view, now).observers:
         return []
     return [info_finding("rooms-well", f"{counted(check.total, 'room is', 'rooms are')} running")]
 

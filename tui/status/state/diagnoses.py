@@ -1,7 +1,6 @@
 """Decides the one condition of each masterless node, which `NodeState.diagnosis` carries.
 
-The verdict, the cards, the advice and `--without` all read it. A missing report is never evidence:
-only the launcher of a node knows that its process has stopped.
+The verdict, the cards, the advice and `--without` all read it. It refines the node's `liveness`.
 """
 
 from __future__ import annotations
@@ -15,6 +14,7 @@ from cluster.config import MS, SECOND
 from cluster.values.members import MemberState, NodeId
 from tui.status.state.agreement import MemberViews, member_agreement
 from tui.status.state.coverage import has_left, refuses_writes
+from tui.status.state.liveness import liveness
 from tui.status.state.system import engine_info, is_inspected
 from tui.view.memo import IdentityCache
 from tui.view.model import ClusterView, NodeView
@@ -25,7 +25,7 @@ Diagnosis = Literal[
 ]  # fmt: skip
 """The condition of a node. If several apply, the first one counts.
 
-- `stopped`: the launcher of the node has ended or paused its process.
+- `stopped`: the node's process is known to have ended or to be paused.
 - `refused`: the peers have lost the node, and its host or a firewall refuses connections.
 - `silent`: neither the peers nor the observer reach the node, which is stopped or cut off.
 - `no-reply`: the peers have lost the node, which accepts connections but doesn't respond.
@@ -58,19 +58,19 @@ def _diagnose_nodes(view: ClusterView, now: int) -> dict[NodeId, Diagnosis]:
     if engine_info(view) is not None:
         return dict.fromkeys(view.nodes, "")
     membership = member_agreement(view, now)
-    reporting = set(membership.observers)
     diagnoses: dict[NodeId, Diagnosis] = {}
     for name, node in view.nodes.items():
-        if name in reporting:
-            diagnoses[name] = _diagnose_report(view, node, now)
-        else:
-            diagnoses[name] = _diagnose_absence(view, node, membership)
+        match liveness(view, name, now):
+            case "running":
+                diagnoses[name] = _diagnose_report(view, node, now)
+            case "stopped":
+                diagnoses[name] = "stopped"
+            case "unread":
+                diagnoses[name] = _diagnose_absence(view, node, membership)
     return diagnoses
 
 
 def _diagnose_absence(view: ClusterView, node: NodeView, membership: MemberViews) -> Diagnosis:
-    if node.process in ("gone", "paused"):
-        return "stopped"
     state = membership.majority_state(node.name)
     if state is MemberState.ALIVE:
         return "unread"
@@ -78,8 +78,6 @@ def _diagnose_absence(view: ClusterView, node: NodeView, membership: MemberViews
         return ""
     if node.window_fails == HANGS:
         return "no-reply"
-    if view.launcher:  # No network is between the observer and its user's own demo.
-        return "stopped"
     return "refused" if node.window_fails == REFUSES else "silent"
 
 

@@ -6,7 +6,7 @@ from typing import Literal
 
 from cluster.analysis.masters import MasterSpan, find_current_master_span
 from cluster.config import ArchitectureName, TimeUs
-from cluster.values.members import MemberState, NodeId
+from cluster.values.members import NOBODY, MemberState, NodeId
 from tui.status.state.agreement import is_live, member_agreement
 from tui.status.state.diagnoses import diagnose_nodes
 from tui.view.episodes.model import MasterRole
@@ -75,6 +75,11 @@ def acting_masters(view: ClusterView, now: int) -> tuple[NodeId, ...]:
         if diagnose_nodes(view, now).get(followed) == "unread":
             masters.add(followed)
     return tuple(name for name in view.nodes if name in masters)
+
+
+def fixed_master(view: ClusterView) -> NodeId:
+    """Return the master of a `single` or `primary` cluster, or `NOBODY` if no node has named it."""
+    return next((node.rule.master for node in view.nodes.values() if node.rule.master), NOBODY)
 
 
 def followers(view: ClusterView, now: int, master: NodeId) -> list[NodeId]:

@@ -204,7 +204,7 @@ def test_narrow_ownership_table_marks_partly_owned_columns() -> None:
 def test_lookup_leads_from_the_key_to_its_replicas_and_fallbacks() -> None:
     shown = text(paint(cluster_of(5, "n3"), 120, 36))
     assert re.search(r"◆ cat .* 6a8b12bb .* 26 .* n4 +n5 +✕n3 +n1 +n2", shown)
-    assert "n3 is down, so n1 keeps the writes as hints" in shown
+    assert "n3 is unreachable; n1 keeps hints." in shown
     assert re.findall(r"[NWR] = \d", shown) == ["N = 3", "W = 2", "R = 2"]
 
 

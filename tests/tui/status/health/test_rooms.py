@@ -25,7 +25,7 @@ from cluster.facts import (
     RoomStarted,
     SupervisorEscalated,
 )
-from cluster.values.members import Address, NodeId
+from cluster.values.members import Address, MemberState, NodeId
 from cluster.values.rooms import NO_TOKEN, Token
 from tests.tui.narrator import MS, SECOND, START
 from tests.tui.rooms_story import (
@@ -172,11 +172,15 @@ def test_wording_of_recovered_rooms_in_the_log() -> None:
     assert any(" restarted on " in line.text for line in view.events)
 
 
-def test_rooms_of_a_silent_node_wait_from_its_last_report() -> None:
+def test_rooms_of_a_suspect_silent_node_wait_from_its_last_report() -> None:
     view = view_at(CALM, fallen)
     later = CALM + 4 * SECOND
     others = {name: replace(n, reported_at=later) for name, n in view.nodes.items() if name != N1}
     quiet = replace(view.nodes[N1], reported_at=CALM)
+    assert not check_rooms(replace(view, nodes={N1: quiet, **others}), later).waiting
+    for name, node in others.items():
+        suspicion = replace(node.beliefs[N1], state=MemberState.SUSPECT, since=later)
+        others[name] = replace(node, beliefs=node.beliefs | {N1: suspicion})
     found = check_rooms(replace(view, nodes={N1: quiet, **others}), later)
     assert found.waiting
     assert found.waited_us == 4 * SECOND

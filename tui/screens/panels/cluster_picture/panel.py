@@ -35,6 +35,7 @@ from tui.screens.panels.cluster_picture.description import arrows_and_legend, bu
 from tui.screens.panels.cluster_picture.nodes import connected_node_pairs
 from tui.screens.panels.cluster_picture.summary import ClusterSummary, summarise_cluster
 from tui.screens.panels.cluster_picture.values import caption_variants, pictured_copies
+from tui.status.health.absences import down_or_unreachable
 from tui.status.state.assessment import assess
 from tui.status.state.placement import (
     PartitionLocation,
@@ -210,7 +211,9 @@ def owner_labels_legend(scene: Scene, summary: ClusterSummary, picture: Box) -> 
 def _replica_labels_legend(scene: Scene, segments: tuple[RingSegment, ...]) -> StyledText:
     """Explain the mark of a new or a failed replica, or else the first segment's label."""
     replicas = [replica for segment in segments for replica in segment.replicas]
-    for state, meaning in (("new", "moved to {}"), ("failed", "{} is down")):
+    failed = (NodeId(each.node) for each in replicas if each.state == "failed")
+    absence = down_or_unreachable(scene.view, scene.now, failed)
+    for state, meaning in (("new", "moved to {}"), ("failed", f"{{}} is {absence}")):
         if replica := next((each for each in replicas if each.state == state), None):
             text, style = replica_chip(replica, scene.glyphs)
             return [(text, style.bg), (f" {meaning.format(replica.label)}", "muted")]

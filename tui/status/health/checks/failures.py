@@ -15,18 +15,18 @@ from cluster.analysis.incidents.log import open_network_incident
 from cluster.analysis.incidents.model import Incident
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
-from tui.status.health.absences import absences_text
+from tui.status.health.absences import absences_text, down_or_unreachable
 from tui.status.health.incidents import has_failed_again, incident_findings
 from tui.status.health.statements import (
     drop_none,
     info_finding,
     pending_hints_finding,
-    sorted_nodes,
 )
 from tui.status.state.agreement import RECENT_REPORT_US, MemberViews
 from tui.status.state.assessment import Assessment
 from tui.status.state.diagnoses import ABSENT
 from tui.status.state.incident_accounts import incident_accounts, unresolved_incidents
+from tui.status.state.liveness import has_returned, liveness
 from tui.status.state.node_states import node_states
 from tui.status.state.system import (
     LINKS_MISSING,
@@ -35,7 +35,7 @@ from tui.status.state.system import (
     nodes_reported_by_adapter,
 )
 from tui.status.text.incident_summary import incident_state_label
-from tui.view.format import counted, duration, with_verb
+from tui.view.format import counted, duration
 
 RECOVERED_US: Final = 10_000_000
 """Microseconds for which the verdict mentions a finished incident, unless something newer happens.
@@ -60,15 +60,30 @@ def check_failures(assessment: Assessment) -> list[Finding]:
     silent: list[NodeId] = []
     current: list[Incident] = []
     for incident in incidents:
-        if names := _nodes_silent_again(assessment, incident):
+        if _is_absent_after_fault(assessment, incident):
+            silent.append(incident.subject)
+        elif names := _nodes_silent_again(assessment, incident):
             silent += names
         else:
             current.append(incident)
     findings = _describe_incidents(assessment, current) if current else []
+    silent = [name for name in silent if all(each.subjects != (name,) for each in current)]
     if silent:
-        text = f"{with_verb(sorted_nodes(silent), 'is', 'are')} not responding"
+        states = dict.fromkeys(silent, "not responding")
+        text = absences_text(assessment.view, assessment.now, states)
         findings.insert(0, info_finding("node-failed", text, subcode="silent", nodes=silent))
     return findings
+
+
+def _is_absent_after_fault(assessment: Assessment, incident: Incident) -> bool:
+    """Return whether the fault of a node has ended, but the node is stopped or hasn't shown itself."""
+    view, now = assessment.view, assessment.now
+    if incident.sides or incident.ended or assessment.is_external:
+        return False
+    if not incident.stage("back").began or has_failed_again(view, incident, assessment.down):
+        return False
+    is_stopped = liveness(view, incident.subject, now) == "stopped"
+    return is_stopped or not has_returned(view, incident, now)
 
 
 def _nodes_silent_again(assessment: Assessment, incident: Incident) -> list[NodeId]:
@@ -187,7 +202,7 @@ def _several_failures_finding(assessment: Assessment, incidents: Sequence[Incide
     for incident in incidents:
         state = incident_state_label(incident, node_states(view, assessment.now))
         if has_failed_again(view, incident, assessment.down):
-            state = "down again"
+            state = f"{down_or_unreachable(view, assessment.now, incident.subjects)} again"
             away.append(incident)
         elif _is_back(assessment.membership, incident):
             sentences.append(_rejoin_text(assessment.now, incident))
@@ -230,7 +245,7 @@ def _downtimes_text(assessment: Assessment, incidents: list[Incident]) -> str:
         else:
             verb, period = "has been", f" for {duration(assessment.now - incident.began)}"
         if len(incidents) == 1:
-            state = "unreachable" if assessment.nodes_with(*ABSENT) else "down"
+            state = down_or_unreachable(assessment.view, assessment.now, incident.subjects)
             return f"{incident.subject} {verb} {state}{period}"
         items.append(f"{incident.subject}{period}")
     return f"{_down_count_text(assessment, incidents)}: {', '.join(items)}"
@@ -240,7 +255,10 @@ def _down_count_text(assessment: Assessment, incidents: list[Incident]) -> str:
     responding = assessment.membership.observers
     if assessment.is_external and all(incident.subject in responding for incident in incidents):
         return f"{len(incidents)} nodes are running, but cut off from peers"
-    return f"{len(incidents)} nodes are {'stopped or cut off' if assessment.nodes_with(*ABSENT) else 'down'}"
+    state = down_or_unreachable(assessment.view, assessment.now, (i.subject for i in incidents))
+    if assessment.nodes_with(*ABSENT):
+        state = "stopped or cut off"
+    return f"{len(incidents)} nodes are {state}"
 
 
 def _rejoin_text(now: int, incident: Incident) -> str:

@@ -15,7 +15,13 @@ from tui.status.health.statements import drop_none, info_finding, sorted_nodes
 from tui.status.state.agreement import MemberViews, is_live
 from tui.status.state.assessment import Assessment
 from tui.status.state.incident_accounts import incident_accounts
-from tui.status.state.masters import followers, last_ended_master_term, leaders, leading_since
+from tui.status.state.masters import (
+    fixed_master,
+    followers,
+    last_ended_master_term,
+    leaders,
+    leading_since,
+)
 from tui.status.state.node_states import node_state
 from tui.status.state.system import is_inspected
 from tui.status.text.commands import accept_loss_command
@@ -187,9 +193,7 @@ def _followers_finding(assessment: Assessment) -> Finding:
 
 
 def _irreplaceable_master_finding(assessment: Assessment) -> Finding:
-    view = assessment.view
-    named = (node.rule.master for node in view.nodes.values() if node.rule.master)
-    master = next(named, NodeId("the master"))
+    master = fixed_master(assessment.view) or NodeId("the master")
     reason = _absence_reason(assessment, master)
     text = f"{master} {reason}, and no other node can be master"
     short = f"{master}, the only master, {reason}"

@@ -1,0 +1,66 @@
+"""Decides whether a node is running, stopped or unread. Every caption and verdict reads the result.
+
+A late report, a poll that timed out and the peers' opinion can't prove that a process has stopped,
+because an overloaded machine and a network split have the same symptoms.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Literal
+
+from cluster.analysis.incidents.model import Incident
+from cluster.api.http_client import REFUSES
+from cluster.values.members import MemberState, NodeId
+from tui.status.state.agreement import is_live, member_agreement
+from tui.status.state.system import engine_info, is_locally_managed
+from tui.view.model import ClusterView
+
+Liveness = Literal["running", "stopped", "unread"]
+"""What the observer knows about a node's process.
+
+- `running`: the node has reported recently.
+- `stopped`: its launcher has ended or paused the process. For another command of the same user, the
+  evidence is that the peers have lost the node and its port on this machine is closed.
+- `unread`: there is evidence of neither. No sentence may say that such a node isn't running.
+"""
+
+
+def liveness(view: ClusterView, name: NodeId, now: int) -> Liveness:
+    node = view.nodes.get(name)
+    if node is None:
+        return "unread"
+    if is_live(node, now):
+        return "running"
+    # A poller records a refused connection as an exit, but a firewall can refuse it too.
+    has_launcher = engine_info(view) is None or is_locally_managed(view)
+    if has_launcher and node.process in ("gone", "paused"):
+        return "stopped"
+    # `Simulation.status` has no ports to probe, but it reads every running node at once.
+    if view.launcher == "simulation" or (view.launcher and node.window_fails == REFUSES):
+        opinion = member_agreement(view, now).majority_state(name)
+        if opinion not in (None, MemberState.ALIVE, MemberState.LEFT):
+            return "stopped"
+    return "unread"
+
+
+def are_stopped(view: ClusterView, names: Iterable[NodeId], now: int) -> bool:
+    """Return whether there is at least one name, and each of those nodes is known to be stopped."""
+    return {liveness(view, name, now) for name in names} == {"stopped"}
+
+
+def is_cluster_stopped(view: ClusterView, now: int) -> bool:
+    return are_stopped(view, view.nodes, now)
+
+
+def has_returned(view: ClusterView, incident: Incident, now: int) -> bool:
+    """Return whether there is evidence that an incident's node has run since its fault ended. The end
+    of a network fault is none, because the node can have hung in the meantime.
+    """
+    name, back = incident.subject, incident.stage("back")
+    if name not in view.nodes or back.ended or liveness(view, name, now) == "running":
+        return True
+    node, opinions = view.nodes[name], member_agreement(view, now).subjects[name]
+    is_relaunched = node.process in ("starting", "running") and node.process_since > incident.began
+    is_seen_by_peer = opinions.accusers < opinions.observers
+    return is_relaunched or is_seen_by_peer or node.reported_at > back.began
