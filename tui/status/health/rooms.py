@@ -16,27 +16,25 @@ from cluster.config import TimeUs
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from tui.status.health.statements import info_finding
-from tui.status.state.agreement import MemberViews, member_agreement, split_sides
+from tui.status.state.agreement import MemberViews, is_live, member_agreement, split_sides
 from tui.status.state.assessment import Assessment
 from tui.status.state.coverage import is_serving
 from tui.status.state.incident_accounts import incident_accounts
-from tui.status.state.liveness import liveness
 from tui.status.text.event_log import recovery_time_text
 from tui.view.format import counted, duration, joined
 from tui.view.memo import IdentityCache
-from tui.view.model import ClusterView
+from tui.view.model import ClusterView, NodeView
 from tui.view.rooms import RoomInstance, RoomsRecovery, RoomView
 
 
-def can_host_rooms(view: ClusterView, name: NodeId, now: int, membership: MemberViews) -> bool:
+def can_host_rooms(node: NodeView | None, now: int, membership: MemberViews) -> bool:
     """Return whether the rooms that a node last reported are presumed to be running.
 
     An unread node is presumed to run unless its peers suspect it.
     """
-    node = view.nodes.get(name)
     if node is None or node.departed:
         return False
-    return liveness(view, name, now) == "running" or is_serving(node, membership)
+    return is_live(node, now) or is_serving(node, membership)
 
 
 def room_host_liveness(view: ClusterView, now: int, membership: MemberViews) -> dict[NodeId, bool]:
@@ -44,7 +42,8 @@ def room_host_liveness(view: ClusterView, now: int, membership: MemberViews) -> 
     running.
     """
     return {
-        name: can_host_rooms(view, name, now, membership) for name in view.rooms.instance_counts
+        name: can_host_rooms(view.nodes.get(name), now, membership)
+        for name in view.rooms.instance_counts
     }
 
 
