@@ -43,6 +43,9 @@ class SmallDisk(Disk):
         self.full = rejects_everything
         return result
 
+    def would_reject(self) -> bool:
+        return self.full or self._exceeds_capacity()
+
     def _exceeds_capacity(self) -> bool:
         if self.capacity is None:
             return False

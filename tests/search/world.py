@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
-from cluster.config import Config
+from cluster.config import MS, Config
 from cluster.effects import DiskWrite, Effect, Emit, Halt, Persist, Reply, Send
 from cluster.inputs import (
     Booted,
@@ -130,8 +130,15 @@ class SearchWorld(World):
     def _finish_disk_commit(self, host: Host) -> None:
         if host.name in self._stalled_boots:
             self._stalled_boots[host.name] = host.boots
+        elif host.paused and host.disk.would_reject():
+            # The real store rolls back in the node's own thread, and reports that before any input.
+            self.after(MS, partial(self._finish_commit_of_boot, host, host.boots))
         else:
             super()._finish_disk_commit(host)
+
+    def _finish_commit_of_boot(self, host: Host, boot: int) -> None:
+        if host.boots == boot and host.node is not None:
+            self._finish_disk_commit(host)
 
     # --- links ---------------------------------------------------------------------------------
 
