@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from cluster.effects import DiskWrite, DropRecord, Persist, PutRecord
+from cluster.effects import DiskWrite, DropHint, DropRecord, Persist, PutHint, PutRecord
 from cluster.sim.disk import Disk, DiskTables
 from cluster.sim.simulator import NO_SPACE
 from cluster.values.versions import EMPTY, Versions, has_value
@@ -32,6 +32,8 @@ class SmallDisk(Disk):
         self.on_durable: Callable[[tuple[DiskWrite, ...]], None] = lambda _writes: None
         self.announced: dict[tuple[int, bytes], Versions] = {}
         """The records that the current input has written so far, which aren't queued yet."""
+        self.announced_hint_drops: set[tuple[str, bytes]] = set()
+        """The target and the key of each hint that the current input has dropped so far."""
         self._lacks_space = False
 
     def finish_commit(self) -> tuple[int, list[int]]:
@@ -90,6 +92,15 @@ class SmallDisk(Disk):
             self.announced[write.partition, write.key] = write.record.versions
         elif type(write) is DropRecord:
             self.announced[write.partition, write.key] = EMPTY
+        elif type(write) is DropHint:
+            self.announced_hint_drops.add((write.target, write.key))
+        elif type(write) is PutHint:
+            self.announced_hint_drops.discard((write.target, write.key))
+
+    def has_hint(self, key: bytes) -> bool:
+        """Return whether a key has a hint for any node, with all pending writes."""
+        targets = (target for target, _, hint_key, _ in self.hints() if hint_key == key)
+        return any((target, key) not in self.announced_hint_drops for target in targets)
 
     def is_corrupt(self, partition: int, key: bytes) -> bool:
         return (partition, key) in self._corrupt

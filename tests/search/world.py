@@ -77,6 +77,7 @@ class SearchWorld(World):
                 callback(step, step.cause)
             self._report_effects(step)
         host.disk.announced.clear()
+        host.disk.announced_hint_drops.clear()
         return effects
 
     def _report_effects(self, step: Step) -> None:

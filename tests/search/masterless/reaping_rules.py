@@ -93,7 +93,7 @@ class ReapingRules:
         """Check the conditions under which a member confirms a proposal."""
         disk, node = step.host.disk, step.host.node
         obstacles = []
-        if any(hint_key == key for _, _, hint_key, _ in disk.hints()):
+        if disk.has_hint(key):
             obstacles.append("a hint")
         if any(op.request.key == key for op in node.coordinator.operations.open.values()):
             obstacles.append("an open operation")

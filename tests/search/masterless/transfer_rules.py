@@ -175,7 +175,7 @@ class TransferRules:
         """Check that a node deletes a record only without a hint, and after every owner has stored it."""
         disk, placement, key = step.host.disk, step.host.node.placement, drop.key
         self._require(
-            not any(hint_key == key for _, _, hint_key, _ in disk.hints()),
+            not disk.has_hint(key),
             "hinted-record-dropped",
             f"{step.name} deletes {key.decode()}, although it has a hint for that key",
         )
