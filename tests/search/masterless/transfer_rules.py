@@ -125,7 +125,12 @@ class TransferRules:
         if not fetch.after and (page.complete or not fetch.only_if_complete):
             records = disk.durable.records.get(page.partition, {})
             receiver = self._partitions[self._requesting_disks[to, fetch.number]][page.partition]
-            receiver.offered.setdefault(disk, {key: r.versions for key, r in records.items()})
+            offered = {
+                key: record.versions
+                for key, record in records.items()
+                if disk.latest(page.partition, key).context  # Its deletion isn't already queued.
+            }
+            receiver.offered.setdefault(disk, offered)
 
     # --- the receiver of a transfer ------------------------------------------------------------
 
