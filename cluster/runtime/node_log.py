@@ -249,13 +249,16 @@ _STATE_PHRASES: Final = {
 def _log_message_for_fact(fact: Fact) -> str:
     """Return the log message for an event (fact), or "" if the event isn't relevant to an operator."""
     match fact.payload:
-        case MemberChanged(claim, old) if claim.name != fact.node:
+        case MemberChanged(claim, old, via) if claim.name != fact.node:
             is_suspicion = (
                 MemberState.SUSPECT in (claim.state, old) and claim.state < MemberState.DEAD
             )
             if is_suspicion or (claim.draining and claim.state is MemberState.ALIVE):
                 return ""
             location = f" at {claim.gossip}" if claim.state is MemberState.ALIVE else ""
+            if via == "boot":
+                saved = f"{claim.name} as {claim.state.label}{location}"
+                return f"the member list from before the restart has {saved}"
             return f"{claim.name} {_STATE_PHRASES[claim.state]}{location}"
         case SuspicionRefuted(was=was, accuser=accuser) if was is not MemberState.SUSPECT:
             return f"refuted a report from {accuser} that this node was {was.label}"

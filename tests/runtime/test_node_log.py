@@ -10,9 +10,21 @@ from typing import Never
 
 import pytest
 
+from cluster.facts import Fact, MemberChanged
 from cluster.runtime import node_log
 from cluster.runtime.node_log import LOG, BoundedLogFile
+from tests.membership.lone_node import claim
 from tests.runtime.soon import soon
+
+
+@pytest.mark.wording
+def test_saved_member_is_not_logged_as_alive() -> None:
+    def message(via) -> str:
+        payload = MemberChanged(claim("n2"), None, via, "n1")
+        return node_log._log_message_for_fact(Fact("n1", 1, 1, 0, 0, payload))
+
+    assert message("gossip").startswith("n2 is alive")
+    assert message("boot").startswith("the member list from before the restart has n2 as alive")
 
 
 def test_full_log_file_is_rotated_with_one_backup(
