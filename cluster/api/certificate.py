@@ -104,7 +104,7 @@ class Certificate:
         self._warned_at = now
         verb = "expired" if self.ends <= now else "expires"
         return (
-            f"the certificate in {self._files[0].path} {verb} on {self.ends:%Y-%m-%d}. "
+            f"the certificate in {self._files[0].path} {verb} on {self.ends:%Y-%m-%d at %H:%M} UTC. "
             "Replace the certificate and key files. The node reloads them automatically."
         )
 
