@@ -120,6 +120,17 @@ def test_the_signal_of_up_does_not_promise_a_forgotten_node() -> None:
     assert re.findall(r"n\d", advice_steps(view, cluster.now)[0].text) == ["n2"]
 
 
+def test_member_that_only_some_nodes_list_is_read_through_one_of_them() -> None:
+    cluster = after()
+    view = cluster.view_from(Vantage("all but one", frozenset({"n5"})))
+    assert commands_in(view, cluster.now, PROGRAM, "status") == []
+    for name in ("n1", "n2", "n4"):
+        beliefs = {peer: each for peer, each in view.nodes[name].beliefs.items() if peer != "n5"}
+        view = replace(view, nodes={**view.nodes, name: replace(view.nodes[name], beliefs=beliefs)})
+    commands = commands_in(view, cluster.now, PROGRAM, "status")
+    assert commands == [[PROGRAM, "status", view.nodes["n3"].window]]
+
+
 def test_a_node_that_has_just_been_killed_needs_no_route() -> None:
     cluster = WatchedCluster(Scenario("none"))
     cluster.do("kill", "n3")

@@ -13,7 +13,7 @@ from cluster.client.routing import silence_causes
 from cluster.config import SECOND
 from cluster.membership.founders import permanent_member_error
 from cluster.values.findings import Finding
-from cluster.values.members import NodeId
+from cluster.values.members import MemberState, NodeId
 from tui.status.details.advice_step import AdviceStep
 from tui.status.details.certificate_advice import certificate_advice
 from tui.status.details.discards import discard_advice
@@ -142,8 +142,30 @@ def _unread_advice(assessment: Assessment) -> Iterator[AdviceStep]:
     if names and is_inspected(view) and not view.launcher:
         addresses = ", ".join(view.nodes[name].window or name for name in names)
         check = f"Check that no firewall blocks the client port of {joined(names)}"
+        if retry := _other_address_step(assessment, names):
+            check = f"{retry} If that fails too, check that no firewall blocks the client port"
         tunnel = "If only this computer lacks a route, add --via or --map."
         yield AdviceStep(f"{check} ({addresses}). {tunnel}", action="open-route", nodes=names)
+
+
+def _other_address_step(assessment: Assessment, unread: Sequence[NodeId]) -> str:
+    """Return the step for members that `status` might not have contacted, or an empty string.
+
+    `status` contacts only the members that the node at the given address lists.
+    """
+    view, observers = assessment.view, assessment.membership.observers
+    for name in unread:
+        listing = [each for each in observers if _lists(view.nodes[each], name)]
+        if 0 < len(listing) < len(observers):
+            names = joined([each for each in unread if _lists(view.nodes[listing[0]], each)])
+            command = own_command("status", address_of(view, listing[0]))
+            return f"Not every node lists {name} as a member. To read {names}, run {command}."
+    return ""
+
+
+def _lists(observer: NodeView, name: NodeId) -> bool:
+    belief = observer.beliefs.get(name)
+    return belief is not None and belief.state is not MemberState.LEFT
 
 
 def describe_disk_failure(node: NodeView) -> str:
