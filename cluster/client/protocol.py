@@ -6,6 +6,8 @@ from typing import Any, Final, Literal, NamedTuple
 
 GOSSIP_PORT: Final = "gossip port"
 """The error code for a request that was sent to a node's gossip address instead of its HTTP address."""
+REQUIRES_TLS: Final = "requires TLS"  # verbatim
+"""The reason why an unencrypted request to a node with TLS fails. Facts store it, so it never changes."""
 
 WRITE_ID_HEADER: Final = "X-Masterless-Write-Id"
 """The header with the identifier that all attempts of a write share."""
@@ -55,7 +57,12 @@ class TransportError(Exception):
         reason = (cause.strerror if isinstance(cause, OSError) else "") or str(cause) or kind
         self.reason = " ".join(reason.split())
         """The description of `cause`, on one line."""
-        super().__init__(f"no response from {address} ({self.reason})")
+        message = f"no response from {address} ({self.reason})"
+        if kind == "tls":
+            error = cause.__cause__ or cause  # aiohttp wraps the error of the ssl module.
+            detail = getattr(error, "verify_message", "") or self.reason
+            message = f"the TLS handshake with {address} failed ({detail.rstrip('.')})"
+        super().__init__(message)
         self.address = address
         self.kind: TransportErrorKind = kind
         self.cause = cause

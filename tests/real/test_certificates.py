@@ -18,6 +18,7 @@ from cryptography.x509.oid import NameOID
 
 from cluster.api.http_client import TLS, HttpApiClient
 from cluster.client.hostnames import private_hostnames
+from cluster.client.protocol import REQUIRES_TLS
 from cluster.runtime.clock import now
 from cluster.runtime.tasks import cancel_and_wait
 from cluster.values.certificates import ObservedCertificate
@@ -26,8 +27,11 @@ from tests.compat.release_nodes import Nodes, nodes_in, source
 from tests.compat.support import ROOT, masterless, wait_until
 from tui.cli.http_requests import query_failure_history
 from tui.fold.fold import fold
+from tui.scene import Scene
+from tui.screens.registry import paint_screen
 from tui.sources.live import LiveSource
 from tui.status.details.advice import operator_advice
+from tui.status.details.next_steps import required_action_texts
 from tui.status.health.findings import assess_health
 from tui.status.text.commands import address_of
 from tui.view.certificates import tls_failure_text
@@ -279,6 +283,64 @@ async def test_open_dashboard_notices_each_new_certificate(
             await expect("HEALTHY", {})
         finally:
             await cancel_and_wait(task)
+
+
+def test_key_list_names_a_failed_handshake(cluster: TlsCluster) -> None:
+    cluster.install("n2", cluster.ca.issue(days=(-90, -1)))
+
+    async def list_unread() -> dict[str, str]:
+        async with AsyncClient(cluster.url("n1"), tls=cluster.context()) as client:
+            return (await client.keys(partial=True)).unread
+
+    with Client(cluster.url("n1"), tls=cluster.context()) as client:
+        unread = client.keys(partial=True).unread
+    assert asyncio.run(list_unread()) == unread
+    assert unread["n2"].endswith("(certificate has expired)")
+
+
+@pytest.mark.wording
+def test_advice_covers_the_causes_that_a_handshake_cannot_tell_apart(cluster: TlsCluster) -> None:
+    cluster.install("n2", cluster.expired_ca.issue())
+    assert "SSL_CERT_FILE" in cluster.run("status", cluster.url("n2"), "--json", status=3)
+    cluster.install("n2", cluster.ca.issue(x509.DNSName("n3.example")))
+    assert "another host might be responding" in cluster.run("status", cluster.url("n1"))
+
+
+@pytest.mark.wording
+def test_recovery_panel_does_not_deny_an_expired_certificate(cluster: TlsCluster) -> None:
+    def recovery_text() -> str:
+        view, _ = cluster.health()
+        return "\n".join(paint_screen("home", Scene(view, view.at), 120, 36).lines())
+
+    assert "Nothing has failed" in recovery_text()
+    cluster.install("n2", cluster.ca.issue(days=(-90, -1)))
+    assert "Nothing has failed" not in recovery_text()
+
+
+async def test_member_that_requires_tls_is_not_reported_as_hung(tmp_path: Path) -> None:
+    view, probe_failed = ClusterView(), asyncio.Event()
+
+    def on_fact(fact) -> None:
+        nonlocal view
+        view = fold(view, [fact])
+        if "n2" in view.nodes and view.nodes["n2"].window_fails:
+            probe_failed.set()
+
+    with nodes_in(tmp_path) as nodes:
+        cluster = TlsCluster(nodes, tmp_path)
+        nodes.start("n1", ROOT, "--profile", "lan", "--no-leave")
+        cluster.start("n2", cluster.ca.issue())
+        address = nodes.places["n1"]["window"]
+        task = asyncio.create_task(LiveSource([address], probe_http=True).run(on_fact))
+        try:
+            await asyncio.wait_for(probe_failed.wait(), 60)
+        finally:
+            await cancel_and_wait(task)
+        status = await asyncio.to_thread(inspect, address)
+    for each in (view, status.view):
+        assert each.nodes["n2"].window_fails == REQUIRES_TLS
+        assert "--tls-cert" in required_action_texts(each, each.at)[0]
+    assert "window.tls" in [line.kind for line in view.events]
 
 
 def test_upgrade_and_rollback_of_nodes_with_certificates_for_hostnames(tmp_path: Path) -> None:

@@ -14,9 +14,11 @@ from time import sleep
 from typing import Any, Final, NamedTuple, TypeVar
 
 from cluster.analysis.node_clocks import clock_skew_or_zero_us, to_local_time
-from cluster.api.http_client import HANGS, OVERLOADED, REFUSES
+from cluster.api.http_client import HANGS, OVERLOADED, REFUSES, is_tls_enabled
 from cluster.client.connection_log import ConnectionLog, log_connections
 from cluster.client.hostnames import learn_hostname
+from cluster.client.protocol import REQUIRES_TLS
+from cluster.client.tls_port import is_tls_port
 from cluster.errors import ErrorText
 from cluster.facts import (
     CertificatesObserved,
@@ -194,6 +196,8 @@ def _health_check_error(send: RequestSender, address: str) -> ErrorText:
     except OverloadError:
         return OVERLOADED
     except NoAnswerError as error:
+        if error.how == HANGS and error.kind != "hangs" and not is_tls_enabled():
+            return REQUIRES_TLS if is_tls_port(address) else HANGS
         return error.how
     return ""
 

@@ -188,8 +188,9 @@ def _certificate_error(address: str, cause: SSLCertVerificationError) -> NoAnswe
     subject = f"the TLS certificate of {address}"
     if cause.verify_code == CERTIFICATE_HAS_EXPIRED:
         return ExpiredCertificateError(
-            f"{subject} has expired. Renew it, or its CA if that has expired, and replace the "
-            "node's files of --tls-cert and --tls-key; no restart is needed."
+            f"{subject} has expired. Renew it, and replace the node's files of --tls-cert and "
+            "--tls-key; no restart is needed. If its CA has expired, renew the CA first, and "
+            "update this computer's SSL_CERT_FILE."
         )
     if cause.verify_code == CERTIFICATE_IS_NOT_YET_VALID:
         problem = "is not valid yet. Check this computer's clock, and the certificate's start date"

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
+from cluster.client.protocol import REQUIRES_TLS
 from cluster.facts import (
     Fact,
     FaultHealed,
@@ -53,6 +54,8 @@ def classify_event(fact: Fact, reporter: NodeView | None) -> EventKindAndNode:
             kind = _membership_event_kind(payload, reporter)
             decided = fact.basis == "reported" and not informant(fact.node, payload.reporter)
             return EventKindAndNode(kind, payload.claim.name, decided=decided)
+        case WindowTried() if payload.why == REQUIRES_TLS:
+            return EventKindAndNode("window.tls", payload.subject)
         case SuspicionRaised() | SuspicionConfirmed() | WindowTried():
             return EventKindAndNode(_KINDS_WITH_SUBJECT[type(payload)], payload.subject)
         case ProbeMissed():

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from cluster.client.protocol import REQUIRES_TLS
 from cluster.facts import (
     DrainEnded,
     DrainProgressed,
@@ -213,6 +214,8 @@ def describe_lost_connection(payload: WindowClosed, *_: object) -> Phrase | None
 
 
 def describe_connection_check(payload: WindowTried, _: Fact, before: ViewDraft) -> Phrase | None:
+    if payload.why == REQUIRES_TLS:
+        return Phrase(f"The HTTP API of {payload.subject} requires TLS", "warn")
     if payload.why:
         return Phrase(
             f"{payload.subject} isn't serving clients: its HTTP API {payload.why}", "warn"

@@ -46,7 +46,7 @@ def tls_failure_text(certificate: ObservedCertificate) -> str:
         case "not-yet-valid":
             return "the TLS certificate is not valid yet"
         case "wrong-name" if certificate.hostname:
-            return "the TLS certificate lists neither the advertised hostname nor the IP address"
+            return "the advertised address presents a TLS certificate for another name"
         case "wrong-name":
             return "the TLS certificate doesn't list the IP address, and no hostname is known"
         case "untrusted":

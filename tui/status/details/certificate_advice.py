@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from typing import Final
 
 from cluster.values.certificates import ObservedCertificate
 from cluster.values.members import NodeId
@@ -15,6 +16,11 @@ from tui.status.state.certificates import (
 )
 from tui.view.certificates import format_expiry
 from tui.view.format import capitalized, joined
+
+_CHECK_ADDRESS: Final = (
+    "If the IP address of {} has changed, correct DNS or --advertise, because another host might "
+    "be responding. Otherwise,"
+)
 
 
 def certificate_advice(assessment: Assessment) -> Iterator[AdviceStep]:
@@ -49,13 +55,14 @@ def _repair_template(certificate: ObservedCertificate) -> str:
     match certificate.failure:
         case "wrong-name" if certificate.hostname:
             return (
-                "Replace the certificate on {} with one for the advertised hostname, or set "
-                "--advertise-http there to a name that the certificate lists."
+                f"{_CHECK_ADDRESS} replace the certificate with one for the advertised hostname, "
+                "or set --advertise-http to a name that the certificate lists."
             )
         case "wrong-name":
             return (
-                "Add the IP address to the certificate on {}, or set --advertise-http there to a name "
-                "that the certificate lists. Earlier releases drop that name, so finish any upgrade."
+                f"{_CHECK_ADDRESS} add the IP address to the certificate, or set --advertise-http to "
+                "a name that the certificate lists. Earlier releases drop that name, so finish any "
+                "upgrade."
             )
         case "untrusted":
             return (

@@ -72,6 +72,8 @@ def required_action_texts(view: ClusterView, now: int) -> list[str]:
     if engine_info(view) is None:
         assessment = assess_health(view, now)
         if (alarm := assessment.find_alarm("http-fails")) and (failing := alarm.nodes):
+            if alarm.next_step:
+                return _next_step_text_variants([alarm.next_step, alarm.short_step])
             endpoints = "its HTTP API" if len(failing) == 1 else "their HTTP APIs"
             restart = f"restart {joined(failing)}"
             return _next_step_text_variants(

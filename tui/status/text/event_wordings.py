@@ -186,6 +186,7 @@ WORDINGS: Final[dict[str, EventWording]] = {
         briefs=("{subject} serves no clients", "{subject} isn't serving"),
         good_news=("{subject} serves clients", "{subject} is serving"),
     ),
+    "window.tls": EventWording(briefs=("{subject} requires TLS",)),
     "load.count": EventWording(bad_news=("Some writes are unreadable", "Writes are unreadable")),
 }
 

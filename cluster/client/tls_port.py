@@ -1,0 +1,21 @@
+"""Detects whether an unencrypted request failed because the address requires TLS.
+
+A server with TLS closes the connection of such a request without a response, as a failing one does.
+"""
+
+from __future__ import annotations
+
+from cluster.client.gossip_port import PROBE_TIMEOUT_S
+from cluster.client.routing import open_blocking_socket
+from cluster.client.tls import certificate_reading_context
+
+
+def is_tls_port(address: str) -> bool:
+    """Return whether the address completes a TLS handshake. The check sends no request."""
+    host, _, port = address.rpartition(":")
+    try:
+        with open_blocking_socket(host.strip("[]"), int(port), PROBE_TIMEOUT_S) as sock:
+            certificate_reading_context().wrap_socket(sock).close()
+    except (OSError, ValueError):
+        return False
+    return True
