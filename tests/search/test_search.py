@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import ast
 import re
 from pathlib import Path
 
@@ -11,22 +10,12 @@ import pytest
 from tests.search.__main__ import main
 from tests.search.nemesis import Plan
 from tests.search.planted import Bug, load_bugs, planted
+from tests.search.rule_names import rules_in
 from tests.search.runner import ARCHITECTURES, Search
 
 BUGS = {bug.name: bug for bug in load_bugs()}
 SEEDS_MAX = 3_000
 """Number of seeds within which the search must find a planted bug."""
-
-
-def rules_in(path: Path) -> set[str]:
-    """Return the names of the rules that a file checks."""
-    names = set()
-    for call in ast.walk(ast.parse(path.read_text(encoding="utf-8"))):
-        function = ast.unparse(call.func) if isinstance(call, ast.Call) else ""
-        if function.endswith(("require", "InvariantBrokenError")):
-            argument = call.args[1 if function.endswith("require") else 0]
-            names.update(n.value for n in ast.walk(argument) if isinstance(n, ast.Constant))
-    return names
 
 
 def test_every_rule_has_a_planted_bug() -> None:
@@ -73,3 +62,24 @@ def test_failure_prints_a_command_that_replays_it(capsys: pytest.CaptureFixture[
         assert main(words.split()) == 1
     assert "read-not-confirmed" in capsys.readouterr().out
     assert len(Plan.parse(words.split()[-1]).only or ()) <= 1  # This bug needs no fault.
+
+
+@pytest.mark.parametrize(
+    "words", ["--cpu nan", "--cpu -1", "--seeds 0", "--ignore nosuch", "--replay junk"]
+)
+def test_invalid_argument_is_a_usage_error(words: str) -> None:
+    with pytest.raises(SystemExit) as failure:
+        main(["majority", "--first", "1", *words.split()])
+    assert failure.value.code == 2
+
+
+def test_interrupted_search_reports_its_seeds(
+    capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def run(_search: Search, plan: Plan) -> None:
+        if plan.seed == 8:
+            raise KeyboardInterrupt
+
+    monkeypatch.setattr(Search, "run", run)
+    assert main(["majority", "--first", "5"]) == 130
+    assert "seeds 5 to 7" in capsys.readouterr().out

@@ -46,7 +46,7 @@ class Trace:
 def _describe_effect(effect: object) -> str:
     match effect:
         case Send() if effect.channel != "datagram":
-            return f"{_describe(effect.packet.body)} to {effect.to}"
+            return f"{_describe(effect.packet.body)} to {effect.to or effect.address}"
         case Persist():
             return "; ".join(map(_describe, effect.writes))
         case Reply():
