@@ -45,8 +45,15 @@ class DiskChecks:
 
     def has_stored(self, name: str, key: bytes, versions: Versions) -> bool:
         """Return whether a node has ever had these versions, or later ones, on disk."""
-        known = join_contexts(self._stored[name, key], self.deleted[key])
-        return all(known.get(s.actor, 0) >= s.counter for s in versions.siblings)
+        deleted = self.deleted[key]
+        known = join_contexts(self._stored[name, key], deleted)
+        # A node also discards the other attempts of a write that it has agreed to reap.
+        reaped = {r.write for r in versions.receipts if deleted.get(r.actor, 0) >= r.counter}
+        repeats = {(r.actor, r.counter) for r in versions.receipts if r.write in reaped}
+        return all(
+            known.get(s.actor, 0) >= s.counter or (s.actor, s.counter) in repeats
+            for s in versions.siblings
+        )
 
     def counted_copies(self, key: bytes) -> dict[str, Versions]:
         """Return the durable record on each disk that the cluster can still use."""
