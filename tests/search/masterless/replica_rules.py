@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from cluster.analysis.history import decode_value
 from cluster.effects import DropHint, Persist, PutHint, PutRecord, Reply
+from cluster.facts import RingChanged
 from cluster.inputs import Booted, PersistRefused, RequestReceived
 from cluster.messages import (
     GetRequest,
@@ -35,6 +36,8 @@ class _Read:
 
     key: bytes
     ring: Ring
+    ring_changes: int
+    """The number of times that the coordinator's ring had changed when the read began."""
     own: Versions
     """The coordinator's record when the read began."""
     is_own_complete: bool
@@ -54,6 +57,10 @@ class ReplicaRules:
         """The record that each hint stands for, with the hint's time, by disk, target and key."""
         self._reads_by_request: dict[int, _Read] = {}
         self._reads_by_number: dict[tuple[str, int], _Read] = {}
+        self._ring_changes: Counter[str] = Counter()
+        world.on_effect[RingChanged].append(
+            lambda step, _fact: self._ring_changes.update([step.name])
+        )
         world.on_input[ReplicaWrite].append(self._on_replica_write)
         world.on_input[LeafPush].append(self._on_leaf_push)
         world.on_input[ReplicaValue].append(self._on_value)
@@ -166,6 +173,7 @@ class ReplicaRules:
         read = _Read(
             query.key,
             step.host.node.placement.ring,
+            self._ring_changes[step.name],
             EMPTY if disk.is_corrupt(partition, query.key) else disk.latest(partition, query.key),
             self._history.transfers.is_complete(step.name, partition),
         )
@@ -199,7 +207,7 @@ class ReplicaRules:
                 f"{step.name} returns {key} without the versions that {name} has sent",
             )
         self._check_causality(step, read.key, response.versions)
-        is_ring_stable = step.host.node.placement.ring is read.ring
+        is_ring_stable = self._ring_changes[step.name] == read.ring_changes
         if is_ring_stable and not self._history.has_wrong_options(step):
             self._check_read_quorum(step, read, response)
 
