@@ -7,6 +7,9 @@ one cut link is no split. A link doesn't work in two cases:
 - A node at one of its ends accuses the other node. Accusations divide a group only if two of its
   nodes accuse each other, because a node that hasn't learned of a peer's return is only out of date.
 
+A node that has just resumed from a pause is on no side yet. Its peers still accuse it, and it reads
+old gossip that can accuse them.
+
 Packet loss or a delay on every link causes accusations too. A new split then needs more evidence: the
 links between its sides stay silent, and at least half of the nodes are on a side that doesn't accuse
 them. Otherwise, the network is unreliable rather than split.
@@ -126,7 +129,7 @@ _Accusations = dict[tuple[NodeId, NodeId], PeerStatus]
 
 def _accusations(cluster: ObservedCluster) -> _Accusations:
     """Return the accusations between live nodes, or nothing if no two nodes accuse each other."""
-    live = cluster.live_nodes
+    live = {name for name in cluster.live_nodes if not _has_just_resumed(cluster, name)}
     accused = {name: cluster.nodes[name].accused_members() & live for name in live}
     if not any(name in accused[peer] for name, peers in accused.items() for peer in peers):
         return {}
@@ -138,6 +141,17 @@ def _accusations(cluster: ObservedCluster) -> _Accusations:
             if is_current or _has_accused_since_its_start(cluster, peer, name, opinion.state):
                 found[name, peer] = opinion
     return found
+
+
+def _has_just_resumed(cluster: ObservedCluster, name: NodeId) -> bool:
+    """Return whether a process has only just ended a silence, during which a peer accused it."""
+    silent_from, resumed_at = cluster.nodes[name].silence
+    if not resumed_at or cluster.at >= resumed_at + STALE_GOSSIP_US:
+        return False
+    return any(
+        each.reports_failure and silent_from <= (each.suspected_at or each.since) <= resumed_at
+        for each in cluster.status_by_observer(name).values()
+    )
 
 
 def _concerns_current_process(cluster: ObservedCluster, observer: NodeId, peer: NodeId) -> bool:
@@ -191,15 +205,15 @@ def _current_accusations(
 def _divide_by_accusations(
     cluster: ObservedCluster, group: _Group, evidence: _Accusations
 ) -> list[_Group]:
-    """Divide nodes that the injected cuts leave connected. A node that knows no member yet would
-    connect all parts, so it belongs to none.
+    """Divide nodes that the injected cuts leave connected. A node that knows no member yet, or has
+    just resumed, would connect all parts, so it belongs to none.
     """
     inside = [link for link in evidence if group.issuperset(link)]
     if not any((peer, name) in evidence for name, peer in inside):
         return [group]
     severed = _severed_peers(cluster.cuts, cluster.live_nodes)
     informed = sorted(name for name in group if cluster.nodes[name].opinions)
-    unreachable = {name: set(severed[name]) for name in informed}
+    unreachable = {n: set(severed[n]) for n in informed if not _has_just_resumed(cluster, n)}
     for name, peer in inside:
         unreachable[name].add(peer)
     parts = connected_components(unreachable)
