@@ -37,6 +37,8 @@ class MasterSpan(Struct, frozen=True):
     began: int
     ended: int = 0
     """End time in microseconds, or 0 if the node is still master."""
+    is_inferred: bool = False
+    """Whether the node's own events are missing, so that `began` is when a peer first followed it."""
 
 
 MasterSpans = tuple[MasterSpan, ...]

@@ -71,24 +71,38 @@ def history_start(facts: Iterable[Fact]) -> int:
 
 
 def with_former_masters(view: ClusterView, facts: Iterable[Fact]) -> ClusterView:
-    """Add the terms of the masters whose own history was lost when they failed. Such a term lasts
-    from the first report of a follower until the master's failure.
+    """Add the terms whose start the master no longer remembers, or that it took with it when it
+    stopped. Such a term begins with the first report of a follower.
     """
     followed_since: dict[tuple[NodeId, int], int] = {}
+    facts_by_node: dict[NodeId, list[Fact]] = {}
     for fact in facts:
+        facts_by_node.setdefault(fact.node, []).append(fact)
         choice = fact.payload
         if isinstance(choice, MasterChosen) and choice.master and choice.term:
             followed_since.setdefault((choice.master, choice.term), fact.at)
     spans = list(view.court.terms)
-    reported = {(span.node, span.term) for span in spans}
     for (master, term), began in followed_since.items():
-        failures = [i.began for i in view.incidents if master in i.subjects and i.began > began]
-        replaced_at = min((at for at in followed_since.values() if at > began), default=view.at)
-        ended = max((at for at in failures if at <= replaced_at), default=0)
-        if ended and (master, term) not in reported:
-            spans.append(MasterSpan(master, term, began, ended))
+        if 0 < history_start(facts_by_node.get(master, ())) <= began:
+            continue
+        reported = next((span for span in spans if (span.node, span.term) == (master, term)), None)
+        if reported is not None:
+            spans.remove(reported)
+            ended = reported.ended
+        else:
+            ended = _end_of_lost_term(view, master, began, followed_since.values())
+        spans.append(MasterSpan(master, term, began, ended, is_inferred=True))
     spans.sort(key=lambda span: span.began)
     return replace(view, court=replace(view.court, terms=tuple(spans)))
+
+
+def _end_of_lost_term(view: ClusterView, master: NodeId, began: int, starts: Iterable[int]) -> int:
+    """Return the time of the master's failure. A master that has left or can't be read has no
+    incident, so its term ends with the next one of `starts`, or with the history.
+    """
+    replaced_at = min((at for at in starts if at > began), default=view.at)
+    failures = (i.began for i in view.incidents if master in i.subjects)
+    return max((at for at in failures if began < at <= replaced_at), default=replaced_at)
 
 
 def prepend_history(history: Iterable[Fact], streamed: Sequence[Fact]) -> list[Fact]:

@@ -18,11 +18,13 @@ from tui.cli.text.incident_report import incident_report
 from tui.cli.text.incidents import (
     IncidentsDocument,
     build_incidents_document,
+    document_for_text,
     history_of_running_nodes,
     incidents_text,
 )
 from tui.scene import Scene
 from tui.screens.registry import paint_screen
+from tui.status.state.incident_accounts import NOT_MEASURED, incident_accounts
 
 SPLIT = [("split", "n1", "n2"), 5, ("heal",), 4]
 
@@ -83,6 +85,93 @@ def test_recovery_without_a_witness_is_a_lower_bound() -> None:
     assert partial.ended <= whole.ended
     assert "at least" not in whole.summary
     assert "recovered after at least" in partial.summary
+
+
+def master_of(observer: LateObserver) -> str:
+    """Return the acting master, or n1 if the architecture elects none."""
+    terms = observer.status().court.terms
+    return terms[-1].node if terms else "n1"
+
+
+def lose_history(observer: LateObserver, name: str, how: str) -> None:
+    if how == "leave":
+        observer.world.leave(name)
+    else:
+        observer.play([("kill", name)])
+    if how == "restart":
+        observer.play([("start", name)])
+    observer.play([3])
+
+
+@pytest.mark.parametrize("architecture", ["majority", "failover", "masterless"])
+@pytest.mark.parametrize("how", ["leave", "kill", "restart"])
+def test_finished_incident_does_not_stretch_when_the_successor_stops(architecture, how) -> None:
+    observer = LateObserver(Schedule([], nodes=3, architecture=architecture))
+    observer.play(restart(master_of(observer)))
+    (whole,) = listed(observer).incidents
+    is_elected = architecture != "masterless"
+    successor = master_of(observer) if is_elected else "n2"
+    lose_history(observer, successor, how)
+    partial = listed(observer).incidents[0]
+    account = incident_accounts(observer.dashboard(), observer.now)[0]
+    for each, stages in ((partial, partial.account.stages), (account, account.stages)):
+        assert each.lacks_witnesses
+        assert 0 < each.ended <= whole.ended
+        elections = [(s.witness, s.began, s.waiting_on) for s in stages if s.name == "promoted"]
+        assert elections == is_elected * [(successor, 0, NOT_MEASURED)]
+
+
+@pytest.mark.wording
+def test_stages_without_a_bound_have_no_time() -> None:
+    observer = LateObserver(Schedule([], nodes=3, architecture="majority"))
+    observer.play(restart(master_of(observer)))
+    lose_history(observer, master_of(observer), "leave")
+    history = history_of_running_nodes(observer.failure_history(), observer.now)
+    table = "\n".join(incidents_text(document_for_text(listed(observer), history)))
+    for text in (table, reported(observer)):
+        assert re.search(r"Failover.*not measured", text), text
+        assert re.search(r"Converged.*unknown", text), text
+
+
+def test_election_keeps_its_time_while_the_successor_remembers_it() -> None:
+    observer = LateObserver(Schedule([], architecture="majority"))
+    failed = master_of(observer)
+    observer.play(restart(failed))
+    (whole,) = listed(observer).incidents
+    follower = min(set(observer.simulation.nodes) - {failed, master_of(observer)})
+    lose_history(observer, follower, "restart")
+    whole_end, partial_end = (
+        next(stage.ended for stage in each.account.stages if stage.name == "promoted")
+        for each in (whole, listed(observer).incidents[0])
+    )
+    assert partial_end == whole_end > 0
+
+
+def test_failed_follower_of_an_unread_master_awaits_no_election() -> None:
+    observer = LateObserver(Schedule([], architecture="majority"))
+    master = master_of(observer)
+    observer.play([("kill", min(set(observer.simulation.nodes) - {master})), 2])
+    history = observer.failure_history()
+    history = history._replace(facts=[each for each in history.facts if each.node != master])
+    (incident,) = build_incidents_document(history, observer.now).incidents
+    assert [s.state for s in incident.account.stages if s.name == "promoted"] == ["skipped"]
+
+
+@pytest.mark.parametrize("down_s", [1, 2])
+def test_old_gossip_that_a_resumed_node_reads_is_no_split(down_s: int) -> None:
+    restarts = [("kill", "n1"), down_s, ("kill", "n2"), ("start", "n1"), 2, ("start", "n2"), 3]
+    steps = [("pause", "n3"), *restarts, ("resume", "n3"), 2]
+    observer = LateObserver(Schedule(steps, nodes=3, seed=3))
+    for found in (listed(observer).incidents, observer.dashboard().incidents):
+        assert [each.sides for each in found if each.subject == "n3"] == [()]
+
+
+@pytest.mark.wording
+@pytest.mark.parametrize("architecture", ["majority", "masterless"])
+def test_alarm_does_not_call_a_dead_member_removed(architecture) -> None:
+    observer = LateObserver(Schedule([("kill", "n1"), 11], nodes=3, architecture=architecture))
+    assert min(observer.states_of("n1")) is MemberState.REMOVED
+    assert "n1 is stopped or cut off" in listed(observer).active_alarms
 
 
 @pytest.mark.wording

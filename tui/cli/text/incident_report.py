@@ -37,7 +37,7 @@ from tui.recording.stage_moments import walked_stages
 from tui.recording.unstable_periods import UnstablePeriod, effects_text
 from tui.scene import has_stage_pictures
 from tui.status.health.table import RANKS
-from tui.status.state.incident_accounts import account_of
+from tui.status.state.incident_accounts import NOT_MEASURED, account_of
 from tui.status.state.node_states import node_states
 from tui.status.state.system import engine_info, traits_of
 from tui.status.text.finding_text import uncapitalize
@@ -356,7 +356,8 @@ def _stage_rows(history: RecordedHistory, episode: _Episode) -> Iterator[Row]:
     titles = traits_of(history.view.nodes).stage_titles
     for incident in episode.failures:
         nodes = joined(incident.subjects) or "all"
-        begun = [s for s in displayed_stages(history, incident) if s.began and not s.skipped]
+        stages = displayed_stages(history, incident)
+        begun = [stage for stage in stages if stage.began and not stage.skipped]
         for stage in sorted(begun, key=lambda each: each.began):
             title = stage_title(stage.name, titles, copies_replicas=needs_its_replicas(incident))
             is_partial = has_partial_figures(incident, stage.name)
@@ -367,6 +368,9 @@ def _stage_rows(history: RecordedHistory, episode: _Episode) -> Iterator[Row]:
                 result = "running" if stage.open else "cut short"
             start, took = _stage_times(history, stage.began, stage.ended)
             yield nodes, title, start, qualify_duration(incident, stage.name, took), result
+        for stage in stages:
+            if stage.waiting_on == NOT_MEASURED:
+                yield nodes, stage_title(stage.name, titles), "", NOT_MEASURED, ""
     for recovery in history.recoveries.values():
         later = (at for name, at in history.recoveries if name == recovery.subject)
         replaced_at = min((at for at in later if at > recovery.began), default=0)

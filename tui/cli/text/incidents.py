@@ -55,7 +55,7 @@ from tui.status.health.findings import assess_health
 from tui.status.health.secrets import find_secret_mismatch
 from tui.status.health.statements import sorted_nodes
 from tui.status.state.agreement import member_agreement
-from tui.status.state.incident_accounts import IncidentAccount, account_of
+from tui.status.state.incident_accounts import NOT_MEASURED, IncidentAccount, account_of
 from tui.status.state.node_states import node_states
 from tui.status.state.system import engine_info
 from tui.status.text.incident_summary import (
@@ -566,7 +566,8 @@ def _timeline_rows(
     """Format the stages and milestones in chronological order, followed by the stages that haven't
     started.
     """
-    past = [(s.began, _stage_row(incident, s, titles)) for s in incident.stages if s.began]
+    begun = (s for s in incident.stages if s.began or s.waiting_on == NOT_MEASURED)
+    past = [(s.began or incident.began, _stage_row(incident, s, titles)) for s in begun]
     if not is_brief:
         milestones = [(m.at, _milestone_row(incident, m)) for m in incident.milestones if m.at]
         past = sorted(milestones + past, key=lambda row: row[0])
@@ -606,8 +607,9 @@ def _stage_row(
     offset = _format_time_offset(incident, stage.began)
     took = duration(stage.took_us, use_minutes=False) if stage.began else ""
     took = qualify_duration(incident, stage.name, took)
-    if stage.state == "done" and stage.name in _DETECTION and _lacks_suspicion(incident):
-        took = "not measured"
+    is_undated = stage.state == "done" and stage.name in _DETECTION and _lacks_suspicion(incident)
+    if is_undated or stage.waiting_on == NOT_MEASURED:
+        took = NOT_MEASURED
     title = stage_title(stage.name, titles, copies_replicas=needs_its_replicas(incident))
     return ["", title, offset, took, stage.witness, _stage_details(incident, stage)]
 

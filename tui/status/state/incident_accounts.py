@@ -34,6 +34,8 @@ from tui.view.model import ClusterView
 
 REPLACED: Final = "skipped"
 """The `waiting_on` of the stages that didn't happen because the ring replaced the failed node."""
+NOT_MEASURED: Final = "not measured"
+"""The `waiting_on` of a skipped stage that might have happened, but whose events are missing."""
 _RETURN_STAGES: Final[tuple[StageName, ...]] = ("back", "returned", "trees clean")
 REQUIRED_FIGURE: Final[dict[StageName, ReportedFigure]] = {
     "hints": "hints",
@@ -286,7 +288,7 @@ def _unobserved_failover_stages(
     skipped = [stage for stage in stages if stage.name in PROMOTION and stage.skipped]
     if not skipped or not detected_before_first_poll(view, incident):
         return {}
-    return {stage.name: replace(stage, waiting_on="not measured") for stage in skipped}
+    return {stage.name: replace(stage, waiting_on=NOT_MEASURED) for stage in skipped}
 
 
 def _too_few_nodes_to_rebuild(view: ClusterView, now: int, incident: Incident) -> bool:
@@ -381,13 +383,27 @@ def _failover_stage(view: ClusterView, now: int, incident: Incident | None) -> I
         lost_master = lost_master or stepped_down or previous.node in affected
     if not lost_master:
         successors = [r for r in successors if r.node in affected and r.began < healed]
-        if not successors and not incident.ended and terms and all(r.ended for r in terms):
-            return IncidentStage("promoted", wait_code="election")  # No node is the master now.
+        if not successors and not incident.ended and _has_lost_its_master(view):
+            return IncidentStage("promoted", wait_code="election")
         if not successors:
             return IncidentStage("promoted", skipped=True)
     if successors:
         first = min(successors, key=lambda term: term.began)
+        if (
+            first.is_inferred
+        ):  # A follower can learn of a term before it begins, or long afterwards.
+            return IncidentStage(
+                "promoted", witness=first.node, waiting_on=NOT_MEASURED, skipped=True
+            )
         return IncidentStage("promoted", began, first.began, first.node)
     if returned:
         return IncidentStage("promoted", began, returned, overtaken=True)
     return IncidentStage("promoted", began, wait_code="election")
+
+
+def _has_lost_its_master(view: ClusterView) -> bool:
+    """Return whether every term has ended. The term of an unread master only seems to have."""
+    terms = view.court.terms
+    if not terms or view.casebook.lives.runs_unobserved(terms[-1].node):
+        return False
+    return all(term.ended for term in terms)

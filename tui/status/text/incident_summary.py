@@ -94,6 +94,10 @@ _COUNTED_NOUNS: Final[dict[StageName, tuple[str, str]]] = {
     "rebuilt": ("replica", "rebuilt"),
     "returned": ("hint", "delivered"),
 }
+_BOUNDED_STAGES: Final[tuple[StageName, ...]] = (*_COUNTED_NOUNS, "dead", "back")
+"""The stages that seem shorter if a witness is missing."""
+_UNBOUNDED_STAGES: Final[tuple[StageName, ...]] = ("trees clean", "one view")
+"""The stages that can also seem longer, because the previous stage seems to end earlier."""
 _LINK_FAULT_LABELS: Final = {"cut": "lost a link", "delay": "slowed down", "loss": "lost packets"}
 _NETWORK_FAULT_LABELS: Final = {
     "loss": "packet loss",
@@ -230,18 +234,15 @@ def has_partial_figures(incident: HistoryGaps, stage: StageName) -> bool:
     """Return whether a stage's duration and count might omit the work of a missing witness."""
     if stage == "hints" and incident.began_earlier:
         return True
-    return incident.lacks_witnesses and stage in (*_COUNTED_NOUNS, "dead", "back", "trees clean")
+    return incident.lacks_witnesses and stage in (*_BOUNDED_STAGES, *_UNBOUNDED_STAGES)
 
 
 def qualify_duration(incident: HistoryGaps, stage: StageName, took: str) -> str:
-    """Mark the duration of a stage as a lower bound if a witness is missing, and mention a hold.
-
-    Anti-entropy has no bound, because it seems to start earlier if deliveries of hints are missing.
-    """
+    """Mark a stage's duration as a bound or as unknown if a witness is missing, and mention a hold."""
     if not took:
         return took
     if has_partial_figures(incident, stage):
-        return "unknown" if stage == "trees clean" else f"≥ {took}"
+        return "unknown" if stage in _UNBOUNDED_STAGES else f"≥ {took}"
     return f"{took} with hold" if includes_hold(incident, stage) else took
 
 
