@@ -129,7 +129,7 @@ class DiskChecks:
             else:
                 superseded = _superseded_write_op_ids(changes)
                 has_deletes = any(op.kind == "delete" for op in changes)
-                is_possible = all(
+                is_possible = self._is_only_on_unread_node(key.encode()) or all(
                     op.kind == "delete" or (has_deletes and op.number in superseded)
                     for op in earlier
                 )
@@ -139,6 +139,21 @@ class DiskChecks:
                 f"a complete list {'has' if key.encode() in listed else 'lacks'} {key}, which "
                 "contradicts the acknowledged changes",
             )
+
+    def _is_only_on_unread_node(self, key: bytes) -> bool:
+        """Return whether the limit of a complete list in docs/applications/keys.md applies: one
+        stopped member has the key, and its other disks are lost or unknown to the running nodes.
+        """
+        hosts = self._world.hosts
+        members = {
+            name
+            for host in hosts.values()
+            if host.running
+            for name, claim in host.node.members.claims.items()
+            if not claim.has_left_drained
+        }
+        holders = members.intersection(self.counted_copies(key))
+        return len(holders) == 1 and not hosts[holders.pop()].running
 
 
 def _might_remain(write: KeyOperation, acknowledged: list[KeyOperation]) -> bool:
