@@ -51,19 +51,27 @@ def extend_truncated_file(path: Path, env: lmdb.Environment) -> None:
 
 
 def verify_after_crash(path: Path) -> None:
-    """Raise `StoreError` if the data file is damaged. LMDB doesn't open the file for this check."""
+    """Raise `StoreError` if the data file is damaged."""
+    try_verify_file(path, "the previous process crashed")
+
+
+def try_verify_file(path: Path, occasion: str) -> bool:
+    """Raise `StoreError` if the data file is damaged, and return False if it is missing or empty.
+    LMDB doesn't open the file for this check. The log gives `occasion` as the reason for it.
+    """
     file = path / DATA_FILE
     try:
         size = file.stat().st_size if file.exists() else 0
         if not size:
-            return
+            return False
         logging.getLogger("masterless").warning(
-            "the previous process crashed; verifying %s (%.1f MB)", file, size / 1e6
+            "%s; verifying %s (%.1f MB)", occasion, file, size / 1e6
         )
         if _find_damage(path):
             raise _damaged_file_error(path)
     except OSError as error:
         raise classify_os_error(path, error) from None
+    return True
 
 
 def reject_empty_file(path: Path) -> None:

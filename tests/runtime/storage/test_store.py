@@ -21,6 +21,7 @@ from cluster.runtime import clock
 from cluster.runtime.storage.datadir import StoreError, can_file_grow, describe_lock_conflict
 from cluster.runtime.storage.health import FILE_DAMAGED, DiskHealth
 from cluster.runtime.storage.store import CallLater, Store, WriteBatch
+from cluster.store.ring import partition_of
 from cluster.values.members import NodeId
 from cluster.values.versions import Record, Sibling, Versions, scan_position
 from tests.runtime.failures import raises_kind
@@ -516,14 +517,15 @@ def test_path_that_is_not_a_directory_is_rejected(tmp_path: Path) -> None:
 async def test_corrupt_identity_file_is_rejected_until_it_is_renamed(tmp_path: Path) -> None:
     disk = Disk(tmp_path)
     disk.start()
-    await disk.write(1, put(b"k"))
+    partition = partition_of(b"k", 64)
+    await disk.write(1, put(b"k", partition=partition))
     disk.store.close()
     (tmp_path / "node.json").write_text("{")
     with raises_kind(StoreError, "identity-damaged"):
         Store(tmp_path, "n1", "test", 64)
     (tmp_path / "node.json").rename(tmp_path / "node.json.damaged")
     store = Store(tmp_path, "n1", "test", 64)
-    assert store.keys(3) == 1
+    assert store.keys(partition) == 1
     store.close()
 
 
