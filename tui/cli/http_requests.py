@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 import sys
 from collections.abc import Callable, Generator, Iterable
 from contextlib import contextmanager, nullcontext
@@ -10,6 +11,7 @@ from typing import TYPE_CHECKING, Any, Final, TypeVar
 from cluster.client.routing import silence_causes
 from cluster.errors import ExitStatus
 from cluster.input_limits import parse_json
+from tui.cli.argument_types import address_to_type
 from tui.cli.errors import (
     EXIT_FAILURE,
     EXIT_OK,
@@ -125,7 +127,8 @@ def to_command_error(address: str, error: ClientError) -> CommandError:
     if error.code in _QUORUM_ERRORS:
         from tui.keys import PROGRAM
 
-        advice = f"Run `{PROGRAM} status {address}` to see which nodes are unreachable or failing."
+        at = shlex.quote(address_to_type(address))
+        advice = f"Run `{PROGRAM} status {at}` to see which nodes are unreachable or failing."
         message = f"{message.rstrip('.')}. {advice}"
     return CommandError(message, EXIT_USAGE if error.status < 500 else EXIT_FAILURE, "rejected")
 

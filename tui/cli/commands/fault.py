@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import argparse
+import shlex
 from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, Any, Final
 
 from cluster.errors import ExitStatus
 from cluster.values.faults import supported_faults
-from tui.cli.argument_types import parse_fraction, parse_milliseconds
+from tui.cli.argument_types import address_to_type, parse_fraction, parse_milliseconds
 from tui.cli.errors import EXIT_OK, EXIT_USAGE, CommandError, OptionError
 from tui.cli.http_requests import cluster_view, send_command, send_request
 from tui.cli.options import add_node_address_option
@@ -196,8 +197,8 @@ def _run_fault_action(
     from cluster.lab.lab_facts import LabError
     from tui.dashboard import link_faults
 
-    at, prog = args.at, args.prog
-    view, _ = cluster_view(at)
+    at, prog = shlex.quote(address_to_type(args.at)), args.prog
+    view, _ = cluster_view(args.at)
 
     async def apply_fault() -> int:
         heal = f"to undo it, run: {prog} fault heal --everywhere --at {at}"

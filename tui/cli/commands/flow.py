@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import argparse
+import shlex
 from typing import Any, Final
 
 from cluster.errors import ExitStatus
 from cluster.input_limits import parse_json
+from tui.cli.argument_types import address_to_type
 from tui.cli.default_address import add_optional_address
 from tui.cli.errors import EXIT_FAILURE, EXIT_OK, CommandError, NotANodeError, OptionError
 from tui.cli.http_requests import FailoverAddresses, make_request_sender, send_command, send_request
@@ -145,7 +147,7 @@ def _start_or_stop_pipeline(args: argparse.Namespace) -> ExitStatus:
     if not args.on or len(args.on) < 2:
         raise OptionError("starting a pipeline requires at least two nodes, for example --on n1 n2")
     send_command(args.address, "POST", "/flows", build_pipeline_request(args))
-    watch = f"{args.prog} flow {args.address} --watch"
+    watch = f"{args.prog} flow {shlex.quote(address_to_type(args.address))} --watch"
     return _print_outcome(args, f"Started pipeline {args.name}. To monitor it, run: {watch}")
 
 

@@ -279,7 +279,7 @@ def _print_result(args: argparse.Namespace, result: KeyResult) -> ExitStatus:
         if sys.stderr.isatty():
             notes = kv_terminal_lines(response, _follow_up_commands(args, response))
         else:
-            notes = kv_stderr_lines(response, args.prog, args.key, args.at)
+            notes = kv_stderr_lines(response, args.prog, args.key, address_to_type(args.at))
         _print_value_and_notes(kv_stdout_bytes(response, for_terminal=sys.stdout.isatty()), notes)
     if isinstance(result, WriteResult) and result.missed_read_quorum:
         advice = "repeat the delete if it exists"

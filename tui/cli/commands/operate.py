@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 from cluster.errors import ExitStatus
 from tui.cli.argument_types import (
     address,
+    address_to_type,
     parse_non_negative_int,
 )
 from tui.cli.errors import (
@@ -136,12 +137,13 @@ def plan_command(args: argparse.Namespace) -> ExitStatus:
 def drain_command(args: argparse.Namespace) -> ExitStatus:
     warnings = [] if args.undo else _drain_warnings(args.address)
     send_command(args.address, "POST", "/command", {"command": "undrain" if args.undo else "drain"})
+    at = shlex.quote(address_to_type(args.address))
     for text in warnings:
-        warn(f"warning: {text} To cancel the drain, run: {args.prog} drain {args.address} --undo")
+        warn(f"warning: {text} To cancel the drain, run: {args.prog} drain {at} --undo")
     say(
         "Drain cancelled. The node will own partitions again."
         if args.undo
-        else f"Drain started. To follow its progress, run: {args.prog} transfers {args.address}"
+        else f"Drain started. To follow its progress, run: {args.prog} transfers {at}"
     )
     return EXIT_OK
 
@@ -216,7 +218,8 @@ def _accept_loss(args: argparse.Namespace) -> ExitStatus:
 
 def _confirm_forget(args: argparse.Namespace, arguments: str, preview: list[str]) -> bool:
     """Print the preview of a `forget` command, and return whether the user agrees to it."""
-    command_line = f"{args.prog} forget {arguments} --at {args.at} --yes"
+    at = shlex.quote(address_to_type(args.at))
+    command_line = f"{args.prog} forget {arguments} --at {at} --yes"
     try:
         if not args.json:
             print_result(preview, streaming=not args.yes)

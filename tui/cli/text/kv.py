@@ -99,7 +99,7 @@ def kv_stderr_lines(
         notes.append(
             "The key has concurrent values (siblings). To replace them all with VALUE, run:"
         )
-        options = f"--at {address} --context {response.context}"
+        options = f"--at {quote(address)} --context {response.context}"
         notes.append(command_line("put", f"{quote(key)} VALUE", options))
     if response.proof:
         notes.append(f"quorum: {response.proof}")
@@ -113,7 +113,7 @@ def kv_stderr_lines(
             else _NOT_DELETED
         )
         notes.append(f"{outcome}. To see the current values, run:")
-        notes.append(command_line("get", quote(key), f"--at {address}"))
+        notes.append(command_line("get", quote(key), f"--at {quote(address)}"))
     return notes
 
 
