@@ -17,6 +17,7 @@ from cluster.client.heartbeat import LAST_CHANCE_S, StreamIdleTimer
 from cluster.client.protocol import HttpReply, Request, TransportError, TransportErrorKind
 from cluster.client.routing import current_route
 from cluster.client.tls import client_context
+from cluster.client.tls_errors import describe_tls_error
 from cluster.client.transport import ANSWER_BYTES_MAX, ResponseTooLongError, client_closed_error
 
 FAILURES: Final = (aiohttp.ClientError, TimeoutError, OSError)
@@ -210,11 +211,11 @@ async def _to_transport_error(address: str, error: Exception) -> TransportError:
     sent = not isinstance(error, aiohttp.ClientConnectorError | aiohttp.ConnectionTimeoutError)
     kind: TransportErrorKind = "closed"
     if isinstance(error, aiohttp.ClientSSLError):
-        kind = "tls"
-        if is_plaintext_response(error.__cause__) and await asyncio.to_thread(
-            is_gossip_port, address
-        ):
-            kind = "gossip-port"
+        cause = error.__cause__ or error  # aiohttp wraps the error of the ssl module.
+        if not (is_plaintext_response(cause) and await asyncio.to_thread(is_gossip_port, address)):
+            problem = describe_tls_error(cause)
+            return TransportError(address, "tls", error, sent=sent, tls_problem=problem)
+        kind = "gossip-port"
     elif isinstance(error, aiohttp.ClientConnectorError):
         kind = "refused" if isinstance(error.os_error, ConnectionRefusedError) else "unreachable"
     elif isinstance(error, TimeoutError):

@@ -2,7 +2,11 @@
 
 from __future__ import annotations
 
-from typing import Any, Final, Literal, NamedTuple
+import re
+from typing import TYPE_CHECKING, Any, Final, Literal, NamedTuple
+
+if TYPE_CHECKING:
+    from cluster.values.certificates import TlsFailure
 
 GOSSIP_PORT: Final = "gossip port"
 """The error code for a request that was sent to a node's gossip address instead of its HTTP address."""
@@ -48,20 +52,50 @@ TransportErrorKind = Literal[
 ]
 
 
+def describe_tls_failure(failure: TlsFailure, detail: str) -> str:
+    """Return a clause about a failed handshake. `detail` is OpenSSL's description."""
+    match failure:
+        case "expired":
+            return "the TLS certificate has expired"
+        case "not-yet-valid":
+            return "the TLS certificate is not valid yet"
+        case "wrong-name":
+            return "the TLS certificate is not valid for this address"
+        case "untrusted":
+            return f"the TLS certificate is not trusted ({detail})"
+        case "no-tls":
+            return "the HTTP address responds without TLS"
+        case "unfinished":
+            return "the connection was accepted, but the TLS handshake did not finish"
+        case "other":
+            return f"the TLS handshake failed ({detail})"
+        case "":
+            return ""
+
+
+_SSL_SOURCE_LOCATION: Final = r" \(_ssl\.c:\d+\)|_ssl\.c:\d+: "
+
+
 class TransportError(Exception):
-    """An error that is raised when a request to one node receives no response."""
+    """An error that is raised when a request to one node receives no response. After a failed TLS
+    handshake, `tls_problem` describes the cause.
+    """
 
     def __init__(
-        self, address: str, kind: TransportErrorKind, cause: BaseException, *, sent: bool
+        self,
+        address: str,
+        kind: TransportErrorKind,
+        cause: BaseException,
+        *,
+        sent: bool,
+        tls_problem: str = "",
     ) -> None:
         reason = (cause.strerror if isinstance(cause, OSError) else "") or str(cause) or kind
-        self.reason = " ".join(reason.split())
+        self.reason = tls_problem or re.sub(_SSL_SOURCE_LOCATION, "", " ".join(reason.split()))
         """The description of `cause`, on one line."""
         message = f"no response from {address} ({self.reason})"
-        if kind == "tls":
-            error = cause.__cause__ or cause  # aiohttp wraps the error of the ssl module.
-            detail = getattr(error, "verify_message", "") or self.reason
-            message = f"the TLS handshake with {address} failed ({detail.rstrip('.')})"
+        if tls_problem:
+            message = f"cannot connect to {address}: {tls_problem}"
         super().__init__(message)
         self.address = address
         self.kind: TransportErrorKind = kind

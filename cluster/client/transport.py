@@ -26,6 +26,7 @@ from cluster.client.hostnames import is_name_mismatch, names_to_verify, prefer_n
 from cluster.client.protocol import HttpReply, Request, TransportError, TransportErrorKind
 from cluster.client.routing import open_blocking_socket
 from cluster.client.tls import client_context, record_expiry
+from cluster.client.tls_errors import describe_tls_error
 
 SLOWEST_BYTES_PER_S: Final = 10_000
 """Minimum transfer rate in bytes per second. A slower response times out."""
@@ -347,7 +348,8 @@ def _to_transport_error(address: str, error: Exception, *, sent: bool) -> Transp
     elif isinstance(error, TimeoutError):
         kind = "timeout"
     elif isinstance(error, ssl.SSLError) and not sent:
-        kind = "tls"
+        problem = describe_tls_error(error)
+        return TransportError(address, "tls", error, sent=False, tls_problem=problem)
     elif isinstance(error, ResponseTooLongError | HTTPException):
         kind = "closed" if isinstance(error, ConnectionError) else "protocol"
     return TransportError(address, kind, error, sent=sent)

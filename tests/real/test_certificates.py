@@ -295,7 +295,9 @@ def test_key_list_names_a_failed_handshake(cluster: TlsCluster) -> None:
     with Client(cluster.url("n1"), tls=cluster.context()) as client:
         unread = client.keys(partial=True).unread
     assert asyncio.run(list_unread()) == unread
-    assert unread["n2"].endswith("(certificate has expired)")
+    view, _ = cluster.health()
+    (cause,) = (tls_failure_text(each) for each in view.observed.certificates if each.failure)
+    assert unread["n2"].endswith(cause)
 
 
 @pytest.mark.wording

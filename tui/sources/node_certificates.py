@@ -7,16 +7,13 @@ certificate, so `CertificateWatcher` opens new connections, which carry no token
 from __future__ import annotations
 
 import asyncio
-import ssl
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from contextlib import suppress
 from typing import Final, NamedTuple
 
 from cluster.client.connection_log import ConnectionLog, log_connections
-from cluster.client.gossip_port import is_plaintext_response
-from cluster.client.hostnames import is_name_mismatch
 from cluster.client.routing import current_route
-from cluster.client.tls import CERTIFICATE_HAS_EXPIRED, CERTIFICATE_IS_NOT_YET_VALID
+from cluster.client.tls_errors import classify_tls_error, tls_error_detail
 from cluster.facts import CertificatesObserved
 from cluster.values.certificates import ObservedCertificate, TlsFailure
 from cluster.values.members import Address, Claim, NodeId
@@ -36,9 +33,7 @@ def observed_certificate(member: Claim, log: ConnectionLog) -> ObservedCertifica
         return None  # A forwarded port accepts connections even if its target doesn't.
     hostname = member.http_hostname if log.server_name == member.http_hostname else ""
     if failure not in ("", "expired"):
-        error = log.tls_error
-        detail = getattr(error, "verify_message", "") or getattr(error, "reason", "") or ""
-        return ObservedCertificate(member.name, failure, detail, hostname)
+        return ObservedCertificate(member.name, failure, tls_error_detail(log.tls_error), hostname)
     return ObservedCertificate(
         member.name,
         failure,
@@ -53,15 +48,7 @@ def _classify_handshake(log: ConnectionLog) -> TlsFailure:
     error = log.tls_error
     if error is None:
         return "" if log.was_verified else "unfinished"
-    if isinstance(error, ssl.SSLEOFError | ssl.SSLZeroReturnError | ssl.SSLSyscallError):
-        return "unfinished"
-    if not isinstance(error, ssl.SSLCertVerificationError):
-        return "no-tls" if is_plaintext_response(error) else "other"
-    if error.verify_code == CERTIFICATE_HAS_EXPIRED:
-        return "expired"
-    if error.verify_code == CERTIFICATE_IS_NOT_YET_VALID:
-        return "not-yet-valid"
-    return "wrong-name" if is_name_mismatch(error) else "untrusted"
+    return classify_tls_error(error)
 
 
 class WatchedNode(NamedTuple):

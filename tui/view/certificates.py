@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from datetime import UTC, datetime
 from typing import Final
 
+from cluster.client.protocol import describe_tls_failure
 from cluster.values.certificates import ObservedCertificate
 from cluster.values.evidence import Caveat
 from cluster.values.findings import Finding
@@ -40,22 +41,8 @@ def format_expiry(time_s: float) -> str:
 
 def tls_failure_text(certificate: ObservedCertificate) -> str:
     """Return a clause about a failed handshake. It names no node, so several nodes can share it."""
-    match certificate.failure:
-        case "expired":
-            return "the TLS certificate has expired"
-        case "not-yet-valid":
-            return "the TLS certificate is not valid yet"
-        case "wrong-name" if certificate.hostname:
-            return "the advertised address presents a TLS certificate for another name"
-        case "wrong-name":
-            return "the TLS certificate doesn't list the IP address, and no hostname is known"
-        case "untrusted":
-            return f"the TLS certificate is not trusted ({certificate.detail})"
-        case "no-tls":
-            return "the HTTP address responds without TLS"
-        case "unfinished":
-            return "the connection was accepted, but the TLS handshake did not finish"
-        case "other":
-            return f"the TLS handshake failed ({certificate.detail})"
-        case "":
-            return ""
+    if certificate.failure != "wrong-name":
+        return describe_tls_failure(certificate.failure, certificate.detail)
+    if certificate.hostname:
+        return "the advertised address presents a TLS certificate for another name"
+    return "the TLS certificate doesn't list the IP address, and no hostname is known"
