@@ -8,9 +8,13 @@ the old certificate until the two files match.
 from __future__ import annotations
 
 import asyncio
+import getpass
 import logging
+import select
 import ssl
+import sys
 from collections.abc import Callable
+from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any, Final
@@ -28,6 +32,7 @@ EXPIRY_WARNING_PERIOD: Final = timedelta(days=7)
 earlier.
 """
 WARNING_INTERVAL: Final = timedelta(days=1)
+_ENCRYPTED_KEY_HEADERS: Final = (b"BEGIN ENCRYPTED PRIVATE KEY", b"Proc-Type: 4,ENCRYPTED")
 
 
 class _ReloadableSslContext(ssl.SSLContext):
@@ -46,6 +51,21 @@ class _ReloadableSslContext(ssl.SSLContext):
         return self.current.wrap_socket(*args, **kwargs)
 
 
+def _read_pass_phrase(key: Path) -> str | bytes:
+    """Read a key's pass phrase from the terminal, or from standard input if there is no terminal.
+    The result is empty at the end of the input.
+    """
+    prompt = f"Pass phrase for {key}: "
+    with suppress(OSError, EOFError), open("/dev/tty", "rb"):
+        return getpass.getpass(prompt)
+    if sys.stdin is None or sys.stdin.isatty():
+        return b""
+    has_input, _, _ = select.select([sys.stdin], [], [], 0)
+    if not has_input:
+        sys.stderr.write(f"{prompt}\n")
+    return sys.stdin.buffer.readline().rstrip(b"\n")
+
+
 class Certificate:
     def __init__(self, chain: Path, key: Path) -> None:
         """Load a certificate chain and its private key from PEM files. Raise SecretError if they
@@ -56,31 +76,46 @@ class Certificate:
         """Number of consecutive reloads that failed."""
         self._warned_at = datetime.min.replace(tzinfo=UTC)
         self.context = _ReloadableSslContext(ssl.PROTOCOL_TLS_SERVER)
-        self._load()
+        self._load(may_prompt=True)
 
-    def _load(self, password: str | None = None) -> None:
-        """Load the certificate and key files, and use them for new connections. If the key is
-        encrypted and `password` is None, OpenSSL prompts for the password.
-        """
+    def _load(self, *, may_prompt: bool) -> None:
+        """Load the certificate and key files, and use them for new connections."""
         from cryptography import x509
 
         chain, key = (file.path for file in self._files)
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        pass_phrase: str | bytes = ""
         try:
             for file in (chain, key):
                 check_regular_file(file, PEM_FILE_BYTES_MAX)
-            context.load_cert_chain(chain, key, password)
-            pem = read_file(chain, PEM_FILE_BYTES_MAX)
-            self.ends = x509.load_pem_x509_certificate(pem).not_valid_after_utc
+            key_pem = read_file(key, PEM_FILE_BYTES_MAX)
+            if any(header in key_pem for header in _ENCRYPTED_KEY_HEADERS):
+                pass_phrase = _read_pass_phrase(key) if may_prompt else ""
+                if not pass_phrase:
+                    raise self._load_error(
+                        "the key is encrypted, and no pass phrase was entered",
+                        " Start the node in a terminal, or decrypt the key with `openssl pkey`.",
+                    )
+            context.load_cert_chain(chain, key, pass_phrase)
+            loaded = x509.load_pem_x509_certificate(read_file(chain, PEM_FILE_BYTES_MAX))
+        except SecretError:
+            raise
         except (OSError, ValueError) as error:
             reason = (isinstance(error, OSError) and error.strerror) or "not in PEM format"
             if isinstance(error, ssl.SSLError):
                 reason = "they must be a matching certificate and key in PEM format"
-            raise SecretError(
-                f"cannot load the certificate {chain} with the key {key} ({reason}).",
-                kind="bad-certificate",
-            ) from None
+                if pass_phrase and error.reason != "KEY_VALUES_MISMATCH":
+                    reason = "the pass phrase is wrong, or a file is not in PEM format"
+            raise self._load_error(reason) from None
+        self._starts, self.ends = loaded.not_valid_before_utc, loaded.not_valid_after_utc
         self.context.current = context
+
+    def _load_error(self, reason: str, advice: str = "") -> SecretError:
+        chain, key = (file.path for file in self._files)
+        return SecretError(
+            f"cannot load the certificate {chain} with the key {key} ({reason}).{advice}",
+            kind="bad-certificate",
+        )
 
     def reload_and_check_expiry(self, now: datetime) -> ErrorText:
         """Reload the certificate if its files have changed. Return a warning for the operator, or
@@ -89,7 +124,7 @@ class Certificate:
         changed = [file.poll_for_change() for file in self._files]
         if any(changed) or self._failures:
             try:
-                self._load(password="")  # A prompt would block the running node.
+                self._load(may_prompt=False)  # A prompt would block the running node.
             except SecretError as error:
                 self._failures += 1
                 return (
@@ -99,9 +134,16 @@ class Certificate:
                 )
             self._failures = 0
             self._warned_at = datetime.min.replace(tzinfo=UTC)
-        if self.ends - now > EXPIRY_WARNING_PERIOD or now - self._warned_at < WARNING_INTERVAL:
+        is_valid_for_long = self._starts <= now < self.ends - EXPIRY_WARNING_PERIOD
+        if is_valid_for_long or now - self._warned_at < WARNING_INTERVAL:
             return ""
         self._warned_at = now
+        if now < self._starts:
+            return (
+                f"the certificate in {self._files[0].path} is not valid until "
+                f"{self._starts:%Y-%m-%d at %H:%M} UTC, so clients reject it. Check this host's "
+                "clock, or replace the certificate and key files."
+            )
         verb = "expired" if self.ends <= now else "expires"
         return (
             f"the certificate in {self._files[0].path} {verb} on {self.ends:%Y-%m-%d at %H:%M} UTC. "
