@@ -144,10 +144,16 @@ class FoundingVoters:
     def _halt_on_voter_mismatch(
         self, source_label: str, other_founders: tuple[NodeId, ...]
     ) -> None:
+        name = self._out.name
+        advice = f"Start {name} with the cluster's --architecture, and without --founders"
+        if other_founders:
+            advice = (
+                f"The voters of a cluster cannot change. Start {name} with the cluster's options; "
+                "a node that isn't a founder joins without a vote"
+            )
         self._out.halt(
-            f"{self._out.name} was started with {format_voter_cli_flags(self.names)}, but {source_label} uses "
-            f"{format_voter_cli_flags(other_founders)}. The voters of a cluster cannot change. Start {self._out.name} "
-            "with the cluster's options; a node that isn't a founder joins without a vote",
+            f"{name} was started with {format_voter_cli_flags(self.names)}, but {source_label} uses "
+            f"{format_voter_cli_flags(other_founders)}. {advice}",
             failed=True,
             kind="founders-differ",
         )

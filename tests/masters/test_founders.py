@@ -140,3 +140,20 @@ def test_survivor_keeps_its_data_when_wiped_nodes_found_another_cluster() -> Non
     for name in ("n1", "n2"):
         cluster.start(name, restored=True)
     assert cluster.serves("k", "v")
+
+
+@pytest.mark.wording
+def test_majority_node_is_not_told_about_the_voters_of_a_cluster_that_has_none() -> None:
+    cluster = ThreeVoters()
+    cluster.configure("n1", (), "masterless")
+    cluster.configure("n2", (), "masterless")
+    cluster.start("n1")
+    cluster.start("n2")
+    cluster.wait(3)
+    cluster.start("n3")
+    cluster.wait(1)
+    halt = cluster.world.host("n3").halted
+    assert halt is not None
+    assert halt.kind == "founders-differ"
+    assert "vote" not in halt.reason
+    assert "without --founders" in halt.reason
