@@ -22,15 +22,14 @@ from typing import Any, Final
 from cluster.errors import ErrorText
 from cluster.input_limits import PEM_FILE_BYTES_MAX, check_regular_file, read_file
 from cluster.text_files import SecretError, SecretFile
+from cluster.values.certificates import WARNING_SHARE
 
 LOG: Final = logging.getLogger("masterless.http")
 CHECK_INTERVAL_S: Final = 1.0
 FAILURES_BEFORE_WARNING: Final = 10
 """Number of consecutive failed reloads after which a warning is logged."""
 EXPIRY_WARNING_PERIOD: Final = timedelta(days=7)
-"""Remaining validity at which expiry warnings begin. Automatic renewal normally happens weeks
-earlier.
-"""
+"""Remaining validity at which expiry warnings begin, unless the certificate is short-lived."""
 WARNING_INTERVAL: Final = timedelta(days=1)
 _ENCRYPTED_KEY_HEADERS: Final = (b"BEGIN ENCRYPTED PRIVATE KEY", b"Proc-Type: 4,ENCRYPTED")
 
@@ -134,7 +133,8 @@ class Certificate:
                 )
             self._failures = 0
             self._warned_at = datetime.min.replace(tzinfo=UTC)
-        is_valid_for_long = self._starts <= now < self.ends - EXPIRY_WARNING_PERIOD
+        warning_period = min(EXPIRY_WARNING_PERIOD, WARNING_SHARE * (self.ends - self._starts))
+        is_valid_for_long = self._starts <= now < self.ends - warning_period
         if is_valid_for_long or now - self._warned_at < WARNING_INTERVAL:
             return ""
         self._warned_at = now

@@ -5,11 +5,16 @@ Field order is part of the recording format. Add new fields at the end, each wit
 
 from __future__ import annotations
 
-from typing import Literal
+from typing import Final, Literal
 
 from msgspec import Struct
 
 from cluster.values.members import NodeId
+
+WARNING_SHARE: Final = 0.2
+"""The last part of its lifetime, before which the certificate of a masterless node causes no warning.
+Automatic renewal commonly happens when a third or a half remains.
+"""
 
 TlsFailure = Literal[
     "", "expired", "not-yet-valid", "wrong-name", "untrusted", "no-tls", "unfinished", "other"

@@ -226,3 +226,10 @@ async def test_early_refusal_is_counted_with_only_an_authenticated_key(
     async with window(node, tokens(tmp_path / "tokens")) as address:
         await exchange(address, http("PUT", path, Authorization=f"Bearer {token}", **headers))
     assert [(each.service, each.code, each.key) for each in node.refused] == counted
+
+
+def test_short_lived_certificate_warns_only_when_its_renewal_is_overdue(tmp_path: Path) -> None:
+    ends = datetime(2020, 1, 2, tzinfo=UTC)  # The certificate lasts for one day.
+    loaded = Certificate(*certificate(tmp_path, ends))
+    assert loaded.reload_and_check_expiry(ends - timedelta(hours=8)) == ""
+    assert loaded.reload_and_check_expiry(ends - timedelta(hours=4)) != ""

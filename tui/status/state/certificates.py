@@ -2,19 +2,12 @@
 
 from __future__ import annotations
 
-from typing import Final
-
 from cluster.config import SECOND
-from cluster.values.certificates import ObservedCertificate
+from cluster.values.certificates import WARNING_SHARE, ObservedCertificate
 from cluster.values.members import MemberState, NodeId
 from tui.status.state.agreement import MemberViews
 from tui.view.certificates import EXPIRES_SOON_S
 from tui.view.model import ClusterView
-
-WARNING_SHARE: Final = 0.2
-"""The last part of its lifetime, before which the certificate of a masterless node causes no warning.
-Automatic renewal commonly happens when a third or a half remains.
-"""
 
 
 def failed_handshakes(
