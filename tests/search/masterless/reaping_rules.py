@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from cluster.effects import DiskWrite, DropRecord, PutMeta, PutRecord
-from cluster.inputs import Booted
+from cluster.inputs import Booted, TimerFired
 from cluster.messages import ReapAnswer, ReapAsk, ReapCommit
 from cluster.sim.invariants.base import context_covers
 from cluster.sim.simulator import Host
@@ -82,6 +82,8 @@ class ReapingRules:
     def _on_meta(self, step: Step, write: PutMeta) -> None:
         if write.name != REAPED_KEYS_BLOB:
             return
+        if type(step.cause) is TimerFired:  # A proposer without peers sends no proposal.
+            self._required[step.name] = _members_with_data(step)
         entries, deleted = _decode_entries(write.blob), self._history.disks.deleted
         for entry in entries:
             if entry not in self._entries[step.name]:
