@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from dataclasses import dataclass, field
+from functools import partial
 from typing import TYPE_CHECKING
 
 from cluster.effects import DropRecord, Emit
@@ -151,11 +152,12 @@ class TransferRules:
         source = self._world.hosts[fact.source].disk
         offered = self._partitions[step.host.disk][fact.partition].offered.pop(source, {})
         for key, versions in offered.items():
-            kept = source.latest(fact.partition, key).context
+            kept = source.latest(fact.partition, key)
             might_be_lost = self._history.faults.lost_since(fact.source, 0, key)
-            if context_covers(kept, versions.context) and not might_be_lost:
+            if context_covers(kept.context, versions.context) and not might_be_lost:
+                has_stored = partial(self._history.disks.has_stored, step.name, key)
                 self._require(
-                    self._history.disks.has_stored(step.name, key, versions),
+                    has_stored(versions) or has_stored(kept),
                     "transfer-misses-record",
                     f"{step.name} ends its transfer from {fact.source} without {key.decode()}",
                 )
