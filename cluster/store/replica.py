@@ -52,6 +52,7 @@ from cluster.values.versions import (
     Versions,
     actor_id_for_write,
     put,
+    scan_position,
     total_value_bytes,
     with_receipts,
 )
@@ -67,7 +68,8 @@ class RecordCache:
     Effects run after the input that produced them, so the disk doesn't show an input's own writes
     yet. The cache prevents later steps of the same input from using an outdated record. It also
     reports every write with the record that it replaces, so the Merkle trees are updated without
-    disk reads. `scan` and `leaf` bypass the cache.
+    disk reads. One input can have several messages, so `scan` includes its writes too. `leaf` doesn't,
+    because anti-entropy repeats its comparisons.
     """
 
     def __init__(self, records: Records) -> None:
@@ -103,7 +105,23 @@ class RecordCache:
         return record
 
     def scan(self, partition: int, after: bytes, bytes_max: int) -> list[tuple[bytes, Record]]:
-        return self._records.scan(partition, after, bytes_max)
+        rows = self._records.scan(partition, after, bytes_max)
+        held = {key: record for (each, key), record in self.held.items() if each == partition}
+        if not held:
+            return rows
+        page = dict(rows)
+        for key, record in held.items():
+            position = scan_position(key)
+            is_behind = bool(after) and position <= scan_position(after)
+            if is_behind or (rows and position > scan_position(rows[-1][0])):
+                continue  # The key belongs to another page.
+            if record is None:
+                page.pop(key, None)
+            else:
+                page[key] = record
+        if rows and not page:  # An empty page would end the scan.
+            return self.scan(partition, rows[-1][0], bytes_max)
+        return sorted(page.items(), key=lambda row: scan_position(row[0]))
 
     def leaf(
         self, partition: int, leaf: int, leaves: int, after: bytes, bytes_max: int

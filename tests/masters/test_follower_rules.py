@@ -13,6 +13,7 @@ from cluster.membership.founders import SAVED_FOUNDERS
 from cluster.messages import (
     Accept,
     Accepted,
+    Compound,
     CopyPage,
     CopyRequest,
     Forward,
@@ -160,6 +161,23 @@ def test_copy_keeps_the_writes_that_arrived_while_it_was_in_flight():
         replicate(node, seq, key)
     send_copy(node, B, {KEY: FIRST, KEY3: stamped(1, 9)})
     assert [node.stored(key) for key in KEYS] == [stamped(1, 2), stamped(1, 3), stamped(1, 9)]
+
+
+def test_copy_keeps_a_write_of_the_same_input():
+    """A `Compound` stands for the postponed messages of a restarted peer, which share one input."""
+    node = copying()
+    page = CopyPage(node.expect(CopyRequest, B).number, 0, ((KEY, FIRST),), True, 1)
+    node.receive(B, Compound((Accept(7, 1, 2, 0, KEY, stamped(1, 2)), page)))
+    assert (node.recipients(Accepted), node.stored()) == ([B], stamped(1, 2))
+
+
+def test_page_has_a_write_of_the_same_input():
+    node = master({KEY: FIRST})
+    node.receive(B, Compound((Relay(5, PUT), CopyRequest(9, 2, 0, b""))))
+    (write, *_) = node.messages(Accept)
+    finish_reading(node)
+    page = node.expect(CopyPage, B)
+    assert (page.seq, page.records) == (write.seq, ((KEY, write.versions),))
 
 
 def test_copy_discards_what_the_new_master_lacks_except_for_blocked_keys():

@@ -1,0 +1,39 @@
+"""Tests that a scan sees the writes of the current input."""
+
+from __future__ import annotations
+
+from random import Random
+
+import pytest
+
+from cluster.effects import DropRecord, Persist, PutRecord
+from cluster.sim.disk import Disk
+from cluster.store.replica import RecordCache
+from cluster.values.versions import Record
+from tests.scripted import NEW, OLD
+
+
+def scan_all(records, bytes_max: int) -> list:
+    rows = []
+    while page := records.scan(0, rows[-1][0] if rows else b"", bytes_max):
+        rows += page
+    return rows
+
+
+@pytest.mark.parametrize("bytes_max", [1, 200, 100_000])
+@pytest.mark.parametrize("seed", range(10))
+def test_scan_equals_that_of_a_disk_with_the_same_writes(seed: int, bytes_max: int) -> None:
+    rng, keys = Random(seed), [b"key %d" % number for number in range(12)]
+    disk = Disk()
+    disk.open()
+    stored = tuple(PutRecord(0, key, Record(OLD)) for key in rng.sample(keys, seed))
+    disk.enqueue_and_check_idle(Persist(1, stored))
+    writes = tuple(
+        rng.choice((PutRecord(0, key, Record(NEW)), DropRecord(0, key)))
+        for key in rng.sample(keys, 8)
+    )
+    cache = RecordCache(disk)
+    cache.apply_writes(writes)
+    through_cache = scan_all(cache, bytes_max)
+    disk.enqueue_and_check_idle(Persist(2, writes))
+    assert through_cache == scan_all(disk, bytes_max)
