@@ -164,13 +164,15 @@ class VoterRules:
         if not masters.has_any_served:
             return
         has_kept_promises = disk in self._intact
+        # The node can have become a candidate while its disk was storing the copy.
+        copied_term = max(process.copy_terms.values(), default=process.promise)
         has_voted = process.promise in process.voted_terms
         self._require(
             has_kept_promises
             or has_voted
-            or masters.is_confirmed(process.promise, since=process.started_at),
+            or masters.is_confirmed(copied_term, since=process.started_at),
             "intact-without-confirmation",
-            f"{step.name} becomes intact, but no majority has confirmed term {process.promise} "
+            f"{step.name} becomes intact, but no majority has confirmed term {copied_term} "
             "since the node started",
         )
         for key, write in process.revealed_before.items():
