@@ -17,7 +17,7 @@ from cluster.messages import (
 )
 from cluster.values.members import NodeId
 from cluster.values.versions import EMPTY
-from tests.scripted import DEAD, LEFT, OLD, REMOVED, STRANGER, A, B, C, D, ScriptedNode
+from tests.scripted import ALIVE, DEAD, KEY, LEFT, OLD, REMOVED, STRANGER, A, B, C, D, ScriptedNode
 
 
 def draining(command=None, members=(A, B, C, D), *, has_data: bool = False) -> ScriptedNode:
@@ -244,6 +244,18 @@ def test_progress_is_reported_when_it_changes_and_at_a_limited_rate():
         node.now += node.config.data.transfer_told_us
         node.fire("drain")
         assert len(node.facts(DrainProgressed)) == reports
+
+
+def test_write_of_a_departed_member_is_rejected_until_its_return_is_known():
+    """No node waits for such a member before it removes a tombstone."""
+    node = ScriptedNode()
+    node.mark(B, LEFT, draining=True)
+    new_epoch = node.members.claims[B].epoch + 1
+    node.receive(B, ReplicaWrite(7, 0, KEY, OLD), epoch=new_epoch)
+    assert (bool(node.expect(ReplicaWritten, B).refused), node.stored()) == (True, EMPTY)
+    node.mark(B, ALIVE, epoch=new_epoch, disk=new_epoch)
+    node.receive(B, ReplicaWrite(8, 0, KEY, OLD), epoch=new_epoch)
+    assert node.stored() == OLD
 
 
 def test_poll_from_a_stranger_is_ignored():

@@ -111,7 +111,7 @@ class MasterlessHistory(History):
     def _on_data_loss(self) -> None:
         lost = {loss.node for loss in self.faults.losses}
         if len(lost) >= self.options.write_quorum or self._has_drained_only_to(lost):
-            self.end_guarantees()
+            self._end_guarantees()
 
     def _has_drained_only_to(self, names: set[str]) -> bool:
         """Return whether a draining node has a ring with no other members than these."""
@@ -125,9 +125,9 @@ class MasterlessHistory(History):
         """Handle a node with wrong options that serves, which the manual allows while it is alone."""
         is_served = isinstance(reply.response, ReadResponse | WriteResponse)
         if is_served and self.has_wrong_options(step):
-            self.end_guarantees()
+            self._end_guarantees()
 
-    def end_guarantees(self) -> None:
+    def _end_guarantees(self) -> None:
         """Stop the checks of the data. The cluster must still converge."""
         self.has_guarantees = False
         for invariant in list(self.invariants):

@@ -142,10 +142,6 @@ class ReapingRules:
             )
             self._reaped[key] = join_contexts(self._reaped[key], versions.context)
             for name, copy in self._history.disks.counted_copies(key).items():
-                claim = step.host.node.members.claims.get(name)
-                is_unnoticed = claim is not None and claim.has_left_drained
-                if is_unnoticed and _has_value_within(copy, versions.context):
-                    self._history.end_guarantees()  # docs/concepts/replication.md states this limit.
                 self._check_no_deleted_value(name, key, copy)
 
     def _on_drop(self, step: Step, drop: DropRecord) -> None:
