@@ -17,12 +17,14 @@ from cluster.store.ring import partition_of
 from masterless import AsyncClient, Client, LocalCluster, RequestError
 from tests.api.certificates import certificate
 from tests.client.key_ledger import ARCHITECTURES, NODES, Trial, before_each_request, run_trial
-from tests.compat.release_nodes import LATEST_RELEASE, Nodes, nodes_in, source
+from tests.compat.release_nodes import Nodes, nodes_in, source
 from tests.compat.support import ROOT, masterless, wait_until
 
 pytestmark = [pytest.mark.slow, pytest.mark.real]
 
 TOKENS = {scope: f"{scope}-token-of-the-test" for scope in ("read", "write", "admin")}
+
+RELEASE_WITHOUT_LISTS = "9d1e5068"
 
 
 class SecuredCluster:
@@ -105,7 +107,7 @@ def secured_cluster(
     with nodes_in(folder) as nodes:
         cluster = SecuredCluster(nodes, folder, kind)
         if old_node:
-            cluster.programs[old_node] = source(LATEST_RELEASE, folder / "release")
+            cluster.programs[old_node] = source(RELEASE_WITHOUT_LISTS, folder / "release")
         for node in cluster.nodes:
             cluster.start(node)
         cluster.wait_until_ready()
