@@ -24,7 +24,7 @@ from cluster.node import Node
 from cluster.sim.simulator import World
 from cluster.store.ring import build_architecture_ring, partition_of
 from cluster.values.members import NodeId
-from cluster.values.versions import Versions, fingerprint
+from cluster.values.versions import EMPTY, Versions, contains_or_supersedes, fingerprint
 
 POLL_INTERVAL_US: Final = 20 * MS
 """Simulated time between checks of a condition. Some checks visit every partition of every node."""
@@ -167,6 +167,19 @@ class SimulatedCluster:
             if len({None if v is None else fingerprint(key, v) for v in copies}) > 1:
                 different.append(key)
         return different
+
+    def nodes_ahead_of_owners(self, key: bytes) -> list[NodeId]:
+        """Return the running nodes whose disks have a version of a key that an owner lacks."""
+        partition = partition_of(key, self.world.config.ring.partitions)
+        replicas = [versions or EMPTY for versions in self.stored_versions(key).values()]
+        ahead: list[NodeId] = []
+        for node in self.running_nodes():
+            record = self.world.hosts[node.name].disk.record(partition, key)
+            if record is None:
+                continue
+            if not all(contains_or_supersedes(replica, record.versions) for replica in replicas):
+                ahead.append(node.name)
+        return ahead
 
     # --- time ----------------------------------------------------------------------------------
 

@@ -232,7 +232,7 @@ class LivenessPhase:
         keys += [room_key(room) for room in self._rooms.clients.rooms]
         different = self._cluster.divergent_keys(keys)
         if not different:
-            return ""
+            return self._describe_misplaced_writes(keys)
         rows = [
             f"{name} has {len(v.siblings) if v is not None else 'no'} siblings"
             for name, v in self._cluster.stored_versions(different[0]).items()
@@ -242,6 +242,15 @@ class LivenessPhase:
             f"{len(different)} keys differ between their owners, for example {first}: "
             f"{'; '.join(rows)}"
         )
+
+    def _describe_misplaced_writes(self, keys: list[bytes]) -> str:
+        """Describe a write that anti-entropy still has to copy from a former owner."""
+        if self._cluster.world.config.architecture.kind != "masterless":
+            return ""
+        for key in keys:
+            if names := self._cluster.nodes_ahead_of_owners(key):
+                return f"the owners of {key.decode('latin-1')} lack a version on {' '.join(names)}"
+        return ""
 
     # --- final reads ---------------------------------------------------------------------------
 
