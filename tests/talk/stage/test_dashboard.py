@@ -145,7 +145,7 @@ async def test_prompts_sheets_and_scrolling_get_the_return_keys_first() -> None:
             await stage.press("D", key)
             assert (stage.app.dashboard, stage.talk.director.key_presses) == (None, 0)
         await stage.press("D")
-        for keys in (": q D escape", "? pagedown q", "e q", "o D", "6 pageup pagedown"):
+        for keys in (": q D escape", "? pagedown q", "e q", "o q", "6 pageup pagedown"):
             dashboard = stage.app.dashboard
             await stage.press(*keys.split())
             assert stage.app.dashboard is dashboard is not None, keys
