@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 
 from cluster.config import TimeUs
-from cluster.effects import DiskWrite, DropRecord, PutRecord, Records, StoredHint
+from cluster.effects import DiskWrite, DropRecord, PutMeta, PutRecord, Records, StoredHint
 from cluster.facts import HintStored, SiblingsKept
 from cluster.messages import DeleteRequest, PutRequest, Refusal, UpdateRequest, WriteResponse
 from cluster.outbox import OnPersisted, Outbox
@@ -76,6 +76,8 @@ class RecordCache:
         self._records = records
         self.held: dict[tuple[int, bytes], Record | None] = {}
         """Records that the current input has read or written, by (partition, key)."""
+        self.written_metas: dict[str, bytes] = {}
+        """Metadata that the current input has written, by name."""
         self.keys: Callable[[int], int] = records.keys
         """Function that returns the number of keys stored in a partition."""
         self.on_change: OnChange = lambda _partition, _key, _old, _new: None
@@ -83,6 +85,7 @@ class RecordCache:
     def clear(self) -> None:
         """Clear the cache for a new input. The previous input's writes are now visible in storage."""
         self.held.clear()
+        self.written_metas.clear()
 
     def apply_writes(self, writes: tuple[DiskWrite, ...]) -> None:
         for write in writes:
@@ -90,6 +93,8 @@ class RecordCache:
                 self._cache_record(write.partition, write.key, write.record)
             elif isinstance(write, DropRecord):
                 self._cache_record(write.partition, write.key, None)
+            elif isinstance(write, PutMeta):
+                self.written_metas[write.name] = write.blob
 
     def _cache_record(self, partition: int, key: bytes, record: Record | None) -> None:
         cache_key = (partition, key)
@@ -133,6 +138,8 @@ class RecordCache:
         return self._records.hints()
 
     def meta(self, name: str) -> bytes | None:
+        if name in self.written_metas:
+            return self.written_metas[name]
         return self._records.meta(name)
 
 

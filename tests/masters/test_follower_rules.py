@@ -454,3 +454,15 @@ def test_follower_with_a_corrupt_record_keeps_its_master_and_ignores_an_accepted
     node.ask(AcceptLossCommand(None))
     policy = node.core.policy
     assert (policy.rule().master, policy.voting_state().corrupt_records) == (B, 1)
+
+
+def test_repair_is_saved_in_the_input_that_repeats_a_rejected_save():
+    node = follower()
+    node.disk.full = True
+    node.handle(DAMAGE)
+    node.disk.full = False
+    send_copy(node)
+    tick(node)
+    assert node.core.policy.voting_state().role == "voter"
+    node.restart()
+    assert node.core.policy.voting_state().role == "voter"
