@@ -230,10 +230,15 @@ class MasterRules:
             readable = [c.records.get(key, EMPTY) for c in copies if key not in c.unreadable]
             is_blocked = len(readable) < (self._needed if term.is_ordinary else len(copies))
             if not is_blocked:
-                disk, partition = step.host.disk, self._history.partition(key)
-                own = EMPTY if disk.is_corrupt(partition, key) else disk.latest(partition, key)
-                term.recovered[key] = stored.get(key, own)
+                term.recovered[key] = stored.get(key, self._own_record(step, key))
                 self._check_recovered_key(term, key, max(readable, key=write_stamp_of))
+
+    def _own_record(self, step: Step, key: bytes) -> Versions:
+        """Return what a master has read from its disk. A record can become corrupt after that read."""
+        disk, promises = step.host.disk, self._history.promises
+        partition = self._history.partition(key)
+        is_lost = promises.has_lost_record(step.name, key) or promises.has_abandoned(step.name, key)
+        return EMPTY if is_lost and disk.is_corrupt(partition, key) else disk.latest(partition, key)
 
     def _counted_copies(self, step: Step, term: _Term) -> list[_Copy]:
         copies = []
