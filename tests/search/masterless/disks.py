@@ -150,7 +150,7 @@ class DiskChecks:
             for host in hosts.values()
             if host.running
             for name, claim in host.node.members.claims.items()
-            if not claim.has_left_drained
+            if not (claim.has_left_drained or claim.is_forcibly_removed)
         }
         holders = members.intersection(self.counted_copies(key))
         return len(holders) == 1 and not hosts[holders.pop()].running
