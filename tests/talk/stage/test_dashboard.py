@@ -153,6 +153,16 @@ async def test_prompts_sheets_and_scrolling_get_the_return_keys_first() -> None:
         assert (stage.app.dashboard, stage.talk.director.key_presses) == (None, 0)
 
 
+async def test_one_d_returns_from_a_selected_link_or_a_sheet() -> None:
+    async with open_stage() as stage:
+        for key in ("tab", "?", "e", "o"):
+            await stage.press("D")
+            await stage.press(key)
+            assert stage.app.dashboard.has_open_sheet, key
+            await stage.press("D")
+            assert stage.app.dashboard is None, key
+
+
 async def test_repeated_q_ends_the_talk_only_after_a_pause() -> None:
     async with open_stage() as stage:
         await stage.press("D")
