@@ -191,6 +191,8 @@ class PresenterSnapshot(Struct, frozen=True, tag="desk"):
     """Each paragraph of the notes, split into spoken text and, at odd indexes, key presses."""
     passage: tuple[tuple[int, int], ...] = ()
     """The positions in `note_parts` of the displayed step's notes."""
+    recording_warning: str = ""
+    """The warning that the displayed demonstration is a recording, with the reason."""
 
 
 StageMessage = DeckOutline | PresenterSnapshot

@@ -73,6 +73,7 @@ function show() {
   setText("number", snapshot.position);
   setText("title", snapshot.title || "(no title)");
   showClocks(clocks);
+  setText("recording-warning", snapshot.recording_warning);
   showNotes(snapshot.note_parts, snapshot.passage);
   setText("step", snapshot.steps ? `, step ${snapshot.step} of ${snapshot.steps}` : "");
   setChildren("words", snapshot.words, (words) => words.map((w) => element("li", w.text, w.shown ? "" : "hidden")));

@@ -58,9 +58,9 @@ def _paint_wide_layout(painter: PresenterPainter) -> None:
     bottom = height - 8 - ways  # Reserve rows for the cluster, shortcuts, overview and footer.
     painter.draw_horizontal_rule(1)
     frame.text(1, 2, "NOTES", "muted")
-    painter.draw_lines(
-        left, 3, bottom, painter.note_rows(column, bottom - 3), overflow_label=painter.scroll_hint
-    )
+    top = painter.draw_recording_warning(left, 3, column, bottom)
+    notes = painter.note_rows(column, bottom - top)
+    painter.draw_lines(left, top, bottom, notes, overflow_label=painter.scroll_hint)
     placeholder: list[Runs] = [[("none on this slide", "muted")]]
     step = f", step {moment.step} of {moment.steps}" if moment.steps else ""
     next_slide = ""
@@ -110,15 +110,16 @@ def _paint_narrow_layout(painter: PresenterPainter) -> None:
     notes = painter.note_rows(width - 6)
     short = height < 20
     below = 2 if short else 5  # Reserve rows for the next slide, pace, status line and footer.
-    available = height - 3 - below
+    top = painter.draw_recording_warning(1, 1, width - 2, height - below - 4)
+    available = height - 2 - top - below
     shown = min(len(claims), max(1, available // 3))
     cues = max(
         1, min(len(moment.cues), max(3, available - shown - min(len(notes), available * 2 // 3)))
     )
     claims_at = height - below - shown - 1
     cues_at = claims_at - cues - 1
-    notes = painter.note_rows(width - 6, cues_at - 1)
-    painter.draw_lines(3, 1, cues_at, notes, overflow_label=painter.scroll_hint)
+    notes = painter.note_rows(width - 6, cues_at - top)
+    painter.draw_lines(3, top, cues_at, notes, overflow_label=painter.scroll_hint)
     painter.draw_horizontal_rule(cues_at)
     placeholder: list[Runs] = [[("no cues on this slide", "muted")]]
     painter.draw_lines(3, cues_at + 1, claims_at, painter.cue_rows(width - 5, cues) or placeholder)

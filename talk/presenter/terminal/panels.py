@@ -25,7 +25,7 @@ from tui.draw.panel import fit
 from tui.glyphs import GlyphSet
 from tui.screens.panels.wrapping import wrap
 from tui.view.format import counted, format_stopwatch
-from tui.view.text_width import text_width
+from tui.view.text_width import pad_to_width, text_width
 
 LATE_S: Final = 120
 """Seconds behind schedule above which the delay is displayed as an error instead of a warning."""
@@ -212,6 +212,16 @@ class PresenterPainter:
         self.frame.text(after, 0, title, "title", bold=True)
         for text, role in parts:
             x = self.frame.text(x, 0, text, role) + 3
+
+    def draw_recording_warning(self, x: int, y: int, width: int, end_y: int) -> NextRow:
+        """Draw the warning, if there is one, in at most half of the rows from `y` up to `end_y`."""
+        warning = self.moment.recording_warning
+        if not warning:
+            return y
+        lines = wrap(warning, width - 2)[: max(1, (end_y - y) // 2)]
+        for row, line in enumerate(lines, y):
+            self.frame.text(x, row, pad_to_width(f" {line}", width), "badge", bg="warn", bold=True)
+        return y + len(lines)
 
     def note_rows(self, width: int, max_rows: int | None = None) -> list[StyledText]:
         """Return the notes, in which the other steps' passages are dim. The rows before the current

@@ -11,6 +11,7 @@ from collections import deque
 from collections.abc import Awaitable
 from operator import itemgetter
 from pathlib import Path
+from textwrap import shorten
 from time import monotonic, time_ns
 from typing import Final, TypeVar
 
@@ -21,6 +22,7 @@ from cluster.facts import Fact
 from cluster.input_limits import MIB, read_file
 from cluster.runtime.tasks import cancel_and_wait
 from cluster.sim.stepping.gate import ActionSummary
+from talk.deck.limits import replace_control_chars
 from talk.pictures.beam import NO_DATA_STATES, BeamStatus
 from talk.stage.backend import SUSPENSION_MIN_US
 from talk.stage.beam.processes import ENDED, PROJECT, BeamNodes, is_elixir_installed
@@ -43,6 +45,8 @@ NOTICED_US: Final = 30_000_000
 milliseconds.
 """
 PLAYBACK_POLL_S: Final = 0.01
+REASON_CHARS_MAX: Final = 200
+"""Maximum length of the reason for a failed start, which can include a node's output."""
 _Result = TypeVar("_Result")
 
 
@@ -116,7 +120,10 @@ class BeamCluster:
     ) -> None:
         self.final = final
         self._decodes_messages = decodes_messages
+        self._wants_real_nodes = use_real_nodes
         self.live = use_real_nodes and is_elixir_installed()
+        self.start_error = ""
+        """The reason why the real nodes did not start, until they are tried again."""
         self.view = ClusterView()
         self.error_message = ""
         """The reason why the nodes are unavailable or the recording is used instead."""
@@ -171,6 +178,17 @@ class BeamCluster:
         return replace(self._reader.result, recorded=recorded, error=self.error_message)
 
     @property
+    def replay_reason(self) -> str:
+        """The reason why the recording replaces real nodes, or an empty string if it doesn't."""
+        if self.live:
+            return ""
+        if self.start_error:
+            return f"N retries the BEAM nodes, which did not start: {self.start_error}"
+        if self._wants_real_nodes:
+            return "The BEAM nodes need Elixir, which is not installed."
+        return "A talk that plays a rehearsal starts no BEAM nodes."
+
+    @property
     def last_command_status(self) -> str:
         return self._reader.last
 
@@ -193,11 +211,11 @@ class BeamCluster:
             try:
                 await self._nodes.start()
                 await self._await_with_timeout(UP_WITHIN_S, self._up.wait(), is_prefetch=True)
-                error_text = "mix exited" if self._exited else ""
+                error_text = self._nodes.exit_reason if self._exited else ""
             except OSError as error:  # This includes TimeoutError.
                 error_text = str(error) or f"timed out after {UP_WITHIN_S * self.stretch:.0f} s"
             if error_text:
-                await self._fall_back_to_recording(f"the BEAM nodes did not start: {error_text}")
+                await self._fall_back_to_recording(error_text)
         else:
             self._start_replay()
 
@@ -225,11 +243,21 @@ class BeamCluster:
 
     async def _fall_back_to_recording(self, reason: str) -> None:
         """Stop the real nodes and continue with the recorded run."""
-        self.live, self.error_message = False, reason
+        self.start_error = shorten(replace_control_chars(reason), REASON_CHARS_MAX)
+        self.live, self.error_message = False, "the BEAM nodes did not start"
         if self._nodes is not None:
             await self._nodes.stop()
         self._nodes = None
         self._start_replay()
+
+    async def retry_real_nodes(self) -> None:
+        """Leave the recording after a failed start, and start real nodes in the background."""
+        await self.stop()
+        self.live = True
+        self.start_error = self.error_message = ""
+        self._recording = None
+        self._command_ends_at = 0
+        self.start_in_background()
 
     def _start_replay(self) -> None:
         try:

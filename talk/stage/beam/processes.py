@@ -11,7 +11,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.facts import Payload
-from cluster.lab.beam.cluster import BeamLab
+from cluster.lab.beam.cluster import BeamLab, StartError
 from cluster.lab.beam.cluster import is_elixir_installed as is_elixir_installed
 from cluster.lab.beam.options import LOOPBACK, BeamOptions
 from cluster.lab.lab_facts import LabError, LabFactEmitter
@@ -61,6 +61,8 @@ class BeamNodes:
         final_design: bool = False,
         decodes_messages: bool = True,
     ) -> None:
+        self.exit_reason = "mix exited"
+        """The reason for the output line `ENDED`."""
         self._on_line = on_output
         self._script = "demo/final.exs" if final_design else "demo/stage.exs"
         options = BeamOptions(
@@ -105,8 +107,10 @@ class BeamNodes:
                         self._on_line(" ".join(words))
                     case _:
                         pass
-        except (LabError, OSError):
-            pass  # The caller falls back to the recording.
+        except StartError as error:
+            self.exit_reason = f"{error} {error.output}"
+        except (LabError, OSError) as error:
+            self.exit_reason = str(error) or type(error).__name__
         finally:
             await cancel_and_wait(*requests)
             if self._players is not None:

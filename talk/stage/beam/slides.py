@@ -55,7 +55,7 @@ class BeamSlideController:
         self.cluster = self._earlier
         """The nodes of the current slide."""
         self.is_restarting = False
-        """Whether the next slide is being restarted, so that its comparison must run again."""
+        """Whether the next slide is being restarted, which repeats its comparison or a failed start."""
         self._compared = False
         self._compared_on = 0
         """The index of the slide that last showed the comparison."""
@@ -70,6 +70,7 @@ class BeamSlideController:
             {act.args[0] for act in slide_actions(slide) if act.verb == BEAM}
             for slide in deck.slides
         ]
+        self._slides = deck.slides
         self._acting = [bool(each) for each in commands]
         self._final_slides = {
             place: not each.isdisjoint(BEAM_STARTING_ACTS)
@@ -88,7 +89,7 @@ class BeamSlideController:
             place not in self._final_slides
             and place not in self._merge_slides
             and not self._timing[place]
-            and (self._acting[place] or any(s.kind == BEAM for s in diagrams_of(slide)))
+            and uses_beam_nodes(slide)
             for place, slide in enumerate(deck.slides)
         ]
         self._is_main = [is_in_main_sequence(slide) for slide in deck.slides]
@@ -96,21 +97,30 @@ class BeamSlideController:
         self._last = max((place for place in main_indexes if self._comparing[place]), default=-1)
         self._place = slide_index
 
+    def cluster_of(self, slide_index: int) -> BeamCluster:
+        """Return the nodes that the slide at index `slide_index` displays or acts on."""
+        if slide_index in self._merge_slides:
+            return self._merging
+        if slide_index in self._final_slides:
+            return self._final
+        if self._acting[slide_index]:
+            return self._earlier
+        return self._timed if self._timing[slide_index] or self._compared else self._earlier
+
     def enter_slide(self, slide_index: int) -> None:
         """Prepare the BEAM nodes for the slide at index `slide_index`."""
         is_restart, self.is_restarting, self._place = self.is_restarting, False, slide_index
+        self.cluster = self.cluster_of(slide_index)
+        if is_restart and self.cluster.start_error and uses_beam_nodes(self._slides[slide_index]):
+            self._retry_real_nodes()
         self._prepare_final_demo_nodes(slide_index)
         self._prepare_merge_nodes(slide_index)
         upcoming = slice(slide_index, slide_index + 1 + AHEAD)
-        if slide_index in self._merge_slides:
-            self.cluster = self._merging
-        elif slide_index in self._final_slides:
-            self.cluster = self._final
-        elif self._acting[slide_index]:
-            self.cluster, self._compared = self._earlier, False
+        if self._acting[slide_index] and self.cluster is self._earlier:
+            self._compared = False
             self._enqueue_task(self._earlier, self._earlier.reset_nodes)
         elif self._timing[slide_index]:
-            self.cluster, self._compared_on = self._timed, slide_index
+            self._compared_on = slide_index
             if not self._compared or is_restart:
                 self._prepare_failure_detection_demo()
                 self._compared, self._is_comparison_prepared = True, False
@@ -118,12 +128,15 @@ class BeamSlideController:
                 self._enqueue_task(self._timed, self._pause_node)
             if slide_index == self._last:
                 self._enqueue_task(self._timed, self._skip_to_pause_detection)
-        else:
-            self.cluster = self._timed if self._compared else self._earlier
-            if any(self._used[upcoming]):
-                self._earlier.start_in_background()
+        elif not self._acting[slide_index] and any(self._used[upcoming]):
+            self._earlier.start_in_background()
         if not self._compared and any(self._timing[upcoming]):
             self._prepare_failure_detection_demo()
+
+    def _retry_real_nodes(self) -> None:
+        self._enqueue_task(self.cluster, self.cluster.retry_real_nodes)
+        if self.cluster is self._timed:
+            self._is_comparison_prepared = False
 
     def on_resumed(self, suspended_us: int, slide: Slide) -> bool:
         """Handle a suspension of the talk, which also stalls the proxies between the nodes.
@@ -230,6 +243,12 @@ class BeamSlideController:
 
 def _has_timed_claims(slide: Slide) -> bool:
     return bool(slide.claims) and (slide.need is None or slide.need.profile != "lesson")
+
+
+def uses_beam_nodes(slide: Slide) -> bool:
+    """Return whether a slide displays the BEAM nodes or acts on them."""
+    acts = any(action.verb == BEAM for action in slide_actions(slide))
+    return acts or any(diagram.kind == BEAM for diagram in diagrams_of(slide))
 
 
 def shows_detection_times(slide: Slide) -> bool:

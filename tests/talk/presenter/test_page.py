@@ -136,3 +136,19 @@ async def test_page_reports_a_lost_connection_and_keeps_its_content(tmp_path: Pa
         await page.until(f"{text('status')}.startsWith('Not connected')")
         await page.press("Space")
         assert await page.evaluate(f"{text('number')} === '1 / 4'"), "the last state stays visible"
+
+
+@pytest.mark.slow
+async def test_recording_warning_is_plain_text_above_the_notes(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    warning = "talk.stage.performance.RunningTalk.recording_warning"
+    box = "document.getElementById('{}').getBoundingClientRect()".format
+    async with served() as (notes, _), chromium(tmp_path) as browser:
+        monkeypatch.setattr(warning, "<b>no nodes</b>")
+        page = await browser.open(notes.address)
+        await page.until(f"{text('recording-warning')} === '<b>no nodes</b>'")
+        bottom = await page.evaluate(f"{box('recording-warning')}.bottom")
+        assert 0 < bottom <= await page.evaluate(f"{box('notes-part')}.top")
+        monkeypatch.setattr(warning, "")
+        await page.until(f"{box('recording-warning')}.height === 0")
