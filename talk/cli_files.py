@@ -191,17 +191,21 @@ def lint_deck_file(path: Path) -> ExitStatus:
     return EXIT_FAILURE if warnings else EXIT_OK
 
 
-def reload_deck_on_save(app: StageApp) -> DeckReloader:
+def reload_deck_on_save(app: StageApp, *, speaker: str = "", event: str = "") -> DeckReloader:
     """Make the stage reload its deck whenever one of the deck's files is saved."""
     from cluster.experiments.pairs.model import PAIRS
     from talk.deck.parser import open_deck
+    from talk.deck.titles import with_speaker
     from talk.stage.measures import MEASURES
     from talk.stage.reload import DeckReloader
 
     performance, path = app.performance, app.performance.deck.path
-    reloader = DeckReloader(
-        performance, lambda: open_deck(path, measures=MEASURES, experiment_names=frozenset(PAIRS))
-    )
+
+    def load_deck() -> Deck:
+        deck = open_deck(path, measures=MEASURES, experiment_names=frozenset(PAIRS))
+        return with_speaker(deck, speaker=speaker, event=event)
+
+    reloader = DeckReloader(performance, load_deck)
     reloader.on_reload.append(lambda: app.films.start_simulations(performance.deck))
     app.on_tick.append(reloader.poll)
     return reloader

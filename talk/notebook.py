@@ -35,6 +35,8 @@ cell.
 """
 BAR: Final = "&#124;"
 _SPECIAL: Final = re.compile(r"^(\d+)(?=[.)] )|[\\`*_<>\[\]|]|^(?:#+ |[-+] )")
+_NEEDS_ENTITY: Final = re.compile(r"~(?=~)|&(?=#?\w+;)")
+"""Pattern for the start of struck-through text or of an HTML entity."""
 _STYLED: Final[dict[Style, str]] = {"strong": "**", "em": "*", "code": "`", "strike": "~~"}
 
 
@@ -46,6 +48,8 @@ def render_notebook(report: DeckReport, *, seed: int, with_notes: bool = False) 
     if project is not None:
         parts.append(_code_cell(_elixir_modules_source(project)))
     parts.append("## " + (deck.sub_title or "Claims and measurements"))
+    if deck.slides[0].is_generated_title:
+        parts += map(_format_block, deck.slides[0].blocks)
     parts.append(
         f"Each claim was measured when this notebook was written: {summary_line(report)}, seed {seed}."
     )
@@ -182,6 +186,7 @@ def _line_to_markdown(runs: Sequence[StyledRun], urls: Iterator[str]) -> str:
 
 def _escape_markdown(text: str) -> str:
     """Escape the characters that Markdown would interpret as markup."""
+    text = _NEEDS_ENTITY.sub(lambda match: f"&#{ord(match[0])};", text)
     # The backslash follows the number of a would-be list item, because it can't escape a digit.
     return _SPECIAL.sub(lambda match: f"{match[1]}\\" if match[1] else f"\\{match[0]}", text)
 

@@ -464,9 +464,8 @@ class _DeckParser:
         below = (
             front_matter.get("author", ""),
             front_matter.get("authors", ""),
-            ", ".join(
-                front_matter[key] for key in ("event", "location", "date") if front_matter.get(key)
-            ),
+            ", ".join(front_matter[key] for key in ("event", "date") if front_matter.get(key)),
+            front_matter.get("location", ""),
         )
         words = tuple(Block("text", (((text, ""),),), line=1) for text in below if text)
         return Slide(

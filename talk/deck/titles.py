@@ -1,14 +1,15 @@
-"""Titles of slides that use `#` headings, as Marp decks do, instead of underlined titles.
+"""The titles of slides, and the speaker on the title slide.
 
-The parser leaves `Slide.title` empty for such a slide, because recordings and timings identify a
-slide by that field.
+A slide can use a `#` heading, as in Marp, instead of an underlined title. The parser then leaves
+`Slide.title` empty, because recordings and timings identify a slide by that field.
 """
 
 from __future__ import annotations
 
 from msgspec.structs import replace
 
-from talk.deck.model import Deck, Slide, line_text
+from talk.deck.limits import replace_control_chars
+from talk.deck.model import Block, Deck, Slide, StyledRun, line_text
 
 
 def slide_title(slide: Slide) -> str:
@@ -35,3 +36,19 @@ def with_heading_as_title(slide: Slide) -> Slide:
     if slide.title or not slide.blocks or slide.blocks[0].kind != "heading":
         return slide
     return replace(slide, title=slide_title(slide), blocks=slide.blocks[1:])
+
+
+def with_speaker(deck: Deck, *, speaker: str, event: str) -> Deck:
+    """Add a speaker and an event to the first slide, as plain text. Either can be empty.
+
+    They precede the authors on a generated title slide, and follow the text of any other slide.
+    """
+    first, *others = deck.slides
+    runs: tuple[StyledRun, ...] = ((speaker, "strong"), (event, ""))
+    added: list[Block] = []
+    for text, style in runs:
+        if plain := replace_control_chars(" ".join(text.split())):
+            added.append(Block("text", (((plain, style),),), line=first.line))
+    position = 0 if first.is_generated_title else sum(not block.footnote for block in first.blocks)
+    blocks = (*first.blocks[:position], *added, *first.blocks[position:])
+    return replace(deck, slides=(replace(first, blocks=blocks), *others))
