@@ -177,6 +177,7 @@ def lint_deck_file(path: Path) -> ExitStatus:
     from talk.deck.lint import missing_separator_note, speaking_time_summary
     from talk.deck.misspellings import find_misspellings
     from talk.deck.parser import find_deck_errors, open_deck
+    from talk.recording_gaps import gap_notes
     from talk.stage.measures import MEASURES
 
     known, pairs = MEASURES, frozenset(PAIRS)
@@ -186,7 +187,7 @@ def lint_deck_file(path: Path) -> ExitStatus:
     deck = open_deck(str(path), measures=known, experiment_names=pairs)
     warnings = lint_warnings(deck)
     notes = [*find_misspellings(deck), *filter(None, [missing_separator_note(deck)])]
-    lines = [*map(str, warnings), *notes] or [f"{deck.path}: no problems found"]
+    lines = [*map(str, warnings), *notes, *gap_notes(deck)] or [f"{deck.path}: no problems found"]
     print_result([*lines, *filter(None, [speaking_time_summary(deck)])])
     return EXIT_FAILURE if warnings else EXIT_OK
 
@@ -207,6 +208,7 @@ def reload_deck_on_save(app: StageApp, *, speaker: str = "", event: str = "") ->
 
     reloader = DeckReloader(performance, load_deck)
     reloader.on_reload.append(lambda: app.films.start_simulations(performance.deck))
+    reloader.on_reload.append(lambda: show_recording_gaps(performance))
     app.on_tick.append(reloader.poll)
     return reloader
 
@@ -261,6 +263,16 @@ def attach_fallback_recording(deck: Deck, performance: RunningTalk) -> None:
         performance.director.notice = recording.warning
     except TalkBackendError as error:
         performance.director.notice = str(error)
+
+
+def show_recording_gaps(performance: RunningTalk) -> str:
+    """Display and return a notice if a live talk's fallback recording lacks a demonstration."""
+    from talk.recording_gaps import gap_notice
+
+    notice = gap_notice(performance.deck) if performance.backend.makes else ""
+    if notice:
+        performance.show_notice(notice)
+    return notice
 
 
 def saved_experiment_results(deck: Deck) -> list[ExperimentRecord]:

@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import asyncio
 import re
+from collections import Counter
 from collections.abc import Callable, Iterable
 from pathlib import Path
 from time import monotonic_ns
@@ -25,7 +26,7 @@ from cluster.experiments.pairs.model import ExperimentRecord
 from cluster.facts import Fact
 from cluster.input_limits import read_file
 from cluster.undecodable import UNDECODABLE
-from talk.deck.model import Act, ClusterSpec, Deck
+from talk.deck.model import Act, ClusterSpec, Deck, Slide, slide_actions
 from talk.deck.vocabulary import BEAM
 from talk.stage.backend import (
     SIMULATED_PREFIX,
@@ -46,6 +47,8 @@ from tui.view.model import ClusterView
 
 _CLUSTER: Final = re.compile(rf"{RENEWED}, (\d+) later: (.*)", re.DOTALL)
 _SLIDE: Final = re.compile(r"slide \d+: (.*)", re.DOTALL)
+_OPTIONAL_VERBS: Final = (BEAM, "audit", "play")
+"""The actions that play even without a mark."""
 
 
 class RecordedAction(Struct):
@@ -151,6 +154,25 @@ def parse_slide_segments(marks: Iterable[RecordedMark]) -> list[SlideSegment]:
     return reader.found
 
 
+def best_visits(recording: Recording) -> dict[str, SlideSegment]:
+    """Return the visit that playback uses for each slide, by the names from `slide_names`."""
+    all_visits = parse_slide_segments(recording.marks)
+    if all_visits and not all_visits[-1].end_t:  # The recording is truncated.
+        all_visits[-1].end_t, all_visits[-1].end_seq = recording.end_us, recording.count
+    visits: dict[str, SlideSegment] = {}
+    for visit in all_visits:
+        best = visits.get(visit.name)
+        if best is None or len(visit.acts) >= len(best.acts):
+            visits[visit.name] = visit
+    return visits
+
+
+def missing_actions(slide: Slide, visit: SlideSegment) -> list[str]:
+    """Return the slide's actions at which the playback of a visit would fail."""
+    needed = [act.command_text for act in slide_actions(slide) if act.verb not in _OPTIONAL_VERBS]
+    return list(Counter(needed) - Counter(recorded.label for recorded in visit.acts))
+
+
 def _parse_slowdown_factor(text: str) -> float:
     try:
         return max(1.0, float(text))
@@ -189,14 +211,7 @@ class RecordedBackend:
         self._last_ns: int | None = None
         """Wall-clock time of the last advance, or None until playback of the slide has begun."""
         self._slide_names = slide_names(deck.slides)
-        all_visits = parse_slide_segments(recording.marks)
-        if all_visits and not all_visits[-1].end_t:  # The recording is truncated.
-            all_visits[-1].end_t, all_visits[-1].end_seq = recording.end_us, recording.count
-        self._visits: dict[str, SlideSegment] = {}
-        for visit in all_visits:
-            best = self._visits.get(visit.name)
-            if best is None or len(visit.acts) >= len(best.acts):
-                self._visits[visit.name] = visit
+        self._visits = best_visits(recording)
         absent = frozenset(
             slide.number
             for slide, name in zip(deck.slides, self._slide_names, strict=True)

@@ -74,10 +74,10 @@ class DeckReloader:
         self._failed = False
         place = matching_slide_index(performance.deck, performance.director.place, deck)
         performance.replace_deck(deck, place)
-        for callback in self.on_reload:
-            callback()
         advice = " with warnings; see --lint" if deck.warnings else ""
         performance.show_notice(f"deck reloaded{advice}")
+        for callback in self.on_reload:
+            callback()
 
     def _watch_files(self, paths: Iterable[str]) -> None:
         """Set the files to watch. For a file that is already being watched, keep the version that
