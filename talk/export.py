@@ -233,7 +233,7 @@ def page(
     style = files("talk.handout").joinpath("handout.css").read_text("utf-8")
     script = files("talk.handout").joinpath("handout.js").read_text("utf-8")
     deck, title = report.deck, escape(deck_title(report.deck))
-    slides = [replace(each, slide=with_heading_as_title(each.slide)) for each in report.slides]
+    slides = [replace(each, slide=_with_headings(each.slide, deck)) for each in report.slides]
     introduction = _subtitle_html(deck.sub_title)
     if slides and slides[0].slide.number == 1 and slides[0].slide.title in ("", deck_title(deck)):
         introduction = _slide_body_html(slides.pop(0), shots, with_notes=with_notes)
@@ -265,6 +265,15 @@ def page(
 </body>
 </html>
 """  # verbatim
+
+
+def _with_headings(slide: Slide, deck: Deck) -> Slide:
+    """Give a slide a title, and the name of a part that starts on the skipped slides before it."""
+    for earlier in reversed(deck.slides[: slide.number - 1]):
+        if slide.part or not earlier.skipped:
+            break
+        slide = replace(slide, part=earlier.part)
+    return with_heading_as_title(slide)
 
 
 def _slide_heading(slide: Slide) -> str:

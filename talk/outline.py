@@ -43,7 +43,7 @@ class TalkOutline:
         self.deck = deck
         starts = [index for index, slide in enumerate(deck.slides) if slide.stage]
         starts[0] = 0  # The first part includes the title slide.
-        self.parts = tuple(map(Part, deck.parts, starts))
+        self.parts = tuple(map(Part, deck.parts, map(deck.first_presented_index, starts)))
         self.highlighted = 0
 
     @property

@@ -439,6 +439,20 @@ class Deck(Struct, frozen=True):
         """The names of the talk's parts, in order."""
         return tuple(slide.part for slide in self.slides if slide.part)
 
+    def first_presented_index(self, slide_index: int) -> int:
+        """Return the index at which a talk begins if it is started at index `slide_index`.
+
+        The next slide of the same sequence replaces a skipped slide. If there is none, the last
+        slide of the main sequence does.
+        """
+        start = self.slides[slide_index]
+        for index, slide in enumerate(self.slides[slide_index:], slide_index):
+            is_extra = (start.question or start.appendix) and not slide.skipped
+            if is_extra or is_in_main_sequence(slide):
+                return index
+        main = (index for index, slide in enumerate(self.slides) if is_in_main_sequence(slide))
+        return max(main, default=slide_index)
+
     def cluster_spec(self, slide_index: int) -> ClusterSpec | None:
         """Return the cluster configuration that the slide at index `slide_index` requires.
 

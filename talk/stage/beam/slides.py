@@ -115,7 +115,7 @@ class BeamSlideController:
             self._retry_real_nodes()
         self._prepare_final_demo_nodes(slide_index)
         self._prepare_merge_nodes(slide_index)
-        upcoming = slice(slide_index, slide_index + 1 + AHEAD)
+        upcoming = self._upcoming_indexes(slide_index)
         if self._acting[slide_index] and self.cluster is self._earlier:
             self._compared = False
             self._enqueue_task(self._earlier, self._earlier.reset_nodes)
@@ -128,10 +128,16 @@ class BeamSlideController:
                 self._enqueue_task(self._timed, self._pause_node)
             if slide_index == self._last:
                 self._enqueue_task(self._timed, self._skip_to_pause_detection)
-        elif not self._acting[slide_index] and any(self._used[upcoming]):
+        elif not self._acting[slide_index] and any(self._used[index] for index in upcoming):
             self._earlier.start_in_background()
-        if not self._compared and any(self._timing[upcoming]):
+        if not self._compared and any(self._timing[index] for index in upcoming):
             self._prepare_failure_detection_demo()
+
+    def _upcoming_indexes(self, slide_index: int) -> list[int]:
+        """Return `slide_index`, and the indexes of the next `AHEAD` slides that aren't skipped."""
+        later = range(slide_index + 1, len(self._slides))
+        presented = [index for index in later if not self._slides[index].skipped]
+        return [slide_index, *presented[:AHEAD]]
 
     def _retry_real_nodes(self) -> None:
         self._enqueue_task(self.cluster, self.cluster.retry_real_nodes)
@@ -158,7 +164,7 @@ class BeamSlideController:
     def _prepare_final_demo_nodes(self, slide_index: int) -> None:
         """Start, reset or stop the nodes of the final design, depending on the slide."""
         slides = self._final_slides
-        upcoming = range(slide_index, slide_index + 1 + AHEAD)
+        upcoming = self._upcoming_indexes(slide_index)
         if any(slides.get(index) for index in upcoming):
             self._enqueue_task(self._final, self._final.reset_nodes)
         elif (
@@ -168,10 +174,12 @@ class BeamSlideController:
 
     def _prepare_merge_nodes(self, slide_index: int) -> None:
         """Start or reset the nodes if a merge is the next demonstration. Otherwise, stop them."""
-        for index in range(slide_index, slide_index + 1 + AHEAD):
-            if index in self._merge_slides and not any(self._needs_cpu[slide_index:index]):
+        for index in self._upcoming_indexes(slide_index):
+            if index in self._merge_slides:
                 self._enqueue_task(self._merging, self._merging.reset_nodes)
                 return
+            if self._needs_cpu[index]:
+                break
         if self._merging in self._tasks:
             self._enqueue_task(self._merging, self._merging.stop)
 
