@@ -201,15 +201,16 @@ class Reads:
     def _can_return_early(self, op: Operation) -> bool:
         """Return whether the versions found so far can be returned without querying all nodes.
 
-        This is always true for internal reads, because rooms do their own check, and in
-        architectures with a master, because the master is authoritative. It is false for a CRDT
-        value that comes only from fallback nodes, because that value contains only the updates
-        since its owners became unavailable.
+        This is always true for internal reads, because rooms do their own check. In architectures
+        with a master, one replica is authoritative if it owns the partition in its own ring too.
+        The result is false for a CRDT value that comes only from fallback nodes, because that value
+        contains only the updates since its owners became unavailable.
         """
         siblings = op.versions.siblings
         if len(siblings) == 1 and siblings[0].value is not None and op.primaries:
             return True  # This is the common case.
-        if op.reply_to.internal or not self._placement.uses_fallbacks:
+        is_authoritative = not self._placement.uses_fallbacks and op.complete_owner_responses > 0
+        if op.reply_to.internal or is_authoritative:
             return True
         if op.primaries == 0 and any(is_reserved_type(s.content_type) for s in siblings):
             return False
@@ -291,7 +292,7 @@ class Reads:
         owners = self._placement.ring.owners[op.partition]
         missing_owners = " ".join(n for n in owners if n not in op.done) or "its owners"
         evidence = (
-            "only fallback nodes returned data" if op.versions.siblings else "no other node has it"
+            "only fallback nodes returned data" if op.versions.siblings else "no node returned it"
         )
         return f"the key might exist: {evidence}, and {missing_owners} cannot currently confirm whether it exists"
 

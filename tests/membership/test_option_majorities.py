@@ -6,7 +6,7 @@ import pytest
 
 from cluster.config import Config
 from cluster.inputs import ForgetCommand, LeaveCommand
-from cluster.messages import GetRequest, PutRequest
+from cluster.messages import GetRequest, PutRequest, Refusal
 from cluster.values.members import MemberState
 from cluster.values.versions import has_value
 from tests.membership.reconfigured import (
@@ -136,3 +136,22 @@ def test_vote_of_a_forgotten_member_does_not_count() -> None:
     assert world.call("n1", ForgetCommand(("n3",))) is None
     world.run(3)
     assert not out_of_service(world)
+
+
+def test_old_primary_master_does_not_report_the_keys_of_a_worker_as_absent() -> None:
+    old, keys = options("primary", ("n1",)), [b"key %d" % number for number in range(12)]
+    world = World(3, config=old)
+    world.run(3)
+    assert all(world.call("n1", PutRequest(key, b"value")).outcome == "ok" for key in keys)
+    await_removal(world, "n1")
+    restart(world, options("primary", ("n2",)), "n2", "n3")
+
+    # The new ring makes n1 a worker, but n1 owns nothing in its own ring, and so fetches nothing.
+    restart(world, old, "n1")
+    assert out_of_service(world) == {"n1"}
+    responses = [world.call("n2", GetRequest(key)) for key in keys]
+    assert all(isinstance(each, Refusal) or has_value(each.versions) for each in responses)
+
+    restart(world, options("primary", ("n2",)), "n1")
+    assert all(has_value(world.call("n2", GetRequest(key)).versions) for key in keys)
+    assert not has_value(world.call("n2", GetRequest(b"never written")).versions)
