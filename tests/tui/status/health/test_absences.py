@@ -5,15 +5,22 @@ from __future__ import annotations
 import re
 
 import pytest
+from msgspec.structs import replace
 
+from cluster.api.http_client import REFUSES
 from cluster.config import MS
 from cluster.facts import Fact, ProcessObserved
+from cluster.inputs import SnapshotQuery
+from tests.membership.reconfigured import PRIMARY
 from tests.tui.screens.overview.simulated import InspectedCluster, SimulatedCluster
 from tests.tui.truth.late_observer import LateObserver, Schedule
+from tests.world import World
 from tui.cli.text.incidents import build_incidents_document, incidents_text
+from tui.fold.fold import fold
 from tui.screens.registry import paint_screen
-from tui.status.health.verdict import brief_verdict
+from tui.status.health.verdict import brief_verdict, verdict
 from tui.status.state.node_states import node_state
+from tui.view.model import ClusterView
 
 pytestmark = pytest.mark.wording
 
@@ -50,3 +57,14 @@ def test_killed_node_is_down_before_its_exit_is_reported(fault: str, cause: str)
     assert "alive" not in brief_verdict(cluster.view, cluster.now, 80).text
     state = node_state(cluster.view, "n3", cluster.now)
     assert (state.condition, state.cause) == ("down", cause)
+
+
+def test_findings_that_shorten_to_the_same_absence_state_it_once() -> None:
+    world = World(3, config=PRIMARY)
+    world.run(3)
+    world.kill("n1")
+    world.run(2)
+    view = fold(ClusterView(), [world.call(node.name, SnapshotQuery()) for node in world.live()])
+    refusing = replace(view.nodes["n1"], window_fails=REFUSES)
+    view = replace(view, nodes={**view.nodes, "n1": refusing})
+    assert verdict(view, world.now).text.count("refuses connections") == 1
