@@ -118,13 +118,16 @@ async def read_local_replica(node: ServedNode, key: bytes, request: HttpRequest)
 
     This route is for comparing replicas. It doesn't contact other nodes, perform read repair or
     require a quorum. The status is always 200, and the list of siblings is empty if the node
-    doesn't store the key.
+    doesn't store the key. Dashboards poll `?here=1`, so only `?here=full` returns whole values.
     """
-    if request.parse_query("here") != {"here": "1"}:
-        raise HttpError(400, "bad number", "the 'here' parameter must be 1 or omitted")
+    extent = request.parse_query("here").get("here")
+    if extent not in ("1", "full"):
+        raise HttpError(400, "bad number", "the 'here' parameter must be 1, full or omitted")
     response = await submit_to_node(node, GetRequest(key, here=True), ReadResponse)
     name, is_owner = response.replicas[0], response.primaries > 0
     held = replica_to_json(name, is_owner, response.versions, response.hints_for)
+    if extent == "full":
+        held = replace(held, siblings=tuple(map(_whole_sibling_json, response.versions.siblings)))
     if isinstance(response, LocalReadResponse):
         held = replace(held, arrivals=response.arrivals)
     return json_response(held)
@@ -138,6 +141,15 @@ def replica_to_json(
     """
     siblings = tuple(map(_sibling_metadata_json, versions.siblings))
     return ReplicaJson(node, is_owner, versions.context, siblings, hints_for)
+
+
+def _whole_sibling_json(sibling: Sibling) -> SiblingJson:
+    state = decode_crdt_state(sibling)
+    if state is None:
+        encoded = b64encode(sibling.value or b"")
+    else:
+        encoded = msgspec.json.encode(to_json_value(state))
+    return replace(_sibling_metadata_json(sibling), value=encoded.decode())
 
 
 def _sibling_metadata_json(sibling: Sibling) -> SiblingJson:

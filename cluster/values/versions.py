@@ -368,7 +368,7 @@ class SiblingJson(Struct, frozen=True):
     content_type: str
     size: int
     value: str
-    """The start of the value in base64, or a typed value as JSON text."""
+    """The value in base64, or a typed value as text. `?here=1` returns only its start."""
     room: RoomRecordJson | None = None
 
 

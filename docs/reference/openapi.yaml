@@ -44,12 +44,14 @@ paths:
       - name: here
         in: query
         required: false
-        description: Returns this node's local record as JSON without contacting other nodes. The status is 200
-          even if the node has no record. You can't combine this parameter with `r` or `pr`.
+        description: Returns this node's local record as JSON without contacting other nodes. `1` truncates each
+          value to 256 bytes. `full` returns whole values in base64, and typed values as JSON text. The status is
+          200 even if the node has no record. You can't combine this parameter with `r` or `pr`.
         schema:
           type: string
           enum:
           - '1'
+          - full
       - name: If-Match
         in: header
         required: false

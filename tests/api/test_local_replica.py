@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from base64 import b64decode
+
 import msgspec
 
 from cluster.effects import Response
@@ -12,7 +14,9 @@ from cluster.messages import (
     PutRequest,
     ReadResponse,
     Refusal,
+    UpdateRequest,
 )
+from cluster.values.crdt import SetAdd
 from cluster.values.members import NodeId
 from cluster.values.rooms import CONTENT_TYPE, Checkpoint, Token, encode_checkpoint
 from cluster.values.versions import Arrival, ReplicaJson, Sibling, Versions
@@ -24,11 +28,11 @@ N1 = NodeId("n1")
 _copy = msgspec.json.Decoder(ReplicaJson)
 
 
-async def shown(*siblings: Sibling) -> ReplicaJson:
+async def shown(*siblings: Sibling, extent: str = "1") -> ReplicaJson:
     context = {s.actor: s.counter for s in siblings}
     node = FakeNode()
     held = ReadResponse(Versions(context, siblings), (N1,), 1)
-    status, _, body = await ask(node, held, http("GET", "/kv/k?here=1"))
+    status, _, body = await ask(node, held, http("GET", f"/kv/k?here={extent}"))
     assert status == 200
     assert node.asked == [GetRequest(b"k", here=True)]
     return _copy.decode(body)
@@ -63,6 +67,18 @@ async def test_long_value_is_truncated_and_reports_its_size() -> None:
     copy = await shown(Sibling("n1.1f.1", 1, b"x" * 5_000, "text/plain", 1_000))
     assert copy.siblings[0].size == 5_000
     assert len(copy.siblings[0].value) < 400
+
+
+async def test_full_replica_has_whole_plain_and_typed_values() -> None:
+    world, value = World(3), bytes(range(256)) * 20
+    elements = [f"element {number:03}" for number in range(100)]
+    world.until(world.agreed, 20, "one view")
+    world.call("n1", PutRequest(b"plain", value))
+    world.call("n1", UpdateRequest(b"set", SetAdd(tuple(elements))))
+    stored = (world.call("n1", GetRequest(key)).versions.siblings[0] for key in (b"plain", b"set"))
+    plain, typed = (await shown(*stored, extent="full")).siblings
+    assert b64decode(plain.value) == value
+    assert msgspec.json.decode(typed.value) == elements
 
 
 async def test_missing_key_returns_an_empty_replica() -> None:

@@ -10,7 +10,7 @@ parameters:
   pr: {in: query, type: quorum, text: "The number of responses that must come from the key's own replicas rather than from fallback nodes."}
   w: {in: query, type: quorum, text: "The number of replicas that must store the write on disk (default: 2)."}
   pw: {in: query, type: quorum, text: "The number of acknowledgements that must come from the key's own replicas rather than from fallback nodes."}
-  here: {in: query, values: ["1"], text: "Returns this node's local record as JSON without contacting other nodes. The status is 200 even if the node has no record. You can't combine this parameter with `r` or `pr`."}
+  here: {in: query, values: ["1", "full"], text: "Returns this node's local record as JSON without contacting other nodes. `1` truncates each value to 256 bytes. `full` returns whole values in base64, and typed values as JSON text. The status is 200 even if the node has no record. You can't combine this parameter with `r` or `pr`."}
   prefix: {in: query, text: "The start of the keys to return, percent-encoded. The records of rooms match only a prefix that starts with `room/`."}
   partition: {in: query, text: "The partition at which the page starts, from `next` (default: 0)."}
   after: {in: query, text: "The key after which the page starts, from `next`."}

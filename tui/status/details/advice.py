@@ -291,8 +291,9 @@ def _forget_conflict_advice(conflict: ForgetConflict, *, has_master: bool) -> It
         yield AdviceStep(f"{cause}, which can't rejoin with the old data, and might exit.")
         repair = (
             f"Move the clients of {rejected} to {conflict.forgetters[0]}, and repeat their recent "
-            f"writes there. Then restart {rejected} with a new, empty data directory, and keep the "
-            f"old one. {_IF_MISTAKEN}"
+            "writes there. Also copy the older keys that are missing there, unless a client deleted "
+            f"them. Then restart {rejected} with a new, empty data directory, and keep the old one. "
+            f"{_IF_MISTAKEN}"
         )
     yield AdviceStep(repair, is_destructive=True)
 
