@@ -138,3 +138,25 @@ def test_site_reports_a_missing_extra_before_any_work(
     )
     assert masterless.main(["site", str(tmp_path / "site")]) == 1
     assert "zensical" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("given", ["nowhere!", "shop@host", "redsi://host:1", "me@host:1"])
+@pytest.mark.parametrize(
+    "command", ["kv put k v --at", "kv list --at", "incidents", "rooms", "plan"]
+)
+def test_invalid_address_offers_no_scheme_that_the_command_rejects(capsys, command, given) -> None:
+    assert "://" not in usage_error(capsys, f"{command} {given}").replace(given, "")
+
+
+@pytest.mark.parametrize("command", ["inspect", "status", "members", "ring"])
+def test_invalid_address_offers_the_schemes_that_the_command_accepts(capsys, command) -> None:
+    assert "redis://" in usage_error(capsys, f"{command} nowhere!")
+
+
+@pytest.mark.wording
+@pytest.mark.parametrize(
+    ("typed", "meant"),
+    [("tour", "demo --tour"), ("stop", "Ctrl-C"), ("stop n3", "kill -9"), ("ring a.key", "--key")],
+)
+def test_error_names_what_the_user_probably_meant(capsys, typed: str, meant: str) -> None:
+    assert meant in usage_error(capsys, typed)

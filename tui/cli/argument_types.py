@@ -9,7 +9,7 @@ import sys
 from typing import Final
 
 from cluster.input_limits import STANDARD_INPUT_BYTES_MAX, InputLimitError, read_stream
-from tui.cli.errors import EXIT_USAGE, CommandError, exit_on_error
+from tui.cli.errors import EXIT_USAGE, CommandError, UnknownClusterError, exit_on_error
 from tui.cli.parser import suggest_closest
 from tui.engines.registry import ENGINES, example_addresses
 
@@ -39,20 +39,63 @@ def address(text: str) -> str:
     this machine. Any other scheme selects an external system (see `tui.engines.registry`). A bare
     name refers to a cluster in config.toml.
     """
-    if re.fullmatch(r"[\w-]*[^\W\d][\w-]*", text):
-        from tui.cli.settings import lookup_cluster_address, settings, settings_path
+    return _resolve_address(text, offers_external=True)
 
-        if configured := lookup_cluster_address(text):
-            try:
-                stored = ConfiguredAddress(_parse_address(configured))
-            except argparse.ArgumentTypeError as error:
-                raise CommandError(
-                    f"{settings_path()}, cluster {text}: {error}", EXIT_USAGE
-                ) from None
-            stored.name = text
-            stored.via, stored.maps = settings().clusters[text].via, settings().clusters[text].maps
-            return stored
-    return _parse_address(text)
+
+def parse_node_address(text: str) -> str:
+    """Parse the address for a command that rejects external systems. Its errors don't offer them."""
+    return _resolve_address(text, offers_external=False)
+
+
+def parse_ring_address(text: str) -> str:
+    """Parse the address of `ring`, where users also expect to name a key."""
+    advice = "To show the owners of a key, put --key before it."
+    return _resolve_address(text, offers_external=True, advice="" if "://" in text else advice)
+
+
+ADDRESS_TYPES: Final = (address, parse_node_address, parse_ring_address)
+
+
+def _resolve_address(text: str, *, offers_external: bool, advice: str = "") -> str:
+    """Parse an address or a cluster's name. An error ends with the address of the user's node that
+    has this name, and otherwise with `advice`.
+    """
+    try:
+        return _configured_address(text) or _parse_address(text, offers_external=offers_external)
+    except (argparse.ArgumentTypeError, UnknownClusterError) as error:
+        if advice := _describe_node_addresses(text) or advice:
+            separator = " " if str(error).endswith("?") else ". "
+            error.args = (f"{error}{separator}{advice}",)
+        raise
+
+
+def _describe_node_addresses(name: str) -> str:
+    """Return the HTTP address of each of the user's nodes with this name, or an empty string."""
+    from tui.sources.own_clusters import running_clusters
+
+    return " ".join(
+        f"For {name} of your `{cluster.command}` (process {cluster.pid}), use {node.http_address}."
+        for cluster in running_clusters()
+        for node in cluster.nodes
+        if node.name == name
+    )
+
+
+def _configured_address(name: str) -> ConfiguredAddress | None:
+    if not re.fullmatch(r"[\w-]*[^\W\d][\w-]*", name):
+        return None
+    from tui.cli.settings import configured_clusters, lookup_cluster_address, settings_path
+
+    configured = lookup_cluster_address(name)
+    if not configured:
+        return None
+    try:
+        stored = ConfiguredAddress(_parse_address(configured, offers_external=True))
+    except argparse.ArgumentTypeError as error:
+        raise CommandError(f"{settings_path()}, cluster {name}: {error}", EXIT_USAGE) from None
+    cluster = configured_clusters()[name]
+    stored.name, stored.via, stored.maps = name, cluster.via, cluster.maps
+    return stored
 
 
 def address_to_type(parsed: str) -> str:
@@ -64,7 +107,7 @@ def address_to_type(parsed: str) -> str:
     return f"https://{parsed}" if is_tls_enabled() else parsed
 
 
-def _parse_address(text: str) -> str:
+def _parse_address(text: str, *, offers_external: bool) -> str:
     scheme, separator, rest = text.partition("://")
     scheme = scheme.lower()
     if separator and scheme in ENGINES:
@@ -73,10 +116,10 @@ def _parse_address(text: str) -> str:
         text = rest
     host, _, port = text.removesuffix("/").rpartition(":")
     valid_host = len(host) <= 253 and re.fullmatch(HOST, host)
-    if not separator and ERLANG.match(text):
-        raise argparse.ArgumentTypeError(f"to connect to an Erlang node, use erlang://{text}")
     if not valid_host or not (port.isascii() and port.isdigit() and 0 < int(port) < 65_536):
-        raise argparse.ArgumentTypeError(_describe_invalid_address(text, scheme * bool(separator)))
+        given_scheme = scheme if separator else ""
+        message = _describe_invalid_address(text, given_scheme, offers_external=offers_external)
+        raise argparse.ArgumentTypeError(message)
     if scheme == "https":
         from cluster.api.http_client import enable_tls
 
@@ -86,18 +129,24 @@ def _parse_address(text: str) -> str:
     return f"{host or '127.0.0.1'}:{port}"
 
 
-def _describe_invalid_address(text: str, scheme: str) -> str:
+def _describe_invalid_address(text: str, scheme: str, *, offers_external: bool) -> str:
     """Return the error message. It omits a login and a query, which might contain a secret."""
-    forms = ", ".join(example_addresses())
-    if re.fullmatch(r"[a-z]+", scheme) and (suggestion := suggest_closest(scheme, ENGINES)):
-        return f"invalid address: unknown scheme {scheme}://; {suggestion}"
-    if "@" in text:
-        return (
-            "invalid address: a user name is valid only after the scheme of an external system, as "
-            f"in couchdb://USER@HOST:PORT. Use HOST:PORT for a node's HTTP API, or one of {forms}"
+    forms = "Use HOST:PORT for a node's HTTP API"
+    login = "this command takes no user name"
+    if offers_external:
+        if not scheme and ERLANG.match(text):
+            return f"to connect to an Erlang node, use erlang://{text}"
+        if re.fullmatch(r"[a-z]+", scheme) and (suggestion := suggest_closest(scheme, ENGINES)):
+            return f"invalid address: unknown scheme {scheme}://; {suggestion}"
+        forms += f", or one of {', '.join(example_addresses())}"
+        login = (
+            "a user name is valid only after the scheme of an external system, as in "
+            "couchdb://USER@HOST:PORT"
         )
+    if "@" in text:
+        return f"invalid address: {login}. {forms}"
     shown = re.sub(r"\?.+", "?...", text, flags=re.DOTALL)
-    return f"invalid address {shown!r}. Use HOST:PORT for a node's HTTP API, or one of {forms}"
+    return f"invalid address {shown!r}. {forms}"
 
 
 def parse_room_name(text: str) -> str:

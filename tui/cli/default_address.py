@@ -9,7 +9,7 @@ from contextlib import contextmanager
 from typing import TYPE_CHECKING, Final
 
 from cluster.errors import ExitStatus
-from tui.cli.argument_types import address as parse_address
+from tui.cli.argument_types import parse_node_address
 from tui.cli.errors import EXIT_USAGE, CommandError, OptionError
 from tui.cli.http_requests import RETRY_TIMEOUT_S, send_request
 from tui.cli.options import ADDRESS_HELP, add_address_alias
@@ -35,7 +35,9 @@ _OPTIONS_THAT_NEED_ADDRESS: Final = {
 
 
 def add_optional_address(
-    command: Parser, help_text: str = ADDRESS_HELP, parse: Callable[[str], object] = parse_address
+    command: Parser,
+    help_text: str = ADDRESS_HELP,
+    parse: Callable[[str], object] = parse_node_address,
 ) -> None:
     """Add an ADDRESS argument that defaults to the user's own cluster."""
     help_text = f"{help_text} {DEFAULT_ADDRESS_HELP}"

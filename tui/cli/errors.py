@@ -64,6 +64,10 @@ class CommandError(Exception):
         return self.code == EXIT_UNREACHABLE or isinstance(self, OverloadError)
 
 
+class UnknownClusterError(CommandError):
+    """Raised for a name that none of the clusters in config.toml has."""
+
+
 class OverloadError(CommandError):
     """Raised when a node rejects a request because it has too many connections or requests."""
 

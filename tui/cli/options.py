@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Final
 
 from tui.cli.argument_types import (
     address,
+    parse_node_address,
     parse_output_file,
     parse_partition_count,
     parse_replica_count,
@@ -19,7 +20,7 @@ from tui.cli.argument_types import (
     port,
 )
 from tui.cli.errors import EXIT_FAILURE, EXIT_USAGE, CommandError, OptionError, exit_on_error
-from tui.cli.output import print_streaming_line, say
+from tui.cli.output import print_streaming_line, say, warn
 from tui.cli.parser import CommandHandler, Parser
 from tui.engines.registry import ENGINES, SecretFileOption, example_addresses
 from tui.terminal import is_ansi_terminal
@@ -62,9 +63,8 @@ def add_address_argument(
     """Add the ADDRESS argument to a command's parser. If `json` is true, also add `--json`. If
     `allow_external` is true, the address may refer to an external system, such as Redis.
     """
-    parser.add_argument(
-        "address", type=address, metavar="ADDRESS", help=WHERE if allow_external else ADDRESS_HELP
-    )
+    parse, help_text = (address, WHERE) if allow_external else (parse_node_address, ADDRESS_HELP)
+    parser.add_argument("address", type=parse, metavar="ADDRESS", help=help_text)
     add_address_alias(parser)
     if json:
         parser.add_argument("--json", action="store_true", help=JSON_HELP)
@@ -76,7 +76,9 @@ def add_address_alias(parser: Parser) -> None:
 
 
 def add_node_address_option(parser: Parser, help_text: str = ADDRESS_HELP) -> None:
-    parser.add_argument("--at", type=address, required=True, metavar="ADDRESS", help=help_text)
+    parser.add_argument(
+        "--at", type=parse_node_address, required=True, metavar="ADDRESS", help=help_text
+    )
 
 
 def add_duration_option(parser: Parser, help_text: str = DURATION_HELP) -> None:
@@ -244,8 +246,19 @@ def open_log(args: argparse.Namespace) -> LogFile | None:
 
 
 def text_glyphs(args: argparse.Namespace) -> GlyphSet:
-    """Return the character set for pictures that are printed as lines."""
-    return appearance_from_args(args, query_terminal=False).glyphs or "block"
+    """Return the character set for pictures that are printed as lines. Invalid settings cause only
+    a warning, once for each command, because scripts rely on plain output.
+    """
+    from tui.cli.settings import settings
+    from tui.draw.themes import GLYPHS as SETS
+
+    if args.glyphs is None:
+        try:
+            args.glyphs = settings().choices.get("glyphs", "block")
+        except CommandError as error:
+            warn(f"warning: the appearance settings are ignored: {error}")
+            args.glyphs = "block"
+    return SETS[args.glyphs]
 
 
 def make_line_printer(

@@ -57,6 +57,7 @@ COMMAND_FOR_WORD: Final = {
     "set": "kv put",
     "slide": "talk",
     "slides": "talk",
+    "tour": "demo --tour",
     "tutorial": "learn",
     "version": "--version",
 }

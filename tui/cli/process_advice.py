@@ -1,4 +1,4 @@
-"""Advice for `kill` and `down`, which users expect to be commands. A signal does their work."""
+"""Advice for `kill`, `stop` and `down`, which users expect to be commands. A signal does their work."""
 
 from __future__ import annotations
 
@@ -12,19 +12,20 @@ if TYPE_CHECKING:
 
 
 def process_command_error(arguments: list[str], prog: str) -> UsageError | None:
-    """Return an error with the signal to send, or None unless the command is `kill` or `down`."""
-    if arguments[:1] not in (["kill"], ["down"]):
+    """Return an error with the signal to send, or None for any other command."""
+    if arguments[:1] not in (["kill"], ["stop"], ["down"]):
         return None
     from tui.sources.own_clusters import running_clusters
 
-    if arguments[0] == "down":
-        return _down_error(prog, running_clusters())
-    return _kill_error(prog, arguments[1:], running_clusters())
+    command, *words = arguments
+    if command == "down" or (command == "stop" and not words):
+        return _down_error(prog, command, running_clusters())
+    return _kill_error(prog, command, words, running_clusters())
 
 
-def _down_error(prog: str, clusters: list[OwnCluster]) -> UsageError:
+def _down_error(prog: str, command: str, clusters: list[OwnCluster]) -> UsageError:
     message = (
-        "there is no `down` command. Press Ctrl-C in the terminal of `up`, or q in the demo. "
+        f"there is no `{command}` command. Press Ctrl-C in the terminal of `up`, or q in the demo. "
         "That also deletes the cluster's data, unless you started it with --data"
     )
     advice: list[str] = []
@@ -37,9 +38,11 @@ def _down_error(prog: str, clusters: list[OwnCluster]) -> UsageError:
     return UsageError(prog, message, advice)
 
 
-def _kill_error(prog: str, words: list[str], clusters: list[OwnCluster]) -> UsageError:
+def _kill_error(
+    prog: str, command: str, words: list[str], clusters: list[OwnCluster]
+) -> UsageError:
     message = (
-        "there is no `kill` command. In the demo, select a node and press k. Otherwise, run "
+        f"there is no `{command}` command. In the demo, select a node and press k. Otherwise, run "
         "`kill -9` with the node's process ID, which `up` prints"
     )
     names = [word for word in words if word != "-9"]

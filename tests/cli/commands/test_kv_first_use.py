@@ -262,3 +262,21 @@ def test_replace_with_a_smaller_quorum_replaces_what_it_can_read(
     cluster.run(5)
     assert run("kv", "put", "cart", "new", "--replace", "-w", "1", "--at", AT).status == 0
     assert cluster.client("n1").get("cart", r=1).values == (b"new",)
+
+
+@pytest.mark.usefixtures("own_cluster")
+@pytest.mark.parametrize("command", ["kv put a 1 --at", "status", "ring", "drain"])
+def test_name_of_a_node_is_answered_with_its_address(run: Run, command: str) -> None:
+    refusal = run(*command.split(), "n2")
+    assert (refusal.status, AT in refusal.err) == (2, True)
+    assert AT not in run(*command.split(), "n9").err
+
+
+def test_put_on_a_counter_names_the_option_that_overwrites_it(
+    cluster: Simulation, run: Run
+) -> None:
+    assert run("kv", "update", "a", "--type", "counter", "--add", "1", "--at", AT).status == 0
+    refusal = run("kv", "put", "a", "text", "--at", AT)
+    assert (refusal.status, "--replace" in refusal.err) == (2, True)
+    assert run("kv", "put", "a", "text", "--replace", "--at", AT).status == 0
+    assert cluster.client().get("a").values == (b"text",)

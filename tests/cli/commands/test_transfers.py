@@ -10,6 +10,7 @@ from msgspec.structs import replace
 import masterless
 from cluster.config import DEMO, ArchitectureConfig
 from cluster.inputs import DrainCommand, ForgetCommand, SnapshotQuery, TransferCommand
+from cluster.messages import PutRequest, Refusal
 from cluster.store.ring import PlanError
 from cluster.values.members import MemberState, NodeId
 from tests.cli.scenarios import view_of
@@ -21,6 +22,7 @@ from tui.cli.text.partitions import (
     plan_json,
     plan_rebalance,
     plan_text,
+    receiver_warnings,
     transfers_json,
     transfers_text,
     unread_transfers_warning,
@@ -234,3 +236,31 @@ def test_forget_under_a_master_rejects_founders_and_earlier_releases() -> None:
     mixed = replace(view, nodes={**view.nodes, n2: replace(view.nodes[n2], founders=())})
     with pytest.raises(PlanError, match=r"\bn2\b"):
         node_removal_preview(mixed, world.now, (n4,))
+
+
+def test_plan_names_a_full_disk_only_if_it_would_receive_partitions() -> None:
+    world = World(4)
+    world.until(world.agreed, 10)
+    world.hosts[N4].disk.full = True
+    for number in range(8):
+        world.call("n1", PutRequest(b"key %d" % number, b"value"))
+    world.run(1)
+    view, now = view_of(world), world.now
+    (warning,) = receiver_warnings(view, now, plan_rebalance(view, now, (), (NodeId("n1"),)))
+    assert "n4" in warning
+    assert receiver_warnings(view, now, plan_rebalance(view, now, (), (N4,))) == []
+
+
+@pytest.mark.wording
+@pytest.mark.parametrize("gone", [("n3",), ("n2", "n3")])
+def test_forget_predicts_whether_writes_fail(gone: tuple[NodeId, ...]) -> None:
+    world = World(3)
+    world.until(world.agreed, 10)
+    for name in gone:
+        world.kill(name)
+    world.until(lambda: all(world.all_see(name, MemberState.DEAD) for name in gone), 10)
+    text = " ".join(format_removal_preview(node_removal_preview(view_of(world), world.now, gone)))
+    world.call("n1", ForgetCommand(gone))
+    world.run(2)
+    fails = isinstance(world.call("n1", PutRequest(b"key", b"value")), Refusal)
+    assert ("writes would fail" in text) == fails == (len(gone) == 2)

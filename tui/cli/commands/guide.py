@@ -12,7 +12,7 @@ from typing import Any, ClassVar, Final
 
 from cluster.errors import ExitStatus
 from tui.cli import manual_pages
-from tui.cli.argument_types import address, parse_output_directory, parse_output_file
+from tui.cli.argument_types import ADDRESS_TYPES, parse_output_directory, parse_output_file
 from tui.cli.errors import EXIT_OK, EXIT_USAGE, CommandError
 from tui.cli.manual_pages import (
     INDEX,
@@ -340,7 +340,7 @@ def _assign_completers(actions: Iterable[Any], address_completer: object) -> Non
         if isinstance(action, argparse._SubParsersAction):
             for parser in action.choices.values():
                 _assign_completers(parser._actions, address_completer)
-        elif action.type is address:
+        elif action.type in ADDRESS_TYPES:
             action.complete = address_completer
         elif action.type in (Path, parse_output_file) or str(action.metavar).startswith("FILE"):
             action.complete = shtab.FILE
@@ -351,10 +351,10 @@ def _assign_completers(actions: Iterable[Any], address_completer: object) -> Non
 def known_addresses() -> list[str]:
     """Return the cluster names in the settings, and the HTTP addresses of local clusters."""
     from cluster.lab.directory import running_http_addresses
-    from tui.cli.settings import settings
+    from tui.cli.settings import configured_clusters
 
     try:
-        names = list(settings().clusters)
+        names = list(configured_clusters())
     except CommandError:
         names = []
     return [*names, *running_http_addresses()]

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from cluster.errors import ExitStatus
-from tui.cli.argument_types import address, parse_seconds
+from tui.cli.argument_types import address, parse_node_address, parse_ring_address, parse_seconds
 from tui.cli.commands.export import add_export_options, check_export_options, export_recording
 from tui.cli.default_address import add_optional_address
 from tui.cli.errors import (
@@ -73,7 +73,7 @@ INCIDENTS_END: Final = "The exit status is 1 if any incident is still open."
 
 def add_inspection_commands(commands: Commands) -> None:
     command = commands.add("inspect", inspect_command, "Open the dashboard for a running cluster")
-    add_optional_address(command, WHERE)
+    add_optional_address(command, WHERE, address)
     add_credential_options(command)
     command.add_argument(
         "--allow-faults",
@@ -93,7 +93,7 @@ def add_inspection_commands(commands: Commands) -> None:
     command = commands.add(
         "status", status_command, "Show the health of a cluster and the state of each node"
     )
-    add_optional_address(command, WHERE)
+    add_optional_address(command, WHERE, address)
     command.add_flag("--json", JSON_HELP)
     add_credential_options(command)
     polling = command.add_mutually_exclusive_group()
@@ -124,7 +124,7 @@ def add_inspection_commands(commands: Commands) -> None:
     command = commands.add(
         "members", members_command, "Show each node's view of the cluster membership"
     )
-    add_optional_address(command, WHERE)
+    add_optional_address(command, WHERE, address)
     command.add_flag("--json", JSON_HELP)
     add_credential_options(command)
     command.add_flag(
@@ -133,7 +133,7 @@ def add_inspection_commands(commands: Commands) -> None:
     command = commands.add(
         "ring", ring_command, "Show which nodes own each partition of the hash ring"
     )
-    add_optional_address(command, WHERE)
+    add_optional_address(command, WHERE, parse_ring_address)
     command.add_flag("--json", JSON_HELP)
     add_credential_options(command)
     command.add_argument(
@@ -163,7 +163,7 @@ def add_inspection_commands(commands: Commands) -> None:
 
 def _parse_address_or_recording(text: str) -> str | Path:
     try:
-        return address(text)
+        return parse_node_address(text)
     except argparse.ArgumentTypeError:
         if "://" not in text and (text.lower().endswith(".rec") or os.path.exists(text)):
             return Path(text)

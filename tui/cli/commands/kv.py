@@ -14,9 +14,9 @@ from typing import TYPE_CHECKING, Final
 from cluster.errors import ExitStatus
 from cluster.input_limits import parse_json
 from tui.cli.argument_types import (
-    address,
     address_to_type,
     parse_header_value,
+    parse_node_address,
     parse_replica_count,
     read_standard_input,
 )
@@ -95,7 +95,7 @@ def add_kv_command(commands: Commands) -> None:
         sub.set_defaults(run=kv_command, verb=verb)
         if verb == "get":
             help_text = f"{ADDRESS_HELP} {DEFAULT_ADDRESS_HELP}"
-            sub.add_argument("--at", type=address, metavar="ADDRESS", help=help_text)
+            sub.add_argument("--at", type=parse_node_address, metavar="ADDRESS", help=help_text)
             default_to_own_cluster(sub, "at", lambda args: [shlex.quote(args.key), "--at"])
         else:
             add_node_address_option(sub)
@@ -245,6 +245,12 @@ def _send_kv_request(args: argparse.Namespace) -> KeyResult:
             if args.verb == "delete":
                 return client.delete(key, context=args.context, w=args.quorum)
         except ClientError as error:
+            if error.code == "does not fit" and args.verb == "put":
+                message = (
+                    "not written, because the key has a typed value, such as a counter. Change it "
+                    f"with `{args.prog} kv update`, or overwrite it with `kv put --replace`."
+                )
+                raise CommandError(message, EXIT_USAGE, "rejected") from None
             if error.code != "bad header" or _is_valid_causal_context(args.context or ""):
                 raise
             message = (

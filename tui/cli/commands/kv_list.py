@@ -9,7 +9,7 @@ import shlex
 import sys
 
 from cluster.errors import ExitStatus
-from tui.cli.argument_types import address, address_to_type
+from tui.cli.argument_types import address_to_type, parse_node_address
 from tui.cli.default_address import DEFAULT_ADDRESS_HELP, default_to_own_cluster
 from tui.cli.errors import EXIT_FAILURE, EXIT_OK, OptionError
 from tui.cli.http_requests import connect
@@ -29,7 +29,7 @@ def add_list_arguments(parser: Parser) -> None:
         help="Start of the keys to list (default: all keys, except those of rooms under room/)",
     )
     help_text = f"{ADDRESS_HELP} {DEFAULT_ADDRESS_HELP}"
-    parser.add_argument("--at", type=address, metavar="ADDRESS", help=help_text)
+    parser.add_argument("--at", type=parse_node_address, metavar="ADDRESS", help=help_text)
     parser.add_flag("--here", "List only the records of the node at --at, which might be stale")
     parser.add_flag("--json", "Print the list as JSON, including whether it is complete")
     parser.set_defaults(run=kv_list_command)

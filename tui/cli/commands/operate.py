@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING
 
 from cluster.errors import ExitStatus
 from tui.cli.argument_types import (
-    address,
     address_to_type,
+    parse_node_address,
     parse_non_negative_int,
 )
 from tui.cli.errors import (
@@ -65,7 +65,7 @@ def add_rebalance_commands(commands: Commands) -> None:
     )
     command.add_argument(
         "address",
-        type=address,
+        type=parse_node_address,
         metavar="ADDRESS",
         help="HTTP address of the node to drain, as HOST:PORT",
     )
@@ -121,7 +121,7 @@ def plan_command(args: argparse.Namespace) -> ExitStatus:
     from cluster.store.ring import PlanError
     from cluster.values.members import NodeId
     from tui.cli.text.json_text import to_json
-    from tui.cli.text.partitions import plan_json, plan_rebalance, plan_text
+    from tui.cli.text.partitions import plan_json, plan_rebalance, plan_text, receiver_warnings
 
     if not args.join and not args.drain:
         raise OptionError("plan requires --join NODE or --drain NODE")
@@ -129,7 +129,12 @@ def plan_command(args: argparse.Namespace) -> ExitStatus:
     with exit_on_error(EXIT_USAGE, PlanError):
         joins, drains = (tuple(map(NodeId, dict.fromkeys(n))) for n in (args.join, args.drain))
         result = plan_rebalance(view, now, joins, drains)
-    print_result(to_json(plan_json(result)) if args.json else plan_text(result))
+    warnings = receiver_warnings(view, now, result)
+    if args.json:
+        print_result(to_json(plan_json(result)))
+        warn("\n".join(warnings))
+    else:
+        print_result([*plan_text(result), *warnings])
     lost_replicas = sum(share.before - share.after for share in result.shares)
     return EXIT_FAILURE if lost_replicas > 0 else EXIT_OK
 
@@ -151,12 +156,13 @@ def drain_command(args: argparse.Namespace) -> ExitStatus:
 def _drain_warnings(node_address: str) -> list[str]:
     """Return the warnings of `plan` for the drain of a node. A drain proceeds even without a plan."""
     from cluster.store.ring import PlanError
-    from tui.cli.text.partitions import plan_rebalance, plan_warnings
+    from tui.cli.text.partitions import plan_rebalance, plan_warnings, receiver_warnings
 
     try:
         name = send_command(node_address, "GET", "/snapshot", result_field="node")
         view, now = cluster_view(node_address)
-        return plan_warnings(plan_rebalance(view, now, joins=(), drains=(name,)))
+        plan = plan_rebalance(view, now, joins=(), drains=(name,))
+        return [*plan_warnings(plan), *receiver_warnings(view, now, plan)]
     except CommandError:
         return []
     except PlanError as error:

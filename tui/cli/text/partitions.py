@@ -18,7 +18,8 @@ from cluster.values.snapshot import DrainRow, TransferRow
 from tui.cli.text.layout import format_table
 from tui.status.state.agreement import member_agreement
 from tui.status.state.assessment import assess
-from tui.status.state.coverage import most_common_ring
+from tui.status.state.coverage import most_common_ring, refuses_writes
+from tui.status.state.legacy_findings import has_full_disk
 from tui.status.state.masters import architecture_of
 from tui.status.state.node_states import node_states
 from tui.status.text.commands import any_address, own_command
@@ -102,13 +103,31 @@ def plan_warnings(plan: RingPlan) -> list[str]:
         return []
     owners, quorum = sum(share.after > 0 for share in plan.shares), plan.owners_wanted // 2 + 1
     if owners < quorum:
-        return [
-            f"Reads and writes would fail, because the quorum is {quorum} nodes, and only "
-            f"{owners} would own partitions."
-        ]
+        return [_quorum_warning(owners, quorum)]
     partitions = counted(plan.short_after, "partition")
     note = " (some already do)" if plan.short_before else ", because too few nodes would remain"
     return [f"{partitions} would have fewer than {plan.owners_wanted} replicas{note}."]
+
+
+def _quorum_warning(owners: int, quorum: int) -> str:
+    return (
+        f"Reads and writes would fail, because the quorum is {quorum} nodes, and only "
+        f"{owners} would own partitions."
+    )
+
+
+def receiver_warnings(view: ClusterView, now: int, plan: RingPlan) -> list[str]:
+    """Return a warning for each node that would receive partitions, but can't store them."""
+    warnings: list[str] = []
+    for share in plan.shares:
+        node = view.nodes.get(share.node)
+        if share.gains and node is not None and refuses_writes(node, now):
+            problem = "is full" if has_full_disk(node) else "rejects writes"
+            warnings.append(
+                f"The disk of {node.name} {problem}, so the transfer of "
+                f"{counted(share.gains, 'partition replica')} to {node.name} would wait."
+            )
+    return warnings
 
 
 def _require_removable(running: list[NodeView], name: NodeId) -> None:
@@ -170,6 +189,7 @@ def node_removal_preview(view: ClusterView, now: int, names: tuple[NodeId, ...])
         "without_owner": sorted(without_owner),
         "maybe_behind": behind,
         "of_ring": [len(on_ring), len(ring.members)],
+        "quorum": quorum,
         "architecture": architecture,
         "done": False,
     }
@@ -209,6 +229,8 @@ def format_removal_preview(preview: dict[str, Any]) -> list[str]:
             f"  AT RISK: {counted(behind, 'partition')} {'has' if behind == 1 else 'have'} "
             "so few other replicas that acknowledged writes might be lost."
         )
+    if architecture == "masterless" and members - gone < preview.get("quorum", 0):
+        lines.append(f"  {_quorum_warning(members - gone, preview['quorum'])}")
     if 2 * gone >= members:
         outcome = (
             "they will exit when it heals, and the writes that they acknowledged during the "
