@@ -92,17 +92,22 @@ make_venv() {
 # fails with the cause. This is a shell loop because some versions of awk buffer their input.
 progress() {
     from='  ' to='\n' number=0 kept=0 last= cause=
+    total=$(grep -c == "$wanted" || true)
     if [ -t 2 ] && [ "${TERM:-dumb}" != dumb ]; then from='\r  ' to='\033[K'; fi
     while IFS= read -r line && [ "${line#exit [0-9]}" = "$line" ]; do
         last="$last$line$newline"
         kept=$((kept + 1))
         [ "$kept" -le 12 ] || last=${last#*"$newline"}
         case $line in
-            "Collecting "*)
+            "Ignoring "*) total=$((total - 1)) ;; # The package is for another system.
+            "Collecting "* | "Requirement already satisfied: "*)
                 cause= # pip has recovered from any earlier problem.
+                package=${line#Collecting }
+                package=${package#Requirement already satisfied: }
+                package=${package%% *}
+                grep -qF -- "$package" "$wanted" || continue # pip repeats a package that has extras.
                 number=$((number + 1))
-                line=${line#Collecting }
-                printf "$from%s (%s of %s)$to" "${line%% *}" "$number" "$(grep -c == "$wanted")" >&2
+                printf "$from%s (%s of %s)$to" "$package" "$number" "$total" >&2
                 ;;
             "Installing collected"*) printf "${from}unpacking$to" >&2 ;;
             *) note_cause "$line" ;;

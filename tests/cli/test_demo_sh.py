@@ -341,6 +341,22 @@ def test_failed_installation_states_its_cause(tmp_path: Path, pip_output: str, c
     assert not list(checkout.root.glob(".venv-*"))
 
 
+def test_counter_of_packages_reaches_its_total(tmp_path: Path) -> None:
+    checkout = Checkout(tmp_path)
+    checkout.tool("python3.15", STUB_SYSTEM_PYTHON)
+    checkout.tool("stub-python", '#!/bin/sh\n[ "$2" != pip ] || echo "$OUTPUT"\n')
+    lock = "new==1\nold==1\nother==1 ; sys_platform == 'darwin'\n"
+    (checkout.root / "requirements.lock").write_text(lock)
+    pip_lines = (
+        "Ignoring other: markers 'sys_platform == \"darwin\"' don't match your environment",
+        "Collecting new==1 (from -r wanted.txt (line 1))",
+        "Requirement already satisfied: old==1 in .venv (from -r wanted.txt (line 2)) (1)",
+        "Requirement already satisfied: old[extra]>=1 in .venv (from new==1) (1)",
+    )
+    ran = checkout.run(OUTPUT="\n".join(pip_lines))
+    assert re.findall(r"\d+ of \d+", ran.stderr) == ["1 of 2", "2 of 2"]
+
+
 def test_setup_falls_back_to_pip_if_uv_fails(checkout: Checkout) -> None:
     checkout.tool("python3.12", STUB_SYSTEM_PYTHON)
     ran = checkout.run(UV_FAILS="1")
