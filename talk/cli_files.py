@@ -177,8 +177,8 @@ def lint_deck_file(path: Path) -> ExitStatus:
     from talk.deck.lint import missing_separator_note, speaking_time_summary
     from talk.deck.misspellings import find_misspellings
     from talk.deck.parser import find_deck_errors, open_deck
-    from talk.recording_gaps import gap_notes
     from talk.stage.measures import MEASURES
+    from talk.stage.recording_gaps import gap_notes
 
     known, pairs = MEASURES, frozenset(PAIRS)
     errors = find_deck_errors(str(path), measures=known, experiment_names=pairs)
@@ -267,7 +267,7 @@ def attach_fallback_recording(deck: Deck, performance: RunningTalk) -> None:
 
 def show_recording_gaps(performance: RunningTalk) -> str:
     """Display and return a notice if a live talk's fallback recording lacks a demonstration."""
-    from talk.recording_gaps import gap_notice
+    from talk.stage.recording_gaps import gap_notice
 
     notice = gap_notice(performance.deck) if performance.backend.makes else ""
     if notice:

@@ -33,7 +33,7 @@ class DeckReloader:
         load_deck: Callable[[], Deck],
         clock: Callable[[], float] = monotonic,
     ) -> None:
-        self.on_reload: list[Callable[[], None]] = []
+        self.on_reload: list[Callable[[], object]] = []
         """Callbacks that run after the performance has switched to a new version."""
         self._performance = talk
         self._load = load_deck

@@ -13,8 +13,8 @@ import masterless
 from talk.cli import BUNDLED_DECK
 from talk.deck.model import line_text
 from talk.deck.parser import open_deck
-from talk.recording_gaps import gap_notes, gap_notice, unrecorded_slides
 from talk.stage.app import StageApp
+from talk.stage.recording_gaps import gap_notes, gap_notice, unrecorded_slides
 
 DECK = """\
 <!--
