@@ -16,6 +16,7 @@ from cluster.values.members import NodeId
 from talk.pictures.bars import PICTURE_MIN
 from talk.pictures.schematics import final_design
 from talk.pictures.schematics.node_row import Content, NodeRow, paint_node_row
+from talk.pictures.schematics.partial_view import paint_partial_view
 from talk.pictures.tiles import (
     MASTER_FILL,
     paint_centred,
@@ -298,6 +299,11 @@ def _paint_join(grid: _GridPainter) -> DiagramCaption:
     return "Rooms move only to the new node. The others stay."
 
 
+def _paint_partial_view(grid: _GridPainter) -> DiagramCaption:
+    paint_partial_view(grid.frame, grid.scene, grid.box)
+    return "Each node links to about 5 others, not to all."
+
+
 _Painter = Callable[[_GridPainter], DiagramCaption]
 
 
@@ -313,16 +319,6 @@ _FAN_OUT: Final = NodeRow(
     (dict.fromkeys(("n2", "n3", "n4", "n5"), Content(("60 viewers",), fill="done.bg")),),
     "n1 sends the question",
     message="1 message",
-)
-_PARTIAL_VIEW: Final = NodeRow(
-    (
-        dict.fromkeys(
-            ("n17", "n240", "n512", "n733", "n901"),
-            Content(("passes it on", "relays"), fill="done.bg"),
-        ),
-    ),
-    "any node sends the question",
-    message="link",
 )
 _PAINTERS: Final[dict[str, _Painter]] = {
     "single": _paint_single_node,
@@ -356,9 +352,7 @@ _PAINTERS: Final[dict[str, _Painter]] = {
         final_design.DRAIN, "A node that leaves first sends each room to its next home."
     ),
     "ring": _paint_ring,
-    "partial-views": _node_row_painter(
-        _PARTIAL_VIEW, "Each node links to about 5 others, not to all."
-    ),
+    "partial-views": _paint_partial_view,
 }
 """The painter of each stop. A painter returns the sentence that explains its diagram."""
 

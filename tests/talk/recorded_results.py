@@ -74,7 +74,10 @@ def text_picture(stage: SlideScene) -> TextPicture | None:
     # Without the large font, every painter falls back to text that can be searched and read aloud.
     with patch.dict("talk.pictures.big_font._LETTERS", clear=True):
         frame = render_slide_diagram(stage, without_figures(diagram), *size)
-    lines = [line.rstrip() for line in frame.lines() if not FILLER_ROW.fullmatch(line)]
+    lines = frame.lines()
+    if diagram.subject != "partial-views":  # Its vertical links consist only of such rows.
+        lines = [line for line in lines if not FILLER_ROW.fullmatch(line)]
+    lines = [line.rstrip() for line in lines]
     if view == "rooms":
         lines = [without_colour_keys(line) for line in lines]
     text = dedent("\n".join(filter(None, lines)))

@@ -4,6 +4,8 @@ charts.
 
 from __future__ import annotations
 
+import re
+
 import pytest
 
 from talk.deck.model import DeckError, Diagram
@@ -124,7 +126,13 @@ def test_equal_outcomes_look_equal_in_every_column(width: int, height: int) -> N
 
 def test_partial_view_has_as_many_links_as_an_average_simulated_node() -> None:
     frame = draw("architecture partial-views figure=2552_links source=test", 74, 18)
-    assert len(text_on(frame, "node.bg")) == round(2 * 2552 / 1000)
+    lines, link_counts = frame.lines(), []
+    for y, line in enumerate(lines):
+        for name in re.finditer(r"n\d+", line):
+            around = "".join(row[name.start() - 2 : name.end() + 2] for row in lines[y - 1 : y + 2])
+            link_counts.append(len(re.findall("[─│╱╲]", around)))
+    assert link_counts == [round(2 * 2552 / 1000)] * 16
+    assert len(text_on(frame, "node.bg")) == 16, "all nodes look alike"
 
 
 def test_single_node_has_a_supervisor_for_each_room() -> None:
