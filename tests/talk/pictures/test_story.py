@@ -110,7 +110,18 @@ def test_small_slide_gives_the_ring_with_the_dead_node_its_own_step(notes_page: 
 
 def test_only_the_rings_own_step_marks_every_slice_of_the_dead_node() -> None:
     marked = [text_on_fill(step, (120, 36), "bad").count("✕n2") for step in steps_of(RECOVERY)]
-    assert marked == [0, 1, 5, 1, 0, 0]
+    assert marked == [0, 0, 5, 0, 0, 0]
+
+
+@BOTH_SIZES
+def test_only_the_ring_steps_draw_the_ring(size: Size) -> None:
+    has_ring = ["slice of" in body_text(step, *size) for step in steps_of(RECOVERY)]
+    assert has_ring == [True, False, True, False, False, False]
+
+
+def test_sloppy_quorum_ends_on_the_kept_answer() -> None:
+    last = steps_of(KEPT)[-1].live
+    assert (last.kind, last.subject) == ("story", "outcome")
 
 
 @BOTH_SIZES
@@ -155,7 +166,7 @@ def test_check_notices_a_write_without_arrows() -> None:
     ("title", "labels"),
     [
         (SPLIT, ["", "n4 dead", "", "answer B", "B is lost", ""]),
-        (KEPT, ["1 of 3 replicas", "sloppy quorum", "hint B", "Placement.reachable"]),
+        (KEPT, ["1 of 3 replicas", "sloppy quorum", "hint B"]),
         (RECOVERY, ["", "4 nodes declared n2", "✕n2", "answer B", "hint B", "needed a repair"]),
     ],
 )

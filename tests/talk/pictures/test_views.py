@@ -255,7 +255,10 @@ def test_wall_separates_the_duplicate_rooms_until_the_heal() -> None:
 
 
 def test_counted_rooms_show_their_answers() -> None:
-    assert re.search(r" 0 answers +20 answers", body_text(steps_of("A restart loses")[1]))
+    _, before_crash, after_crash = steps_of("A restart loses")
+    assert re.search(r"20 answers +20 answers", body_text(before_crash))
+    assert re.search(r" 0 answers +20 answers", body_text(after_crash))
+    assert "…" not in body_text(after_crash, 80, 24)
 
 
 @pytest.mark.slow
