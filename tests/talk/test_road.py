@@ -81,6 +81,18 @@ def test_main_talk_leaves_ten_minutes_for_questions() -> None:
     assert road().seconds == SLOT_S
 
 
+def test_guides_short_selection_fits_its_slot_and_stands_alone() -> None:
+    guide = (BUNDLED_DECK.parents[2] / "docs" / "guide" / "give-the-talk.md").read_text("utf-8")
+    listed = re.search(r"skip_slide.* slides ([\d, ]+ and \d+)", guide)[1]
+    skipped = set(map(int, re.findall(r"\d+", listed)))
+    kept = [slide for slide in main_slides() if slide.number not in skipped]
+    assert skipped >= {21, 22, 28}
+    assert sum(slide.seconds for slide in kept) <= 27 * 60
+    assert re.findall(r"Stop (\d)", " ".join(slide.subtitle for slide in kept)) == list("123456")
+    text = " ".join(f"{visible_text(slide)} {slide.notes}" for slide in kept)
+    assert re.findall(r"\bheirs?\b|\bETS\b|:ignore|SWIM|anti-entropy|hinted handoff", text) == []
+
+
 def test_no_slide_needs_many_key_presses() -> None:
     assert [slide.title for slide in road().slides if key_presses(slide) > KEY_PRESSES_MAX] == []
 
