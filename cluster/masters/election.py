@@ -417,6 +417,10 @@ class Election:
         # Earlier releases report `copied` even with a corrupt disk, and then never grant a vote.
         if any(not v.granted and v.intact and v.voters for v in self._votes.values()):
             return False
+        return self.has_waited_for_all_votes()
+
+    def has_waited_for_all_votes(self) -> bool:
+        """Return whether every reachable voter has responded to this candidacy, or has timed out."""
         waited_us = self._out.now - self._candidacy_started_at
         return waited_us >= self._out.config.architecture.survey_timeout_us or all(
             name in self._votes for name in self.reachable_voters()

@@ -388,10 +388,13 @@ class Majority(ForwardingPolicy):
 
     def _advance_recovery(self) -> None:
         recovery = self._recovery
-        if recovery is not None and recovery.is_complete and not self._merging:
-            recovery.read_local_records()
-            self._merging = True
-            self._out.set_timer(("policy", "read"), self._out.now)
+        if recovery is None or not recovery.is_complete or self._merging:
+            return
+        if recovery.blocked_keys() and not self._election.has_waited_for_all_votes():
+            return  # A voter with a slow disk might have intact copies of those keys.
+        recovery.read_local_records()
+        self._merging = True
+        self._out.set_timer(("policy", "read"), self._out.now)
 
     def _persist_recovered_data(self) -> None:
         """Persist the recovered data, and start serving once a majority has all of it."""

@@ -293,6 +293,8 @@ def test_repeated_write_keeps_its_version_and_does_not_undo_a_later_write():
 def with_blocked_key() -> ScriptedNode:
     node = recovering({KEY: FIRST})
     send_copy(node, unreadable=(scan_position(KEY),))
+    tick(node, 5)  # C doesn't vote.
+    finish_reading(node)
     acknowledge(node)
     return node
 
@@ -343,6 +345,27 @@ def test_recovery_with_an_unreadable_key_waits_for_a_further_voter():
         finish_reading(node)
     acknowledge(node)
     assert write(node).key == KEY
+
+
+@pytest.mark.parametrize("does_vote_arrive", [True, False])
+def test_recovery_waits_for_a_slow_vote_before_it_blocks_a_key(does_vote_arrive):
+    """A voter with a slow disk would otherwise miss the recovery of every term."""
+    node = follower({KEY: FIRST})
+    request = stand(node)
+    vote(node, request, B)
+    send_copy(node, B, unreadable=(scan_position(KEY),))
+    if does_vote_arrive:
+        vote(node, request, C)
+        send_copy(node, C, {KEY: FIRST})
+    else:
+        tick(node, 5)
+        finish_reading(node)
+    acknowledge(node)
+    policy = node.core.policy
+    assert (policy.rule().leads, policy.voting_state().blocked_keys == 0) == (
+        True,
+        does_vote_arrive,
+    )
 
 
 def test_master_keeps_no_value_in_memory_after_its_last_write_is_committed():
