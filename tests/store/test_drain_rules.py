@@ -10,6 +10,8 @@ from cluster.inputs import DrainCommand, LeaveCommand
 from cluster.messages import (
     DrainAnswer,
     DrainAsk,
+    ReplicaRead,
+    ReplicaValue,
     ReplicaWrite,
     ReplicaWritten,
     TreeLeaves,
@@ -246,13 +248,15 @@ def test_progress_is_reported_when_it_changes_and_at_a_limited_rate():
         assert len(node.facts(DrainProgressed)) == reports
 
 
-def test_write_of_a_departed_member_is_rejected_until_its_return_is_known():
+def test_departed_member_exchanges_no_data_until_its_return_is_known():
     """No node waits for such a member before it removes a tombstone."""
     node = ScriptedNode()
     node.mark(B, LEFT, draining=True)
     new_epoch = node.members.claims[B].epoch + 1
     node.receive(B, ReplicaWrite(7, 0, KEY, OLD), epoch=new_epoch)
-    assert (bool(node.expect(ReplicaWritten, B).refused), node.stored()) == (True, EMPTY)
+    node.receive(B, ReplicaRead(9, 0, KEY), epoch=new_epoch)  # B would store what it reads.
+    assert node.messages(ReplicaValue) == []
+    assert (node.messages(ReplicaWritten), node.stored()) == ([], EMPTY)
     node.mark(B, ALIVE, epoch=new_epoch, disk=new_epoch)
     node.receive(B, ReplicaWrite(8, 0, KEY, OLD), epoch=new_epoch)
     assert node.stored() == OLD
