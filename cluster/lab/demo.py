@@ -479,9 +479,7 @@ class UpCommand:
         if running := self._lab.http_addresses_by_node():
             exited = [name for name in self._lab.nodes.names() if name not in running]
             if names := ", ".join(name for name in exited if not self._was_forgotten(name)):
-                self._warn(
-                    f"to restart {names} (this signal stops nothing), run: {restart_command()}"
-                )
+                self._warn(f"to have this command restart {names}, run: {restart_command()}")
         else:
             self._warn("all nodes have exited. Run the same command again to restart them.")
             self._all_exited = True

@@ -110,7 +110,7 @@ def test_a_killed_node_of_up_has_one_printed_step(monkeypatch, capsys, architect
     view = replace(older, restart_commands=dict.fromkeys(older.nodes, RESTART))
     printed, steps = printed_advice(monkeypatch, capsys, view, cluster.now)
     repairs = [step for step in printed if "`no master`" not in step]
-    assert repairs == [f"To bring n1 back, run `{RESTART}`, which stops nothing."]
+    assert repairs == [f"To bring n1 back, run `{RESTART}`. That signal only requests a restart."]
     _, older_steps = printed_advice(monkeypatch, capsys, older, cluster.now)
     assert steps[1:] == older_steps[1:]
     assert "USR1" not in " ".join(older_steps)

@@ -361,7 +361,7 @@ def _restart_advice(assessment: Assessment, lost: Sequence[NodeId]) -> Iterator[
     others = [name for name in lost if name not in silent]
     if exited := [name for name in others if _restart_command(assessment, name)]:
         command, names = _restart_command(assessment, exited[0]), _exited_nodes_of_up(assessment)
-        text = f"To bring {joined(names, len(names))} back, run `{command}`, which stops nothing."
+        text = f"To bring {joined(names, len(names))} back, run `{command}`. That signal only requests a restart."
         yield AdviceStep(text, action="restart", nodes=exited)
     if others := [name for name in others if name not in exited]:
         has_joined_by_hand = view.restart_commands and view.restart_commands.keys().isdisjoint(
