@@ -141,8 +141,8 @@ class DiskChecks:
             )
 
     def _is_only_on_unread_node(self, key: bytes) -> bool:
-        """Return whether the limit of a complete list in docs/applications/keys.md applies: one
-        stopped member has the key, and its other disks are lost or unknown to the running nodes.
+        """Return whether the limit of a complete list in docs/applications/keys.md applies: at most
+        one stopped member has the key, and its other disks are lost or unknown to the running nodes.
         """
         hosts = self._world.hosts
         members = {
@@ -152,7 +152,10 @@ class DiskChecks:
             for name, claim in host.node.members.claims.items()
             if not (claim.has_left_drained or claim.is_forcibly_removed)
         }
-        holders = members.intersection(self.counted_copies(key))
+        copies = self.counted_copies(key)
+        holders = members.intersection(copies)
+        if not holders:
+            return bool(copies)
         return len(holders) == 1 and not hosts[holders.pop()].running
 
 
