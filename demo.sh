@@ -4,7 +4,7 @@
 #   ./demo.sh                 run the live demo (same as ./demo.sh demo)
 #   ./demo.sh learn           take the tutorial
 #   ./demo.sh ARGS...         run a masterless command, such as ./demo.sh status
-#   ./demo.sh test [--slow] [PYTEST ARGS...]
+#   ./demo.sh test [--all | --slow] [PYTEST ARGS...]
 #   ./demo.sh test --install  install the test dependencies without running anything
 #
 # The script works from any directory and through symbolic links. It requires Python 3.11 or newer,
@@ -326,10 +326,9 @@ has_path_argument() {
 run_tests() {
     set_up test
     cd "$here"
-    slow="not slow"
     if [ "${1:-}" = --slow ]; then
-        slow="slow or not slow"
         shift
+        set -- -m "slow or not slow" "$@"
     fi
     bin=$venv/bin
     trap 'exit 130' INT # A tool that handles Ctrl-C would otherwise count as a failed step.
@@ -352,7 +351,8 @@ run_tests() {
         [ ! -w tests/__pycache__ ] || : >"$compiled_marker"
     fi
     # Each worker collects all tests, so many workers would spend more time than they save.
-    step "tests (pytest)" "$python" -m pytest -n logical --maxprocesses 6 --dist loadgroup -m "$slow" "$@"
+    step "tests (pytest)" "$python" -m pytest -n logical --maxprocesses 6 --dist loadgroup \
+        -p tests.policy.deferring --defer=tests/policy/deferred_tests.json "$@"
     [ -z "$failed_steps" ] || fail "$failed_steps failed; see above."
 }
 
@@ -360,8 +360,9 @@ if [ "${1:-}" = test ]; then
     shift
     case "${1:-}" in
         -h | --help)
-            echo "usage: ./demo.sh test [--slow] [PYTEST ARGS...]"
+            echo "usage: ./demo.sh test [--all | --slow] [PYTEST ARGS...]"
             echo "Check formatting, lint rules, types and import layers, then run the quick tests."
+            echo "The most expensive quick tests run only with --all, a path, -k or -m."
             echo "With --slow, also run the slow tests. Other arguments are passed to pytest."
             echo "With --install, only install the test dependencies."
             exit 0

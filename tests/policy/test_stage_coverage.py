@@ -13,6 +13,8 @@ from pathlib import Path
 import pytest
 from _pytest.mark.expression import Expression
 
+from tests.policy.deferring import DEFERRED_LIST, read_deferred
+from tests.policy.renew import END_TO_END, file_of, folder_of
 from tests.policy.selection import LISTED_MARKS, SMOKE_STAGE, entries_matching, read_entries
 
 pytestmark = [
@@ -66,6 +68,17 @@ def test_every_collected_test_belongs_to_a_stage(marks_by_test: dict[str, list[s
     ]
     assert any("sweep" in marks for marks in marks_by_test.values())
     assert omitted == []
+
+
+def test_quick_stages_run_the_deferred_tests_too() -> None:
+    assert 'as_user ./demo.sh test --all "$@"' in (ROOT / ".ci/test-python").read_text()
+
+
+def test_every_folder_keeps_a_test_by_default(marks_by_test: dict[str, list[str]]) -> None:
+    quick = {test for test, marks in marks_by_test.items() if "slow" not in marks}
+    deferred = read_deferred(ROOT / DEFERRED_LIST)
+    assert set(map(folder_of, quick - deferred)) == set(map(folder_of, quick))
+    assert END_TO_END in set(map(file_of, quick)) - set(map(file_of, deferred))
 
 
 @pytest.mark.parametrize("mark", LISTED_MARKS)
