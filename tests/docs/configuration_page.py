@@ -79,6 +79,8 @@ secret-file = "prod.password"
 ```
 """
 CLUSTERS = """
+An invalid value stops the dashboard. Plain output prints a warning, and uses the defaults.
+
 Each `[clusters.NAME]` table defines a name that you can use instead of an address, as in
 `./demo.sh inspect prod`. A name consists of letters, digits, hyphens and underscores. File paths are
 relative to the configuration file.
