@@ -10,6 +10,8 @@ before the oldest process started if all of these conditions hold:
 4. The processes found each other as soon as they ran, so a split doesn't explain the silence.
 
 Each condition uses only boot epochs and durations on one node's clock, because the hosts' clocks differ.
+A rolling restart meets the conditions only if it takes less than a second, or if a split hides it and
+heals within `JOINING_US` of the last start.
 """
 
 from __future__ import annotations
