@@ -203,7 +203,7 @@ async def test_recorded_run_is_used_and_labelled_without_elixir(
 async def test_nodes_that_do_not_start_are_replaced_by_the_recorded_run(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
-    for program in ("mix", "erl", "epmd"):
+    for program in ("elixir", "mix", "erl", "epmd"):
         (tmp_path / program).write_text("#!/bin/sh\nexit 1\n")
         (tmp_path / program).chmod(0o755)
     monkeypatch.setenv("PATH", f"{tmp_path}:/usr/bin:/bin")
