@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import argparse
 import os
+from asyncio import CancelledError
 from collections.abc import Generator
 from contextlib import contextmanager
 from pathlib import Path
@@ -312,6 +313,11 @@ def record_rehearsal(
             yield rehearsal
     except OSError as error:
         raise CommandError(f"{path}: {error.strerror or error}", EXIT_FAILURE) from None
+    except (KeyboardInterrupt, CancelledError):
+        warn(
+            f"{path} is incomplete, because the rehearsal was interrupted. Delete it to try again."
+        )
+        raise
     if rehearsal.error_message:
         warn(f"{path}: {rehearsal.error_message}; the recording is incomplete")
         if path.stat().st_size:

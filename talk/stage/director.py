@@ -350,6 +350,8 @@ class DeckRunner:
         run = self.awaited_cue
         if run is None or not (self.was_key_early or run.state == "late"):
             return ""
+        if self.prepare_error and self.deck.cluster_spec(self.place) is not None:
+            return f"{self.prepare_error}; {SKIP_HINT}"
         step = run.step
         if run.state == "pending":
             awaited = _seconds_left(self.entered + run.cue.trigger.delay_us - now)

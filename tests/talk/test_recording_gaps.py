@@ -11,6 +11,7 @@ import pytest
 
 import masterless
 from talk.cli import BUNDLED_DECK
+from talk.cli_files import record_rehearsal
 from talk.deck.model import line_text
 from talk.deck.parser import open_deck
 from talk.stage.app import StageApp
@@ -67,6 +68,9 @@ def unrecorded_numbers(deck: Path) -> list[int]:
         ("kill n2", "kill n1", [2]),
         ("kill n2", "kill n2\nkill n2", [2]),
         ("kill n2", 'kill n2\naudit\nbeam heal\nsay "Gone."', []),
+        ("kill n2", "kill n2\nbeam break n3", [2]),
+        ("kill n2", "kill n2\nbeam final\nbeam kill n3", []),
+        ("kill n2", "kill n2\nbeam final\nbeam pause n2", [2]),
         ("An oven", "<!-- skip_slide -->\nOne oven", []),
         ("Welcome", "Hello", []),
     ],
@@ -126,3 +130,22 @@ def test_stage_reports_the_slide_at_the_start_and_after_a_reload_that_keeps_the_
     edit(deck, "An oven", "One oven")
     assert masterless.main(["talk", str(deck), "--simulated", "--slide=2", "--speaker=Ada"]) == 0
     assert "One oven fails" in capsys.readouterr().err
+
+
+def test_new_beam_action_is_named_without_advice_to_rehearse(deck: Path) -> None:
+    edit(deck, "kill n2", "kill n2\nbeam break n3")
+    notes = "\n".join(gap_notes(open_deck(str(deck))))
+    assert "beam break n3" in notes
+    assert "--rehearse" not in notes
+
+
+def test_interrupted_rehearsal_is_reported_as_incomplete(
+    deck: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    path = deck.with_name("partial.rec")
+    with (
+        pytest.raises(KeyboardInterrupt),
+        record_rehearsal(open_deck(str(deck)), path, "masterless", paced=False),
+    ):
+        raise KeyboardInterrupt
+    assert str(path) in capsys.readouterr().err

@@ -83,6 +83,9 @@ class BeamRecording:
                 at, _, output = line.partition(" ")
                 part.append((int(at), output))
 
+    def has_command(self, command: str) -> bool:
+        return any(command in run for run in self._runs)
+
     def output_of(self, command: str, occurrence: int) -> list[TimedLine]:
         """Return the recorded output of a command.
 
@@ -94,9 +97,7 @@ class BeamRecording:
             self._outputs = next((run for run in self._runs if command in run), self._outputs)
         times = self._outputs.get(command)
         if not times:
-            raise BeamError(
-                f"the recorded run does not include “{command}”; install Elixir (mix) to run this command"
-            )
+            raise BeamError(f"the recorded run lacks “{command}”, which needs real BEAM nodes")
         return times[min(occurrence, len(times) - 1)]
 
 
@@ -266,17 +267,19 @@ class BeamCluster:
             self.error_message = str(error)
             self._reader.result = BeamStatus("absent")
 
+    def read_recording(self) -> BeamRecording:
+        """Read the recorded run that replaces these nodes. Raise `BeamError` if it's unreadable."""
+        try:
+            return BeamRecording(read_file(self._recording_path, TAPE_BYTES_MAX).decode())
+        except (OSError, ValueError) as error:
+            raise BeamError(f"{self._recording_path.name}: {error}") from None
+
     def _queue_recorded_output(self, command: str, sent_at: TimeUs) -> list[TimedLine]:
         """Queue the recorded output of a command, and return it. Raise `BeamError` if it's
         unavailable. Each line follows `sent_at` by exactly its recorded delay.
         """
         if self._recording is None:
-            try:
-                self._recording = BeamRecording(
-                    read_file(self._recording_path, TAPE_BYTES_MAX).decode()
-                )
-            except (OSError, ValueError) as error:
-                raise BeamError(f"{self._recording_path.name}: {error}") from None
+            self._recording = self.read_recording()
         time = self._invocation_counts.get(command, 0)
         self._invocation_counts[command] = time + 1
         lines = self._recording.output_of(command, time)

@@ -183,6 +183,15 @@ def test_overdue_wait_names_the_way_out_without_a_key_press() -> None:
     assert SKIP_HINT in board.director.wait_notice(board.now)
 
 
+def test_wait_for_a_cluster_that_did_not_start_repeats_the_cause() -> None:
+    board = Board(deck(slide(1, cue(SUSPECT), need=FIVE, live=True), slide(2)))
+    board.go(0)
+    board.prepared("no such slide")
+    board.space()
+    board.passes(4 * SECOND)
+    assert "no such slide" in board.director.wait_notice(board.now)
+
+
 def test_returning_to_a_text_slide_requests_no_cluster() -> None:
     board = on(
         slide(1, need=FIVE), slide(2, steps=1), slide(3, cue(KILL), need=ClusterSpec(nodes=3))
