@@ -164,6 +164,10 @@ class SkippingBackend(Protocol):
 class SeekableBackend(TalkBackend, SkippingBackend, Protocol):
     """A backend that replays a recording and can seek to any slide."""
 
+    def has_slide(self, slide: int) -> bool:
+        """Return whether the recording has the slide with this number."""
+        ...
+
     def seek(self, slide: int) -> None:
         """Seek to the start of the slide with this number. Raise `TalkBackendError` on failure."""
         ...

@@ -334,6 +334,9 @@ class RecordedBackend:
         """Switch to an edited version of the deck, which is then used to look up slides by number."""
         self._deck, self._slide_names = deck, slide_names(deck.slides)
 
+    def has_slide(self, slide: int) -> bool:
+        return self._slide_names[slide - 1] in self._visits
+
     def seek(self, slide: int) -> None:
         name = self._slide_names[slide - 1]
         visit = self._visits.get(name)

@@ -71,6 +71,15 @@ class StartError(LabError):
         """The text that Mix printed, unless it has been passed on already."""
 
 
+def _describe_silent_start(status: int | None) -> str:
+    """Describe a failed start without output. `status` is None if the node is still running."""
+    if status is None:
+        return "It printed nothing."
+    if status < 0:
+        return f"It printed nothing, and was killed by signal {-status}."
+    return f"It printed nothing, and exited with status {status}."
+
+
 def is_elixir_installed() -> bool:
     """Return whether Elixir is installed. With Nix, `elixir` finds an `erl` that isn't on the PATH."""
     return all(shutil.which(program) is not None for program in ("elixir", "mix"))
@@ -173,20 +182,21 @@ class BeamLab(Lab):
         )
 
     async def compile(
-        self, on_output: Callable[[bytes], object] = len, build: Build | None = None
+        self, on_output: Callable[[bytes], object] | None = None, build: Build | None = None
     ) -> None:
         """Compile a build (default: the current one), and pass Mix's output to `on_output`. Raise
-        `LabError` on failure.
+        `LabError` on failure. Without `on_output`, the error has that output.
         """
         build = build or self.current
-        finished = await self.run_in_project(["elixir", "-S", "mix", "compile"], build, on_output)
+        command = ["elixir", "-S", "mix", "compile"]
+        finished = await self.run_in_project(command, build, on_output or len)
         if finished.status:
             message = "The project did not compile."
             if build is not self.current:
                 message = f"The old version, {build.label}, did not compile."
             if advice := erlang_shortage_advice(finished.output, self.root):
                 message = f"{message} {advice}"
-            raise StartError(message, kind="not-compiled")
+            raise StartError(message, "" if on_output else finished.output, kind="not-compiled")
 
     async def start(self) -> tuple[StartedNode, ...]:
         """Start all nodes, after compiling the project if necessary, and wait for its applications.
@@ -347,6 +357,8 @@ class BeamLab(Lab):
                     self.errors.add_failed_start(node.name, console, clock.now())
                     printed = "\n".join(console)
                     advice = "See its output for the reason."
+                    if not printed.strip():
+                        advice = _describe_silent_start(process.returncode)
                     if "eaddrinuse" in printed or "already in use" in printed:
                         advice = _PORT_ADVICE
                     advice = erlang_shortage_advice(printed, self.root) or advice

@@ -15,6 +15,7 @@ from cluster.lab.beam.cluster import StartError
 from talk.presenter.terminal.layout import paint_presenter_view
 from talk.presenter.terminal.panels import TerminalState
 from talk.rehearsal import RehearsalRecorder
+from talk.stage.beam.cluster import BeamCluster
 from talk.stage.navigation import Navigator
 from talk.stage.recorded import open_recording
 from talk.stage.simulated import SimulatedBackend
@@ -143,3 +144,43 @@ async def test_live_model_beside_recorded_beam_nodes_is_partly_recorded() -> Non
     cue = fenced("cue", "start nodes=1 answers=1\non key\nbeam crash room-3")
     async with replayed(fenced("live", "nodes") + cue) as talk:
         assert talk.moment().recording_warning.startswith("PARTLY RECORDED. N retries")
+
+
+async def test_r_only_restarts_a_slide_without_a_python_cluster(start: AsyncMock) -> None:
+    async with replayed() as talk:
+        running, live = talk.performance, talk.performance.backend
+        running.recording = AsyncMock()
+        assert running.try_toggle_replay()
+        assert running.backend is live
+        await run_until(talk, lambda: start.await_count > 1)
+
+
+async def test_r_is_not_offered_for_a_slide_that_the_recording_lacks(tmp_path: Path) -> None:
+    path, backend = tmp_path / "small.rec", SimulatedBackend(1)
+    with RehearsalRecorder(path, small(), backend.now) as rehearsal:
+        await checked(small(), backend, rehearsal)
+    async with presented() as talk:
+        talk.performance.recording = recording = open_recording(path, small(), real_time=False)
+        await talk.press("next")
+        assert talk.moment().fallbacks[0].available
+        renamed = [replace(slide, title=f"{slide.title}!") for slide in small().slides]
+        recording.use_deck(replace(small(), slides=tuple(renamed)))
+        assert not talk.moment().fallbacks[0].available
+
+
+@pytest.mark.real
+@pytest.mark.parametrize(("step", "printed"), [("compile", "no-licence"), ("run", "status 3")])
+async def test_reason_has_the_output_or_the_exit_status_of_elixir(
+    step: str, printed: str, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    monkeypatch.undo()
+    message = "echo no-licence;" if step == "compile" else ""
+    for program in ("elixir", "mix", "erl", "epmd"):
+        script = f'#!/bin/sh\ncase " $* " in *" {step} "*) {message} exit 3;; esac\n'
+        (tmp_path / program).write_text(script)
+        (tmp_path / program).chmod(0o755)
+    monkeypatch.setenv("PATH", f"{tmp_path}:/usr/bin:/bin")
+    cluster = BeamCluster(real_time=False)
+    await cluster.run_command(("begin",))
+    await cluster.stop()
+    assert printed in cluster.replay_reason
