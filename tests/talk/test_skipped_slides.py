@@ -12,6 +12,7 @@ from talk.deck.model import Deck
 from talk.export import page
 from talk.outline import TalkOutline
 from talk.stage.beam.slides import BeamSlideController
+from talk.stage.layout.chrome import format_slide_position
 from talk.stage.simulated import SimulatedBackend
 from tests.talk.deck.writing import fenced
 from tests.talk.small_decks import checked, read
@@ -65,3 +66,7 @@ async def test_beam_nodes_start_ahead_of_presented_slides_only(
         await controller.wait_until_prepared()
         await controller.stop()
         assert start.called == starts
+
+
+def test_position_of_a_skipped_last_slide_stays_within_the_total() -> None:
+    assert format_slide_position(deck_of("", SKIP).slides[1], 1) == "2 / 2"

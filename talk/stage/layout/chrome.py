@@ -51,7 +51,8 @@ def format_slide_position(slide: Slide, slide_count: int) -> str:
     """
     if slide.question:
         return f"question {slide.question}"
-    return "appendix" if slide.appendix else f"{slide.number} / {slide_count}"
+    total = max(slide_count, slide.number)  # `--slide` can open a skipped slide after the last one.
+    return "appendix" if slide.appendix else f"{slide.number} / {total}"
 
 
 def paint_footer(frame: Frame, stage: SlideScene, keys: StyledText | None = None) -> None:
