@@ -108,6 +108,8 @@ class ReplicaRules:
             f"{step.name} stores {key.decode()} without a hint, although it isn't an owner",
         )
         self._check_causality(step, key, versions)
+        if disk.is_corrupt(write.partition, key):
+            self._on_corrupt_record_replaced(disk, write)
 
     def _check_causality(self, step: Step, key: bytes, versions: Versions) -> None:
         """Check that a value disappears only if a client has sent a change that had seen it."""
@@ -139,6 +141,13 @@ class ReplicaRules:
             record = disk.latest(self._history.partition(key), key)
             if disk is step.host.disk and not context_covers(record.context, owed.context):
                 del self._owed[disk, target, key]
+
+    def _on_corrupt_record_replaced(self, disk: Disk, write: PutRecord) -> None:
+        """Cancel the debt for each hinted write that the corruption has destroyed."""
+        context = write.record.versions.context
+        for (holder, target, key), (owed, _) in list(self._owed.items()):
+            if holder is disk and key == write.key and not context_covers(context, owed.context):
+                del self._owed[holder, target, key]
 
     def _on_hint_dropped(self, step: Step, drop: DropHint) -> None:
         disk, node, key = step.host.disk, step.host.node, drop.key
