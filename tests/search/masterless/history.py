@@ -27,7 +27,7 @@ from tests.search.masterless.clients import DeletingClients
 from tests.search.masterless.disks import DiskChecks
 from tests.search.masterless.member_rules import MemberRules
 from tests.search.masterless.operator import Operator
-from tests.search.masterless.reaping_rules import ReapingRules
+from tests.search.masterless.reaping_rules import ReapingRules, has_agreed_to_reap
 from tests.search.masterless.replica_rules import ReplicaRules
 from tests.search.masterless.transfer_rules import TransferRules
 from tests.search.nemesis import Nemesis, Plan
@@ -42,10 +42,14 @@ UNCONDITIONAL_INVARIANTS = (QueueLimitInvariant, FactConsistencyInvariant, Uniqu
 class _Responses(ResponseInvariant):
     """The checks of responses, for a grace period of tombstones that is shorter than a request.
 
-    A node that has agreed to reap a tombstone acknowledges it without storing it again.
+    A node that has agreed to reap a tombstone acknowledges it without storing it again. That also
+    applies to the retry of a write that the tombstone has deleted.
     """
 
     def wrote(self, op: KeyOperation, response: WriteResponse) -> None:
+        hosts = (self.world.hosts[name] for name in response.replicas)
+        if any(has_agreed_to_reap(host, op.key.encode(), response.context) for host in hosts):
+            return
         grace_us = self.world.config.reap.tombstone_grace_us
         if op.kind != "delete" or self.world.now - op.invoked < grace_us:
             super().wrote(op, response)

@@ -25,6 +25,12 @@ def _decode_entries(blob: bytes | None) -> tuple[_ReapedKey, ...]:
     return msgspec.msgpack.decode(blob, type=tuple[_ReapedKey, ...]) if blob else ()
 
 
+def has_agreed_to_reap(host: Host, key: bytes, context: Context) -> bool:
+    """Return whether a node's disk records its confirmation for these versions of a key."""
+    entries = _decode_entries(host.disk.durable.metas.get(REAPED_KEYS_BLOB))
+    return any(entry.key == key and context_covers(entry.context, context) for entry in entries)
+
+
 def _members_with_data(step: Step) -> set[str]:
     """Return the members that a node knows, except those that can only return with an empty disk."""
     claims = step.host.node.members.claims
