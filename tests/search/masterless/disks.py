@@ -12,6 +12,7 @@ from cluster.sim.clients.keys import KeyOperation
 from cluster.sim.invariants.base import context_covers
 from cluster.sim.invariants.durability import WriteSurvivalInvariant, _superseded_write_op_ids
 from cluster.sim.simulator import Host
+from cluster.values.receipts import Receipt
 from cluster.values.versions import EMPTY, Context, Versions, join_contexts, merge
 from tests.search.history import ListCheck
 from tests.search.steps import Step
@@ -38,6 +39,8 @@ class DiskChecks:
         """All versions of a key that each node has ever had on disk."""
         self.deleted: dict[bytes, Context] = defaultdict(dict)
         """The versions of each key that a node has agreed to reap, so that no disk needs them."""
+        self.reaped_receipts: dict[bytes, set[Receipt]] = defaultdict(set)
+        """The receipts of each key that a node has kept when it agreed to reap the key."""
         self._changed: set[bytes] = set()
         self._dropped: set[bytes] = set()
         self._world.on_durable.append(self._on_durable)
@@ -49,6 +52,7 @@ class DiskChecks:
         known = join_contexts(self._stored[name, key], deleted)
         # A node also discards the other attempts of a write that it has agreed to reap.
         reaped = {r.write for r in versions.receipts if deleted.get(r.actor, 0) >= r.counter}
+        reaped |= {r.write for r in self.reaped_receipts[key]}
         repeats = {(r.actor, r.counter) for r in versions.receipts if r.write in reaped}
         return all(
             known.get(s.actor, 0) >= s.counter or (s.actor, s.counter) in repeats

@@ -95,6 +95,7 @@ class ReapingRules:
             if entry not in self._entries[step.name]:
                 self._check_confirmation(step, entry.partition, entry.key)
                 deleted[entry.key] = join_contexts(deleted[entry.key], entry.context)
+                self._history.disks.reaped_receipts[entry.key].update(entry.receipts)
         self._entries[step.name] = entries
 
     def _check_confirmation(self, step: Step, partition: int, key: bytes) -> None:
