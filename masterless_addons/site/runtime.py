@@ -30,7 +30,8 @@ UNUSED: Final = re.compile(
     | linkify_it | tomllib | textual/document | (?!textual)[^/]+\.dist-info
     | (tui|talk)/compat | cluster/compat/adapters | cluster/sim/invariants
     )/
-    | (talk/\w+|talk/stage/(app|live|navigation|recorded)|talk/deck/lint|talk/learn/export
+    | (talk/\w+|talk/stage/(app|live|navigation|recorded|recording_gaps)|talk/deck/lint
+    |talk/learn/export|tui/sources/node_certificates
     |cluster/(encryption|experiments/compare/real))\.py
     | (cluster/sim/(trial|http_routes|clients/(public|repeats))|talk/learn/(live|recorder)|tui/sources/demo
     |tui/recording/(reader|repair|scan))\.py
