@@ -305,7 +305,8 @@ def test_advice_covers_the_causes_that_a_handshake_cannot_tell_apart(cluster: Tl
     cluster.install("n2", cluster.expired_ca.issue())
     assert "SSL_CERT_FILE" in cluster.run("status", cluster.url("n2"), "--json", status=3)
     cluster.install("n2", cluster.ca.issue(x509.DNSName("n3.example")))
-    assert "another host might be responding" in cluster.run("status", cluster.url("n1"))
+    unwrapped = " ".join(cluster.run("status", cluster.url("n1")).split())
+    assert "another host might be responding" in unwrapped
 
 
 @pytest.mark.wording
