@@ -1,0 +1,35 @@
+"""The test suite. docs/contributing/testing.md describes how to run it.
+
+**Layout.** The directories mirror the source tree, and omit the prefix `cluster/`. `tests/cli/` covers
+`tui/cli/`, and `tests/addons/` covers `masterless_addons/`.
+
+**Marks.** `pyproject.toml` defines the marks, which assign each test to a stage of CI.
+`tests/policy/test_stage_coverage.py` fails if a test belongs to no stage.
+
+- Mark a test `real` if it starts processes, or needs a server, a browser or another optional program.
+- Mark a test `wording` if it pins text. Other tests assert codes, node names and numbers.
+- Add a slow test to `tests/policy/long_tests.txt` if it needs more than a second of CPU time per case.
+- The fault tests of real Cassandra, CouchDB and RabbitMQ clusters have the mark `sweep`.
+
+**Seeds.** If a test has a parameter named `seed`, all values after the first two are marked `sweep`
+automatically. List a seed that reproduces a bug first, or give the parameter another name.
+
+**Clocks.** An asynchronous test without the mark `real` runs on the event loop in `tests/idle_clock.py`,
+on which load can't expire a timeout and a sleep takes no real time. In a synchronous test, call
+`run_on_idle_clock` instead of `asyncio.run`. That clock skips ahead during any child process that
+`asyncio.create_subprocess_exec` didn't start, so a test that waits for one needs the mark `real`.
+Tests on real time must poll for a condition with a generous deadline. Assertions about CPU time belong
+in `tests/bench/`.
+
+**Ports.** Tests run in parallel. Use `free_port` and `TcpServer` from `tests/loopback.py`, so that a
+test never connects to another test's server or leaves a connection open. Give a server that restarts a
+`free_address` instead of port 0, because the kernel can reassign that port while the server is down.
+
+**Order.** To find a test that depends on another file, add `--shuffle-files SEED`, which runs the files
+in a random order.
+
+**Other versions.** The test of RabbitMQ with Khepri requires `$RABBITMQ_4`, the path of a conda
+environment with `rabbitmq-server` 4.2. The real etcd tests run again with the server program in
+`$NEW_ETCD`. `.ci/full` builds etcd 3.7 for them, which requires Go. `tests/policy/test_lowest_tools.py`
+installs and runs the lowest versions of the test tools that `pyproject.toml` allows.
+"""

@@ -1,4 +1,12 @@
-"""A pytest plugin with CI's rules for outcomes: which tests may be skipped, and which are rerun."""
+"""A pytest plugin with CI's rules for outcomes: which tests may be skipped, and which are rerun.
+
+A skipped test fails, unless it is in `ALLOWED_SKIPS`. The stages `oldest` and `newest` may also skip
+`real` tests, because other stages run them. If a new test needs a program, add it to `.ci/install`.
+
+Only a `SetupError` is rerun, and only once. Raise it if a server, a browser or a download fails, for
+example because a port is taken. A failed assertion or a timeout is never rerun, so poll for a result
+instead of assuming that the machine is fast.
+"""
 
 from __future__ import annotations
 

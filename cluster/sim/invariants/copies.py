@@ -1,4 +1,8 @@
-"""The invariant of the `copies` schedule, which starts copies of a running node's disk."""
+"""The invariant of the `copies` schedule, which starts copies of a running node's disk.
+
+A copy advertises its own address, the original's address or a peer's address. Each copy must exit, and
+no other node may exit.
+"""
 
 from __future__ import annotations
 
