@@ -196,6 +196,7 @@ class FollowerReplica:
 
     def stop_following(self) -> None:
         """Stop following the master."""
+        self._report_discarded()
         self.master, self._reader, self._received_seq, self.durable = NOBODY, None, -1, 0
 
     def restart_full_sync(self) -> None:
@@ -204,7 +205,8 @@ class FollowerReplica:
             self._start_full_sync()
 
     def _start_full_sync(self) -> None:
-        self._received_seq, self.durable, self._discarded = -1, 0, 0
+        self._report_discarded()
+        self._received_seq, self.durable = -1, 0
         self._retry_at = None
         self._number += 1
         on_partition = partial(self._replace_partition, self._number)
@@ -292,9 +294,7 @@ class FollowerReplica:
         last = self._reader.is_done
         if last:
             self._reader = None
-            if self._discarded and self._report_discards:
-                self._out.emit(WritesDiscarded(self._discarded, self.master))
-            self._discarded = 0
+            self._report_discarded()
         received_seq = self._received_seq
 
         def on_stored(error: str) -> None:
@@ -309,6 +309,14 @@ class FollowerReplica:
                 self.on_copied()
 
         self._out.persist(writes, on_stored)
+
+    def _report_discarded(self) -> None:
+        """Report the writes that the copy has discarded. An interrupted copy must report them too,
+        because the next copy no longer finds them.
+        """
+        if self._discarded and self._report_discards:
+            self._out.emit(WritesDiscarded(self._discarded, self.master))
+        self._discarded = 0
 
     def _diff_partition(self, partition: int, master_copy: PartitionRecords) -> Iterator[DiskWrite]:
         current_term = (self.term, self.master)

@@ -393,6 +393,28 @@ def test_deposed_master_reports_the_acknowledged_writes_that_it_discards():
     assert node.facts(WritesDiscarded) == [], "those writes belonged to another master"
 
 
+@pytest.mark.parametrize("interruption", ["new term", "missed write", "takeover"])
+def test_interrupted_copy_reports_the_writes_that_it_has_discarded(interruption):
+    node = new_node(B, "failover", ring={"partitions": 2})
+    tick(node, 20)
+    key = next(key for key in KEYS if partition_of(key, 2) == 0)
+    node.ask(replace(PUT, key=key))
+    heartbeat(node, A, term=2)
+    send_copy(node, A)  # Only the first partition arrives.
+    assert (node.stored(key), node.facts(WritesDiscarded)) == (EMPTY, [])
+    if interruption == "new term":
+        heartbeat(node, A, term=3)
+    elif interruption == "missed write":
+        other_key = next(other for other in KEYS if partition_of(other, 2) == 0 and other != key)
+        replicate(node, 5, other_key, sender=A, term=2)
+    else:
+        for _ in range(40):
+            tick(node)
+            if node.core.policy.rule().master == B:
+                break
+    assert node.facts(WritesDiscarded) == [WritesDiscarded(1, A)]
+
+
 def test_discarded_write_that_was_never_acknowledged_is_not_reported():
     node = master({KEY: FIRST})
     node.ask(PUT)
