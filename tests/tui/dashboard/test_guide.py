@@ -13,6 +13,9 @@ from tests.tui.dashboard.lesson_judge import unexplained_terms
 from tests.tui.dashboard.obedient_reader import ReaderRun, short_comparison, speed_up
 from tui.dashboard.path import pages
 from tui.dashboard.path.experiments import EXPERIMENTS
+from tui.dashboard.path.model import Step
+from tui.dashboard.path.narration import narrate
+from tui.view.model import ClusterView
 
 pytestmark = [pytest.mark.wording, pytest.mark.slow]
 
@@ -52,6 +55,15 @@ async def test_first_screen_is_a_dashboard_and_c_lights_one_view_at_a_time(size)
     assert len(running(run)) == 5
     await run.click("c")
     assert len(running(run)) == 4
+
+
+async def test_experiments_are_counted_only_after_the_cluster_has_formed() -> None:
+    run = ReaderRun()
+    await run.next_frame()
+    unformed = replace(run.scene, view=ClusterView())
+    narration = narrate(unformed, "home", Step(("Wait.",)), run.progress, is_guided=True)
+    assert narration.heading == ("Guided demo",)
+    assert run.narration.heading == ("Guided demo: 7 experiments",)
 
 
 async def test_k_skips_the_introduction_and_still_explains_each_term() -> None:
