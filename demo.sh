@@ -332,6 +332,10 @@ run_tests() {
     fi
     bin=$venv/bin
     trap 'exit 130' INT # A tool that handles Ctrl-C would otherwise count as a failed step.
+    if [ $# -gt 0 ]; then
+        "$python" -m pytest -p tests.policy.deferring -p tests.policy.arguments "$@" >/dev/null ||
+            fail "pytest rejected the arguments; see ./demo.sh test --help."
+    fi
     step "format (ruff)" "$bin/ruff" format --check --quiet .
     step "lint (ruff)" "$bin/ruff" check --quiet .
     step "types (pyrefly, strict)" "$bin/pyrefly" check --output-format min-text

@@ -206,6 +206,13 @@ def test_failed_check_fails_the_command_but_does_not_hide_the_tests(checkout: Ch
     assert "pyrefly" in ran.stderr
 
 
+def test_invalid_test_arguments_fail_before_the_checks(checkout: Checkout) -> None:
+    assert checkout.run("test", "--install").returncode == 0
+    (checkout.venv / "bin/python").write_text('#!/bin/sh\ncase "$*" in *--bogus) exit 4 ;; esac\n')
+    ran = checkout.run("test", "--bogus")
+    assert (ran.returncode, ran.stdout) == (1, "")
+
+
 @pytest.mark.parametrize("path", ["tests/store", "tests/store/test_ring.py::test_owners"])
 def test_only_the_first_run_of_all_tests_compiles_them(checkout: Checkout, path: str) -> None:
     assert checkout.run("test", "--install").returncode == 0
