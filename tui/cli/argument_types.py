@@ -47,10 +47,13 @@ def parse_node_address(text: str) -> str:
     return _resolve_address(text, offers_external=False)
 
 
+RING_KEY_ADVICE: Final = "To show the owners of a key, put --key before it."
+
+
 def parse_ring_address(text: str) -> str:
     """Parse the address of `ring`, where users also expect to name a key."""
-    advice = "To show the owners of a key, put --key before it."
-    return _resolve_address(text, offers_external=True, advice="" if "://" in text else advice)
+    advice = "" if "://" in text else RING_KEY_ADVICE
+    return _resolve_address(text, offers_external=True, advice=advice)
 
 
 ADDRESS_TYPES: Final = (address, parse_node_address, parse_ring_address)

@@ -118,6 +118,8 @@ class Parser(OptionParser):
     """Whether an unknown option counts as a positional argument."""
     command_for_word: Mapping[str, str] = {}
     """Suggestions for words that users expect to be subcommands."""
+    extra_argument_advice = ""
+    """The sentence that follows the error for an unexpected positional argument."""
     _positional_alias: argparse.Action | None = None
     _mixes = False
     _arguments: tuple[str, ...] = ()
@@ -255,7 +257,10 @@ class Parser(OptionParser):
             parsed, unknown = self._parse_intermixed(args, namespace)
             parsed.command_prog = self.prog
         if unknown:
-            self.error(f"unrecognized arguments: {' '.join(unknown)}")
+            message = f"unrecognized arguments: {' '.join(unknown)}"
+            if self.extra_argument_advice and not unknown[0].startswith("-"):
+                message += f". {self.extra_argument_advice}"
+            self.error(message)
         if warnings := self._ignored_option_warnings(parsed):
             parsed.option_warnings = warnings
         return parsed, []

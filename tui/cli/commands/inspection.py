@@ -10,7 +10,13 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from cluster.errors import ExitStatus
-from tui.cli.argument_types import address, parse_node_address, parse_ring_address, parse_seconds
+from tui.cli.argument_types import (
+    RING_KEY_ADVICE,
+    address,
+    parse_node_address,
+    parse_ring_address,
+    parse_seconds,
+)
 from tui.cli.commands.export import add_export_options, check_export_options, export_recording
 from tui.cli.default_address import add_optional_address
 from tui.cli.errors import (
@@ -134,6 +140,7 @@ def add_inspection_commands(commands: Commands) -> None:
         "ring", ring_command, "Show which nodes own each partition of the hash ring"
     )
     add_optional_address(command, WHERE, parse_ring_address)
+    command.extra_argument_advice = RING_KEY_ADVICE
     command.add_flag("--json", JSON_HELP)
     add_credential_options(command)
     command.add_argument(
