@@ -18,7 +18,7 @@ Each item imports only the items below it. pyproject.toml has the exact order.
 - `footer`, `offers` and `commands`: the actions that the user is offered, and can type.
 - `explain`: chooses the picture and the caption for an episode or a moment, and the current chapter.
 - `keys`: the keyboard shortcuts.
-- `scene`: the input of a painter.
+- `scene` and `guided`: the input of a painter, and the part of it that the guided demo chooses.
 - `recording` and `draw`: the `.rec` format with its timeline, and the drawing primitives, such as
   `Frame`.
 - `fold`: builds a view from facts.

@@ -77,7 +77,14 @@ def render_value_panel(
     with_roles = view.nodes.values() if architecture_of(view) != "masterless" else ()
     masters = tuple(master_role(view, node, scene.now) for node in with_roles)
     nodes = tuple(state.states.items()), tuple(map(tuple, state.sides)), masters
-    appearance = area, scene.selected, scene.filter, scene.glyphs, scene.colour, scene.is_quiet
+    appearance = (
+        area,
+        scene.selected,
+        scene.filter,
+        scene.glyphs,
+        scene.colour,
+        scene.step_picture.explains_siblings,
+    )
     query = key, inspection.why_not, bool(inspection.copies)
     vectors = _Vectors(has_vectors, comparison)
     return _PANELS.get(
@@ -117,7 +124,7 @@ def _render_panel(
     column_rows = card_rows + max(map(len, below.values()), default=0)
     free_rows = inner.height - (column_rows + gap if column_rows <= inner.height else 0)
     notes = _caption_lines(scene, inspection, copies, vectors, max(10, inner.width - 2), free_rows)
-    if scene.is_quiet and holders:  # The guide strip describes the values.
+    if scene.step_picture.explains_siblings and holders:  # The guide strip describes the values.
         notes, location = [], None
     box, _ = area.split_top(column_rows + gap + len(notes) + 2)
     frame = Frame(box.width, box.height)
