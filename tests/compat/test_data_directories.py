@@ -310,6 +310,31 @@ def test_rejected_joiner_stays_out_of_service_without_its_peers(
         wait_until(lambda: b'"wrong options"' in joiner.get("/kv/absent?r=1")[1])
 
 
+@each_release_with("disks-hostnames.tar.gz")
+def test_stored_hostnames_and_long_values_survive_a_restart_of_all_nodes(
+    release: Path, tmp_path: Path
+) -> None:
+    """In the saved data, three nodes advertised `localhost`, and all of them were killed."""
+    data = unpack(release / "disks-hostnames.tar.gz", tmp_path)
+    options = ("--profile", "lan", "--partitions", 8)
+    with ExitStack() as stack:
+        first = start_saved_node(stack, data, "n1", *options)
+        wait_until(lambda: first.get("/keys/coverage")[0] == 200)
+        hostnames = first.json("/keys/coverage")["hostnames"]
+        assert (hostnames["n2"], hostnames["n3"]) == ("localhost", "localhost")
+        replica = first.json("/kv/long?here=full")
+        values = [base64.b64decode(each["value"]) for each in replica["siblings"]]
+        assert values == [bytes(range(256)) * 4]
+        assert not missing_keys(release, "?here=full", json_keys(replica))
+
+        for name in ("n2", "n3"):
+            start_saved_node(stack, data, name, *options, "--join", first.gossip)
+        masterless("status", first.http, "--wait", 60)
+        restart = json.loads(masterless("incidents", first.http, "--json"))["cluster_restart"]
+        assert restart["nodes"] == ["n1", "n2", "n3"]
+        assert not missing_keys(release, "cluster_restart", json_keys(restart))
+
+
 @each_release_with("disks-other.tar.gz")
 def test_other_cluster_is_reported_and_stays_separate(release: Path, tmp_path: Path) -> None:
     """In the saved data, n1 lost its disk and accepted a write. It has met n2 of the old cluster."""

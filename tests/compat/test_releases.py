@@ -160,6 +160,24 @@ def test_program_reads_the_held_timers_of_a_recording(release: Path) -> None:
     run_python(release / "program_holds.py", release / "holds.rec", release / "removed.rec")
 
 
+@each_release_with("program_certificates.py")
+def test_program_reads_an_expired_certificate_in_a_recording(release: Path) -> None:
+    run_python(release / "program_certificates.py", release / "certificates.rec")
+
+
+@each_release_with("program_unrepaired.py")
+def test_program_reads_the_unrepaired_replica_of_a_recording(release: Path) -> None:
+    run_python(release / "program_unrepaired.py", release / "unrepaired.rec")
+
+
+@each_release_with("speaker.md")
+def test_speaker_and_event_add_to_those_of_the_deck(release: Path) -> None:
+    options = ("--speaker", "Ada Baker", "--event", "Yeast Conf")
+    text = masterless("talk", release / "speaker.md", *options)
+    expected = ("Ada Baker", "Yeast Conf", "After Grace", "Oven Night", "Hall 7", "4 May")
+    assert [each for each in expected if each not in text] == []
+
+
 @each_release_with("program_keys.py")
 def test_program_lists_keys(release: Path) -> None:
     run_python(release / "program_keys.py", ROOT)

@@ -98,6 +98,8 @@ async def incidents_of(name: str, address: str) -> list[dict[str, Any]]:
         pytest.param("c4ec328b", FAILOVER, marks=pytest.mark.sweep),
         pytest.param("9d1e5068", MAJORITY, marks=pytest.mark.sweep),
         pytest.param("9d1e5068", FAILOVER, marks=pytest.mark.sweep),
+        pytest.param("d247aaac", MAJORITY, marks=pytest.mark.sweep),
+        pytest.param("d247aaac", FAILOVER, marks=pytest.mark.sweep),
     ],
 )
 async def test_rolling_upgrade_and_partial_rollback_lose_no_writes(
