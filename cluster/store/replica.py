@@ -68,8 +68,8 @@ class RecordCache:
     Effects run after the input that produced them, so the disk doesn't show an input's own writes
     yet. The cache prevents later steps of the same input from using an outdated record. It also
     reports every write with the record that it replaces, so the Merkle trees are updated without
-    disk reads. One input can have several messages, so `scan` includes its writes too. `leaf` doesn't,
-    because anti-entropy repeats its comparisons.
+    disk reads. One input can have several messages, so `scan` and `keys` include its writes too.
+    `leaf` doesn't, because anti-entropy repeats its comparisons.
     """
 
     def __init__(self, records: Records) -> None:
@@ -78,14 +78,15 @@ class RecordCache:
         """Records that the current input has read or written, by (partition, key)."""
         self.written_metas: dict[str, bytes] = {}
         """Metadata that the current input has written, by name."""
-        self.keys: Callable[[int], int] = records.keys
-        """Function that returns the number of keys stored in a partition."""
+        self._added_keys: dict[int, int] = {}
+        """Number of keys that the current input has added minus those that it has dropped, by partition."""
         self.on_change: OnChange = lambda _partition, _key, _old, _new: None
 
     def clear(self) -> None:
         """Clear the cache for a new input. The previous input's writes are now visible in storage."""
         self.held.clear()
         self.written_metas.clear()
+        self._added_keys.clear()
 
     def apply_writes(self, writes: tuple[DiskWrite, ...]) -> None:
         for write in writes:
@@ -100,7 +101,14 @@ class RecordCache:
         cache_key = (partition, key)
         old = self.held[cache_key] if cache_key in self.held else self.load(partition, key)
         self.held[cache_key] = record
+        if (old is None) != (record is None):
+            change = 1 if old is None else -1
+            self._added_keys[partition] = self._added_keys.get(partition, 0) + change
         self.on_change(partition, key, old, record)
+
+    def keys(self, partition: int) -> int:
+        """Return the number of keys in a partition."""
+        return self._records.keys(partition) + self._added_keys.get(partition, 0)
 
     def load(self, partition: int, key: bytes) -> Record | None:
         cache_key = (partition, key)

@@ -1,4 +1,4 @@
-"""Tests that a scan sees the writes of the current input."""
+"""Tests that a scan and the count of keys include the writes of the current input."""
 
 from __future__ import annotations
 
@@ -37,3 +37,20 @@ def test_scan_equals_that_of_a_disk_with_the_same_writes(seed: int, bytes_max: i
     through_cache = scan_all(cache, bytes_max)
     disk.enqueue_and_check_idle(Persist(2, writes))
     assert through_cache == scan_all(disk, bytes_max)
+
+
+@pytest.mark.parametrize("seed", range(4))
+def test_count_equals_that_of_a_disk_with_the_same_writes(seed: int) -> None:
+    rng, disk = Random(seed), Disk()
+    disk.open()
+    cache = RecordCache(disk)
+    for number in range(1, 10):
+        places = [(rng.randrange(2), b"key %d" % rng.randrange(4)) for _ in range(6)]
+        writes = tuple(
+            rng.choice((PutRecord(*place, Record(NEW)), DropRecord(*place))) for place in places
+        )
+        cache.apply_writes(writes)
+        through_cache = [cache.keys(0), cache.keys(1)]
+        disk.enqueue_and_check_idle(Persist(number, writes))
+        cache.clear()
+        assert through_cache == [disk.keys(0), disk.keys(1)]

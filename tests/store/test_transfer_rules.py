@@ -18,7 +18,7 @@ from cluster.facts import (
     TransferWaited,
 )
 from cluster.inputs import TimerFired, TransferCommand
-from cluster.messages import DrainAnswer, DrainAsk, Fetch, FetchPage
+from cluster.messages import Compound, DrainAnswer, DrainAsk, Fetch, FetchPage, ReplicaWrite
 from cluster.values.members import NodeId
 from cluster.values.snapshot import TransferRow
 from tests.membership.lone_node import EPOCH
@@ -27,6 +27,7 @@ from tests.scripted import (
     DEAD,
     KEY,
     KEY2,
+    KEY3,
     MEMBERS,
     OLD,
     REMOVED,
@@ -37,6 +38,7 @@ from tests.scripted import (
     D,
     E,
     ScriptedNode,
+    version,
 )
 
 RETRY_US = DEMO.data.transfer_retry_us
@@ -430,6 +432,23 @@ def test_ring_change_keeps_the_progress_of_a_transfer_but_not_the_request_of_a_d
         each.update_ring()
     assert (node.expect(Fetch, C, C).after, node.facts(TransfersQueued)) == (KEY, [])
     assert helper.core.transfers.status_rows() == ()
+
+
+@pytest.mark.parametrize("stored", [(), (KEY2, KEY3)])
+def test_pages_have_every_key_after_a_write_in_the_same_input(stored: tuple[bytes, ...]):
+    """A `Compound` stands for the postponed messages of a restarted peer, which share one input."""
+    node = ScriptedNode()
+    whole_page = version(1, bytes(node.config.data.transfer_page_bytes))
+    for key in stored:
+        node.receive(B, ReplicaWrite(0, 0, key, whole_page))
+    fetch = Fetch(7, 0, node.core.placement.ring.digest, b"")
+    node.receive(B, Compound((ReplicaWrite(0, 0, KEY, OLD), fetch)))
+    page = node.expect(FetchPage, B)
+    sent = [key for key, _ in page.records]
+    while not page.last:
+        page = fetch_page(node, after=sent[-1])
+        sent += [key for key, _ in page.records]
+    assert sent == [KEY, *stored]
 
 
 def test_former_owner_is_not_complete_for_a_process_that_gossip_has_not_described():
