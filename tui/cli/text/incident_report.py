@@ -23,7 +23,7 @@ from tui.cli.text.layout import wrap_lines
 from tui.cli.text.pictures import WIDTH, stage_as_text, text_scene
 from tui.engines.grouping import group_pairs
 from tui.explain.pictures import stage_picture
-from tui.recording.cluster_restart import LOST_HISTORY, ClusterRestart
+from tui.recording.cluster_restart import ClusterRestart
 from tui.recording.failed_requests import FailureRun
 from tui.recording.history import (
     Impact,
@@ -120,7 +120,7 @@ def _restart_section(restart: ClusterRestart) -> Iterator[str]:
     yield from ("", f"## {_escape(restart.summary)}", "")
     yield f"- **First node started:** {_date_and_time(restart.first_started_at)}"
     yield f"- **Last node started:** {_date_and_time(restart.last_started_at)}"
-    yield from ("", LOST_HISTORY)
+    yield from ("", _escape(" ".join(restart.caveats)))
 
 
 def _period_section(

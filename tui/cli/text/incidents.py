@@ -36,7 +36,7 @@ from tui.cli.text.incident_report import REPEATS_MIN, displayed_stages
 from tui.cli.text.layout import format_table, format_time
 from tui.fold.fold import fold
 from tui.fold.outcomes import reported_as_missing, with_missing_data
-from tui.recording.cluster_restart import LOST_HISTORY, ClusterRestart, find_cluster_restart
+from tui.recording.cluster_restart import ClusterRestart, find_cluster_restart
 from tui.recording.failed_requests import FailureRun
 from tui.recording.history import (
     Impact,
@@ -434,7 +434,8 @@ def incidents_text(
     listed = [i for i in document.incidents if not i.sides or i.subject == i.sides[-1][0]]
     entries: list[tuple[int, list[str]]] = []
     if restart := document.cluster_restart:
-        entries.append((restart.first_started_at, [_restart_heading(restart), f"  {LOST_HISTORY}"]))
+        caveats = [f"  {caveat}" for caveat in restart.caveats]
+        entries.append((restart.first_started_at, [_restart_heading(restart), *caveats]))
     for index, period in enumerate(document.unstable_periods):
         effects = effects_text(period.failed_requests, sum(i.part_of == index for i in listed))
         entries.append((period.began, [_period_heading(period, document.at), f"  {effects}"]))
@@ -470,8 +471,8 @@ def incidents_text(
 
 def _other_entry_totals(document: IncidentsDocument) -> Iterator[str]:
     """Count the entries that aren't incidents."""
-    if document.cluster_restart:
-        yield "1 restart of all nodes recorded."
+    if restart := document.cluster_restart:
+        yield f"1 restart of all {'reachable nodes' if restart.absent else 'nodes'} recorded."
     if document.unstable_periods:
         yield f"{counted(len(document.unstable_periods), 'unstable period')} recorded."
     if document.failure_runs:

@@ -5,9 +5,11 @@ from __future__ import annotations
 from random import Random
 
 import pytest
+from msgspec.structs import replace
 
 from cluster.analysis.node_clocks import clock_skew_or_zero_us, to_local_time
 from cluster.config import DEMO, LAN, MS, SECOND
+from cluster.inputs import ForgetCommand
 from tests.tui.truth.drill.cluster import DrillCluster, Vantage
 from tests.tui.truth.drill.listing import listing
 from tests.tui.truth.late_observer import Schedule
@@ -46,6 +48,15 @@ class RestartedCluster(DrillCluster):
         """Make one node store its member list, as it does at the end of a transfer."""
         self.world.host(name).node._save_state()
         self.simulation.run(2)
+
+    def forget(self, *names: str) -> None:
+        """Forget stopped members, once the running nodes have declared them dead."""
+        self.simulation.run(40)
+        node = self.running[0]
+        self.world.ask(node, ForgetCommand(names), lambda _response: None)
+        self.simulation.run(5)
+        claims = self.world.host(node).node.members.claims
+        assert all(claims[name].is_forcibly_removed for name in names)
 
     def entry(self, *unread: str):
         self.simulation.run(3)
@@ -190,12 +201,78 @@ def test_a_rolling_restart_during_a_split_has_no_entry() -> None:
 def test_a_member_that_is_unread_or_has_forgotten_its_start_prevents_the_entry() -> None:
     cluster = RestartedCluster(facts_max=60)
     cluster.stop()
-    cluster.start("n1", "n2")
-    assert cluster.entry() is None
-    cluster.start("n3")
+    cluster.start("n1", "n2", "n3")
     assert cluster.entry("n3") is None
     assert cluster.entry()
     cluster.simulation.run(60)
+    assert cluster.entry() is None
+
+
+@pytest.mark.parametrize("verb", ["kill", "power-off"])
+def test_the_entry_names_a_late_host_until_it_starts(verb) -> None:
+    cluster = RestartedCluster(4)
+    cluster.stop(verb=verb)
+    cluster.start("n1", "n2", "n3", gap_s=2)
+    early = cluster.entry()
+    assert (early.nodes, early.absent) == (("n1", "n2", "n3"), ("n4",))
+    cluster.simulation.run(40)
+    assert cluster.entry() == early
+    cluster.start("n4")
+    late = cluster.entry()
+    assert (late.nodes, late.absent) == (("n1", "n2", "n3", "n4"), ())
+
+
+def test_the_entry_remains_after_a_lost_host_is_forgotten() -> None:
+    cluster = RestartedCluster(4)
+    cluster.stop()
+    cluster.start("n1", "n2", "n3")
+    cluster.forget("n4")
+    restart = cluster.entry()
+    assert (restart.nodes, restart.absent) == (("n1", "n2", "n3"), ("n4",))
+
+
+def test_half_of_the_members_get_an_entry_only_once_the_others_are_forgotten() -> None:
+    cluster = RestartedCluster(4)
+    cluster.stop()
+    cluster.start("n1", "n2")
+    assert cluster.entry() is None
+    cluster.forget("n3", "n4")
+    assert cluster.entry().absent == ("n3", "n4")
+
+
+def test_a_member_that_bridged_the_outage_prevents_the_entry_after_it_is_forgotten() -> None:
+    cluster = RestartedCluster(4)
+    cluster.stop("n1", "n2", "n3")
+    cluster.start("n1", "n2", "n3", gap_s=0.2)
+    facts = [fact for fact in cluster.failure_history().facts if fact.node != "n4"]
+    assert find_cluster_restart(facts) is None, "no periodic report has the contact yet"
+    cluster.stop("n4")
+    assert cluster.entry() is None
+    cluster.forget("n4")
+    assert cluster.entry() is None
+
+
+def test_a_rolling_restart_beside_a_dead_member_has_no_entry() -> None:
+    cluster = RestartedCluster(4)
+    cluster.stop("n4")
+    cluster.roll("n1", "n2", "n3")
+    assert cluster.entry() is None
+
+
+@pytest.mark.wording
+def test_the_entry_does_not_claim_that_a_node_behind_a_split_stopped() -> None:
+    cluster = RestartedCluster()
+    cluster.do("split", "n3")
+    cluster.stop("n1", "n2")
+    cluster.start("n1", "n2")
+    restart = cluster.entry("n3")
+    document = replace(listing(cluster)[0], cluster_restart=restart)
+    text = "\n".join(incidents.incidents_text(document))
+    assert "  All reachable nodes restarted\n" in text
+    assert "  n3 has not responded since, and might have stopped or be cut off.\n" in text
+    assert "1 restart of all reachable nodes recorded." in text
+    cluster.do("heal")
+    cluster.simulation.run(40)
     assert cluster.entry() is None
 
 
