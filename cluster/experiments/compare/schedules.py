@@ -83,6 +83,18 @@ class SchedulePlan(Struct, frozen=True):
     witness: str
     """A node that has no faults and is on the majority side of any network partition."""
 
+    @property
+    def sides(self) -> tuple[tuple[NodeId, ...], ...]:
+        """The nodes on each side of the network partition. Empty if the plan has none."""
+        splits = [episode for episode in self.episodes if episode.kind == "partition"]
+        return _sides_of(splits[0]) if splits else ()
+
+
+def _sides_of(split: TimedFault) -> tuple[tuple[NodeId, ...], ...]:
+    """Return the nodes that a network partition cuts off, and the other nodes."""
+    cut_off = tuple(map(NodeId, (split.subject, *split.peers)))
+    return cut_off, tuple(NodeId(name) for name in FOUNDERS if name not in cut_off)
+
 
 def plan_fault_schedule(name: ScheduleName, seed: int, duration_us: int = 0) -> SchedulePlan:
     """Generate the faults for the named schedule and the random seed. If `duration_us` is 0, the run
@@ -207,9 +219,7 @@ def _start_and_end_labels(fault: TimedFault) -> tuple[str, str]:
         case "leave":
             return f"{name} leaves", f"{name} rejoins"
         case _:
-            side = (name, *fault.peers)
-            rest = " ".join(other for other in FOUNDERS if other not in side)
-            return f"{' '.join(side)} | {rest}", "the network heals"
+            return " | ".join(" ".join(side) for side in _sides_of(fault)), "the network heals"
 
 
 CLIENT_TIMEOUT_US: Final = 2_500 * MS

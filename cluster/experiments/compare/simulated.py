@@ -354,6 +354,7 @@ def evaluate_run(architecture: ArchitectureName, run: RunObservations) -> Archit
         settled_us=run.settled_us,
         verdict="",
         messages=run.messages,
+        sides=run.plan.sides,
     )
     return replace(row, verdict=summarize_result(row, run.plan))
 

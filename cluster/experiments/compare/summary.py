@@ -87,8 +87,7 @@ def both_sides_accepted_writes(
     """Return whether nodes on both sides of the network partition acknowledged writes during the
     partition.
     """
-    split = next(episode for episode in plan.episodes if episode.kind == "partition")
-    minority = {split.subject, *split.peers}
+    minority = set(plan.sides[0])
     written = {counts.node for counts in node_counts if counts.written}
     return bool(written & minority) and bool(written - minority)
 

@@ -90,7 +90,7 @@ def _availability_texts(result: ArchitectureResult, event: str) -> tuple[str, ..
     if not result.during.ok:
         return (f"Stopped serving during the {event}",)
     outage = outage_text(result)
-    if outage and result.asked and not any(counts.written for counts in result.asked):
+    if outage and result.asked and not result.writer_count:
         return (
             f"Had a total outage of {outage} in which no write succeeded",
             f"Stopped serving for {outage}",
