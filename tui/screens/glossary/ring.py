@@ -80,7 +80,7 @@ ENTRIES: Final = (
       screens=_TAB),
     E(("load limit", "skipped"), "A node gets little more than the average number of replicas. It keeps those with its best scores.",
       screens=_TAB),
-    E(("hash modulo",), "This rule stores a key on node number hash mod n and the next nodes. The figure is an average over all keys.",
+    E(("modulo placement",), "This rule stores a key on node number hash mod n and the next nodes. The figure is an average over all keys.",
       screens=_TAB),
     E(("hash",), "The key's 32-bit BLAKE2b hash. Its leading bits select the partition.", screens=_TAB),
     E(("CRC16", "slot", "hash slots", "hash tag"),

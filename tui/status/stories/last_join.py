@@ -1,4 +1,4 @@
-"""What the latest join has moved, and what hash modulo would have moved instead."""
+"""What the latest join has moved, and what modulo placement would have moved instead."""
 
 from __future__ import annotations
 
@@ -61,7 +61,7 @@ def is_latest_change_a_join(view: ClusterView, now: int) -> bool:
 
 
 def modulo_moved_share(nodes_before: int, nodes_after: int, replicas: int) -> float:
-    """Return the fraction of the replicas that a join moves under hash modulo, over all key hashes.
+    """Return the fraction of the replicas that a join moves under modulo placement, over all hashes.
 
     That rule stores a key on node number `hash % nodes` and the nodes that follow it. The new nodes
     get the highest numbers.

@@ -19,7 +19,7 @@ from tui.view.model import ClusterView
 pytestmark = pytest.mark.wording
 
 SIZES = (80, 24), (120, 36)
-RULE, OFFER, RESULT, POINTER = "Rendezvous", "Press →", "hash modulo", "Press 2"
+RULE, OFFER, RESULT, POINTER = "Rendezvous", "Press →", "modulo placement", "Press 2"
 
 
 def demo(nodes: int = 5, **options: Any) -> SimulatedCluster:
