@@ -9,8 +9,6 @@ from collections.abc import Sequence
 from functools import lru_cache
 from typing import Final, NamedTuple
 
-from msgspec.structs import replace
-
 from tui.draw.frame import Button, Frame
 from tui.draw.panel import first_fitting, fit, paste_with_click_targets
 from tui.fold.fold import fact_text
@@ -125,8 +123,6 @@ def paint_footer(
     actions = tuple(
         a for a in footer_actions(scene, screen) if not only_actions or a.actions[0] in only_actions
     )
-    if scene.experiment_step and scene.narration is None and not scene.notice:
-        scene = replace(scene, notice=scene.experiment_step)
     message = _footer_message(frame, scene)
     notice, width = f"{SETS[scene.glyphs].here} {message}", frame.width - 2
     if "://" in scene.notice and 0 < width < text_width(notice):  # A shortened URL is useless.
