@@ -83,7 +83,7 @@ ENTRIES: Final = (
       "No reachable node had the data of these partitions, so their new replicas started empty.",
       screens=_RECOVERY),
     E(("then passed on",), "When the ring replaces a node, its hints go to the new replicas of their keys.", screens=_RECOVERY),
-    E(("Still degraded",), "The ring has replaced a node, but the node is still a member. Restart the node, or remove it for good with the forget command."),
+    E(("Still degraded", "Replicas are complete"), "The ring has replaced a node, but the node is still a member. Restart the node, or remove it for good with the forget command."),
     E(("too few nodes",), "Every remaining node already has a replica of each partition, so none can be rebuilt.",
       screens=_RECOVERY),
     E(("postponed",), "The other replicas are down. Anti-entropy compares them when their nodes return.", screens=_RECOVERY),
