@@ -2,6 +2,8 @@
 
 All of the dashboard's tabs and keys keep working. On the Overview, the lesson takes over enter,
 backspace and escape, and also the digits and the up and down arrows while a question is open.
+PageDown and PageUp move through the lesson wherever they don't scroll. A key that can't move gets a
+notice, and is never queued.
 """
 
 from __future__ import annotations
@@ -63,8 +65,12 @@ from tui.view.model import ClusterView
 IDLE_S: Final = 0.05
 SOLVED_PAUSE_S: Final = 1.5
 """Seconds for which Enter is ignored after it has delivered the message that solves a challenge."""
+_STILL_WORKING: Final = "Not yet: the lesson is still working."
+_PAGE_ACTIONS: Final[tuple[Action, ...]] = ("newer", "older")
+"""The actions of PageDown and PageUp, which a clicker sends."""
 _LESSON_KEYS: Final[tuple[FooterKey, ...]] = (
-    ("bksp", "back", "return"),
+    ("PgDn", "next", "newer"),
+    ("PgUp", "back", "return"),
     ("ctrl+r", "restart", RESTART),
     ("t", "all lessons", "tutorial"),
     ("e", "explain", "explain"),
@@ -152,6 +158,9 @@ class TutorialApp(MasterlessApp):
                 else:
                     await self.session.advance_one_tick()
                     self._focus_dashboard_on_step()
+                    is_ready = self.session.state.next_action != "wait"
+                    if is_ready and self.state.notice == _STILL_WORKING:
+                        self.state.show_notice("")
         finally:
             await self.animations.stop()
             if self.session is not None:
@@ -271,7 +280,8 @@ class TutorialApp(MasterlessApp):
             case "answer":
                 self._choose_answer(state, command.number)
             case "previous":
-                state.go_back()
+                self._page = 0
+                self._go_back(state)
             case "restart":
                 self.action_restart()
             case "next":
@@ -314,6 +324,10 @@ class TutorialApp(MasterlessApp):
             self.in_menu = True
         elif self._is_starting():
             self.in_menu = action == "back"
+            if action in _PAGE_ACTIONS:
+                self.state.show_notice(_STILL_WORKING)
+        elif action in _PAGE_ACTIONS and not (self.pointer.uses_page_keys or self._shows_walk):
+            self._handle_page_key(action)
         elif (
             action == "back" and self.state.selection.screen != "home" and not self._is_popup_open()
         ):
@@ -321,6 +335,27 @@ class TutorialApp(MasterlessApp):
         elif not (self._is_lesson_visible() and self._try_handle_lesson_key(action)):
             super().perform_action(action)
         self._focus_dashboard_on_step()
+
+    def _handle_page_key(self, action: Action) -> None:
+        """Move by one page. If the card is covered, show it first, so that no page passes unseen."""
+        assert self.session is not None
+        state = self.session.state
+        if self._is_popup_open():
+            super().perform_action("back")
+        elif not self._is_lesson_visible():
+            super().perform_action("home")
+        elif action == "older":
+            self._go_back(state)
+        elif state.has_unsolved_challenge and not (
+            state.has_failed_challenge or self._has_more_pages
+        ):
+            self.state.show_notice("Not yet: reach the goal first.")
+        else:
+            self._advance_lesson(self.session, performs_action=True)
+
+    @property
+    def _has_more_pages(self) -> bool:
+        return self._page < self._pages - 1
 
     def _is_popup_open(self) -> bool:
         return (
@@ -340,14 +375,14 @@ class TutorialApp(MasterlessApp):
 
     def _handle_menu_key(self, action: Action) -> None:
         self.menu.handle_action(action)
-        if action in ("node", "run"):
+        if action in ("node", "run", "newer"):
             if not self._can_resume_lesson():
                 self._requested = self.menu.lesson
             self.in_menu = False
             self.state.selection = replace(self.state.selection, screen="home", help=False)
         elif action == "back":
             self.switch_program()
-        elif action == "tutorial" and self.session is not None:
+        elif action in ("tutorial", "older") and self.session is not None:
             self.in_menu = False
 
     def _can_resume_lesson(self) -> bool:
@@ -379,22 +414,35 @@ class TutorialApp(MasterlessApp):
             self._ignores_enter_until = monotonic() + SOLVED_PAUSE_S
         elif action in ("node", "run"):
             self._advance_lesson(self.session, performs_action=not self.draws_controls)
-        elif action == "return" and self._page:
-            self._page -= 1
         elif action == "return":
-            state.go_back()
+            self._go_back(state)
         elif action == "back" and not self.state.selection.filter:
             self.in_menu = True
         else:
             return False
         return True
 
+    def _go_back(self, state: LessonState) -> None:
+        self.state.show_notice("")
+        if state.next_action == "wait":
+            self.state.show_notice(_STILL_WORKING)
+        elif self._page:
+            self._page -= 1
+        elif state.can_go_back:
+            state.go_back()
+        elif state.next_action == "rebuild":
+            self.state.show_notice("Not yet: continue the lesson first.")
+        else:
+            self.state.show_notice("This is the first step.")
+
     def _advance_lesson(self, session: LessonSession, *, performs_action: bool = False) -> None:
         state = session.state
         self.feed.playback.apply_command("live", self.feed.live_time())
         self.state.show_notice("")
         control = user_input_for_action(state.step.action)
-        if self._page < self._pages - 1:
+        if state.next_action == "wait":
+            self.state.show_notice(_STILL_WORKING)
+        elif self._has_more_pages:
             self._page += 1
         elif state.has_failed_challenge:
             self.action_restart()
@@ -453,9 +501,12 @@ class TutorialApp(MasterlessApp):
             )
             need = lesson.deck.cluster_spec(0) if lesson else None
             blank = replace(scene, view=ClusterView())
-            return paint_startup_screen(
+            frame = paint_startup_screen(
                 blank, width, height, message, need.nodes if need else 1, show_count=False
             )
+            if scene.notice == _STILL_WORKING:
+                paint_lesson_footer(frame, scene, ())
+            return frame
         if (
             self.state.selection.screen != "home"
             or self.state.selection.has_text_sheet
@@ -490,7 +541,7 @@ class TutorialApp(MasterlessApp):
             keys.append(("2-0", "other tabs", None))
         if not state.has_unsolved_challenge:
             keys += _MORE_KEYS
-        offered = {None, RESTART, *(offer.shortcut for offer in self.screen_offers(scene))}
+        offered = {None, RESTART, "newer", *(offer.shortcut for offer in self.screen_offers(scene))}
         if self._page:
             offered.add("return")
         return [(key, label, action) for key, label, action in keys if action in offered]

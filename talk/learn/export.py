@@ -118,7 +118,9 @@ def _step_html(lesson: Lesson, index: int, outcome: StepOutcome) -> str:
         f'<h2 tabindex="-1">{escape(step.title)}</h2>\n{figure if step.view else ""}'
         f'<div class="card">{_blocks_html(step.text)}{_question_html(step, name)}'
         f"{_result_html(step, outcome)}"
-        f'<nav><a href="{back}">Back</a><a class="next" href="{following}">{escape(label)}</a></nav>'
+        '<p class="warn" role="status"></p>'
+        f'<nav><a class="back" href="{back}">Back</a>'
+        f'<a class="next" href="{following}">{escape(label)}</a></nav>'
         "</div></section>\n"
     )
 

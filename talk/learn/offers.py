@@ -51,9 +51,9 @@ def lesson_offers(state: LessonState) -> Iterator[Offer]:
         is_hint = state.has_unsolved_challenge and not state.has_failed_challenge
         label = instruction if ". " in instruction else instruction.removesuffix(".")
         yield Offer("hint" if is_hint else "next", label, "lesson", LessonCommand("next"))
-    if state.phase == "ready" and not state.detour and (state.shown or state.showing_result):
+    if state.can_go_back:
         yield Offer(
-            "previous", "Back", "lesson", LessonCommand("previous"), "bksp", shortcut="return"
+            "previous", "Back", "lesson", LessonCommand("previous"), "PgUp", shortcut="return"
         )
     yield RESTART
     yield ALL_LESSONS

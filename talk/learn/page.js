@@ -68,6 +68,12 @@ function play(section, name, onEnd) {
   pause();
 }
 
+function showNotice(section, text) {
+  const notice = section.querySelector("[role=status]");
+  notice.textContent = text;
+  if (text) notice.scrollIntoView({block: "center"});
+}
+
 function prepareStep(section) {
   const act = section.querySelector(".act");
   if (!act) return;
@@ -76,7 +82,7 @@ function prepareStep(section) {
   const question = section.querySelector("fieldset");
   result.hidden = next.hidden = true;
   act.disabled = Boolean(question) && !question.querySelector(":checked");
-  question?.addEventListener("change", () => { act.disabled = false; });
+  question?.addEventListener("change", () => { act.disabled = false; showNotice(section, ""); });
   act.addEventListener("click", () => {
     const answer = question?.querySelector(":checked").value;
     for (const verdict of result.querySelectorAll(".verdict")) verdict.hidden = verdict.dataset.answer !== answer;
@@ -94,6 +100,7 @@ function playStep(section) {
     if (!result.hidden) return;
     result.hidden = section.querySelector(".next").hidden = false;
     section.querySelector(".act").hidden = true;
+    showNotice(section, "");
     result.focus({preventScroll: true});
     result.scrollIntoView({block: "nearest"});
   };
@@ -112,7 +119,14 @@ function showSection() {
   playStep(shown);
 }
 
-// A digit chooses an answer, and Enter runs the step or opens the next one, as in the terminal.
+function advance(step) {
+  const control = step.querySelector(".act:not([hidden]), .next:not([hidden])");
+  if (!control.disabled) control.click();
+  else showNotice(step, step.dataset.acted ? "Not yet: the recording hasn't ended." : "Not yet: choose an answer first.");
+}
+
+// A digit chooses an answer, and Enter runs the step or opens the next one, as in the terminal. PageDown
+// and PageUp move through the lesson once the page can't scroll any further.
 function handleKey(event) {
   const step = document.querySelector(".step:not([hidden])");
   if (!step || event.ctrlKey || event.altKey || event.metaKey || event.repeat) return;
@@ -121,7 +135,12 @@ function handleKey(event) {
     answer?.focus();
     answer?.click();
   } else if (event.key === "Enter" && !event.target.closest("a, button")) {
-    step.querySelector(".act:not([hidden]), .next:not([hidden])").click();
+    advance(step);
+  } else if (event.key === "PageDown" && scrollY + innerHeight >= document.documentElement.scrollHeight - 1) {
+    event.preventDefault();
+    advance(step);
+  } else if (event.key === "PageUp" && scrollY < 1) {
+    step.querySelector(".back").click();
   }
 }
 

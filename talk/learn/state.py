@@ -127,12 +127,16 @@ class LessonState:
                 return True
         return False
 
+    @property
+    def can_go_back(self) -> bool:
+        return self.phase == "ready" and not self.detour and (self.shown > 0 or self.showing_result)
+
     def go_back(self) -> None:
-        if self.phase != "ready" or self.detour:
+        if not self.can_go_back:
             return
         if self.showing_result:
             self.showing_result = False
-        elif self.shown:
+        else:
             self.shown -= 1
             self.showing_result = self.step.has_result
 

@@ -6,9 +6,11 @@ from pathlib import Path
 
 import pytest
 
+from talk.learn.lesson import open_lessons
 from talk.learn.progress import CompletedLessons
 from tests.talk.learn.support import short_lesson, tutorial
 from tui.dashboard.frame_widget import FrameView
+from tui.names import Action
 
 WRITE = ("w", *"cat", "enter", *"meow", "enter")
 
@@ -83,6 +85,69 @@ async def test_lesson_recovers_after_the_wrong_node_is_killed(tmp_path: Path) ->
         assert reader.state.outcomes[1].is_as_expected
         await reader.press("ctrl+r")
         assert (reader.state.current, reader.state.outcomes) == (0, {})
+
+
+async def test_page_keys_move_through_a_lesson(tmp_path: Path) -> None:
+    async with tutorial(tmp_path / "progress") as reader:
+        await reader.press("pagedown")
+        assert not reader.app.in_menu
+        await reader.press("pagedown")
+        assert reader.state.outcomes[0].is_as_expected
+        await reader.press("pagedown", "2")
+        await reader.press("pageup")
+        assert (reader.state.shown, reader.state.showing_result) == (0, True)
+        await reader.press("pagedown", "pagedown")
+        assert reader.state.outcomes[1].is_as_expected
+        await reader.press("pagedown", "pagedown")
+        assert reader.app.in_menu
+        await reader.press("pageup")
+        assert (reader.app.in_menu, reader.state.shown) == (False, 2)
+
+
+async def test_page_key_that_cannot_move_is_answered_and_not_queued(tmp_path: Path) -> None:
+    async with tutorial(tmp_path / "progress") as reader:
+        app = reader.app
+
+        def is_answered(action: Action) -> bool:
+            app.state.show_notice("")
+            app.action_do(action)
+            return bool(app.state.notice) and app.state.notice in reader.screen
+
+        app.action_do("run")
+        assert is_answered("newer"), "the cluster is starting"
+        await reader.press()
+        assert (reader.state.next_action, app.state.notice) == ("act", "")
+        assert is_answered("older"), "this is the first step"
+        assert not is_answered("newer")
+        assert is_answered("newer"), "the step is running"
+        assert is_answered("older")
+        await reader.press()
+        assert (reader.state.shown, reader.state.showing_result, app.state.notice) == (0, True, "")
+        await reader.press("pagedown")
+        assert is_answered("newer"), "the question is open"
+        await reader.press("2")
+        assert reader.state.next_action == "act"
+
+
+async def test_page_down_does_not_reveal_the_hint_of_a_challenge(tmp_path: Path) -> None:
+    async with tutorial(tmp_path / "progress", open_lessons()[10]) as reader:
+        await reader.press("enter")
+        await reader.press("pagedown")
+        assert (reader.state.hint, reader.state.outcomes) == (0, {})
+        assert reader.app.state.notice
+
+
+async def test_page_keys_scroll_a_tab_that_scrolls_and_leave_any_other(tmp_path: Path) -> None:
+    async with tutorial(tmp_path / "progress") as reader:
+        await reader.press("enter")
+        await reader.press("6", "pageup", "pagedown")
+        assert reader.app.state.selection.screen == "events"
+        await reader.press("2", "pagedown")
+        assert (reader.app.state.selection.screen, reader.state.next_action) == ("home", "act")
+        reader.app.action_do("help")
+        reader.app.action_do("newer")
+        assert reader.app.state.selection.help
+        assert reader.state.next_action == "act"
 
 
 async def test_escape_leaves_another_tab_then_the_lesson_then_the_tutorial(tmp_path: Path) -> None:

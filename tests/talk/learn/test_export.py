@@ -61,3 +61,36 @@ async def test_page_plays_a_step_at_desktop_and_phone_widths(tmp_path: Path) -> 
             await page.press("Enter")
             await page.until("location.hash === '#lesson-1-3'")
             await page.close()
+
+
+@NEEDS_CHROMIUM
+@pytest.mark.real
+@pytest.mark.slow
+async def test_page_keys_scroll_the_page_and_then_move_through_the_lesson(tmp_path: Path) -> None:
+    library, path = SvgRowStore(), tmp_path / "page.html"
+    recorded = await record_lesson(short_lesson(), SimulatedLessonBackend(1), library, 1)
+    await asyncio.to_thread(
+        path.write_text, render_lessons_html([recorded], library, real_processes=False)
+    )
+    step = "document.getElementById('lesson-1-2')"
+    async with chromium(tmp_path) as browser:
+        page = await browser.open(f"{path.as_uri()}#lesson-1-2", size=(1280, 1600))
+        await page.until(f"{step}?.querySelector('svg').textContent.includes('meow')")
+        await page.press("PageDown")
+        await page.until(f"{step}.querySelector('[role=status]').textContent")
+        await page.press("2")
+        assert not await page.evaluate(f"{step}.dataset.acted ?? ''")
+        await page.press("PageDown", "PageDown")
+        await page.until(f"!{step}.querySelector('.result').hidden")
+        assert await page.evaluate("location.hash") == "#lesson-1-2"
+        assert not await page.evaluate(f"{step}.querySelector('[role=status]').textContent")
+        await page.press("PageDown")
+        await page.until(f"{step}.hidden && location.hash === '#lesson-1-3'")
+        await page.press("PageUp")
+        await page.until("location.hash === '#lesson-1-2'")
+
+        low = await browser.open(f"{path.as_uri()}#lesson-1-1", size=(1280, 300))
+        await low.until("document.querySelector('svg')?.textContent.includes('n4')")
+        await low.press("PageDown")
+        await low.until("scrollY > 0")
+        assert not await low.evaluate("document.getElementById('lesson-1-1').dataset.acted ?? ''")
