@@ -33,7 +33,7 @@ _PURPOSES: Final[dict[MessageKind, str]] = {
     "ack": "{by} reports whether it stored the write.",
     "read": "{by} asks {to} for its version of the key.",
     "value": "{by} returns its version of the key.",
-    "repair": "A read found {to} stale, so {by} sends it this version.",
+    "repair": "A read found {to} outdated, so {by} sends it this version.",
     "hint": "{by} hands over a write that it kept for {to}.",
     "ping": "{by} checks whether {to} is alive.",
     "ping-ack": "{by} reports that the probed node is alive.",
@@ -212,7 +212,7 @@ def paint_replicas(frame: Frame, scene: Scene, state: StepState, box: Box) -> No
         frame.text(area.x, y, replica.node, "title", bold=True)
         frame.text(value_x, y, value, "title" if replica.values else "muted")
         frame.text(version_x, y, version * (note_x > version_x), "muted")
-        mark, word = (glyphs.yes, "newest") if replica.newest else (glyphs.suspect, "stale")
+        mark, word = (glyphs.yes, "newest") if replica.newest else (glyphs.suspect, "outdated")
         note = ", ".join(filter(None, (word * stored, replica.note)))
         if len(note) + 2 > area.right - note_x:
             note = replica.note

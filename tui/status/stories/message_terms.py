@@ -48,7 +48,7 @@ _TERMS: Final[dict[str, MessageLabels]] = {
     "accepted": _reply_labels("ack", "Acknowledgement", "{source} acknowledges the write to the master {target}."),
     "replicaread": _request_labels(
         "read", "Quorum read",
-        "{source} requests the version that {target} stores.", "Comparing several replicas reveals a stale one."),
+        "{source} requests the version that {target} stores.", "Comparing several replicas reveals an outdated one."),
     "replicavalue": _reply_labels(
         "reply|res", "Quorum read",
         "{source} returns its version, if it has one, to {target}.", "The coordinator keeps the newest version, or all concurrent ones."),

@@ -456,7 +456,7 @@ class _OperationRowBuilder:
                 )
             case ReadRepaired(replicas=replicas):
                 text = (
-                    f"The read found stale data on {joined(replicas)}.",
+                    f"The read found outdated data on {joined(replicas)}.",
                     f"{fact.node} sends the newest version.",
                 )
                 yield annotation_row(fact, "note", ("read repair",), "warn", "Read repair", *text)
