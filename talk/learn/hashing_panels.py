@@ -2,12 +2,12 @@
 
 The owners in these panels come from the ring that the nodes report. The option `before=5` compares
 that ring with the one that its first five members would compute, and `without=n2` with the one that
-the nodes would compute after n2 left.
+the nodes would compute after n2 left. `rows=5` limits a table of scores to five partitions.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
 from cluster.config import RingConfig
@@ -57,7 +57,7 @@ def hashing_panel_size(
     if panel_name in ("scores", "ranking"):
         width = _LABEL_WIDTH + _SCORE_WIDTH * len(ring.members) + _MOVE_WIDTH
         has_bars = _ranking_of_one_key(scene, ring, options) is not None
-        return width + 4, (len(ring.members) + 2 if has_bars else ring.partitions + 3)
+        return width + 4, (len(ring.members) + 2 if has_bars else _score_rows(ring, options) + 3)
     width = min(width_max - 4, _LABEL_WIDTH + _COLUMN_MAX * max(16, ring.partitions))
     rows = 1 + _BAND_ROWS * len(_partition_ranges_per_row(ring.partitions, width))
     return width + 4, 2 * rows + (4 if panel_name == "moves" else 1)
@@ -94,13 +94,19 @@ def paint_hashing_panel(
         if options.get("join") == "hidden":
             modulo.pop()
         upper = inner.split_top(rows)[0] if panel_name == "moves" else inner
-        _paint_partition_moves(sheet, scene, upper, "hash mod n", sizes, *modulo)
+        _paint_partition_moves(sheet, scene, upper, "modulo placement", sizes, *modulo)
         if panel_name == "moves":
             lower = inner.split_top(rows + min(2, max(0, inner.height - 2 * rows)))[1]
             _paint_partition_moves(
-                sheet, scene, lower.split_top(rows)[0], "highest score", sizes, before, after
+                sheet, scene, lower.split_top(rows)[0], "consistent hashing", sizes, before, after
             )
     frame.paste(sheet, box.x, box.y)
+
+
+def _score_rows(ring: RingTable, options: Mapping[str, str]) -> int:
+    """Return the number of partitions that a table of scores shows if it has enough room."""
+    text = options.get("rows", "")
+    return min(int(text), ring.partitions) if text.isdecimal() else ring.partitions
 
 
 def _ranking_of_one_key(
@@ -179,9 +185,9 @@ def _paint_partition_moves(
         frame.text(left, top + 2 * pitch, marks, "warn")
 
 
-def _skips_a_node(ring: RingTable, partition: int, owners: Sequence[NodeId]) -> bool:
+def _skips_a_node(members: Iterable[NodeId], partition: int, owners: Sequence[NodeId]) -> bool:
     """Return whether a node isn't a replica of a partition although it outscores one."""
-    scores = {name: rendezvous_score_percent(partition, name) for name in ring.members}
+    scores = {name: rendezvous_score_percent(partition, name) for name in members}
     lowest = min(scores[name] for name in owners)
     return any(score > lowest for name, score in scores.items() if name not in owners)
 
@@ -195,15 +201,17 @@ def _paint_hash_scores(
     marks = [("[ ]", "good"), (" replica  ", "muted")]
     first = partition_of(key.encode(), ring.partitions)
     shown = [(first + row) % ring.partitions for row in range(frame.height - 3)][: ring.partitions]
-    if after and any(_skips_a_node(ring, partition, after[partition]) for partition in shown):
+    remaining = {name for owners in after for name in owners}
+    if after and any(_skips_a_node(remaining, partition, after[partition]) for partition in shown):
         marks += [("( )", "warn"), (" node is full", "muted")]
     box = Box(0, 0, frame.width, frame.height)
-    inner = paint_panel(frame, box, "Scores", subtitle=_FORMULA, legend=[marks] if after else ())
+    is_excerpt = len(shown) < ring.partitions
+    subtitle = f"of {len(shown)} of the {ring.partitions} partitions" if is_excerpt else _FORMULA
+    inner = paint_panel(frame, box, "Scores", subtitle=subtitle, legend=[marks] if after else ())
     left = inner.x + _LABEL_WIDTH
     frame.text(inner.x, inner.y, "partition", "muted")
     header = "".join(f" {name:<5}" for name in ring.members)
     frame.text(left, inner.y, fit(header, inner.right - left), "title", bold=True)
-    remaining = {name for owners in after for name in owners}
     for row, partition in enumerate(shown):
         y = inner.y + 1 + row
         label = fit(f"{partition:>2} {'' if row else key}", _LABEL_WIDTH - 1)

@@ -8,7 +8,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
@@ -54,6 +54,7 @@ PREDICT_FIRST: Final = "The status is hidden while you predict."
 OVERLAY_LOOP_US: Final = BROADCAST_PLAYBACK_US + 2 * PAUSE_US
 _WIDTH_MAX: Final = 132
 _STEPS_WIDTH: Final = 76
+_STEPS_ROWS: Final = 11
 _SEQUENCE_WIDTH_MIN: Final = 34
 _BAND_MIN: Final = Box(0, 0, 24, 9)
 _PANEL_MIN: Final = Box(0, 0, 46, 9)
@@ -208,7 +209,7 @@ def _paint_step_panel(
             box = centered_box(box, min(box.width, width), min(box.height, height))
             paint_hashing_panel(frame, scene, box, name, options)
         case "steps":
-            _paint_waiting_messages(frame, scene, box)
+            _paint_waiting_messages(frame, scene, box, options)
         case "address":
             box = centered_box(box, min(box.width, _PANEL_MIN.width), min(box.height, _STRIP_ROWS))
             paint_key_hash_panel(frame, scene, box, options)
@@ -226,10 +227,14 @@ def _paint_step_panel(
             pass  # The step has no further panel.
 
 
-def _paint_waiting_messages(frame: Frame, scene: Scene, box: Box) -> None:
+def _paint_waiting_messages(
+    frame: Frame, scene: Scene, box: Box, options: Mapping[str, str]
+) -> None:
     assert scene.stepping is not None
     # The forecast of a read would give away the answer to the card's question.
     steps = replace(scene.stepping, state=replace(scene.stepping.state, forecast=""))
+    if options.get("timers") == "hidden":
+        steps = replace(steps, state=replace(steps.state, timers=()))
     if not scene.draws_controls:
         # A phone has no room for the picture of the nodes, so one line gives their values.
         values = (f"{r.node}: {' and '.join(r.values) or 'no value'}" for r in steps.state.replicas)
@@ -239,7 +244,9 @@ def _paint_waiting_messages(frame: Frame, scene: Scene, box: Box) -> None:
         frame.text(text.x + 1, text.y, fit("   ".join(values), text.width - 2), "accent")
         frame.write_lines(text.x + 1, text.y + 1, lines)
         return
-    if box.width >= _SEQUENCE_WIDTH_MIN + _STEPS_WIDTH:
+    if options.get("sequence") == "hidden":
+        box = centered_box(box, min(box.width, _STEPS_WIDTH), min(box.height, _STEPS_ROWS))
+    elif box.width >= _SEQUENCE_WIDTH_MIN + _STEPS_WIDTH:
         sequence, box = box.split_left(box.width - _STEPS_WIDTH)
         paint_sequence(frame, scene, steps, sequence)
     paint_compact_layout(frame, replace(scene, stepping=steps), box)

@@ -11,7 +11,7 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.config import SECOND, TEACHING_PARTITIONS, RingConfig
-from cluster.store.ring import build_ring, partition_of, rendezvous_score_percent
+from cluster.store.ring import build_ring, load_limit, partition_of, rendezvous_score_percent
 from cluster.values.members import NodeId
 from talk.deck.model import Diagram, line_text
 from talk.learn.backends import SimulatedLessonBackend
@@ -114,6 +114,9 @@ def test_figures_in_the_hashing_lesson_match_the_ring() -> None:
     )
     assert sum({*top[:3]} != {*owners} for top, owners in zip(ranked, five, strict=True)) == 1
     assert (partition_of(b"bird", 16), rendezvous_score_percent(2, names[5])) == (2, 63)
+    gained = [name for old, new in zip(five, six, strict=True) for name in new if name not in old]
+    assert (len(gained), gained.count("n6")) == (10, 9)
+    assert load_limit(48, 6, RingConfig().load_slack) == 9
 
 
 async def test_lesson_begins_after_the_initial_transfers() -> None:

@@ -21,6 +21,8 @@ BACKGROUND = re.compile(
 """Matches the requests, the counts and the rates of traffic that the reader didn't cause. The
 lessons' own writes leave at most three hints.
 """
+OTHER_TERMS = re.compile(r"(?i)hash mod|◐ stale|stale replica|out of date|ping-req")
+"""Matches the synonyms that a lesson must not use, because the demo has another term."""
 
 
 def words_of(step: LessonStep) -> set[str]:
@@ -59,6 +61,7 @@ async def test_page_shows_only_what_its_step_discusses(tmp_path: Path, number: i
             assert_buttons_match_text(visitor)
             text = visitor.pictures
             assert BACKGROUND.findall(text) == [], text
+            assert OTHER_TERMS.findall(text) == [], text
             if number == 2:
                 assert not re.search(r"partitions|replica\b", text), text
             if state.has_open_question:
@@ -71,6 +74,61 @@ async def test_page_shows_only_what_its_step_discusses(tmp_path: Path, number: i
                 await asyncio.sleep(0)  # In step mode, `wait` returns without letting the cue run.
             else:
                 await visitor.tap("next")
+
+
+async def go_to_page(visitor: Visitor, step: int, *, is_result: bool) -> None:
+    state = visitor.session.state
+    while (state.shown + 1, state.showing_result) != (step, is_result):
+        if state.has_open_question:
+            await visitor.tap("answer 1")
+        await visitor.tap("next")
+    await visitor.wait(1.5)
+
+
+@pytest.mark.wording
+@pytest.mark.parametrize(
+    ("number", "step", "is_result", "labels"),
+    [
+        (1, 2, True, ["2nd ack", "saved"]),
+        (4, 3, False, ["ping n[12] for me"]),
+        (9, 3, True, [r"reply: \?"]),
+    ],
+)
+async def test_card_quotes_the_labels_that_its_picture_draws(
+    tmp_path: Path, number: int, step: int, is_result: bool, labels: list[str]
+) -> None:
+    async with visit(tmp_path, number) as visitor:
+        await go_to_page(visitor, step, is_result=is_result)
+        visitor.app.draws_controls = True
+        for size in ((120, 36), (80, 24)):
+            text = "\n".join(visitor.app.frame(visitor.app.displayed_scene(), *size).lines())
+            picture, card = text.split(f"Lesson {number}")
+            card = " ".join(card.replace("│", "").split())
+            for label in labels:
+                assert re.search(label, picture), text
+                assert re.search(f"“{label}”", card), text
+
+
+@pytest.mark.wording
+async def test_next_highest_score_replaces_the_node_that_leaves(tmp_path: Path) -> None:
+    async with visit(tmp_path, 5) as visitor:
+        await go_to_page(visitor, 7, is_result=True)
+        rows = re.findall(r"(?m)^.*?│ +\d+ (.*)moved n2 → n(\d)", visitor.pictures)
+        assert rows
+        assert "( )" not in visitor.pictures, "the legend explains a mark that no row has"
+        for cells, winner in rows:
+            scores = re.findall(r"\[ ?\d+\]|--|\d+", cells)
+            losers = [int(score) for score in scores if score.isdecimal()]
+            assert int(scores[int(winner) - 1].strip("[]")) >= max(losers), cells
+
+
+@pytest.mark.wording
+async def test_first_page_in_step_mode_has_neither_timers_nor_the_sequence(tmp_path: Path) -> None:
+    async with visit(tmp_path, 9) as visitor:
+        await go_to_page(visitor, 3, is_result=True)
+        visitor.app.draws_controls = True
+        text = "\n".join(visitor.app.frame(visitor.app.displayed_scene(), 120, 36).lines())
+        assert re.findall("In flight|TIMERS|Sequence", text.split("Lesson 9")[0]) == ["In flight"]
 
 
 async def test_a_small_matrix_names_every_column(tmp_path: Path) -> None:
