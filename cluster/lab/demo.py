@@ -18,7 +18,7 @@ import os
 import signal
 import sys
 import threading
-from collections.abc import Callable, Generator
+from collections.abc import Awaitable, Callable, Generator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from random import Random
@@ -39,7 +39,7 @@ from cluster.lab.ledger import LostWriteReport
 from cluster.lab.options import DemoOptions
 from cluster.lab.processes import NodeAddresses, StartedNode
 from cluster.lab.quiz_load import Workload, WorkloadOptions
-from cluster.lab.readiness import POLL_INTERVAL_S, has_joined
+from cluster.lab.readiness import POLL_INTERVAL_S, has_joined, has_rejoined
 from cluster.lab.room_load import QuizRoomWorkload, RoomsOptions
 from cluster.runtime.process import without_ignored_sighup
 from cluster.runtime.tasks import TaskSet, cancel_and_wait
@@ -103,7 +103,7 @@ class Demo:
         self._workload_starter: asyncio.Task[None] | None = None
         self._audit_task: asyncio.Task[None] | None = None
         self._joining: set[NodeId] = set()
-        """The added nodes that would still reject requests, because they are alone on their ring."""
+        """The added and the restarted nodes that would still reject requests."""
         self._join_watchers = TaskSet()
         self._quizzes: dict[str, tuple[Durability, int]] = {}
         """The state retention mode and the number of acknowledged answers of each room that `run_quiz_room`
@@ -266,7 +266,13 @@ class Demo:
     # --- the nodes that the workload uses --------------------------------------------------------
 
     def _joined_nodes(self) -> list[NodeAddresses]:
-        return [node for node in self.lab.addresses() if node.name not in self._joining]
+        """Return the nodes that have joined. Without any, requests must fail instead of ceasing."""
+        nodes = self.lab.addresses()
+        return [node for node in nodes if node.name not in self._joining] or list(nodes)
+
+    def suspend_clients(self, *, is_suspended: bool) -> None:
+        """Keep the quiz's clients from starting requests, or let them continue."""
+        self.workload.is_suspended = self.players.is_suspended = is_suspended
 
     def _track_join(self, process: ProcessObserved) -> None:
         name = process.subject
@@ -274,14 +280,18 @@ class Demo:
             self._joining.discard(name)
         elif process.state == "starting" and self._workload_starter is not None:
             is_new = all(node.name != name for node in self.lab.addresses())
-            if is_new:
+            # Pinned players measure each node, including the time after its restart.
+            if is_new or not self.options.pinned_players:
                 self._joining.add(name)
-                self._join_watchers.spawn(self._wait_for_join(name))
+                is_usable = has_joined if is_new else has_rejoined
+                self._join_watchers.spawn(self._wait_for_join(name, is_usable))
 
-    async def _wait_for_join(self, name: NodeId) -> None:
+    async def _wait_for_join(
+        self, name: NodeId, is_usable: Callable[[Address], Awaitable[bool]]
+    ) -> None:
         while name in self._joining:
             address = self.http_addresses_by_node().get(name)
-            if address is not None and await has_joined(address):
+            if address is not None and await is_usable(address):
                 self._joining.discard(name)
             await asyncio.sleep(POLL_INTERVAL_S)
 

@@ -197,6 +197,8 @@ class Workload:
         self.ledger = AckedWriteLedger()
         self.history = WorkloadHistory(facts.now(), options.kept_max)
         self.totals = self.history.totals
+        self.is_suspended = False
+        """Whether the load skips its operations for now. Unlike `pause`, this can be undone."""
         self._longest_gap_us = 0
         self._facts = facts
         self._random = random
@@ -263,6 +265,8 @@ class Workload:
             due = max(due + period_us, now - behind_us)
             # Yield even when behind schedule, so that running operations can finish.
             await asyncio.sleep(max(0.0, (due - now) / 1_000_000))
+            if self.is_suspended:
+                continue
             if len(self._tasks) >= self.options.in_flight_max:
                 self._end_operation(self.history.begin_operation("write", "", now), "failed")
                 continue

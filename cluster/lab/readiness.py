@@ -8,6 +8,7 @@ from time import monotonic_ns
 from typing import Final
 
 from cluster.api.http_client import HttpApiError, LocalApiClient
+from cluster.api.routes_monitoring import not_ready_reason
 from cluster.config import (
     ArchitectureConfig,
     RingConfig,
@@ -58,11 +59,20 @@ async def is_serving(
 
 
 async def has_joined(http_address: Address) -> bool:
-    """Return whether a node responds, and has found the cluster that it was started to join. A
-    masterless node adds the other members to its ring a moment after it learns of them.
-    """
+    """Return whether a node responds, and has found the cluster that it was started to join."""
     snapshot = await _snapshot(http_address)
-    if snapshot is None or snapshot.is_joining:
+    return snapshot is not None and _has_found_cluster(snapshot)
+
+
+async def has_rejoined(http_address: Address) -> bool:
+    """Return whether a restarted node responds, has found its cluster, and is ready for clients."""
+    snapshot = await _snapshot(http_address)
+    return snapshot is not None and _has_found_cluster(snapshot) and not not_ready_reason(snapshot)
+
+
+def _has_found_cluster(snapshot: SnapshotTaken) -> bool:
+    """A masterless node adds the other members to its ring a moment after it learns of them."""
+    if snapshot.is_joining:
         return False
     return snapshot.architecture != "masterless" or len(snapshot.ring.members) > 1
 

@@ -74,6 +74,8 @@ class QuizRoomWorkload:
     ) -> None:
         self.options = options
         self.answered = self.failed = 0
+        self.is_suspended = False
+        """Whether the players submit no answers for now."""
         self._random = random
         self._nodes = nodes
         self._connections = NodeConnections(cluster, ROOM_TIMEOUT_S)
@@ -107,7 +109,7 @@ class QuizRoomWorkload:
         pause = 1 / self.options.answers_per_s
         while self._questions:
             await asyncio.sleep(pause)
-            if len(self._tasks) < self.options.in_flight_max:
+            if not self.is_suspended and len(self._tasks) < self.options.in_flight_max:
                 self._tasks.spawn(self._submit_answer())
 
     async def _submit_answer(self) -> None:

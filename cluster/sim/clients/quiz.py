@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable
+from itertools import filterfalse
 from random import Random
 from typing import Final
 
@@ -96,6 +97,10 @@ class QuizClients(KeyClients):
         """The nodes that refused the connection when the latest node was chosen."""
         self._joined: set[str] = set()
         """The nodes at the time of the first request, and the added nodes that have joined them."""
+        self.is_paused = False
+        """Whether the players start no requests."""
+        self.awaits_rejoin = False
+        """Whether the players avoid a restarted node until it has found a peer."""
         self._started_audits = 0
         self.is_auditing = True
         """Whether audits start periodically, and report their results."""
@@ -139,7 +144,8 @@ class QuizClients(KeyClients):
 
     def _tick(self) -> None:
         self._world.after(self._every_us, self._tick)
-        self.start_operation()
+        if not self.is_paused:
+            self.start_operation()
 
     def start_operation(self) -> None:
         """Start one random read or write."""
@@ -218,6 +224,8 @@ class QuizClients(KeyClients):
         self._joined = self._joined or set(self.names)
         in_order = *self.names[first:], *self.names[:first]
         in_order = tuple(filter(self._has_joined, in_order)) or in_order
+        if self.awaits_rejoin:
+            in_order = tuple(filterfalse(self._is_rejoining, in_order)) or in_order
         chosen = next(filter(self.nodes.takes, in_order), in_order[0])
         self._skipped = in_order[: in_order.index(chosen)]
         return chosen
@@ -232,6 +240,14 @@ class QuizClients(KeyClients):
                 return False
             self._joined.add(name)
         return True
+
+    def _is_rejoining(self, name: str) -> bool:
+        host = self._world.host(name)
+        if host.node is None or host.boots < 2:
+            return False
+        members = host.node.members
+        peers = (each for each in host.node.placement.ring.members if each != name)
+        return members.is_joining or not any(map(members.is_alive, peers))
 
     def send_attempt(
         self,
@@ -390,6 +406,9 @@ class QuizClients(KeyClients):
                 ROOM_EVERY_US, lambda: self._send_player_message(room, message_number + 1)
             )
 
+        if self.is_paused:
+            on_reply(None)
+            return
         player = message_number % 24 + 1
         message = b'{"join": {"player": "player %d"}}' % player
         if message_number > 24:
