@@ -64,6 +64,8 @@ class StepPicture(NamedTuple):
     """Whether the cards contrast a replica that awaits its repair with the other replicas."""
     draws_lost_hint: bool = False
     """Whether the Messages panel draws a missed write, the loss of its hint, and the return."""
+    omits_messages: bool = False
+    """Whether the Messages panel stays empty, because its arrows would repeat an earlier step."""
     explains_siblings: bool = False
     """Whether the Keys tab has only the cards and the history of the siblings."""
     explains_join: bool = False

@@ -8,7 +8,7 @@ next live member in the partition's ranking, which stores a hint (sloppy quorum;
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 
 from msgspec import Struct
 
@@ -165,7 +165,12 @@ class Placement:
             me = self._members.me
             live = [n for n in owners if n == me]
             others = [n for n in owners if n != me and self._members.is_alive(n)]
-            live += sorted(others, key=lambda name: (name < me, name))
+            live += in_read_order(me, others)
             live += [n for n in owners if self._members.state(n) is MemberState.SUSPECT]
             cached = self._readers[partition] = (*live, *self.fallback_nodes(partition))
         return cached
+
+
+def in_read_order(coordinator: NodeId, replicas: Iterable[NodeId]) -> list[NodeId]:
+    """Return live replicas in the order in which a coordinator queries them."""
+    return sorted(replicas, key=lambda name: (name < coordinator, name))

@@ -44,9 +44,11 @@ from tests.tui.export.readme_animation import (
     PICTURE,
     readme_animation,
     readme_steps,
+    stale_read_frame,
     use_keys_of_real_demo,
 )
 from tui.dashboard.key_operations import choose_coordinator
+from tui.dashboard.path.capabilities import Permissions
 from tui.dashboard.path.narration import narrate
 from tui.dashboard.path.progress import Progress
 from tui.dashboard.path.steps import next_step
@@ -197,7 +199,7 @@ class InspectedCluster(Tutorial):
 
 def with_path(scene: Scene) -> Scene:
     """Add the guide strip that stands above the full dashboard."""
-    scene, progress = replace(scene, can_lose_hint=True), Progress(has_writer=True)
+    progress = Progress(Permissions(has_writer=True, may_hold=True, may_wipe=True))
     step = next_step(scene, "home", progress)
     return replace(scene, narration=narrate(scene, "home", step, progress, is_guided=False))
 
@@ -339,8 +341,9 @@ def screenshots() -> dict[str, Frame]:
         name: paint_screen(screen, scene, *SIZES.get(name, (WIDTH, HEIGHT)))
         for name, screen, scene in scenes()
     }
-    first_screen, *_, missed_write, _delivery = readme_steps()
+    first_screen, *_, missed_write, _stages, _delivery = readme_steps()
     frames |= {"start": first_screen.result, "hint": missed_write.result}
+    frames["stale-read"] = stale_read_frame()
     return frames | asyncio.run(talk_frames())
 
 

@@ -10,7 +10,7 @@ MarkKind = Literal[
     # A traced operation or exchange.
     "request",  # A client sent an operation to the node. `values` has the written value, if known.
     "response",  # The client got the outcome `code`. It is empty if the client has no response.
-    "message",  # The source sent the target a message of the kind `code`, with `values`.
+    "message",  # The source sent the target a message of the kind `code`, with `values`. A hint is for `about`.
     "copy",  # The node stored or read a copy, which the coordinator counted as number `count`.
     "fallback",  # The node keeps the write as a hint for `about`.
     "quorum",  # The operation succeeded with the `count` copies on `nodes`.

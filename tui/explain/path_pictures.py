@@ -6,7 +6,6 @@ from collections.abc import Iterable
 from typing import Final
 
 from tui.explain.meaning import MarkKind
-from tui.explain.pictures.key_repairs import READ_REPAIRS
 from tui.explain.write_steps import Step
 from tui.status.stories.last_join import is_latest_change_a_join
 from tui.view.model import ClusterView
@@ -24,8 +23,10 @@ def path_pictures(view: ClusterView, now: int, steps: Iterable[Step]) -> set[str
                 pictures.add("hint")
             elif meaning.kind == "followed repair" and meaning.code == "anti-entropy":
                 pictures.add("anti-entropy")
-            elif meaning.kind == "followed repair" and meaning.code in READ_REPAIRS:
+            elif meaning.kind == "outdated reply":
                 pictures.add("read repair")
+            elif meaning.kind == "hint lost":
+                pictures.add("lost hint")
             elif meaning.kind in _COPIES:
                 pictures.add("join" if is_latest_change_a_join(view, now) else "rebuild")
             elif meaning.kind in _DETECTION:

@@ -116,6 +116,7 @@ def _arrow_step(row: SequenceRow, diagram: SequenceDiagram) -> Step:
         if absent := diagram.hints.get(row.target):
             texts = f"instead of {absent}", f"for {absent}"
             meaning = Meaning("fallback", about=absent)
+            step = step._replace(meaning=step.meaning and step.meaning._replace(about=absent))
             return step._replace(remark=Remark(row.target, texts, step.role, meaning=meaning))
     return step
 

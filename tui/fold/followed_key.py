@@ -13,6 +13,7 @@ from cluster.values.members import NodeId
 from cluster.values.versions import Context, ReplicaJson, join_contexts
 from tui.fold.forks import track_fork
 from tui.view.followed_key import (
+    EarlierKey,
     FollowedKey,
     ObservedCopy,
     TracedWrite,
@@ -34,7 +35,20 @@ def follow_key(followed: FollowedKey, at: int, chosen: KeyFollowed) -> FollowedK
     """Return the state after a key was chosen. Choosing the same key again changes nothing."""
     if chosen.key == followed.key:
         return followed
-    return FollowedKey(chosen.key, since=at, replaces=chosen.replaces)
+    known = EarlierKey()
+    if followed.earlier is not None and followed.earlier.key == chosen.key:
+        known = followed.earlier
+    earlier = None
+    if followed.writes:
+        earlier = EarlierKey(followed.key, followed.writes, followed.versions)
+    return FollowedKey(
+        chosen.key,
+        since=at,
+        replaces=chosen.replaces,
+        writes=known.writes,
+        versions=known.versions,
+        earlier=earlier,
+    )
 
 
 def describe_key_switch(chosen: KeyFollowed, *_context: object) -> Phrase | None:

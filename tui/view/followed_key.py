@@ -74,6 +74,14 @@ class Fork(Struct, frozen=True, gc=False):
         return tuple(filter(None, (self.ancestor, *self.branches, self.merged, self.successor)))
 
 
+class EarlierKey(Struct, frozen=True, gc=False):
+    """The writes of the previously followed key, which identify its saved values if it returns."""
+
+    key: str = ""
+    writes: tuple[TracedWrite, ...] = ()
+    versions: tuple[SiblingJson, ...] = ()
+
+
 class FollowedKey(Struct, frozen=True, gc=False):
     """The one key whose stored values are observed. `FollowedKey()` means that there is none."""
 
@@ -95,6 +103,7 @@ class FollowedKey(Struct, frozen=True, gc=False):
     """The latest distinct records of a masterless cluster, oldest first."""
     fork: Fork | None = None
     """The latest conflict, if each of its versions was observed with its own vector."""
+    earlier: EarlierKey | None = None
 
 
 def includes(history: Context, other: Context) -> bool:

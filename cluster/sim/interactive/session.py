@@ -154,7 +154,12 @@ class InteractiveSim:
         self._slice_us = SLICE_US[0]
         self.copies = CopyObserver(self.world, self._report)
         self.background = BackgroundWrites(
-            self.world, self.stepper, self.copies, self.requests, rotates=setup.rotate_writes
+            self.world,
+            self.stepper,
+            self.copies,
+            self.requests,
+            self.players,
+            rotates=setup.rotate_writes,
         )
         self.world.watchers += [self._on_fact, self.copies.on_fact]
         start_cluster(self.world, self.faults, all_names)

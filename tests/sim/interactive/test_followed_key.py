@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from cluster.api.http_client import OVERLOADED
 from cluster.config import MS, SECOND, TEACHING_PARTITIONS, ArchitectureName
-from cluster.demo_key.writer import KEY, PERIOD_US, REAL_PREFIX, DemoKeyWriter
+from cluster.demo_key.writer import KEY, PERIOD_US, REAL_PREFIX, DemoKeyWriter, WriterOrder
 from cluster.sim.interactive.commands import AdvanceTime, ObserveKey, Rewind, Setup, SimCommand
 from cluster.sim.interactive.links import DEFAULT_SETUP, ReplayLink, format_link, parse_link
 from cluster.sim.interactive.manual_requests import ManualRequest, ReplicaQuery
@@ -214,6 +214,18 @@ def test_offered_split_separates_the_replicas(nodes: int) -> None:
     replicas = set(viewer.nodes_in("current"))
     assert side & replicas
     assert replicas - side
+
+
+def test_second_key_leaves_the_saved_marks_of_the_first() -> None:
+    viewer = Viewer()
+    for order in WriterOrder("pause", second_key="notes"), WriterOrder("write"):
+        viewer.send(order)
+        viewer.wait(SECOND)
+    assert viewer.view.followed.key == "notes"
+    viewer.send(WriterOrder("pause"))
+    viewer.wait(SECOND)
+    assert viewer.copies.key == KEY
+    assert all(viewer[name].is_saved for name in REPLICAS)
 
 
 def test_background_writes_stop_when_the_user_writes_the_same_key() -> None:

@@ -5,18 +5,22 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable
 
-from cluster.store.ring import partition_of
+from cluster.messages import GetRequest, PutRequest
+from cluster.store.ring import key_hash, partition_of
 from tests.tui.dashboard.obedient_reader import ReaderRun, short_comparison
 from tests.tui.truth.picture_judge import purpose_of
+from tests.tui.truth.wiretap import values_of
 
 EXPLANATIONS = {
     r"\breplicas?\b": r"replica \(a copy\)|is called a replica",
-    r"\bpartitions?\b": r"slices, called partitions",
-    r"\bring\b": r"The ring divides",
+    r"\bpartitions?\b": r"called a partition|which is a partition",
+    r"\bring\b": r"position on this ring",
     r"\bquorum\b": r"[Qq]uorum: ",
     r"\bsloppy\b": r"Sloppy quorum: ",
     r"\bhints?\b": r"a hint: a copy",
     r"\bhandoff\b": r"Hinted handoff: ",
+    r"\bstale\b": r"Stale read: |stale reads \(old values\)",
+    r"\bconcurrent\b": r"Concurrent writes: ",
     r"\bsiblings?\b": r"Siblings: ",
     r"\bversion vectors?\b": r"Version vector: ",
     r"\banti-entropy\b": r"Anti-entropy: ",
@@ -24,15 +28,24 @@ EXPLANATIONS = {
     r"\bre-replicat": r"Re-replication: ",
     r"\brebalanc": r"Rebalancing: ",
     r"\beventual": r"Eventual consistency: ",
-    r"\b(acks?|coordinator|fallback|gossip|tombstone)\b": r"(?!)",
+    r"\bconsistent hashing\b": r"Consistent hashing: ",
+    r"\bmaster\b": r"master(:| is) one node|cluster without a master",
+    r"\bsplit brain\b": r"Split brain: ",
+    r"\backs?\b": r"(confirmed that with|sent) an ack",
+    r"\bcoordinator\b": r"the coordinator of",
+    r"\bfallback\b": r"fallback node n\d keeps a hint",
+    r"\bgossip\b": r"called gossip|\(gossip\)",
+    r"\btombstone\b": r"(?!)",
 }
-"""Each term, and the words that explain it. The strip has no explanation of the last ones."""
+"""Each term, and the words that explain it. The strip has no explanation of the last one."""
 
 
 def unexplained_terms(strips: Iterable[str]) -> list[str]:
     """Return each strip that is the first to use a term, and doesn't explain it."""
     pending, found = dict(EXPLANATIONS), []
     for strip in strips:
+        # The offer of the next step can name its subject in advance.
+        strip = re.sub(r"Next, press.*", "", strip)
         terms = [each for each in pending if re.search(each, strip, re.IGNORECASE)]
         explanations = [pending.pop(term) for term in terms]
         if not all(re.search(each, strip) for each in explanations):
@@ -45,30 +58,40 @@ class LessonJudge:
 
     def __init__(self, run: ReaderRun) -> None:
         self.run, self._seen = run, set()
-        self._owners_before_join = self._owners()
+        self._owners_before_join = self._owners_before_removal = self._owners()
         self._claims = {
-            "detection": (r"(n\d) was killed, and the other nodes have declared", self._is_dead),
-            "hint": (r"(n\d) missed (?:the write of )?(\w+), so (n\d) keeps a hint", self._has_hint),
+            "hash": (r"(\S+) lands at (\d+)%", self._is_hash),
+            "write": (r"A client (?:sent|wrote) (\w+)(?:\. The arrows| to n\d, the coordinator)", self._all_store),
+            "read": (r"(n\d) asked the replicas (n\d) and (n\d), and the client got (\w+)", self._was_read),
+            "detection": (r"(n\d) was killed(?:\. It stopped|, and the other nodes have declared)", self._is_dead),
+            "hint": (r"(n\d) missed (?:the write of )?(\w+), so the fallback node (n\d) keeps a hint", self._has_hint),
             "handoff": (r"(n\d) is back, and received (\w+) from (n\d)'s hint", self._got_hint),
             "quorum": (r"The cluster saved (\w+) without (n\d)", self._is_saved_without),
             "replication": (r"(n\d) is back, and stores (\w+), like", self._is_copied),
-            "one side": (r"One side saved (\w+)\.", self._is_on_one_side),
+            "one side": (r"One side saved (\w+)\. (n\d) keeps a hint for (n\d).* (n\d) keeps (?:one|the hint) for (n\d)", self._is_on_one_side),
+            "stale read": (r"got the old (\w+), although (\w+) was", self._was_stale),
             "conflict": (r"different values: (\w+) and (\w+)", self._are_apart),
-            "siblings": (r"each replica kept both (\w+) and (\w+)", self._all_store),
-            "merge": (r"seen both siblings, so (\w+) replaced", self._all_store),
-            "lost hint": (r"(n\d) lost the hint, so (n\d) is back without (\w+)", self._lost_hint),
+            "siblings": (r"[Ee]ach replica kept both (\w+) and (\w+)", self._all_store),
+            "read of siblings": (r"and got both (\w+) and (\w+)", self._client_got),
+            "merge": (r"(?:and wrote|write of) (\w+\+\w+)", self._all_store),
+            "lost hint": (r"(?s)(n\d) (?:was down and )?missed (\w+)\W+(?:and )?(n\d) (?:kept|lost) the hint.*still has ([\w+]+)", self._lost_hint),
+            "read repair": (r"(n\d) answered with the old [\w+]+, but .*client (?:still )?got (\w+)", self._got_repair),
+            "unread": (r"(n\d) also missed a write", self._lacks_unread_key),
             "anti-entropy": (r"(n\d) received (\w+) from (n\d), although", self._got_difference),
-            "read repair": (r"read found that (n\d) was outdated, and gave it (\w+)", self._got_repair),
-            "rebuild": (r"(n\d) was removed, and other nodes now store", self._is_replaced),
+            "fewer replicas": (r"(n\d) stays dead\W+(?:It stored|so) (\d+) of the (\d+) partitions", self._owns),
+            "rebuild": (r"(n\d) was removed, and .*[Tt]he cart has (\d) replicas again", self._is_replaced),
             "return": (r"(n\d) is a member again, and has copied", self._has_returned),
-            "join": (r"(n\d) joined, and copied (\d+) of the cluster's (\d+)", self._has_gained),
-            "moves": (r"Of (\d+) replicas, (\d+) moved to (n\d)(?:, and (\d+))?", self._have_moved),
-            "trade-off": (r"(?s)writes through (\d) nodes, majority through (\d).*lost no write, but had (\d+) stale", self._is_measured),
+            "join": (r"Of (?:the )?(\d+) replicas\D*, (\d+) moved to (n\d)(?:, and (\d+))?", self._have_moved),
+            "moves": (r"(\d+) of the (\d+) replicas stayed", self._have_stayed),
+            "failover": (r"lost (\d+) saved writes", self._is_lost_by_failover),
+            "masterless": (r"lost (?:no write|none), but had (\d+) stale", self._is_stale_in_masterless),
         }  # fmt: skip
 
     def check_strip(self) -> None:
         if "add a node" in self.run.line:
             self._owners_before_join = self._owners()
+        if "leave it dead" in self.run.line:
+            self._owners_before_removal = self._owners()
         for name, (pattern, is_true) in self._claims.items():
             if match := re.search(pattern, self.run.strip):
                 assert is_true(*match.groups()), (name, self.run.text)
@@ -95,7 +118,7 @@ class LessonJudge:
         return {name for name in self.run.world.hosts if value in self.run.stored(name)}
 
     def _replicas(self) -> set[str]:
-        partition = partition_of(b"cart", self.run.world.config.ring.partitions)
+        partition = partition_of(self.run.wiretap.key, self.run.world.config.ring.partitions)
         return {name for number, name in self._owners() if number == partition}
 
     def _was_delivered(self, node: str, value: str, kind: str, sender: str | None = None) -> bool:
@@ -105,6 +128,29 @@ class LessonJudge:
         return is_that_packet and self.run.stored(node) == [value] == list(gain.values)
 
     # --- The claims ------------------------------------------------------------------------------
+
+    def _is_hash(self, key: str, percent: str) -> bool:
+        is_followed = key.encode() == self.run.wiretap.key
+        return is_followed and abs(key_hash(key.encode()) / 2**32 * 100 - int(percent)) < 1
+
+    def _latest_read(self):
+        calls, key = reversed(self.run.wiretap.calls), self.run.wiretap.key
+        return next(c for c in calls if isinstance(c.request, GetRequest) and c.request.key == key)
+
+    def _client_got(self, *values: str) -> bool:
+        return values_of(self._latest_read().response.versions) == tuple(sorted(values))
+
+    def _was_read(self, node: str, one: str, other: str, value: str) -> bool:
+        call = self._latest_read()
+        has_asked = (call.node, set(call.response.replicas)) == (node, {one, other})
+        return has_asked and self._client_got(value)
+
+    def _was_stale(self, old: str, saved: str) -> bool:
+        puts = (each for each in self.run.wiretap.calls if isinstance(each.request, PutRequest))
+        write = [each for each in puts if each.request.key == self.run.wiretap.key][-1]
+        is_saved = (write.request.value.decode(), write.response.outcome) == (saved, "ok")
+        overlap = set(write.response.replicas) & set(self._latest_read().response.replicas)
+        return is_saved and old != saved and self._client_got(old) and not overlap
 
     def _is_dead(self, node: str) -> bool:
         return node not in self._nodes()
@@ -122,8 +168,13 @@ class LessonJudge:
     def _is_copied(self, node: str, value: str) -> bool:
         return self._holders(value) > {node}
 
-    def _is_on_one_side(self, value: str) -> bool:
-        return bool(self._holders(value)) and not self._holders(value) >= self._replicas()
+    def _is_on_one_side(self, value: str, *nodes: str) -> bool:
+        holders, targets = set(nodes[::2]), set(nodes[1::2])
+        pairs = zip(nodes[::2], nodes[1::2], strict=True)
+        has_hints = all(self._nodes()[one].hints.count_for_target(other) for one, other in pairs)
+        return (
+            has_hints and self._holders(value) == holders and self._replicas() - holders == targets
+        )
 
     def _are_apart(self, one: str, other: str) -> bool:
         ones, others = self._holders(one), self._holders(other)
@@ -132,22 +183,38 @@ class LessonJudge:
     def _all_store(self, *values: str) -> bool:
         return all(sorted(self.run.stored(name)) == sorted(values) for name in self._replicas())
 
-    def _lost_hint(self, holder: str, node: str, value: str) -> bool:
-        return node in self._nodes() and self._holders(value).isdisjoint({holder, node})
+    def _lost_hint(self, node: str, value: str, holder: str, old: str) -> bool:
+        is_outdated = node in self._nodes() and self.run.stored(node) == [old]
+        return is_outdated and self._holders(value) == self._replicas() - {holder, node}
+
+    def _lacks_unread_key(self, node: str) -> bool:
+        key = self.run.wiretap.key
+        requests = (each.request for each in self.run.wiretap.calls)
+        is_read = any(isinstance(each, GetRequest) and each.key == key for each in requests)
+        others = {tuple(self.run.stored(name)) for name in self._replicas() - {node}}
+        return not is_read and len(others) == 1 and tuple(self.run.stored(node)) not in others
+
+    def _owns(self, node: str, count: str, total: str) -> bool:
+        owned = sum(name == node for _, name in self._owners())
+        partitions = self.run.world.config.ring.partitions
+        return self._is_dead(node) and (owned, partitions) == (int(count), int(total))
 
     def _got_difference(self, node: str, value: str, sender: str) -> bool:
         return self._was_delivered(node, value, "anti-entropy", sender)
 
     def _got_repair(self, node: str, value: str) -> bool:
-        return self._was_delivered(node, value, "read repair")
+        return self._was_delivered(node, value, "read repair") and self._client_got(value)
 
-    def _is_replaced(self, node: str) -> bool:
+    def _is_replaced(self, node: str, count: str) -> bool:
         is_owner = any(name == node for _, name in self._owners())
-        return not is_owner and all(self.run.stored(name) for name in self._replicas())
+        return not is_owner and sum(
+            bool(self.run.stored(name)) for name in self._replicas()
+        ) == int(count)
 
     def _has_returned(self, node: str) -> bool:
         values = {tuple(self.run.stored(name)) for name in self._replicas()}
-        return node in self._replicas() and len(values) == 1 and values != {()}
+        is_as_before = self._owners() == self._owners_before_removal
+        return is_as_before and node in self._replicas() and len(values) == 1 and values != {()}
 
     def _has_gained(self, node: str, count: str, total: str) -> bool:
         owners = self._owners()
@@ -157,12 +224,16 @@ class LessonJudge:
         moved = len(self._owners() - self._owners_before_join)
         return self._has_gained(node, count, total) and moved == int(count) + int(others or 0)
 
-    def _is_measured(self, masterless: str, majority: str, stale: str) -> bool:
-        rows = {row.architecture: row for row in short_comparison().rows}
-        writers = [
-            sum(each.written > 0 for each in rows[name].asked)
-            for name in ("masterless", "majority")
-        ]
-        is_counted = writers == [int(masterless), int(majority)]
-        measures = rows["masterless"].measures
-        return is_counted and (measures.stale_count, measures.lost_count) == (int(stale), 0)
+    def _have_stayed(self, count: str, total: str) -> bool:
+        owners = self._owners()
+        return (int(count), int(total)) == (len(owners & self._owners_before_join), len(owners))
+
+    def _measures(self, design: str):
+        return next(row.measures for row in short_comparison().rows if row.architecture == design)
+
+    def _is_lost_by_failover(self, count: str) -> bool:
+        return self._measures("failover").lost_count == int(count)
+
+    def _is_stale_in_masterless(self, count: str) -> bool:
+        measures = self._measures("masterless")
+        return (measures.stale_count, measures.lost_count) == (int(count), 0)

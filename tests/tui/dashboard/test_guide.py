@@ -12,7 +12,6 @@ from tests.tui.dashboard import obedient_reader
 from tests.tui.dashboard.lesson_judge import unexplained_terms
 from tests.tui.dashboard.obedient_reader import ReaderRun, short_comparison, speed_up
 from tui.dashboard.path import pages
-from tui.dashboard.path.experiments import EXPERIMENTS
 from tui.dashboard.path.model import Step
 from tui.dashboard.path.narration import narrate
 from tui.view.model import ClusterView
@@ -42,18 +41,30 @@ def running(run: ReaderRun) -> set[str]:
 
 
 @pytest.mark.parametrize("size", SIZES)
-async def test_first_screen_is_a_dashboard_and_c_lights_one_view_at_a_time(size) -> None:
+async def test_first_screen_is_a_dashboard_and_c_lights_the_views_of_each_step(size) -> None:
     run = ReaderRun(size)
     await run.next_frame()
     assert "This live cluster of 5 equal nodes" in run.strip
     assert "k kill" in run.lines[-1]
     assert not run.narration.focus
-    for view in ("ring", "membership", "messages", "recovery"):
+    for views in ("ring",), ("membership", "messages"), ("membership", "messages"):
         await run.click("c")
-        assert run.narration.focus == (view,)
+        assert run.narration.focus == views
         assert all(title in run.text for title in ("Ring", "Membership", "Messages", "Recovery"))
     assert len(running(run)) == 5
     await run.click("c")
+    assert len(running(run)) == 4
+    await run.click("c")
+    await run.click("c")
+    assert run.narration.focus == ("recovery",)
+
+
+async def test_k_during_the_introduction_starts_the_first_experiment() -> None:
+    run = ReaderRun()
+    await run.next_frame()
+    await run.click("c")
+    await run.click("k")
+    assert "Experiment 1 of 6" in run.strip
     assert len(running(run)) == 4
 
 
@@ -63,7 +74,7 @@ async def test_experiments_are_counted_only_after_the_cluster_has_formed() -> No
     unformed = replace(run.scene, view=ClusterView())
     narration = narrate(unformed, "home", Step(("Wait.",)), run.progress, is_guided=True)
     assert narration.heading == ("Guided demo",)
-    assert run.narration.heading == ("Guided demo: 7 experiments",)
+    assert run.narration.heading == ("Guided demo: 6 experiments",)
 
 
 async def test_k_skips_the_introduction_and_still_explains_each_term() -> None:
@@ -98,7 +109,7 @@ async def test_r_and_space_walk_through_the_recovery_and_return_to_the_result() 
 async def test_page_up_shows_earlier_steps_and_page_down_acts_only_in_the_present(size) -> None:
     run = await after_kill(size)
     events = [run.narration.caption]
-    for _ in range(3):
+    for _ in range(4):
         await run.click()
         events.append(run.narration.caption)
     faults, stored = list(run.wiretap.faults), run.stored("n1")
@@ -114,7 +125,7 @@ async def test_page_up_shows_earlier_steps_and_page_down_acts_only_in_the_presen
     assert "EARLIER" not in run.text
     assert (list(run.wiretap.faults), run.stored("n1")) == (faults, stored)
     await run.click()
-    assert "One side saved" in run.strip
+    assert "Availability: " in run.strip
 
 
 async def test_other_key_on_an_earlier_step_only_returns_to_the_present() -> None:
@@ -136,7 +147,7 @@ async def test_earlier_steps_are_bounded(monkeypatch) -> None:
     run.press("pageup")
     assert run.dashboard.state.notice == "There is no earlier step."
     await run.next_frame()
-    assert "Introduction: the nodes" in run.strip
+    assert "Quorum: " in run.strip
 
 
 @pytest.mark.parametrize("tab", ["4", "5", "6", "8"])
@@ -187,9 +198,9 @@ async def test_failed_requests_stay_counted_at_the_result(size) -> None:
     await run.obey(until="on one side")
     assert "failed" not in run.strip
     responses = []
-    for _ in range(3):  # The side of n1 has only two nodes.
-        run.world.ask("n1", GetRequest(b"cart", r=3), responses.append)
-    await run.obey(until="see the siblings")
+    for _ in range(3):  # The side of n5 has only two nodes.
+        run.world.ask("n5", GetRequest(b"cart", r=3), responses.append)
+    await run.obey(until="see what a client reads")
     await run.wait(20)
     assert sum(not isinstance(each, ReadResponse) for each in responses) == 3
     assert "HEALTHY" in run.text
@@ -200,9 +211,9 @@ async def test_failed_write_is_not_called_a_read() -> None:
     run = ReaderRun(operations_per_s=0)
     run.choose("fork")
     await run.obey(until="on one side")
-    run.world.ask("n1", PutRequest(b"other", b"value", w=3, pw=3), lambda _: None)
+    run.world.ask("n5", PutRequest(b"other", b"value", w=3, pw=3), lambda _: None)
     await run.wait(6)
-    assert "1 request failed" in run.strip
+    assert re.search("1 (other request|request by other clients) failed", run.strip)
 
 
 @pytest.mark.parametrize("way", ["escape", "fault"])
@@ -221,14 +232,14 @@ async def test_escape_or_the_users_own_fault_returns_to_the_full_dashboard(way) 
 
 async def test_lesson_is_absent_if_another_mechanism_produced_the_result() -> None:
     run = ReaderRun()
-    run.choose("anti-entropy")
+    run.choose("lost hint")
     await run.obey(until="compare their data")
-    run.world.ask("n2", GetRequest(b"cart", r=3), lambda _: None)
+    run.world.ask("n2", GetRequest(run.wiretap.key, r=3), lambda _: None)
     await run.wait(2)
     await run.click()
     assert "in another way" in run.strip
     assert "Anti-entropy" not in run.strip
-    assert not run.progress.learned
+    assert [move.outcomes[0].term for _, move in run.progress.lessons] == ["Read repair"]
 
 
 @pytest.mark.parametrize("size", SIZES)
@@ -238,8 +249,8 @@ async def test_summary_has_only_the_experiments_that_reached_their_result(size) 
     run.choose("compare")
     await run.obey(until="for the summary")
     await run.click()
-    listed = [each.name for each in EXPERIMENTS if each.problem in run.text.lower()]
-    assert listed == ["hint", "compare"]
+    assert run.narration.summary == (("a node misses a write", "Hinted handoff"),)
+    assert "Hinted handoff" in run.text
     scene = replace(run.scene, tutorial=True, offers_talk=True)
     offer = "".join(run.dashboard.frame(scene, *size).lines())
     assert re.search(r"Press  c  .* t  for the tutorial, or  T  for the talk\.", offer)
@@ -256,5 +267,5 @@ async def test_comparison_without_a_trade_off_has_no_lesson(monkeypatch) -> None
     run = ReaderRun()
     run.choose("compare")
     await run.obey(until="for the summary")
-    assert "masterless took writes through 2 nodes, majority through 2." in run.strip
-    assert "Trade-off" not in run.strip
+    assert "The picture shows what each design did" in run.strip
+    assert "CAP theorem" not in run.strip

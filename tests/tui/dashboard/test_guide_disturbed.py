@@ -31,15 +31,15 @@ async def at_step(experiment: str, step: str, size=(80, 24), **options) -> Reade
 
 
 async def test_frozen_node_ends_a_split_before_any_result_of_the_write() -> None:
-    run, strips = await at_step("fork", "other side"), []
+    run, strips = await at_step("fork", "on one side"), []
     run.on_frame = lambda: strips.append(run.strip)
-    run.world.pause("n1")  # Like `kill -STOP`, this is no injected fault.
+    run.world.pause("n4")  # Like `kill -STOP`, this is no injected fault.
     run.press("c")
     await run.wait(8)
-    assert run.progress.run.end_reason in ("n1 stopped responding", "its write wasn't confirmed")
-    assert not any("different values" in strip or "keep" in strip for strip in strips)
+    assert run.progress.run.end_reason in ("n4 stopped responding", "its write wasn't confirmed")
+    assert not any("saved" in strip or "keep" in strip for strip in strips)
     assert run.line == "Next, press  c  to heal the split."
-    await run.obey(until="n1 responds again")
+    await run.obey(until="n4 responds again")
 
 
 async def test_unconfirmed_write_ends_the_experiment(monkeypatch) -> None:
@@ -51,7 +51,7 @@ async def test_unconfirmed_write_ends_the_experiment(monkeypatch) -> None:
 
 @pytest.mark.parametrize("role", ["wiped", "victim"])
 async def test_frozen_node_that_was_just_restarted_is_named_until_it_responds(role) -> None:
-    run = await at_step("anti-entropy", "wipe")
+    run = await at_step("lost hint", "lose the hint")
     experiment = run.progress.run
     run.press("c")
     while not (experiment.wiped and run.world.hosts[getattr(experiment, role)].running):
@@ -75,8 +75,8 @@ async def test_frozen_node_that_was_just_restarted_is_named_until_it_responds(ro
 @pytest.mark.parametrize(("size", "tab"), [((80, 24), "2"), ((80, 24), "6"), ((60, 18), "1")])
 async def test_failed_requests_are_counted_on_every_tab_and_in_a_small_window(size, tab) -> None:
     run = await at_step("fork", "on one side", size, operations_per_s=0)
-    for _ in range(3):  # The side of n1 has only two nodes.
-        run.world.ask("n1", GetRequest(b"cart", r=3), lambda _: None)
+    for _ in range(3):  # The side of n5 has only two nodes.
+        run.world.ask("n5", GetRequest(b"cart", r=3), lambda _: None)
     run.press(tab)
     await run.wait(5)
     assert re.search("3 reads (by other clients )?failed", run.strip)
@@ -98,7 +98,7 @@ async def test_failed_requests_are_counted_outside_the_experiments(page) -> None
         run.world.resume(name)
     await run.run(10).wait(1)
     assert page in run.strip
-    assert "1 request failed" in run.strip
+    assert re.search("1 (other )?(request|read)[a-z ]* failed", run.strip)
 
 
 @pytest.mark.parametrize("seed", [1, 2, 4])
@@ -164,18 +164,19 @@ async def test_first_start_of_a_simulation_keeps_the_introduction() -> None:
 
 
 async def test_steps_that_no_frame_has_shown_are_kept() -> None:
-    run = await at_step("compare", "five designs")
+    run = await at_step("compare", "gives up")
     run.press("c")
     run.dashboard.frame = lambda *_: run.frame
     while run.progress.active_run is not None:
         await run.next_frame()
     run.press("c")
+    await run.wait(1)
     run.press("c")
     del run.dashboard.frame
     await run.click("pageup")
     assert "Summary" in run.strip
     await run.click("pageup")
-    assert "masterless took writes" in run.strip
+    assert "CAP theorem" in run.strip
 
 
 async def test_earlier_step_is_the_screen_from_before_the_interruption() -> None:
@@ -186,5 +187,5 @@ async def test_earlier_step_is_the_screen_from_before_the_interruption() -> None
     run.dashboard.frame(run.scene, *run.size)  # The runner hasn't noticed the fault yet.
     await run.wait(2)
     await run.click("pageup")
-    assert f"{victim} was killed" in run.strip
+    assert f"{victim} stays dead" in run.strip
     assert "were killed" not in run.text

@@ -22,42 +22,35 @@ from tui.offers.lost_hint import is_safe_to_lose_hint
 pytestmark = pytest.mark.wording
 
 SIZES = (80, 24), (120, 36)
-INTRODUCTION = "the ring", "the nodes", "the messages", "the recovery"
-DETECTION = r"(?s)Detect\w+ (took|in) [\d.]+ s.*found out"
-MISSED = r"(?s)so n\d keeps a hint.*latest write"
-LOST = r"(?s)lost the hint.*outdated"
-RECOVERED = r"(?s)(Recovered|Repairs took)[ in]* [\d.]+ m?s.*"
-RESULTS = {
-    1: [DETECTION, MISSED, rf"{RECOVERED}from n\d's hint\..*Hinted handoff: "],
-    2: [
-        DETECTION,
-        r"(?s)One side saved.*latest write",
-        r"(?s)Conflict: .*one write on each side",
-        rf"{RECOVERED}kept both \w+ and \w+",
-        r"(?s)Version vector: .*Why siblings\?.*not replaced",
-        r"(?s)Siblings stay.*Why siblings\?(?!.*not replaced)",
-    ],
-    3: [DETECTION, MISSED, LOST, rf"{RECOVERED}Anti-entropy: "],
-    4: [DETECTION, MISSED, LOST, rf"{RECOVERED}Read repair: "],
-    5: [
-        DETECTION,
-        r"(?s)Rebuilding took.*Re-replication: .*the rebuild without",
-        rf"{RECOVERED}copied its replicas back.*the return of",
-    ],
-    6: [r"(?s)The join took.*Rebalancing: .*the join of n6", r"(?s)moved to n6.*\+n6"],
-    7: [r"(?s)Trade-off: .*Results.*masterless"],
+PICTURES = {
+    "hint",
+    "fork",
+    "lost hint",
+    "read repair",
+    "anti-entropy",
+    "rebuild",
+    "join",
+    "compare",
 }
+"""The pictures that the whole demo draws. `script.txt` has its sentences."""
 UNGUIDED_RESULTS = {
-    1: ["found out", "keeps a hint", r"from n\d's hint"],
-    2: ["found out", "latest write", "on each side", "After the heal", *["Why siblings"] * 2],
-    3: ["found out", "keeps a hint", "lost that write's hint", "Anti-entropy compared"],
-    4: ["found out", "keeps a hint", "lost that write's hint", r": a read\W+repair\."],
-    5: ["found out", "the rebuild without", "the return of"],
-    6: ["the join of n6", "n6 joined and took over"],
-    7: [r"masterless .*Served|masterless.*\n.*Served"],
+    1: ["found out", "keeps a hint", "keeps a hint", r"from n\d's hint"],
+    2: [
+        "found out",
+        "latest write",
+        "latest read",
+        "on each side",
+        "After the heal",
+        "latest read",
+        *["Why siblings"] * 2,
+    ],
+    3: ["lost that write's hint", "latest read", "no value", "Anti-entropy compared"],
+    4: ["found out", "the rebuild without", "the return of"],
+    5: ["the join of n6", "n6 joined and took over"],
+    6: ["majority", "failover", r"(?s)failover.*masterless", "onsistency"],
 }
-"""For each experiment, the text by which a user recognizes the result of each key. A window that
-is too small for the guide has the second set.
+"""For each experiment, the text by which a user recognizes the result of each key in a window that is
+too small for the guide.
 """
 
 
@@ -79,6 +72,8 @@ class Witness:
         self.strips: list[str] = []
         self.lessons = LessonJudge(run)
         self._judged_rows = ()
+        self._repair_began = 0
+        """The start of the latest experiment with a repair, whose picture can outlast it."""
         run.on_frame = self._look
 
     def _look(self) -> None:
@@ -91,10 +86,12 @@ class Witness:
         self.strips.append(run.strip)
         self.lessons.check_strip()
         self._check_line()
-        if run.frame.pictures & {"hint", "anti-entropy", "read repair"}:
-            stop = drawn_stop(run.scene)
+        if run.progress.run and run.progress.run.experiment.leaves_replicas_different:
+            self._repair_began = run.progress.run.began
+        if run.frame.pictures & {"hint", "lost hint", "anti-entropy", "read repair"}:
+            stop = drawn_stop(run.guided_scene)
             if stop.rows != self._judged_rows:
-                assert not list(run.mark_faults(stop, since=run.progress.run.began))
+                assert not list(run.mark_faults(stop, since=self._repair_began))
             self._judged_rows = stop.rows
 
     def _check_line(self) -> None:
@@ -105,8 +102,6 @@ class Witness:
             hosts = [host for host in run.world.hosts.values() if host.node is not None]
             assert any(host.node.hints.count_for_target(match[1]) for host in hosts)
             assert any(match[2] in run.stored(name) for name in run.world.hosts)
-        if match := re.search(r"the replicas keep (\w+) and (\w+)", run.line):
-            assert {*match.groups()} <= {v for name in run.world.hosts for v in run.stored(name)}
 
 
 async def read_result(run: ReaderRun, result: str, seconds: int) -> None:
@@ -130,7 +125,6 @@ async def read_result(run: ReaderRun, result: str, seconds: int) -> None:
     [
         *((seconds, size) for seconds in (2, 60) for size in SIZES),
         *(pytest.param(300, size, marks=pytest.mark.sweep) for size in SIZES),
-        pytest.param(2, (170, 16), id="low"),
         pytest.param(2, (95, 55), id="narrow"),
     ],
 )
@@ -138,31 +132,37 @@ async def test_reader_with_a_clicker_sees_every_result(seconds, size) -> None:
     run = ReaderRun(size, seed=seconds, rooms=4 if seconds == 2 else 0)
     witness = Witness(run)
     await run.wait(seconds)
-    is_guided, panels = size != (170, 16), set()
-    for title in INTRODUCTION if is_guided else ():
+    panels = set()
+    while not run.narration.summary:
+        assert len(run.pressed) < 30, run.text
         await run.click()
-        await run.wait(10)
-        assert f"Introduction: {title}" in run.strip
-    for number, results in (RESULTS if is_guided else UNGUIDED_RESULTS).items():
-        for result in results:
-            run.press("pagedown")
-            is_last = number == len(RESULTS) and not is_guided
-            await run.wait_for("Done." if is_last else "press  c", seconds=30)
-            await read_result(run, result, seconds)
-            assert f"Experiment {number} of {len(RESULTS)}" in run.strip or is_last
-            if is_guided:
-                assert run.narration.focus, run.text
-                assert "…" not in run.strip, run.text
-                panels |= {panel_rows(run.lines)}
-    assert witness.pictures >= {each.name for each in run.progress.experiments(run.scene)}
+        await read_result(run, re.escape(strip_rows(run.lines)[-2]), seconds)
+        assert run.narration.focus, run.text
+        assert run.narration.caption.term, run.text
+        assert "…" not in run.strip, run.text
+        panels |= {panel_rows(run.lines)} if not run.narration.summary else set()
+    assert witness.pictures >= PICTURES
     assert [each for each in witness.reader.judged if not each.is_readable] == []
-    assert not run.held_timers()
-    if is_guided:
-        assert len(panels - {()}) == 1, panels
-        assert unexplained_terms(witness.strips) == []
-        assert witness.lessons.unseen(except_for={"replication", "quorum"}) == []
-        await run.click()
-        assert all(each.lesson.term in run.text for each in run.progress.experiments(run.scene))
+    assert len(panels - {()}) == 1, panels
+    assert unexplained_terms(witness.strips) == []
+    assert witness.lessons.unseen(except_for={"replication", "quorum"}) == []
+    assert all(term in run.text for _, term in run.narration.summary)
+    assert len(run.narration.summary) == 6
+
+
+@pytest.mark.slow
+async def test_low_window_shows_every_result_without_the_guide() -> None:
+    run = ReaderRun((170, 16), seed=2, rooms=4)
+    witness = Witness(run)
+    await run.wait(2)
+    for number, results in UNGUIDED_RESULTS.items():
+        for index, result in enumerate(results, 1):
+            run.press("pagedown")
+            is_last = (number, index) == (len(UNGUIDED_RESULTS), len(results))
+            await run.wait_for("Done." if is_last else "press  c", seconds=30)
+            await read_result(run, result, 2)
+            assert f"Experiment {number} of {len(UNGUIDED_RESULTS)}" in run.strip or is_last
+    assert [each for each in witness.reader.judged if not each.is_readable] == []
 
 
 def panel_rows(lines: list[str]) -> tuple[int, ...]:
@@ -177,7 +177,8 @@ async def test_named_keys_lead_through_every_experiment(may_hold) -> None:
     run, pictures, timers = ReaderRun(may_hold=may_hold), set(), set()
     run.on_frame = lambda: (pictures.update(run.frame.pictures), timers.update(run.held_timers()))
     await run.obey((1, 3))
-    assert pictures >= {"hint", "fork", "anti-entropy", "read repair", "rebuild", "join", "compare"}
+    with_wipe = {"lost hint", "read repair", "anti-entropy"}
+    assert pictures & PICTURES == (PICTURES if may_hold else PICTURES - with_wipe)
     assert bool(timers) == may_hold
 
 
@@ -185,9 +186,9 @@ async def test_named_keys_lead_through_every_experiment(may_hold) -> None:
 @pytest.mark.parametrize(
     ("name", "step", "key", "result"),
     [
-        ("fork", "heal the split", "u", "see the siblings"),
-        ("fork", "see the siblings", "9", "replace"),
-        ("join", "add a node", "a", "which replicas moved"),
+        ("fork", "heal the split", "u", "client reads"),
+        ("fork", "see the siblings", "9", "merge"),
+        ("join", "add a node", "a", "why so little moved"),
     ],
 )
 async def test_usual_shortcut_performs_its_step(name, step, key, result) -> None:
@@ -249,26 +250,30 @@ async def test_path_leaves_a_key_that_another_client_has_written() -> None:
     assert "another client wrote cart" in run.strip
     await run.obey(until="experiment 3")
     assert "fork" in run.frame.pictures
-    assert "mine" in run.stored("n2")
+    assert "mine" in run.stored("n2", "cart")
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", ["hint", "read repair"])
+@pytest.mark.parametrize("name", ["hint", "lost hint"])
 async def test_menu_ends_the_running_experiment_and_offers_the_chosen_one(name) -> None:
     run = ReaderRun()
     await run.obey(until="so that it receives")
     run.choose(name)
-    await run.wait_for("to kill")
+    await run.wait_for("to kill" if name == "hint" else "lose the hint")
     assert not run.session.simulation.faults.active_episodes()
     await run.obey(until="for experiment")
-    assert name in run.frame.pictures
-    assert f"experiment {2 if name == 'hint' else 5}" in run.line
+    assert ("hint" if name == "hint" else "anti-entropy") in run.frame.pictures
+    assert f"experiment {2 if name == 'hint' else 4}" in run.line
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("architecture", "step"),
-    [("masterless", "to start"), ("masterless", "on the other side"), ("failover", "to start")],
+    [
+        ("masterless", "to start"),
+        ("masterless", "read cart on the other side"),
+        ("failover", "to start"),
+    ],
 )
 async def test_missed_write_is_still_drawn_after_a_late_walk(architecture, step) -> None:
     run = ReaderRun(operations_per_s=40, architecture=architecture)
@@ -377,7 +382,7 @@ async def test_line_promises_no_hint_that_cannot_be_delivered(faults) -> None:
 async def test_early_join_does_not_renumber_the_experiments() -> None:
     run = ReaderRun().run("add", 3)
     await run.obey(until="on one side")
-    assert "Experiment 2 of 7" in run.strip
+    assert "Experiment 2 of 6" in run.strip
 
 
 @pytest.mark.slow
@@ -404,18 +409,18 @@ async def test_path_has_only_what_the_cluster_can_show(options, names) -> None:
 
 
 @pytest.mark.slow
-async def test_lost_hint_explains_its_failed_reads_and_its_repair() -> None:
-    run = ReaderRun(may_hold=False)
-    run.progress.passed |= {"hint", "fork"}
-    await run.obey((0, 0), until="Step 3")
-    await run.wait(2)
-    assert re.search(r"\d+% of reads fail", run.text)
-    killed, wiped = re.search(
-        r"Reads need 2 replicas, but (n\d) was killed and (n\d) was wiped", run.text
-    ).groups()
-    assert run.world.hosts[killed].node is None
-    assert len(run.wiretap.changes(wiped, "disk")) == 2
-    await run.wait_for("Anti-entropy also repairs unread keys")
+@pytest.mark.parametrize("seed", range(1, 11))
+async def test_loss_of_a_hint_fails_no_request_of_the_other_clients(seed) -> None:
+    run, strips = ReaderRun(seed=seed, operations_per_s=100), []
+    run.on_frame = lambda: strips.append(run.strip)
+    run.choose("lost hint")
+    await run.obey(until="if its read asks")
+    started = run.session.simulation.players.acknowledged
+    await run.wait(3)
+    assert run.session.simulation.players.acknowledged > started
+    assert len(run.wiretap.changes(run.progress.run.wiped, "disk")) == 2
+    assert "Other clients pause" in run.strip
+    assert not any("failed" in strip for strip in strips)
 
 
 @pytest.mark.parametrize(

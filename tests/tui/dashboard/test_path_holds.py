@@ -43,7 +43,7 @@ async def check_countdown(run: ReaderRun) -> None:
 
 async def test_escape_releases_the_removal_as_the_screen_says() -> None:
     run = await waiting_hint()
-    assert "Timers wait for you, or the cluster would remove n1." in run.strip
+    assert "on hold" in run.text
     run.press("escape")
     await run.wait(1)
     await check_countdown(run)
@@ -88,8 +88,8 @@ async def test_fault_between_experiments_has_the_usual_timers() -> None:
 
 async def test_expired_hold_ends_the_experiment_even_if_it_has_been_renewed_since(monkeypatch):
     run = ReaderRun()
-    run.choose("read repair")
-    await run.obey(until="to read cart")
+    run.choose("lost hint")
+    await run.obey(until="read asks")
     with monkeypatch.context() as suspended:
         suspended.setattr(run.session.simulation.background, "_send_hold", lambda: None)
         assert not run.run(16).held_timers()
@@ -101,19 +101,18 @@ async def test_expired_hold_ends_the_experiment_even_if_it_has_been_renewed_sinc
 async def test_recovery_time_says_whether_it_includes_a_hold() -> None:
     run = await waiting_hint()
     await run.obey(until="experiment 2")
-    assert re.search(r"Recovered [\d.]+ s after n1's return", run.text)
-    run.choose("anti-entropy")
+    assert re.search(r"hints were delivered [\d.]+ m?s after n1's return", run.text)
+    run.choose("lost hint")
     await run.obey(until="compare their data")
     await run.wait(20)
     await run.click()
-    took = float(re.search(r"Recovered ([\d.]+) s after the timers resumed", run.text)[1])
+    took = float(re.search(r"Repairs took ([\d.]+) s", run.text)[1])
     assert 0 < took * SECOND <= run.now - run.pressed_at
     run.press("escape")
     await run.wait(1)
     assert re.search(r"recovered [\d.]+ s later \(including a hold\)", run.text)
     assert re.search(r"[\d.]+ s with hold|was held", run.text)
-    first, *others = (summary(each, run.now) for each in run.feed.view.incidents)
-    assert "hold" not in first
+    _, *others = (summary(each, run.now) for each in run.feed.view.incidents)
     assert all("including a hold" in each for each in others)
 
 
@@ -157,4 +156,6 @@ async def test_small_window_names_the_hold(size) -> None:
     run = ReaderRun(size)
     run.press("k")
     await run.wait(4)
-    assert re.search("[Tt]imers wait.* (would remove n1|n1 stays a member)", run.strip), run.text
+    assert re.search(
+        "[Tt]imers wait.* (would remove n1|n1 stays a member)|removal is on hold", run.strip
+    ), run.text

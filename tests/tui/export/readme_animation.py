@@ -66,7 +66,7 @@ class _Presenter(ReaderRun):
         self.on_frame = keep_frame
         steps.append(ShownStep([(0.0, self.frame)]))
         await self._let_audience_read()
-        while self.progress.run is None or self.progress.run.phase != "finished":
+        while "for experiment 2" not in self.line:
             assert len(steps) < _STEPS_MAX, self.text
             steps.append(ShownStep([]))
             await self.click("c")
@@ -84,6 +84,20 @@ class _Presenter(ReaderRun):
 def readme_steps() -> tuple[ShownStep, ...]:
     async def present() -> tuple[ShownStep, ...]:
         return await _Presenter().present()
+
+    with pytest.MonkeyPatch.context() as monkeypatch:
+        speed_up(monkeypatch)
+        return run_on_idle_clock(present())
+
+
+def stale_read_frame() -> Frame:
+    """Return the step in which a client reads on the other side of the split."""
+
+    async def present() -> Frame:
+        run = _Presenter()
+        await run.obey(until="write another value")
+        await run.wait(2)
+        return run.frame
 
     with pytest.MonkeyPatch.context() as monkeypatch:
         speed_up(monkeypatch)

@@ -10,12 +10,13 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.api.http_client import HttpApiClient, key_url_path
-from cluster.demo_key.writer import CONTENT_TYPE, DemoKeyWriter
+from cluster.demo_key.writer import CONTENT_TYPE, DemoKeyWriter, WriterOrder
 from cluster.effects import Response
 from cluster.facts import CopyObserved, Fact, KeyFollowed
 from cluster.inputs import Request
 from cluster.lab.demo import Demo
 from cluster.lab.options import DemoOptions
+from cluster.lab.readiness import has_rejoined
 from cluster.messages import GetRequest, ReadResponse
 from cluster.runtime import clock
 from cluster.runtime.tasks import cancel_and_wait
@@ -167,6 +168,44 @@ async def test_demo_key_survives_a_kill_and_is_left_alone_once_another_client_wr
         await until(lambda: any("4 bytes" in copy.values for copy in copies()))
         source.observe_key(KEY)
         await until(lambda: any("mine" in copy.values for copy in copies()))
+    finally:
+        await cancel_and_wait(running)
+        await source.stop()
+
+
+@pytest.mark.slow
+@pytest.mark.real
+async def test_other_clients_pause_on_order_and_avoid_a_node_until_it_has_rejoined(monkeypatch):
+    live, may_rejoin = LiveSource(), asyncio.Event()
+
+    async def rejoins_late(address: Address) -> bool:
+        return may_rejoin.is_set() and await has_rejoined(address)
+
+    monkeypatch.setattr("cluster.lab.demo.has_rejoined", rejoins_late)
+    demo = Demo(DemoOptions(nodes=4, rooms=0, answers_per_s=100), live.learn_address_from)
+    source, workload, entered = DemoSource(demo, live), demo.workload, list[NodeId]()
+    put = workload._player_connections.put
+
+    async def noting_put(node, *arguments):
+        entered.append(node.name)
+        return await put(node, *arguments)
+
+    monkeypatch.setattr(workload._player_connections, "put", noting_put)
+    running = asyncio.create_task(source.run(lambda _: None))
+    try:
+        await until(lambda: N2 in entered)
+        await source.order_writer(WriterOrder("pause", pauses_clients=True))
+        await until(lambda: not workload._tasks)
+        entered.clear()
+        await source.apply_fault(FaultAction("kill", (N2,)))
+        await source.apply_fault(FaultAction("start", (N2,)))
+        assert entered == []
+
+        await source.order_writer(WriterOrder("resume"))
+        await until(lambda: len(entered) > 30)
+        assert N2 not in entered
+        may_rejoin.set()
+        await until(lambda: N2 in entered)
     finally:
         await cancel_and_wait(running)
         await source.stop()

@@ -209,7 +209,7 @@ def test_results_are_true(schedule, architecture, witnesses: list[Witness]) -> N
     is_explained = schedule == "split-2-3" and architecture == "masterless"
     for size in ((80, 24), (120, 36)):
         screen = "".join(paint_screen("compare", scene, *size).lines())
-        assert ("too few of its key's replicas" in screen) == is_explained
+        assert ("on a side without the key" in screen) == is_explained
     if is_explained:
         assert witness.failed_reads
         assert all(witness.replicas_on_side(read) < 2 for read in witness.failed_reads)

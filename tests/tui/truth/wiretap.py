@@ -53,7 +53,9 @@ class Call:
 
 def values_of(versions: Versions | None) -> tuple[str, ...]:
     siblings = versions.siblings if versions else ()
-    return tuple(sorted(each.value.decode() for each in siblings if each.value is not None))
+    return tuple(
+        sorted(each.value.decode(errors="replace") for each in siblings if each.value is not None)
+    )
 
 
 def _bodies_of(packet) -> tuple:

@@ -67,7 +67,7 @@ def failed_reads_text(comparison: Comparison) -> str:
     has_failed = any(counts.failed_reads for row in rows for counts in row.asked)
     if comparison.schedule != "split-2-3" or not has_failed:
         return ""
-    return "A masterless read fails on a side with too few of its key's replicas."
+    return "A read can fail on a side without the key. Its client then skips a write."
 
 
 def _loss_texts(result: ArchitectureResult, event: str) -> list[str]:

@@ -23,7 +23,7 @@ from tui.screens.panels.wrapping import wrap
 from tui.screens.ring.join_panel import BAR_ROWS, MODULO_DEFINITION, paint_share_bars
 from tui.status.state.placement import RingDiff, locate_partition
 from tui.status.stories.last_join import JoinResult
-from tui.view.format import counted, joined
+from tui.view.format import capitalized, counted, joined
 from tui.view.text_width import pad_to_width, text_width
 
 _FIXED: Final = "The number of partitions is fixed, so no key changed its partition."
@@ -120,9 +120,7 @@ def _modulo_text(result: JoinResult) -> str:
 def _rule_text(partition: int, rankings: tuple[_Ranking, _Ranking]) -> str:
     count = len(rankings[-1].replicas)
     winners, store = ("the top node", "stores") if count == 1 else (f"the top {count}", "store")
-    if any(ranking.has_skipped_node for ranking in rankings):
-        winners += " with room"
-    rule = f"Each partition ranks the nodes by a hash, and {winners} {store} it."
+    rule = f"Each partition ranks the nodes by a hash. {capitalized(winners)} with room {store} it."
     return f"{rule} In partition {partition} ({KEY_MARK}):"
 
 

@@ -51,7 +51,7 @@ def test_each_step_adds_one_design(size: tuple[int, int]) -> None:
         assert tuple(name for name in COMPARED_DESIGNS if name in text) == COMPARED_DESIGNS[:count]
         assert len(re.findall(r"\d+ stale read", text)) == count
         assert text.count("split brain") == (count > 1)
-        assert ("too few of its key's replicas" in text) == (count == 3)
+        assert ("on a side without the key" in text) == (count == 3)
 
 
 @pytest.mark.wording

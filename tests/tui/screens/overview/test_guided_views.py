@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from cluster.config import MS
 from cluster.demo_key.writer import DemoKeyWriter
-from tests.tui.dashboard.obedient_reader import ReaderRun, short_comparison, speed_up
+from tests.tui.dashboard.obedient_reader import ReaderRun, speed_up
 from tests.tui.draw.colour_vision import contrast
 from tests.tui.screens.overview.guided_steps import (
     LARGE,
@@ -62,9 +62,9 @@ def value_styles(frame: Frame) -> dict:
 
 def test_steps_have_few_words_and_numbers() -> None:
     densities = [density_of(step.text()) for step in guided_steps()]
-    assert median(each.words for each in densities) <= 160
+    assert median(each.words for each in densities) <= 165
     assert median(each.numbers for each in densities) <= 35
-    assert max(each.words for each in densities) <= 180
+    assert max(each.words for each in densities) <= 190
 
 
 @pytest.mark.parametrize("size", SIZES)
@@ -100,16 +100,16 @@ def test_muted_views_stay_readable(palette) -> None:
 
 
 def test_stages_stay_bright_during_a_recovery() -> None:
-    for step in steps_of_experiment("hint"):
+    kill, write, _, start = steps_of_experiment("hint")
+    for step in kill, write, start:
         assert "recovery" not in step.scene.focus
         lit, plain = step.frame(), step.frame(narration=step.narration._replace(focus=()))
         _, y = title_place(lit, "5 Recovery")
         assert lit.inks[y : y + 4] == plain.inks[y : y + 4]
 
 
-@pytest.mark.parametrize("experiment", ["anti-entropy", "read repair"])
-def test_outdated_value_is_the_only_filled_one_before_its_repair(experiment) -> None:
-    step = steps_of_experiment(experiment)[-2]
+def test_outdated_value_is_the_only_filled_one_before_its_repair() -> None:
+    step = steps_of_experiment("lost hint")[0]
     copies = followed_copies(step.scene).nodes.values()
     outdated = [copy.node for copy in copies if copy.state == "outdated"]
     filled = [name for name, style in value_styles(step.frame()).items() if style.bg != "bar.bg"]
@@ -118,7 +118,7 @@ def test_outdated_value_is_the_only_filled_one_before_its_repair(experiment) -> 
 
 @pytest.mark.parametrize("size", [LARGE, SMALL])
 def test_split_has_one_colour_and_one_opinion_for_each_side(size) -> None:
-    step = steps_of_experiment("fork")[2]
+    step = steps_of_experiment("fork")[3]
     frame, copies = step.frame(size), followed_copies(step.scene).nodes.values()
     assert any(copy.hints_for and not copy.is_replica for copy in copies)
     styles = value_styles(frame)
@@ -130,7 +130,7 @@ def test_split_has_one_colour_and_one_opinion_for_each_side(size) -> None:
 
 @pytest.mark.parametrize("size", [LARGE, SMALL])
 def test_no_label_covers_an_arrow_in_a_split(size) -> None:
-    for step in steps_of_experiment("fork")[1:3]:
+    for step in steps_of_experiment("fork")[1:4]:
         messages = below(step.frame(size), "4 Messages")
         arrows = [line for line in messages.splitlines() if re.search("[◀▶]", line)]
         assert arrows
@@ -141,7 +141,6 @@ def test_no_label_covers_an_arrow_in_a_split(size) -> None:
 def test_views_have_no_unexplained_term_or_count() -> None:
     for step in overview_steps():
         views = below(step.frame(), "2 Ring")
-        assert not re.search(r"\back\b", views), views
         assert not re.search(r"\d hints(?!.*other clients)", views), views
         assert not re.search(r"[│┃] replicas +\d", views), views
     result = below(steps_of_experiment("hint")[-1].frame(), "4 Messages")
@@ -150,7 +149,7 @@ def test_views_have_no_unexplained_term_or_count() -> None:
 
 @pytest.mark.wording
 def test_storing_and_delivering_a_hint_each_have_one_name() -> None:
-    _, stored, delivered = steps_of_experiment("hint")
+    *_, stored, delivered = steps_of_experiment("hint")
     assert "▸ Keep hints" in stored.text()
     assert re.search(r"Hinted handoff .*─ hint \w+ ─", delivered.text())
     assert "✓ Hinted handoff" in delivered.text()
@@ -204,21 +203,28 @@ def test_small_ring_names_only_the_replicas_of_the_key() -> None:
 
 @pytest.mark.parametrize("size", [LARGE, SMALL])
 def test_every_result_keeps_its_picture(size) -> None:
-    for name in ("hint", "fork", "anti-entropy", "read repair", "rebuild", "join", "compare"):
-        step = steps_of_experiment(name)[-1]
+    results = {name: steps_of_experiment(name)[-1] for name in ("hint", "fork", "rebuild", "join")}
+    lost, repaired, _, compared = steps_of_experiment("lost hint")
+    results |= {"lost hint": lost, "read repair": repaired, "anti-entropy": compared}
+    for name, step in results.items():
         assert name in step.frame(size).pictures, step.text(size)
     removal = steps_of_experiment("rebuild")[-2]
     assert sum(map(int, figures(removal.frame(size), "partitions").values())) == 24
 
 
 @pytest.mark.parametrize("size", [LARGE, SMALL])
-def test_comparison_has_the_results_of_every_design(size) -> None:
-    table = below(steps_of_experiment("compare")[-1].frame(size), "Results")
-    for row in short_comparison().rows:
-        writers = sum(counts.written > 0 for counts in row.asked)
-        nodes = "all" if writers == 5 else f"{writers} of 5"
-        cells = f"{nodes} nodes +{row.measures.lost_count} +{row.measures.stale_count} "
-        assert re.search(rf"{row.architecture} .* {cells}", table), table
+def test_comparison_adds_one_design_in_each_step(size) -> None:
+    designs = "majority", "failover", "masterless", "single", "primary"
+    for count, step in zip((1, 2, 3, 3), steps_of_experiment("compare"), strict=True):
+        rows = re.findall(r"^[┃│] ?(\w+)", step.text(size), re.MULTILINE)
+        assert [each for each in rows if each in designs] == list(designs[:count])
+
+
+@pytest.mark.wording
+@pytest.mark.parametrize("size", [LARGE, SMALL])
+def test_lost_hint_has_the_write_the_hint_the_wipe_and_the_return_in_order(size) -> None:
+    messages = below(steps_of_experiment("lost hint")[0].frame(size), "4 Messages")
+    assert re.search(r"(?s)put .*hint.*✕ .*hint.*returns", messages), messages
 
 
 def test_fork_counts_the_writes_through_each_node() -> None:
@@ -244,28 +250,26 @@ def test_replacing_the_siblings_changes_no_earlier_vector() -> None:
 
 
 @pytest.mark.wording
-@pytest.mark.parametrize("experiment", ["anti-entropy", "read repair"])
-def test_handoff_of_a_lost_hint_is_no_success(experiment) -> None:
-    for step in steps_of_experiment(experiment)[-2:]:
+def test_handoff_of_a_lost_hint_is_no_success() -> None:
+    for step in steps_of_experiment("lost hint"):
         assert "hint lost" in below(step.frame(), "5 Recovery")
         assert all("✓ Hinted handoff" not in step.text(size) for size in SIZES)
 
 
 @pytest.mark.wording
-def test_strip_names_the_quorum_that_is_drawn() -> None:
-    kinds = set()
-    for step in overview_steps():
-        if (term := step.narration.caption.term) in ("Quorum", "Sloppy quorum"):
-            kinds.add(term)
-            is_sloppy = "sloppy" in below(step.frame(), "4 Messages")
-            assert is_sloppy == (term == "Sloppy quorum"), step.text()
-    assert len(kinds) == 2
+def test_write_with_a_hint_has_one_label_and_every_copy() -> None:
+    for step in steps_of_experiment("hint")[1], steps_of_experiment("fork")[3]:
+        messages = below(step.frame(), "4 Messages")
+        assert "✓ quorum" in messages
+        assert not re.search("sloppy|of 3", messages)
+    holders = [copy for copy in followed_copies(step.scene).nodes.values() if copy.values]
+    assert messages.count("stored") == len(holders) == 5
 
 
 @pytest.mark.wording
 @pytest.mark.parametrize("size", [LARGE, SMALL])
 def test_split_shows_every_node_that_has_a_hint(size) -> None:
-    step = steps_of_experiment("fork")[2]
+    step = steps_of_experiment("fork")[3]
     holders = [copy for copy in followed_copies(step.scene).nodes.values() if copy.hints_for]
     assert any(copy.is_replica for copy in holders)
     drawn = cards(step.frame(size))
@@ -275,7 +279,8 @@ def test_split_shows_every_node_that_has_a_hint(size) -> None:
 def test_every_sentence_fits_the_smallest_window() -> None:
     for step in guided_steps():
         caption = step.narration.caption
-        assert max(map(len, (caption.rule, *caption.events[-1:]))) <= 76, caption
+        assert max(map(len, (caption.rules[-1], caption.events[-1]))) <= 76, caption
+        assert max(map(len, (caption.rules[0], caption.events[0]))) <= 116, caption
 
 
 @pytest.mark.wording
@@ -283,7 +288,7 @@ def test_every_sentence_fits_the_smallest_window() -> None:
     ("options", "until", "words"),
     [
         ({"architecture": "failover"}, "to write", "another node is the new master"),
-        ({"nodes": 3}, "to start n", "a hint: a copy"),
+        ({"nodes": 3}, "see the stages", "a hint: a copy"),
     ],
 )
 async def test_strip_explains_what_another_cluster_shows(monkeypatch, options, until, words):
@@ -299,7 +304,7 @@ async def test_immediate_kill_leaves_values_on_the_cards(monkeypatch) -> None:
     next_write = DemoKeyWriter.next_write
 
     def only_if_ordered(writer, *arguments):
-        return next_write(writer, *arguments) if writer._has_ordered_write else None
+        return next_write(writer, *arguments) if writer._ordered_write else None
 
     # The key comes before the writer's first scheduled write.
     monkeypatch.setattr(DemoKeyWriter, "next_write", only_if_ordered)

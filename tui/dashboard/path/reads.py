@@ -1,0 +1,34 @@
+"""Combines a client's read with the nodes' reports about it, for the picture of that read."""
+
+from __future__ import annotations
+
+from cluster.facts import OperationStarted
+from cluster.values.key_names import is_about_key
+from tui.dashboard.path.situation import Situation
+from tui.guided import ShownRead
+from tui.status.stories.story import CausalTrace, build_trace, operation_result
+from tui.status.stories.trace_index import TraceIndex
+from tui.view.key_operation import KeyOperation
+
+
+def shown_read(read: KeyOperation, before: Situation, after: Situation) -> ShownRead:
+    """Return a finished read. `before` is the moment at which it was sent."""
+    stored = {name: copy.values for name, copy in before.copies.items() if copy.state != "unknown"}
+    lacks_newest = set(before.newest_values).isdisjoint(read.values)
+    is_stale = bool(read.values) and before.is_saved() and lacks_newest
+    return ShownRead(read, complete_trace(read, after), stored, is_stale)
+
+
+def complete_trace(read: KeyOperation, at: Situation) -> CausalTrace | None:
+    """Return the trace of a read, or None until its result and all its messages have been reported."""
+    index = TraceIndex(at.view.trace)
+    for fact in index.facts_between(read.at, at.now):
+        started = fact.payload
+        if not isinstance(started, OperationStarted) or fact.node != read.node:
+            continue
+        if started.kind == "get" and is_about_key(started, read.key):
+            trace = build_trace(index, fact, at.now)
+            if trace is None or operation_result(trace) is None:
+                return None
+            return trace if all(each.received or each.lost for each in trace.arrows) else None
+    return None

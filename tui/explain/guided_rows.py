@@ -1,0 +1,125 @@
+"""Builds the rows of the pictures that only the guided demo draws: a client's read with the value of
+each answer, a condensed write with all its copies, and the whole history of a lost hint.
+"""
+
+from __future__ import annotations
+
+from functools import partial
+from itertools import pairwise
+from typing import Final, TypeVar
+
+from cluster.values.members import NodeId
+from tui.explain.meaning import MarkKind, Meaning
+from tui.explain.pictures.hints import traced_writes, write_rows
+from tui.explain.pictures.key_repairs import loss_meaning
+from tui.explain.pictures.model import Stage, stage_of
+from tui.explain.write_steps import Remark, Step, is_counted_copy, steps_of, with_merged_copies
+from tui.guided import ShownRead
+from tui.status.state.incident_accounts import incident_accounts
+from tui.status.stories.message_wording import KnownValues, ordinal
+from tui.status.stories.quorum_count import REPLICA_RESPONSES
+from tui.status.stories.sequence import sequence_diagram_of
+from tui.view.memo import IdentityCache
+from tui.view.model import ClusterView
+
+_Answer = TypeVar("_Answer", Step, Remark)
+_READS: Final = IdentityCache[tuple[Step, ...]](4)
+_LOSSES: Final = IdentityCache[tuple[Step, ...]](2)
+
+
+def read_rows(view: ClusterView, read: ShownRead) -> tuple[Step, ...]:
+    """Return the rows of a read. Each answer has the value that its node reported before the read."""
+
+    def build() -> tuple[Step, ...]:
+        if read.trace is None:
+            return ()
+        diagram = sequence_diagram_of(read.trace, view, KnownValues(read=read.operation))
+        steps = map(_without_repair_note, steps_of(read.trace, diagram, can_respond=True))
+        return tuple(_with_values(step, read) for step in steps if step.links or step.remark)
+
+    return _READS.get(read, None, build)
+
+
+def _without_repair_note(step: Step) -> Step:
+    """Remove the note of a read repair, because the repair has its own arrow."""
+    return step._replace(remark=None) if _has_kind(step.remark, "read repair") else step
+
+
+def _with_values(step: Step, read: ShownRead) -> Step:
+    if (remark := step.remark) is not None and is_counted_copy(remark):
+        step = step._replace(remark=_answer_with_value(remark, remark.node, read))
+    meaning = step.meaning
+    if meaning is None or not step.links:
+        return step
+    if is_counted_copy(step):
+        return _answer_with_value(step, step.links[0].source, read)
+    got = read.operation.values
+    if meaning.kind == "response":
+        role = "bad" if read.is_stale else step.role
+        return step._replace(role=role, meaning=meaning._replace(values=got))
+    if meaning.kind == "message" and meaning.code == "replicawrite" and got:
+        labels = f"repair {', '.join(got)}", *step.labels
+        return step._replace(labels=labels, meaning=meaning._replace(values=got))
+    return step
+
+
+def _answer_with_value(mark: _Answer, node: NodeId, read: ShownRead) -> _Answer:
+    """Label an answer with its value. Without a report of its node, it keeps its usual labels."""
+    values = read.stored.get(node)
+    if values is None or mark.meaning is None:
+        return mark
+    place, value = ordinal(mark.meaning.count), ", ".join(values) or "nothing"
+    labels = f"{place} reply: {value}", value
+    return mark._replace(labels=labels, meaning=mark.meaning._replace(values=values))
+
+
+def with_all_copies(steps: tuple[Step, ...]) -> tuple[Step, ...]:
+    """Return writes whose acks are one row each, with a mark on every node that has confirmed its
+    copy. The row therefore doesn't depend on which ack came too late for the quorum.
+    """
+    starts = [index for index, step in enumerate(steps) if _has_kind(step, "request")]
+    rows: list[Step] = []
+    for start, end in pairwise((0, *starts[1:], len(steps))):
+        rows += _with_late_copies(steps[start:end])
+    return tuple(rows)
+
+
+def _has_kind(mark: Step | Remark | None, kind: MarkKind) -> bool:
+    return mark is not None and mark.meaning is not None and mark.meaning.kind == kind
+
+
+def _with_late_copies(write: tuple[Step, ...]) -> list[Step]:
+    rows = list(with_merged_copies(write))
+    merged = [index for index, row in enumerate(rows) if any(map(is_counted_copy, row.marks))]
+    if not merged:
+        return rows
+    own = [row for row in rows if not row.links and _has_kind(row.remark, "copy")]
+    late = [row.remark.node for row in own if row.remark is not None]
+    for step in write:
+        is_ack = step.meaning is not None and step.meaning.code in REPLICA_RESPONSES
+        if is_ack and not is_counted_copy(step) and step.links[0].ending == "arrived":
+            late.append(step.links[0].source)
+    counted = rows[merged[0]].marks
+    marks = (counted[0]._replace(node=node, meaning=Meaning("copy")) for node in late)
+    rows[merged[0]] = Step(marks=(*counted, *marks))
+    return [row for row in rows if row not in own]
+
+
+def lost_hint_rows(view: ClusterView, now: int) -> tuple[Step, ...]:
+    """Return the followed key's missed write, the loss of its hint, and the return of its replica."""
+    for incident in reversed(incident_accounts(view, now)):
+        stage = stage_of(view, incident, "hints")
+        if stage.lost_hint is not None and incident.stage("back").began:
+            return _LOSSES.get(stage.lost_hint, None, partial(_history_of_lost_hint, stage))
+    return ()
+
+
+def _history_of_lost_hint(stage: Stage) -> tuple[Step, ...]:
+    hint = stage.lost_hint
+    assert hint is not None
+    write = with_all_copies(write_rows(stage.view, traced_writes(stage)[-1:]))
+    labels = "✕ loses its disk and the hint", "✕ loses the hint", "✕ hint"
+    loss = Remark(hint.holder, labels, "bad", True, loss_meaning(hint))
+    labels = "returns without the write", "returns"
+    back = Remark(hint.target, labels, "warn", True, Meaning("running", (hint.target,)))
+    return *write, Step(marks=(loss,), at=hint.lost_at), Step(marks=(back,))
