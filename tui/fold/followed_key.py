@@ -7,6 +7,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.config import MS, ArchitectureName
+from cluster.demo_key.writer import is_own_value
 from cluster.facts import CopyObserved, Fact, KeyFollowed, OperationFinished, OperationStarted
 from cluster.values.key_names import is_about_key
 from cluster.values.members import NodeId
@@ -39,7 +40,7 @@ def follow_key(followed: FollowedKey, at: int, chosen: KeyFollowed) -> FollowedK
     if followed.earlier is not None and followed.earlier.key == chosen.key:
         known = followed.earlier
     earlier = None
-    if followed.writes:
+    if followed.writes and all(map(is_own_value, followed.versions)):
         earlier = EarlierKey(followed.key, followed.writes, followed.versions)
     return FollowedKey(
         chosen.key,

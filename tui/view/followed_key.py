@@ -75,7 +75,9 @@ class Fork(Struct, frozen=True, gc=False):
 
 
 class EarlierKey(Struct, frozen=True, gc=False):
-    """The writes of the previously followed key, which identify its saved values if it returns."""
+    """The demo's own writes of the previously followed key, which identify its saved values if it is
+    followed again. A user's values are never kept in this way.
+    """
 
     key: str = ""
     writes: tuple[TracedWrite, ...] = ()

@@ -26,5 +26,6 @@ def test_late_copy_of_the_coordinator_is_drawn(is_split: bool) -> None:
         Step((Link("n1", CLIENT),), ("saved",), "good", is_reply=True, remark=quorum),
         late,
     )
-    remark = guided_story(PicturedStory(steps), is_split=is_split).steps[-1].remark
-    assert (remark.node, remark.labels) == ("n1", ("stored",))
+    rows = guided_story(PicturedStory(steps), is_split=is_split).steps
+    marks = [mark for row in rows for mark in (*row.marks, row.remark) if mark is not None]
+    assert [mark.labels[-1] for mark in marks if mark.node == "n1"].count("stored") == 1

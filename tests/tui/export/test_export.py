@@ -42,9 +42,12 @@ def test_the_readme_shows_the_current_overview() -> None:
 @pytest.mark.wording
 def test_readme_animation_leads_from_the_first_screen_to_the_hint_and_its_delivery() -> None:
     text = " ".join(" ".join(ElementTree.parse(PICTURE).getroot().itertext()).split())
-    for label in ("Guided demo", "Introduction: the ring", "suspects n4", "SIMULATED"):
+    for label in ("Guided demo", "Introduction: how a key is stored", "suspects n4", "SIMULATED"):
         assert label in text
-    assert re.search(r"n4 missed the write of (\w+), so n2 keeps a hint.*received \1 from n2", text)
+    assert re.search(
+        r"n4 missed the write of (\w+), so the fallback node n2 keeps a hint.*received \1 from n2",
+        text,
+    )
 
 
 @pytest.mark.parametrize("why", [OSError(ENOSPC, "No space left on device"), KeyboardInterrupt()])
