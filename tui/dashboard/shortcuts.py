@@ -167,7 +167,7 @@ class Shortcuts:
             elif slide := self.host.displayed_scene().returns_to:
                 notice = f"Press D to return to {slide}."
             else:
-                notice = f"To present the talk, run {PROGRAM} talk"
+                notice = f"Run {PROGRAM} learn for the tutorial, or {PROGRAM} talk for the talk."
             self.state.show_notice(notice)
 
     def control_playback(self, action: Action) -> None:

@@ -73,22 +73,20 @@ def _answer_with_value(mark: _Answer, node: NodeId, read: ShownRead) -> _Answer:
     return mark._replace(labels=labels, meaning=mark.meaning._replace(values=values))
 
 
-def with_all_copies(steps: tuple[Step, ...]) -> tuple[Step, ...]:
-    """Return writes whose acks are one row each, with a mark on every node that has confirmed its
-    copy. The row therefore doesn't depend on which ack came too late for the quorum.
-    """
+def requests_of(steps: tuple[Step, ...]) -> list[tuple[Step, ...]]:
+    """Divide a picture into the rows of each client's request."""
     starts = [index for index, step in enumerate(steps) if _has_kind(step, "request")]
-    rows: list[Step] = []
-    for start, end in pairwise((0, *starts[1:], len(steps))):
-        rows += _with_late_copies(steps[start:end])
-    return tuple(rows)
+    return [steps[start:end] for start, end in pairwise((0, *starts[1:], len(steps)))]
 
 
 def _has_kind(mark: Step | Remark | None, kind: MarkKind) -> bool:
     return mark is not None and mark.meaning is not None and mark.meaning.kind == kind
 
 
-def _with_late_copies(write: tuple[Step, ...]) -> list[Step]:
+def with_all_copies(write: tuple[Step, ...]) -> list[Step]:
+    """Return a write whose acks are one row, with a mark on every node that has confirmed its copy.
+    The row therefore doesn't depend on which ack came too late for the quorum.
+    """
     rows = list(with_merged_copies(write))
     merged = [index for index, row in enumerate(rows) if any(map(is_counted_copy, row.marks))]
     if not merged:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from random import Random
+
 import pytest
 from msgspec.structs import replace
 
@@ -226,6 +228,31 @@ def test_second_key_leaves_the_saved_marks_of_the_first() -> None:
     viewer.wait(SECOND)
     assert viewer.copies.key == KEY
     assert all(viewer[name].is_saved for name in REPLICAS)
+
+
+def test_writer_never_replaces_a_users_value_of_the_second_key() -> None:
+    viewer = Viewer()
+    viewer.put("notes", "mine")
+    viewer.wait(SECOND)
+    for order in WriterOrder("pause", second_key="notes"), WriterOrder("write"):
+        viewer.send(order)
+        viewer.wait(SECOND)
+    assert {copy.values for copy in viewer.copies.nodes.values() if copy.values} == {("mine",)}
+
+
+def test_players_avoid_a_wiped_node_during_a_hold_until_it_has_found_a_peer() -> None:
+    viewer, dice = Viewer(), Random(1)
+    players = viewer.session.simulation.players
+    players.choose_node(dice)
+    viewer.send(WriterOrder("pause", ("removal",)))
+    viewer.fault("wipe n3")
+    viewer.fault("isolate n3")
+    viewer.fault("start n3")
+    viewer.wait(SECOND)
+    assert N3 not in {players.choose_node(dice) for _ in range(50)}
+    viewer.fault("heal")
+    viewer.wait(5 * SECOND)
+    assert N3 in {players.choose_node(dice) for _ in range(50)}
 
 
 def test_background_writes_stop_when_the_user_writes_the_same_key() -> None:

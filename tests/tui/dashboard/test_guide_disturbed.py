@@ -180,7 +180,7 @@ async def test_steps_that_no_frame_has_shown_are_kept() -> None:
 
 
 async def test_earlier_step_is_the_screen_from_before_the_interruption() -> None:
-    run = await at_step("rebuild", "remove n")
+    run = await at_step("rebuild", "countdown")
     victim = run.progress.run.victim
     other = next(name for name in run.world.hosts if name != victim)
     run.run(f"kill {other}")

@@ -272,7 +272,7 @@ async def test_menu_ends_the_running_experiment_and_offers_the_chosen_one(name) 
     [
         ("masterless", "to start"),
         ("masterless", "read cart on the other side"),
-        ("failover", "to start"),
+        ("failover", "see the stages"),
     ],
 )
 async def test_missed_write_is_still_drawn_after_a_late_walk(architecture, step) -> None:

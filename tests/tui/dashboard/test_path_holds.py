@@ -42,8 +42,9 @@ async def check_countdown(run: ReaderRun) -> None:
 
 
 async def test_escape_releases_the_removal_as_the_screen_says() -> None:
-    run = await waiting_hint()
-    assert "on hold" in run.text
+    run = ReaderRun((120, 36))
+    await run.obey(until="will miss")
+    assert "The cluster would soon remove n1, but the demo holds that." in run.strip
     run.press("escape")
     await run.wait(1)
     await check_countdown(run)

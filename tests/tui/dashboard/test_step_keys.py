@@ -104,7 +104,7 @@ async def test_rewording_changes_no_timing(monkeypatch) -> None:
 
     def reworded(experiment):
         moves = []
-        for number, move in enumerate(experiment.moves):
+        for number, move in enumerate(experiment.moves, start=10):
             texts = ("Wait" + " a little longer" * number,)
             moves.append(replace(move, wait=replace(move.wait, texts=texts)))
         return replace(experiment, moves=tuple(moves))

@@ -95,7 +95,7 @@ async def test_interrupted_experiment_erases_no_disk_and_resumes_the_writer(caus
 
 
 @pytest.mark.slow
-async def test_escape_while_two_nodes_are_down_lets_the_other_clients_continue() -> None:
+async def test_escape_after_the_wipe_restarts_both_nodes_and_the_other_clients() -> None:
     run = ReaderRun(operations_per_s=20)
     players = run.session.simulation.players
     run.choose("lost hint")
@@ -107,6 +107,7 @@ async def test_escape_while_two_nodes_are_down_lets_the_other_clients_continue()
     acknowledged = players.acknowledged
     await run.wait(4)
     assert players.acknowledged > acknowledged
+    assert all(host.running for host in run.world.hosts.values())
 
 
 @pytest.mark.slow
@@ -163,12 +164,12 @@ def test_any_read_marks_the_reply_of_an_outdated_replica(coordinator) -> None:
 
 
 @pytest.mark.slow
-def test_wipe_is_unsafe_while_a_refilled_disk_might_be_incomplete() -> None:
-    run = ControlledRun(operations_per_s=12).run(
-        "kill n3", 3, "wipe n2", "start n2", 27, "start n3", 6
-    )
+async def test_wipe_is_unsafe_while_a_refilled_disk_might_be_incomplete() -> None:
+    run = ReaderRun(operations_per_s=12).run("kill n3", 3, "wipe n2", "start n2", 27, "start n3", 6)
     assert run.world.host("n2").node.transfers.unproven
     assert not is_safe(run)
+    run.choose("lost hint")
+    await run.wait_for("might be incomplete")
 
 
 def test_count_of_stored_hints_includes_those_that_a_wipe_erased() -> None:

@@ -73,10 +73,7 @@ class DiskJudge:
 
 @pytest.mark.slow
 @pytest.mark.wording
-@pytest.mark.parametrize("experiment", ["anti-entropy", "read repair"])
-async def test_guided_experiment_claims_no_replica_that_a_disk_lacks(
-    experiment, monkeypatch
-) -> None:
+async def test_guided_experiment_claims_no_replica_that_a_disk_lacks(monkeypatch) -> None:
     speed_up(monkeypatch)
     run = ReaderRun((120, 36), operations_per_s=10)
     await run.wait(3)
@@ -88,11 +85,12 @@ async def test_guided_experiment_claims_no_replica_that_a_disk_lacks(
             assert judge.frames[-1][0] != "full"
 
     run.on_frame = on_frame
-    run.choose(experiment)
-    await run.obey((5, 5), until="compare" if experiment == "anti-entropy" else "read cart")
-    await run.wait(4)
-    assert judge.frames[-1] == ("unrepaired", True)
-    assert "Some replicas may lack writes" in run.lines[1]
+    run.choose("lost hint")
+    for step in "its read asks", "compare their data":
+        await run.obey((5, 5), until=step)
+        await run.wait(4)
+        assert judge.frames[-1] == ("unrepaired", True)
+        assert "Some replicas may lack writes" in run.lines[1]
     await run.click()
     await run.wait(4)
     judge.assert_doubt_lasted_until_the_repair()

@@ -111,6 +111,8 @@ class Experiment:
     """Whether the user sees replicas that differ, and that agree later."""
     is_ready: Callable[[Situation], bool] = lambda _: True
     """The condition for the first move, apart from a recovered cluster."""
+    unready_texts: tuple[str, ...] = ("Wait until the cluster is ready.",)
+    """The text in place of the next step while `is_ready` is false, longest first."""
     obstacle: Callable[[Situation], str] = lambda _: ""
     """Returns the reason why the result has become impossible, or an empty string."""
 

@@ -258,10 +258,11 @@ def test_handoff_of_a_lost_hint_is_no_success() -> None:
 
 @pytest.mark.wording
 def test_write_with_a_hint_has_one_label_and_every_copy() -> None:
-    for step in steps_of_experiment("hint")[1], steps_of_experiment("fork")[3]:
+    # Only the write on the small side can't reach a quorum without its hint.
+    for step, sloppy in (steps_of_experiment("hint")[1], 0), (steps_of_experiment("fork")[3], 1):
         messages = below(step.frame(), "4 Messages")
-        assert "✓ quorum" in messages
-        assert not re.search("sloppy|of 3", messages)
+        assert (messages.count("✓ quorum"), messages.count("sloppy")) == (1, sloppy), messages
+        assert "of 3" not in messages
     holders = [copy for copy in followed_copies(step.scene).nodes.values() if copy.values]
     assert messages.count("stored") == len(holders) == 5
 

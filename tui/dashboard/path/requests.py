@@ -1,4 +1,4 @@
-"""Combines a client's read with the nodes' reports about it, for the picture of that read."""
+"""Collects the nodes' reports about a step's read or write, so that the step keeps its picture."""
 
 from __future__ import annotations
 
@@ -21,14 +21,26 @@ def shown_read(read: KeyOperation, before: Situation, after: Situation) -> Shown
 
 def complete_trace(read: KeyOperation, at: Situation) -> CausalTrace | None:
     """Return the trace of a read, or None until its result and all its messages have been reported."""
+    trace = _trace_of(read, at)
+    if trace is None or operation_result(trace) is None:
+        return None
+    return trace if all(each.received or each.lost for each in trace.arrows) else None
+
+
+def latest_write(at: Situation) -> CausalTrace | None:
+    """Return the trace of the followed key's latest write."""
+    followed = at.view.followed
+    for write in followed.writes[-1:]:
+        return _trace_of(KeyOperation("put", followed.key, node=write.node, at=write.began), at)
+    return None
+
+
+def _trace_of(request: KeyOperation, at: Situation) -> CausalTrace | None:
     index = TraceIndex(at.view.trace)
-    for fact in index.facts_between(read.at, at.now):
+    for fact in index.facts_between(request.at, at.now):
         started = fact.payload
-        if not isinstance(started, OperationStarted) or fact.node != read.node:
+        if not isinstance(started, OperationStarted) or fact.node != request.node:
             continue
-        if started.kind == "get" and is_about_key(started, read.key):
-            trace = build_trace(index, fact, at.now)
-            if trace is None or operation_result(trace) is None:
-                return None
-            return trace if all(each.received or each.lost for each in trace.arrows) else None
+        if started.kind == request.kind and is_about_key(started, request.key):
+            return build_trace(index, fact, at.now)
     return None
