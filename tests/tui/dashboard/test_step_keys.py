@@ -100,7 +100,8 @@ async def test_rewording_changes_no_timing(monkeypatch) -> None:
         run = ReaderRun(operations_per_s=0)
         run.choose("lost hint")
         await run.obey(until="if its read asks")
-        return [(at, repr(action)) for at, action in run.session.simulation.done]
+        actions = [(at, repr(action)) for at, action in run.session.simulation.done]
+        return [*actions, (run.now, "result")]
 
     def reworded(experiment):
         moves = []
