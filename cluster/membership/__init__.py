@@ -31,7 +31,8 @@ The other modules guard against operational accidents, and you can skip them at 
 keeps clusters apart, `founders` compares the lists of voters, `option_votes` compares the
 architectures, `disks` detects replaced data directories, `moves` keeps a copy of a directory from
 replacing its running node, `vouchers` decides whether a restarted node survives a minority's
-`forget`, and `holders` tracks the disks that might have each partition.
+`forget`, `holders` tracks the disks that might have each partition, and `absences` finds the stopped
+members that might have the only copies.
 
 docs/guide/read-the-code.md follows one probe through this package.
 

@@ -150,12 +150,14 @@ class KeyLister:
         return {
             name: "" if claim.state is LEFT else claim.http_address
             for name, claim in self._members.claims.items()
-            if not (claim.has_left_drained or claim.is_forcibly_removed)
+            if claim.might_store_keys
         }
 
     def _obstacle(self) -> str:
         if self._members.is_joining:
             return "it has not joined its cluster yet"
+        if self._members.is_returning:
+            return "it has left the cluster, and has not rejoined yet"
         if self._members.options.state != "serving":
             return f"it is out of service, because {self._members.options.error()}"
         return self._policy.listing_obstacle()

@@ -202,7 +202,7 @@ class Writes:
             return
         if isinstance(response, Refusal):
             op.refusals += 1
-            if response.error == "wrong options" and sender in op.pending:
+            if response.error in ("wrong options", "rejoining") and sender in op.pending:
                 assert isinstance(op.request, WriteRequest)
                 self._forward(op, op.request)
             if op.refusals == len(op.asked):

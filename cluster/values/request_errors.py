@@ -24,7 +24,8 @@ class ErrorRule(NamedTuple):
 _UNKNOWN: Final = ErrorRule("failure", (), "read the node's log and the response's detail")
 
 ERROR_RULES: Final = (
-    ErrorRule("normal", ("absent", "no such room", "changed", "elsewhere", "leaving", "stopped")),
+    ErrorRule("normal", ("absent", "no such room", "changed", "elsewhere", "leaving", "rejoining",
+                         "stopped")),
     ErrorRule("invalid", ("too many siblings",),
               "have the client read the key, and write with the context of that read"),
     ErrorRule("invalid", ("no token",), "compare the client's token with each node's --token-file"),

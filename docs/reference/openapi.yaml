@@ -134,7 +134,8 @@ paths:
               schema:
                 $ref: '#/components/schemas/Error'
         '503':
-          description: 'The request failed. Error codes: `no quorum`, `no master`, `wrong options`, `no answer`.'
+          description: 'The request failed. Error codes: `no quorum`, `no master`, `rejoining`, `wrong options`,
+            `no answer`.'
           content:
             application/json:
               schema:
@@ -293,7 +294,7 @@ paths:
                 $ref: '#/components/schemas/Error'
         '503':
           description: 'The request failed. Error codes: `no quorum`, `quorum not reached`, `too many hints`, `no
-            master`, `leaving`, `wrong options`.'
+            master`, `leaving`, `rejoining`, `wrong options`.'
           content:
             application/json:
               schema:
@@ -418,7 +419,7 @@ paths:
                 $ref: '#/components/schemas/Error'
         '503':
           description: 'The request failed. Error codes: `no quorum`, `quorum not reached`, `no master`, `leaving`,
-            `wrong options`.'
+            `rejoining`, `wrong options`.'
           content:
             application/json:
               schema:
@@ -571,7 +572,7 @@ paths:
                 $ref: '#/components/schemas/Error'
         '503':
           description: 'The request failed. Error codes: `quorum not reached`, `no quorum`, `no master`, `leaving`,
-            `wrong options`.'
+            `rejoining`, `wrong options`.'
           content:
             application/json:
               schema:
@@ -833,7 +834,7 @@ paths:
                 $ref: '#/components/schemas/Error'
         '503':
           description: 'The request failed. Error codes: `mailbox full`, `no home`, `no worker`, `not known`, `not
-            started`, `too many rooms`, `leaving`, `wrong options`.'
+            started`, `too many rooms`, `leaving`, `rejoining`, `wrong options`.'
           content:
             application/json:
               schema:
@@ -910,7 +911,8 @@ paths:
               schema:
                 $ref: '#/components/schemas/Error'
         '503':
-          description: 'The request failed. Error codes: `no home`, `not known`, `leaving`, `wrong options`.'
+          description: 'The request failed. Error codes: `no home`, `not known`, `leaving`, `rejoining`, `wrong
+            options`.'
           content:
             application/json:
               schema:
@@ -2173,6 +2175,7 @@ x-error-codes:
   key too long: The key is longer than 1,024 bytes.
   wrong options: The cluster hasn't accepted the node's architecture or fixed master. Send the request to another
     node.
+  rejoining: The node has left the cluster, and no member has readmitted it yet. Send the request to another node.
   leaving: The node is leaving the cluster. Send the request to another node.
   mailbox full: The room's mailbox is full.
   message too long: The message exceeds the size limit for a room or a topic.

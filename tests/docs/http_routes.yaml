@@ -55,7 +55,7 @@ operations:
         schema: Siblings
         headers: [X-Masterless-Context, X-Masterless-Proof, ETag]
       304: {text: "The key matches `If-None-Match`, so the response has no body.", headers: [ETag]}
-    errors: [bad key, empty key, key too long, bad number, quorum fixed, quorum too large, absent, changed, no quorum, no master, wrong options, no answer]
+    errors: [bad key, empty key, key too long, bad number, quorum fixed, quorum too large, absent, changed, no quorum, no master, rejoining, wrong options, no answer]
   PUT /kv/KEY:
     id: writeKey
     summary: Write a key.
@@ -70,7 +70,7 @@ operations:
         schema: WriteResult
         headers: [X-Masterless-Context, X-Masterless-Proof]
       201: {<<: *written, text: A quorum of replicas has stored the first write of a new key.}
-    errors: [bad key, empty key, key too long, bad number, quorum fixed, quorum too large, reserved key, reserved type, does not fit, too many siblings, context too long, changed, no conditions, no quorum, quorum not reached, too many hints, no master, leaving, wrong options, unknown]
+    errors: [bad key, empty key, key too long, bad number, quorum fixed, quorum too large, reserved key, reserved type, does not fit, too many siblings, context too long, changed, no conditions, no quorum, quorum not reached, too many hints, no master, leaving, rejoining, wrong options, unknown]
   DELETE /kv/KEY:
     id: deleteKey
     summary: Delete a key.
@@ -78,7 +78,7 @@ operations:
     parameters: [key, w, pw, X-Masterless-Context, If-Match, If-None-Match, X-Masterless-Write-Id, X-Masterless-Repeat]
     responses:
       200: {<<: *written, text: "A quorum of replicas has stored the deletion. If `siblings` is not 0, the key still has a value."}
-    errors: [bad key, empty key, key too long, bad number, quorum fixed, quorum too large, reserved key, changed, no conditions, no quorum, quorum not reached, no master, leaving, wrong options, unknown]
+    errors: [bad key, empty key, key too long, bad number, quorum fixed, quorum too large, reserved key, changed, no conditions, no quorum, quorum not reached, no master, leaving, rejoining, wrong options, unknown]
   POST /kv/KEY:
     id: updateKey
     summary: Update a CRDT value.
@@ -88,7 +88,7 @@ operations:
       text: 'The request body is a JSON object that describes the update, such as `{"add": 5}` for a counter.'
       schema: Update
     responses: *write_responses
-    errors: [bad key, empty key, key too long, bad number, bad type, bad update, quorum fixed, quorum too large, reserved key, does not fit, changed, no conditions, quorum not reached, no quorum, no master, leaving, wrong options, unknown]
+    errors: [bad key, empty key, key too long, bad number, bad type, bad update, quorum fixed, quorum too large, reserved key, does not fit, changed, no conditions, quorum not reached, no quorum, no master, leaving, rejoining, wrong options, unknown]
   GET /keys:
     id: readKeyPage
     summary: Get one page of this node's own records.
@@ -122,14 +122,14 @@ operations:
         headers: &room_headers [X-Masterless-Room-Node, X-Masterless-Room-Token]
       201: {text: The room was created., schema: RoomResult, headers: *room_headers}
       202: {text: The cast was accepted., schema: RoomResult, headers: *room_headers}
-    errors: [bad room name, bad act, bad behaviour, bad keep, bad number, bad message, not understood, unknown behaviour, no such room, given up, no rooms, message too long, room full, crashed, damaged, mailbox full, no home, no worker, not known, not started, too many rooms, leaving, wrong options, unknown]
+    errors: [bad room name, bad act, bad behaviour, bad keep, bad number, bad message, not understood, unknown behaviour, no such room, given up, no rooms, message too long, room full, crashed, damaged, mailbox full, no home, no worker, not known, not started, too many rooms, leaving, rejoining, wrong options, unknown]
   DELETE /rooms/NAME:
     id: closeRoom
     summary: Close a room and delete its state.
     parameters: [room, X-Masterless-Write-Id, X-Masterless-Repeat]
     responses:
       200: {text: The room was closed., schema: RoomResult, headers: *room_headers}
-    errors: [bad room name, bad message, no such room, no rooms, no home, not known, leaving, wrong options, unknown]
+    errors: [bad room name, bad message, no such room, no rooms, no home, not known, leaving, rejoining, wrong options, unknown]
   GET /rooms/NAME/feed:
     id: subscribeToRoom
     summary: Subscribe to the events that a room publishes.

@@ -262,7 +262,7 @@ class IncidentUpdate:
             return False
         if change.claim.is_forcibly_removed:
             return False  # `forget` raises the disk's number, so that the old disk can't return.
-        return not old.returned and 0 < old.epoch < change.claim.disk
+        return not old.returned and 0 < old.epoch < change.claim.directory_epoch
 
     def _returns_as_new_process(self) -> bool:
         old, node = self.incident, self.cluster.node(self.subject)
