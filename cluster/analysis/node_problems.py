@@ -31,7 +31,10 @@ def problems_by_code(state: SnapshotTaken) -> dict[str, bool]:
     return {
         "replicas-lost": "lost" in losses,
         "owners-removed": "unreachable" in losses,
-        "new-disks": might_have_lost_writes(state.new_disks, unproven, state.write_quorum),
+        "holders-stopped": bool(state.awaited_members),
+        "new-disks": might_have_lost_writes(
+            state.new_disks, unproven, state.write_quorum, awaited=state.awaited_members
+        ),
         "writes-discarded": bool(state.discarded_writes),
         "corrupt-records": bool(voting and voting.blocked_keys),
         "other-cluster": any(other.has_same_members for other in state.other_clusters),
@@ -67,11 +70,18 @@ def lapses_by_peer(state: SnapshotTaken, now: int) -> dict[str, int]:
 
 
 def might_have_lost_writes(
-    new_disks: Collection[NodeId], unproven: Collection[NodeId], write_quorum: int
+    new_disks: Collection[NodeId],
+    unproven: Collection[NodeId],
+    write_quorum: int,
+    *,
+    awaited: Collection[NodeId] = (),
 ) -> bool:
     """Return whether enough nodes have restarted empty to have had every replica of a write.
-    `unproven` has the nodes whose transfers might have been incomplete.
+    `unproven` has the nodes whose transfers might have been incomplete. `awaited` has the absent
+    members that might have the only copies, which count as empty until they return.
     """
+    if new_disks and awaited:
+        return len({*new_disks, *awaited}) >= write_quorum
     return len(new_disks) >= write_quorum and any(name in new_disks for name in unproven)
 
 

@@ -38,6 +38,7 @@ STRANGER = OtherClusterNode(N9, Address("h:1"), Address("h:2"), "other", "member
 REPORTS = {
     "replicas-lost": {"lost_partitions": (LostPartitions((1,), "lost", (N9,)),)},
     "owners-removed": {"lost_partitions": (LostPartitions((1,), "unreachable", (N9,), (N9,)),)},
+    "holders-stopped": {"awaited_members": (N9,)},
     "new-disks": {"new_disks": (N1, N2), "unproven": 1},
     "writes-discarded": {"discarded_writes": 1},
     "corrupt-records": {"voting": replace(VOTER, blocked_keys=1)},

@@ -2,9 +2,14 @@
 
 from __future__ import annotations
 
+import io
+import json
 import time
 from argparse import ArgumentParser
+from collections.abc import Generator
+from contextlib import contextmanager, redirect_stdout
 from functools import partial
+from typing import Any
 
 import pytest
 
@@ -66,6 +71,28 @@ class _Transport(Transport):
             patch.setattr(http_routes, "ROUTES", ROUTES)
             http_routes.serve(_ServedNode(self._world, host), request).send(None)
         return end.value.value
+
+
+@contextmanager
+def commands_in(world: World) -> Generator[None]:
+    """Make the commands use the nodes and the clock of a simulation."""
+    transport = _Transport(world)
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(sync_client, "Client", partial(Client, transport=transport))
+        patch.setattr(time, "monotonic", transport.now)
+        patch.setattr(time, "sleep", transport.sleep)
+        patch.setattr(cluster_queries, "sleep", transport.sleep)
+        patch.setattr(cluster_queries, "now", lambda: world.now)
+        patch.setattr(cluster_queries, "CONCURRENT_REQUESTS", 1)
+        yield
+
+
+def run_with_json(world: World, *words: str) -> tuple[int, dict[str, Any]]:
+    """Run a command with `--json`, and return its exit status and its document."""
+    output = io.StringIO()
+    with commands_in(world), redirect_stdout(output):
+        exit_status = masterless.main([*words, "--json"])
+    return exit_status, json.loads(output.getvalue())
 
 
 class SimulatedDeployment(Deployment):
@@ -140,11 +167,5 @@ class SimulatedDeployment(Deployment):
         return Client(self.address(host), retry_for=retry_for, transport=self._transport)
 
     def command(self, *words: str) -> int:
-        with pytest.MonkeyPatch.context() as patch:
-            patch.setattr(sync_client, "Client", partial(Client, transport=self._transport))
-            patch.setattr(time, "monotonic", self._transport.now)
-            patch.setattr(time, "sleep", self.sleep)
-            patch.setattr(cluster_queries, "sleep", self.sleep)
-            patch.setattr(cluster_queries, "now", lambda: self.world.now)
-            patch.setattr(cluster_queries, "CONCURRENT_REQUESTS", 1)
+        with commands_in(self.world):
             return masterless.main(list(words))

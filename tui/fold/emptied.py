@@ -20,16 +20,18 @@ def with_reported_disk(
     node: NodeView, snapshot: SnapshotTaken, nodes: Mapping[NodeId, NodeView]
 ) -> NodeView:
     """Record a node's data directory, and whether it is an empty replacement."""
-    disk = _own_disk(snapshot)
+    disk, directory_epoch = _own_disk(snapshot)
     if disk == node.disk:
         return node
     if disk < node.disk or _started_with_keys(snapshot):
         emptied = False  # The original directory or a backup was restored.
+    elif directory_epoch <= node.disk:
+        emptied = node.emptied  # The node has handed over its data, and has returned.
     elif node.disk:
         emptied = any(peer.had_keys or peer.keys for peer in nodes.values())
     else:
         # A new member knows no more than the nodes that it joins.
-        emptied = disk == node.epoch and any(peer.emptied for peer in nodes.values())
+        emptied = directory_epoch == node.epoch and any(peer.emptied for peer in nodes.values())
     return replace(node, disk=disk, emptied=emptied)
 
 
@@ -40,11 +42,12 @@ def _started_with_keys(snapshot: SnapshotTaken) -> bool:
     return snapshot.restored_keys > 0
 
 
-def _own_disk(snapshot: SnapshotTaken) -> int:
+def _own_disk(snapshot: SnapshotTaken) -> tuple[int, int]:
+    """Return the node's `Claim.disk` and `Claim.directory_epoch`."""
     for member in snapshot.members:
         if member.claim.name == snapshot.name:
-            return member.claim.disk
-    return 0
+            return member.claim.disk, member.claim.directory_epoch
+    return 0, 0
 
 
 def is_emptied(node: NodeView, report: PulseReported, nodes: Mapping[NodeId, NodeView]) -> bool:

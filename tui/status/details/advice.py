@@ -27,6 +27,7 @@ from tui.status.state.certificates import failed_handshakes
 from tui.status.state.coverage import has_left
 from tui.status.state.diagnoses import ABSENT
 from tui.status.state.forgotten import ForgetConflict, find_forget_conflict
+from tui.status.state.keepers import former_members
 from tui.status.state.legacy_findings import disk_error_cause
 from tui.status.state.masters import architecture_of
 from tui.status.state.node_states import node_states
@@ -41,7 +42,7 @@ from tui.status.text.commands import (
     own_command,
     resume_command,
 )
-from tui.view.format import capitalized, duration, format_ring_share, joined
+from tui.view.format import capitalized, duration, format_ring_share, joined, singular_or_plural
 from tui.view.model import DEMO_LAUNCHERS, ClusterView, Launcher, NodeView
 
 _DETECTION_US: Final = 10 * SECOND
@@ -92,7 +93,22 @@ def advice_steps(view: ClusterView, now: int) -> list[AdviceStep]:
     # The step for a lasting headline precedes those for its passing symptoms.
     leading = [each.finding for each in assess_health(view, now).entries[:1] if each.rule.absorbs]
     others = [each for each in findings if each not in leading]
-    return [*_notice_advice(leading), *advice, *_notice_advice(others)]
+    first = [] if is_other_cluster else _keeper_advice(assess(view, now))
+    return [*first, *_notice_advice(leading), *advice, *_notice_advice(others)]
+
+
+def _keeper_advice(assessment: Assessment) -> list[AdviceStep]:
+    """Return the step that brings back the nodes that might have the only copies of keys."""
+    view, keepers = assessment.view, assessment.keepers
+    if not keepers:
+        return []
+    if view.launcher:
+        return list(_restart_advice(assessment, keepers))
+    directory = singular_or_plural(keepers, "its data directory", "their data directories")
+    start = f"Start {joined(keepers, len(keepers))} with {directory}."
+    text = f"{start} If a node is already running, check its log and the network."
+    shorter = (text, start, f"Start {joined(keepers)}.")
+    return [AdviceStep(text, shorter, action="restart", nodes=keepers)]
 
 
 def _notice_advice(findings: Sequence[Finding]) -> Iterator[AdviceStep]:
@@ -102,6 +118,8 @@ def _notice_advice(findings: Sequence[Finding]) -> Iterator[AdviceStep]:
         if finding.code in ("node-slow", "contact-unstable", "returned-empty", "disk-low"):
             if finding.next_step:
                 yield AdviceStep(step, repeats_notice=True)
+        elif finding.code == "other-cluster" and not finding.alarm and finding.next_step:
+            yield AdviceStep(step, repeats_notice=True)
         elif finding.code == "requests-failed":
             if not any(each.alarm for each in findings):
                 step = f"If that continues, {finding.next_step}."
@@ -179,6 +197,7 @@ def _recovery_advice(
 ) -> Iterator[AdviceStep]:
     """Yield advice on restoring the unavailable nodes, or on removing them permanently."""
     states, reporting = node_states(view, now), member_agreement(view, now).observers
+    keepers = assess(view, now).keepers  # `_keeper_advice` has their first step.
     misconfigured = {
         name
         for alarm in alarms
@@ -207,10 +226,11 @@ def _recovery_advice(
             action="resume",
             nodes=hung,
         )
-    if killed := _killed_in_demo(view, now):
+    if killed := [name for name in _killed_in_demo(view, now) if name not in keepers]:
         yield _restart_step(view, killed, view.launcher)
         unexplained = {name: state for name, state in unexplained.items() if name not in killed}
     suspects = [n for n, s in unexplained.items() if s.word == "suspect" and n not in reporting]
+    suspects = [name for name in suspects if name not in keepers]
     # On the launcher's machine, an exit would have closed the node's port.
     silent = [n for n in suspects if states[n].diagnosis == "silent" and not view.launcher]
     exited = [name for name in suspects if _restart_command(assess(view, now), name)]
@@ -225,8 +245,10 @@ def _recovery_advice(
     down = [name for name, state in unexplained.items() if state.word in ("dead", "removed")]
     lost = [name for name in down if name not in (*cut_off, *hung)]
     can_restart = not emptied.issuperset(lost)
-    to_restart = sorted_nodes(silent + exited + (lost if can_restart else []))
-    yield from _restart_advice(assess(view, now), to_restart)
+    to_restart = set(silent + exited + (lost if can_restart else [])).difference(keepers)
+    yield from _restart_advice(assess(view, now), sorted_nodes(to_restart))
+    # `forget` rejects a node until its peers have marked it as dead.
+    lost += [n for n in keepers if n not in states or states[n].word == "left"]
     if emptied and not has_master:
         yield from _empty_disk_advice(assess(view, now), alarms, sorted_nodes(emptied))
     if not lost:
@@ -341,7 +363,8 @@ def _empty_disk_advice(
         "on the new disks will be lost.",
         is_destructive=True,
     )
-    if not any(alarm.subcode in ("replicas-lost", "new-cluster") for alarm in alarms):
+    has_other_remedy = ("replicas-lost", "new-cluster", "holders-stopped")
+    if not any(alarm.subcode in has_other_remedy for alarm in alarms):
         text = (
             f"If the old disks are lost, run {accept_loss_command(assessment)} to clear this alert."
         )
@@ -352,7 +375,7 @@ def _restart_advice(assessment: Assessment, lost: Sequence[NodeId]) -> Iterator[
     view = assessment.view
     # The last report of a vanished host still counts for some seconds, and proves no stopped process.
     fading = assessment.membership.observers if is_inspected(view) and not view.launcher else ()
-    if silent := [n for n in lost if assessment.diagnoses[n] == "silent" or n in fading]:
+    if silent := [n for n in lost if assessment.diagnoses.get(n) == "silent" or n in fading]:
         check = "Check the host and the network of"
         restart = f"Restart a stopped node {_HOW_TO_RESTART}."
         text = f"{check} {_with_addresses(view, silent)}. {restart}"
@@ -443,7 +466,22 @@ def _replacement_advice(
         yield AdviceStep(
             f"{step} {_empty_start_warning(assessment, lost)}".strip(), applies_now=False
         )
-    yield _forget_advice(assessment, lost)
+    forget = _forget_advice(assessment, sorted_nodes(lost))
+    if former := former_members(assessment.live_nodes):
+        text = former_members_text(former)
+        shorter = (text, f"Before you forget a node, also start {joined(former)}.")
+        yield AdviceStep(text, shorter, forget.applies_now, action="restart", nodes=former)
+    yield forget
+
+
+def former_members_text(former: Sequence[NodeId]) -> str:
+    """Return the advice for the nodes that an absent member might have readmitted."""
+    subject = singular_or_plural(former, "It has", "They have")
+    return (
+        f"Before you forget a node, also start {joined(former, len(former))}, unless the data "
+        f"directory is gone. {subject} left, but might have rejoined through an absent node and "
+        "stored writes."
+    )
 
 
 def _replacement_advice_with_master(
@@ -482,6 +520,8 @@ def _forget_advice(assessment: Assessment, lost: Sequence[NodeId]) -> AdviceStep
     if assessment.architecture == "majority":  # Only a node without a vote can be forgotten.
         return step._replace(text=f"{text} A forgotten node must not be running.")
     warning = "gives up every write that no other node has"
+    if assessment.keepers:
+        warning = "can lose every key"
     text += f" That {warning}, and a node that is only cut off can still be accepting writes."
     shorter = (
         text,
@@ -490,6 +530,7 @@ def _forget_advice(assessment: Assessment, lost: Sequence[NodeId]) -> AdviceStep
     )
     quorum = max(assessment.write_quorum, assessment.read_quorum)
     remaining = set(assessment.ring.members if assessment.ring else ()).difference(lost)
+    remaining.update(node.name for node in assessment.live_nodes if node.rejoin_wait)
     if assessment.architecture == "masterless" and 0 < len(remaining) < quorum:
         text += f" Requests that need a quorum of {quorum} then fail until you add a node."
     if address == PLACEHOLDER and assessment.view.access != "indirect":

@@ -9,6 +9,7 @@ from cluster.analysis.node_problems import might_have_lost_writes
 from cluster.values.members import MemberState, NodeId, natural_sort_key
 from cluster.values.snapshot import LostPartitions
 from tui.status.state.agreement import MemberViews, is_live
+from tui.status.state.keepers import absent_keepers
 from tui.view.model import ClusterView, NodeView
 
 
@@ -119,7 +120,8 @@ def nodes_with_lost_data(view: ClusterView, now: int) -> tuple[NodeId, ...]:
     live = [node for node in view.nodes.values() if is_live(node, now)]
     new = {name for node in live for name in node.new_disks}
     needed = max((node.write_quorum for node in live), default=0)
-    if not might_have_lost_writes(new, [node.name for node in live if node.unproven], needed):
+    unproven = [node.name for node in live if node.unproven]
+    if not might_have_lost_writes(new, unproven, needed, awaited=absent_keepers(live)):
         return ()  # Every write still exists on at least one other disk.
     return tuple(sorted(new, key=natural_sort_key))
 

@@ -136,6 +136,7 @@ def _decide_effect(assessment: Assessment) -> ClientEffect:
             if (
                 name in side.without_master
                 or name in unconnected
+                or view.nodes[name].rejoin_wait
                 or not (side.readable or side.writable)
             ):
                 outcomes[name] = "failing"

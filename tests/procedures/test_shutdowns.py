@@ -1,0 +1,183 @@
+"""The procedures and the reports around a shutdown of a whole cluster with SIGTERM."""
+
+from __future__ import annotations
+
+import re
+from random import Random
+
+import pytest
+import yaml
+
+from cluster.analysis.node_problems import problems_by_code
+from tests.procedures.deployment import MANUAL
+from tests.procedures.shutdowns import History, Shutdown, all_histories, run_history
+from tests.procedures.simulated import run_with_json
+
+HISTORIES = list(all_histories())
+SAMPLE = Random(1).sample(HISTORIES, 40)
+DETECTION_S = 40
+"""Time within which the nodes of the profile `lan` mark an absent member as dead."""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "history",
+    [pytest.param(each, marks=[] if each in SAMPLE else [pytest.mark.sweep]) for each in HISTORIES],
+    ids=str,
+)
+def test_no_report_denies_the_keys_on_stopped_nodes(history: History):
+    run_history(history)
+
+
+def alarms(cluster: Shutdown) -> dict[str, list[str]]:
+    """Return the nodes of each alarm of `status`, by its subcode."""
+    exit_status, report = cluster.report()
+    assert exit_status == int(bool(report["reasons"]))
+    return {reason["subcode"]: reason["nodes"] for reason in report["reasons"]}
+
+
+def gauges(cluster: Shutdown, name: str) -> set[str]:
+    return {code for code, is_set in problems_by_code(cluster.snapshot_of(name)).items() if is_set}
+
+
+def preview(cluster: Shutdown, *names: str) -> dict[str, object]:
+    at = cluster.address(cluster.running()[0])
+    return run_with_json(cluster.world, "forget", *names, "--at", at)[1]
+
+
+def restart_and_settle(cluster: Shutdown, *names: str) -> None:
+    cluster.restart(*names)
+    cluster.sleep(DETECTION_S)
+
+
+@pytest.mark.parametrize("stop", ["in-turn", "last-two-overlap"])
+def test_first_leavers_wait_for_the_keepers_until_those_are_forgotten(stop: str):
+    cluster = Shutdown()
+    cluster.shut_down(stop)
+    restart_and_settle(cluster, "n1", "n2")
+    assert cluster.waiting() == ["n1", "n2"]
+    assert alarms(cluster)["holders-stopped"] == ["n3", "n4"]
+    assert gauges(cluster, "n1") == {"holders-stopped"}
+    first, *_, last = cluster.advice()
+    assert (first.action, first.nodes, last.is_destructive) == ("restart", ("n3", "n4"), True)
+    assert preview(cluster, "n3", "n4")["might_lose_every_key"]
+    cluster.forget("n3", "n4")
+    cluster.wait()
+    assert cluster.try_writes("later")
+
+
+def test_returning_node_restores_the_quorum_after_a_crash():
+    cluster = Shutdown(size=3)
+    cluster.shut_down("in-turn", "n1")
+    cluster.kill("n2")
+    restart_and_settle(cluster, "n1")
+    assert cluster.try_writes("later") == 8
+
+
+def test_new_node_admits_no_node_while_the_keepers_are_stopped():
+    cluster = Shutdown()
+    cluster.shut_down()
+    restart_and_settle(cluster, "n1", "n2", "n5")
+    cluster.kill("n5")
+    restart_and_settle(cluster, "n5")
+    assert cluster.waiting() == ["n1", "n2"]
+    assert not cluster.try_writes("later")
+    assert alarms(cluster)["holders-stopped"] == ["n3", "n4"]
+    restart_and_settle(cluster, "n3", "n4")
+    cluster.wait()
+    assert cluster.are_all_keys_readable()
+
+
+@pytest.mark.parametrize("stop", ["in-turn", "last-two-overlap"])
+def test_wiped_keepers_are_reported_and_end_the_wait_together(stop: str):
+    cluster = Shutdown()
+    cluster.shut_down(stop)
+    restart_and_settle(cluster, "n1", "n2")
+    cluster.wipe("n3")
+    restart_and_settle(cluster, "n3")
+    assert cluster.waiting() == ["n1", "n2"]
+    assert alarms(cluster)["new-disks"] == ["n3"]
+    assert "new-disks" in gauges(cluster, "n1")
+    assert cluster.advice()[0].nodes == ("n4",)
+    cluster.wipe("n4")
+    restart_and_settle(cluster, "n4")
+    assert cluster.waiting() == []
+    assert alarms(cluster) == {"new-disks": ["n3", "n4"]}
+    cluster.forget("--accept-loss")
+    cluster.wait()
+
+
+def test_one_keeper_restores_the_keys_of_a_wiped_keeper():
+    cluster = Shutdown()
+    cluster.shut_down()
+    cluster.wipe("n3")
+    restart_and_settle(cluster, "n1", "n2", "n3")
+    restart_and_settle(cluster, "n4")
+    assert alarms(cluster) == {}
+    assert cluster.are_all_keys_readable()
+    assert [name for name in cluster.names if cluster.snapshot_of(name).returned_empty] == ["n3"]
+
+
+def test_nodes_that_an_absent_member_might_have_readmitted_are_started_before_it_is_forgotten():
+    cluster = Shutdown()
+    cluster.shut_down()
+    restart_and_settle(cluster, "n2", "n3")
+    assert cluster.try_writes("second")
+    cluster.kill("n2", "n3")
+    restart_and_settle(cluster, "n1", "n4")
+    assert alarms(cluster)["holders-stopped"] == ["n3"]
+    steps = [(step.nodes, step.is_destructive) for step in cluster.advice()]
+    assert steps == [(("n3",), False), (("n2",), False), ((), True)]
+    assert preview(cluster, "n3")["former_members"] == ["n2"]
+    restart_and_settle(cluster, "n2")
+    assert preview(cluster, "n3")["former_members"] == []
+    cluster.forget("n3")
+    cluster.wait()
+    cluster.sleep(60)
+    assert cluster.are_all_keys_readable()
+
+
+def test_first_leaver_does_not_take_later_leaves_for_lost_disks():
+    cluster = Shutdown()
+    cluster.shut_down()
+    restart_and_settle(cluster, "n2", "n3", "n4")
+    cluster.shut_down("in-turn", "n3")
+    restart_and_settle(cluster, "n3")
+    cluster.restart("n1")
+    for _ in range(20):
+        cluster.sleep(0.002)
+        assert not any(cluster.snapshot_of(name).new_disks for name in cluster.names)
+    cluster.wait()
+    assert not any(cluster.snapshot_of(name).returned_empty for name in cluster.names)
+
+
+@pytest.mark.parametrize("restart", ["in-turn", "together", "kill"])
+@pytest.mark.parametrize(
+    ("size", "remaining", "replicas", "stop"),
+    [
+        (4, 2, 3, "in-turn"),
+        pytest.param(5, 2, 3, "together", marks=pytest.mark.slow),
+        pytest.param(5, 3, 3, "in-turn", marks=pytest.mark.slow),
+        pytest.param(4, 1, 1, "in-turn", marks=pytest.mark.slow),
+        pytest.param(4, 2, 1, "together", marks=pytest.mark.slow),
+    ],
+)
+def test_scale_down_stays_healthy_after_a_restart(size, remaining, replicas, stop, restart):
+    cluster = Shutdown(size, replicas=replicas)
+    cluster.shut_down(stop, *cluster.names[remaining:])
+    cluster.shut_down(restart)
+    restart_and_settle(cluster, *cluster.names[:remaining])
+    assert cluster.report("--strict")[0] == 0
+    assert cluster.are_all_keys_readable()
+    assert not any(response.out_of_reach for response in cluster.try_reads([b"unwritten"]))
+
+
+def test_kubernetes_example_starts_its_pods_without_waiting_for_readiness():
+    """The first pod waits for the keepers, so they must start and be resolvable while it isn't ready."""
+    page = (MANUAL / "deploy.md").read_text("utf-8")
+    (manifest,) = re.findall(r"```yaml\n(apiVersion.*?)```", page, re.DOTALL)
+    specs = {each["kind"]: each["spec"] for each in yaml.safe_load_all(manifest)}
+    assert specs["Service"]["publishNotReadyAddresses"]
+    assert specs["StatefulSet"]["podManagementPolicy"] == "Parallel"
+    (container,) = specs["StatefulSet"]["template"]["spec"]["containers"]
+    assert container["livenessProbe"]["httpGet"]["path"] == "/healthz"
