@@ -11,11 +11,13 @@ from __future__ import annotations
 from typing import Final
 
 import msgspec
+from msgspec.structs import replace
 
 from cluster.effects import PutMeta, Records
+from cluster.membership.member_table import MemberTable
 from cluster.outbox import Outbox
 from cluster.undecodable import decode_or_none
-from cluster.values.members import Address, Claim, NodeId
+from cluster.values.members import LEFT, Address, Claim, NodeId
 from cluster.values.snapshot import OtherClusterNode, OtherClusterRelation
 
 _SAVED_KEY: Final = "other-clusters"
@@ -27,8 +29,9 @@ OTHER_NODES_MAX: Final = 64
 class OtherClusters:
     """One node's records of the nodes that stay separate from its cluster."""
 
-    def __init__(self, out: Outbox) -> None:
+    def __init__(self, out: Outbox, roster: MemberTable) -> None:
         self._out = out
+        self._roster = roster
         self._nodes: dict[tuple[NodeId, Address], OtherClusterNode] = {}
 
     def load(self, records: Records) -> None:
@@ -36,7 +39,14 @@ class OtherClusters:
         self._nodes = {(node.name, node.gossip): node for node in saved or ()}
 
     def status_rows(self) -> tuple[OtherClusterNode, ...]:
-        return tuple(self._nodes.values())
+        return tuple(
+            replace(node, has_former_address=self._is_former_address(node.gossip))
+            for node in self._nodes.values()
+        )
+
+    def _is_former_address(self, address: Address) -> bool:
+        name = self._roster.name_by_address(address)
+        return name is not None and self._roster.claims[name].state is LEFT
 
     def record(self, claim: Claim, cluster: str, relation: OtherClusterRelation) -> None:
         """Record that the node with this membership record belongs to another cluster."""
@@ -68,4 +78,5 @@ class OtherClusters:
             self._save()
 
     def _save(self) -> None:
-        self._out.persist((PutMeta(_SAVED_KEY, msgspec.msgpack.encode(self.status_rows())),))
+        nodes = tuple(self._nodes.values())
+        self._out.persist((PutMeta(_SAVED_KEY, msgspec.msgpack.encode(nodes)),))

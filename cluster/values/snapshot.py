@@ -351,6 +351,8 @@ class OtherClusterNode(Struct, frozen=True, array_like=True):
     cluster: str
     """Name and identity of the node's cluster, formatted as in error messages."""
     relation: OtherClusterRelation
+    has_former_address: bool = False
+    """Whether the reporting node knows `gossip` as the address of a member that has left."""
 
     @property
     def has_same_members(self) -> bool:
