@@ -94,15 +94,14 @@ class MasterlessHistory(History):
         return kind == "forgotten" and name in self.faults.forgotten
 
     def awaits_operator(self) -> bool:
-        """Return whether the nodes report two clusters, of which one is empty, began on lost disks, or
+        """Return whether `status` reports two clusters, of which one is empty, began on lost disks, or
         consists of joiners that reached only each other. "n4 is in a different cluster" in
         docs/operations/troubleshooting.md has the repairs.
         """
         nodes = [host.node for host in self.world.hosts.values() if host.node is not None]
         clusters = {node._out.identity for node in nodes if node.identity.has_data}
-        is_reported = any(node.members.other_clusters.status_rows() for node in nodes)
         founded = {identity for identity in clusters if identity.startswith(FOUNDER)}
-        return is_reported and (len(founded) < 2 or not self.has_guarantees)
+        return (len(founded) < 2 or not self.has_guarantees) and self.is_other_cluster_reported()
 
     def begin_list(self) -> ListCheck:
         return self.disks.begin_list()
