@@ -9,9 +9,14 @@ import pytest
 import yaml
 
 from cluster.analysis.node_problems import problems_by_code
+from cluster.inputs import SnapshotQuery
 from tests.procedures.deployment import MANUAL
 from tests.procedures.shutdowns import History, Shutdown, all_histories, run_history
 from tests.procedures.simulated import run_with_json
+from tui.fold.fold import fold
+from tui.status.health.findings import assess_health
+from tui.status.state.node_states import node_state
+from tui.view.model import ClusterView
 
 HISTORIES = list(all_histories())
 SAMPLE = Random(1).sample(HISTORIES, 40)
@@ -64,6 +69,31 @@ def test_first_leavers_wait_for_the_keepers_until_those_are_forgotten(stop: str)
     cluster.forget("n3", "n4")
     cluster.wait()
     assert cluster.try_writes("later")
+
+
+def test_dashboard_that_saw_the_shutdown_reports_the_wait_and_no_loss():
+    cluster, facts = Shutdown(), []
+    cluster.world.watchers.append(facts.append)
+
+    def watch(view: ClusterView) -> ClusterView:
+        for name in cluster.running():
+            cluster.world.ask(name, SnapshotQuery(), facts.append)
+        cluster.sleep(0.1)
+        view = fold(view, [fact for fact in facts if fact.node in cluster.names])
+        facts.clear()
+        return view
+
+    view = watch(ClusterView())
+    cluster.shut_down()
+    restart_and_settle(cluster, "n1", "n2")
+    view = watch(view)
+    health = assess_health(view, cluster.world.now)
+    assert health.alarms[0].subcode == "holders-stopped"
+    assert (health.state, health.effect.kind) == ("UNAVAILABLE", "none-served")
+    assert node_state(view, "n1", cluster.world.now).out_of_service
+    cluster.restart("n3", "n4")
+    cluster.world.run_until(lambda: not cluster.world.host("n1").node.members.is_returning, 10**7)
+    assert not fold(view, facts).nodes["n1"].rejoin_wait
 
 
 def test_returning_node_restores_the_quorum_after_a_crash():

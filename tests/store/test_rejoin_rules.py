@@ -206,6 +206,18 @@ def test_leave_keeps_the_epoch_of_the_data_directory():
     assert (own.directory_epoch, own.disk) == (first_disk, own.epoch)
 
 
+def test_lost_data_after_a_leave_makes_a_new_directory():
+    node = returning()
+    node.receive(B, ADMISSION)
+    node.restart(restored=True)
+    node.restart()
+    assert node.members.own_claim.directory_epoch == node.core.epoch - 1
+
+
+def test_waiting_node_does_not_report_that_it_has_all_its_data():
+    assert not any(view.whole for view in returning().messages(PushPull)[-3:])
+
+
 # --- the admitting node ---------------------------------------------------------------------------
 
 
