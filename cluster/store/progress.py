@@ -235,13 +235,9 @@ class SourceSelector:
         """Count the owners of a partition that may have lost their data at the same time as this
         node.
 
-        An owner counts if its disk is about as new as this node's disk, or newer. A node that is
-        waiting to rejoin counts as an owner, because it has discarded its copy too.
+        An owner counts if its disk is about as new as this node's disk, or newer.
         """
-        claims, owners = self._members.claims, {*self._placement.ring.owners[partition]}
-        for name in self._members.peers(MemberState.SUSPECT):
-            if claims[name].draining and claims[name].first_disk:
-                owners.add(name)
+        claims, owners = self._members.claims, self._placement.ring.owners[partition]
         cutoff = self._members.own_claim.disk - DISK_REPLACEMENT_WINDOW_MS
         return sum(name in claims and claims[name].disk > cutoff for name in owners)
 

@@ -91,6 +91,11 @@ def test_dashboard_that_saw_the_shutdown_reports_the_wait_and_no_loss():
     assert health.alarms[0].subcode == "holders-stopped"
     assert (health.state, health.effect.kind) == ("UNAVAILABLE", "none-served")
     assert node_state(view, "n1", cluster.world.now).out_of_service
+    cluster.kill("n2")
+    cluster.sleep(DETECTION_S)
+    restart_and_settle(cluster, "n2")
+    view = watch(view)
+    assert not any(incident.returned_empty for incident in view.incidents)
     cluster.restart("n3", "n4")
     cluster.world.run_until(lambda: not cluster.world.host("n1").node.members.is_returning, 10**7)
     assert not fold(view, facts).nodes["n1"].rejoin_wait
@@ -107,15 +112,29 @@ def test_returning_node_restores_the_quorum_after_a_crash():
 def test_new_node_admits_no_node_while_the_keepers_are_stopped():
     cluster = Shutdown()
     cluster.shut_down()
-    restart_and_settle(cluster, "n1", "n2", "n5")
+    cluster.restart("n1", "n2")
+    cluster.start("n5")
+    cluster.sleep(DETECTION_S)
     cluster.kill("n5")
     restart_and_settle(cluster, "n5")
+    assert cluster.running() == ["n1", "n2", "n5"]
     assert cluster.waiting() == ["n1", "n2"]
     assert not cluster.try_writes("later")
     assert alarms(cluster)["holders-stopped"] == ["n3", "n4"]
     restart_and_settle(cluster, "n3", "n4")
     cluster.wait()
     assert cluster.are_all_keys_readable()
+
+
+def test_status_fails_while_new_nodes_serve_without_the_keepers():
+    cluster = Shutdown()
+    cluster.shut_down("last-two-overlap")
+    restart_and_settle(cluster, "n1", "n2")
+    cluster.start("n5", "n6")
+    cluster.sleep(DETECTION_S)
+    assert alarms(cluster)["holders-stopped"] == ["n3", "n4"]
+    outcomes = assess_health(*cluster.view()).effect.outcomes
+    assert [name for name, each in outcomes.items() if each == "failing"] == ["n1", "n2"]
 
 
 @pytest.mark.parametrize("stop", ["in-turn", "last-two-overlap"])
