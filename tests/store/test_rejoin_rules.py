@@ -158,6 +158,19 @@ def test_wait_continues_while_a_waiting_peer_knows_another_member():
     node = returning(A, B)
     also_waits(node, B, A, E)
     assert not is_on_ring(node)
+    node.sends(DrainAsk)
+    node.fire("rejoin")
+    node.expect(DrainAsk, B)
+
+
+def test_waiting_peer_is_asked_again_once_it_has_been_admitted():
+    node = returning(A, B, C)
+    also_waits(node, B, A, C)
+    node.sends(DrainAsk)
+    node.fire("rejoin")
+    node.expect(DrainAsk, C)
+    node.mark(B, ALIVE, draining=False)
+    node.expect(DrainAsk, B)
 
 
 def test_peer_that_stopped_while_it_waited_is_awaited_again():
