@@ -7,13 +7,16 @@ from random import Random
 
 import pytest
 import yaml
+from msgspec.structs import replace
 
 from cluster.analysis.node_problems import problems_by_code
+from cluster.api.routes_monitoring import not_ready_reason
 from cluster.inputs import SnapshotQuery
 from tests.procedures.deployment import MANUAL
 from tests.procedures.shutdowns import History, Shutdown, all_histories, run_history
 from tests.procedures.simulated import run_with_json
 from tui.fold.fold import fold
+from tui.status.details.advice import advice_steps
 from tui.status.health.findings import assess_health
 from tui.status.state.node_states import node_state
 from tui.view.model import ClusterView
@@ -175,6 +178,8 @@ def test_nodes_that_an_absent_member_might_have_readmitted_are_started_before_it
     cluster.kill("n2", "n3")
     restart_and_settle(cluster, "n1", "n4")
     assert alarms(cluster)["holders-stopped"] == ["n3"]
+    health = assess_health(*cluster.view())
+    assert (health.state, health.effect.kind) == ("DATA AT RISK", "served")
     steps = [(step.nodes, step.is_destructive) for step in cluster.advice()]
     assert steps == [(("n3",), False), (("n2",), False), ((), True)]
     assert preview(cluster, "n3")["former_members"] == ["n2"]
@@ -219,6 +224,29 @@ def test_scale_down_stays_healthy_after_a_restart(size, remaining, replicas, sto
     assert cluster.report("--strict")[0] == 0
     assert cluster.are_all_keys_readable()
     assert not any(response.out_of_reach for response in cluster.try_reads([b"unwritten"]))
+
+
+def test_pods_that_restart_at_new_addresses_become_ready():
+    cluster = Shutdown(size=3)
+    cluster.shut_down()
+    cluster.seeds = ["n4:7400", "n5:7400", "n6:7400"]
+    for name, host in (("n1", "n4"), ("n2", "n5"), ("n3", "n6")):
+        cluster.world.host(host).disk = cluster.world.host(name).disk
+        cluster.start(host, options=f"--name {name}")
+        cluster.sleep(DETECTION_S)
+        assert cluster.waiting() == (["n4"] if name == "n1" else [])
+    assert not any(not_ready_reason(cluster.snapshot_of(host)) for host in cluster.running())
+    assert cluster.are_all_keys_readable()
+
+
+def test_advice_under_up_has_the_signal_that_restarts_the_keepers():
+    cluster = Shutdown()
+    cluster.shut_down("last-two-overlap")
+    restart_and_settle(cluster, "n1", "n2")
+    view, now = cluster.view()
+    commands = dict.fromkeys(view.nodes, "kill -USR1 7")
+    view = replace(view, launcher="up", restart_commands=commands)
+    assert "kill -USR1 7" in advice_steps(view, now)[0].text
 
 
 def test_kubernetes_example_starts_its_pods_without_waiting_for_readiness():

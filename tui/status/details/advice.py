@@ -102,7 +102,7 @@ def _keeper_advice(assessment: Assessment) -> list[AdviceStep]:
     view, keepers = assessment.view, assessment.keepers
     if not keepers:
         return []
-    if view.launcher:
+    if view.launcher and view.nodes.keys() >= set(keepers):
         return list(_restart_advice(assessment, keepers))
     directory = singular_or_plural(keepers, "its data directory", "their data directories")
     start = f"Start {joined(keepers, len(keepers))} with {directory}."
@@ -247,8 +247,7 @@ def _recovery_advice(
     can_restart = not emptied.issuperset(lost)
     to_restart = set(silent + exited + (lost if can_restart else [])).difference(keepers)
     yield from _restart_advice(assess(view, now), sorted_nodes(to_restart))
-    # `forget` rejects a node until its peers have marked it as dead.
-    lost += [n for n in keepers if n not in states or states[n].word == "left"]
+    lost += [name for name in keepers if name in states and states[name].word == "left"]
     if emptied and not has_master:
         yield from _empty_disk_advice(assess(view, now), alarms, sorted_nodes(emptied))
     if not lost:
@@ -375,7 +374,7 @@ def _restart_advice(assessment: Assessment, lost: Sequence[NodeId]) -> Iterator[
     view = assessment.view
     # The last report of a vanished host still counts for some seconds, and proves no stopped process.
     fading = assessment.membership.observers if is_inspected(view) and not view.launcher else ()
-    if silent := [n for n in lost if assessment.diagnoses.get(n) == "silent" or n in fading]:
+    if silent := [n for n in lost if assessment.diagnoses[n] == "silent" or n in fading]:
         check = "Check the host and the network of"
         restart = f"Restart a stopped node {_HOW_TO_RESTART}."
         text = f"{check} {_with_addresses(view, silent)}. {restart}"
@@ -399,7 +398,8 @@ def _restart_command(assessment: Assessment, name: NodeId) -> str:
     """
     commands = assessment.view.restart_commands
     is_up_running = any(node.name in commands for node in assessment.live_nodes)
-    has_exited = assessment.diagnoses[name] == "stopped"
+    has_departed = has_left(assessment.view.nodes[name], assessment.membership)
+    has_exited = assessment.diagnoses[name] == "stopped" or has_departed
     return commands.get(name, "") if is_up_running and has_exited else ""
 
 
