@@ -10,6 +10,7 @@ import pytest
 from cluster.inputs import JoinCommand
 from tests.procedures.deployment import Setup
 from tests.procedures.simulated import SimulatedDeployment, run_with_json
+from tests.search.status import is_other_cluster_reported
 
 
 def two_clusters() -> SimulatedDeployment:
@@ -50,6 +51,7 @@ def test_only_strict_fails_and_the_printed_command_merges_the_clusters(at: str, 
 
 def test_clusters_pass_again_once_they_are_separated_on_purpose():
     hosts = two_clusters()
+    assert is_other_cluster_reported(hosts.world)
     for pair in (("n1", "n2"), ("n3", "n4")):
         hosts.seeds = [f"{name}:7400" for name in pair]
         hosts.kill(*pair)
@@ -79,4 +81,5 @@ def test_other_cluster_at_the_address_of_a_former_member_passes_strict(lists_old
     hosts.sleep(20)
     assert list(notices(hosts, "n1")) == (["former-seed"] if lists_old_cluster else [])
     assert hosts.status("n1", "--strict") == 0
+    assert not is_other_cluster_reported(hosts.world)  # A stored record isn't enough.
     assert hosts.status("n4", "--strict") == int(lists_old_cluster)

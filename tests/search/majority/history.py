@@ -24,6 +24,7 @@ from tests.search.majority.disks import DiskChecks, durable_vote_state, vote_sta
 from tests.search.majority.master_rules import MasterRules
 from tests.search.majority.voter_rules import VoterRules
 from tests.search.nemesis import Nemesis, Plan
+from tests.search.status import is_other_cluster_reported
 from tests.search.steps import Step
 from tests.search.world import SearchWorld
 
@@ -149,7 +150,7 @@ class MajorityHistory(History):
         """
         nodes = [host.node for host in self.world.hosts.values() if host.node is not None]
         if any(node.members.other_clusters.status_rows() for node in nodes):
-            return not self.masters.has_any_served and self.is_other_cluster_reported()
+            return not self.masters.has_any_served and is_other_cluster_reported(self.world)
         states = [durable_vote_state(self.world.hosts[name].disk) for name in self.voters]
         if sum(state.intact and not state.lost for state in states) >= self.needed:
             return False

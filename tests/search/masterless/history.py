@@ -31,6 +31,7 @@ from tests.search.masterless.reaping_rules import ReapingRules, has_agreed_to_re
 from tests.search.masterless.replica_rules import ReplicaRules
 from tests.search.masterless.transfer_rules import TransferRules
 from tests.search.nemesis import Nemesis, Plan
+from tests.search.status import is_other_cluster_reported
 from tests.search.steps import Step
 
 UNIT_US = 400 * MS
@@ -101,7 +102,9 @@ class MasterlessHistory(History):
         nodes = [host.node for host in self.world.hosts.values() if host.node is not None]
         clusters = {node._out.identity for node in nodes if node.identity.has_data}
         founded = {identity for identity in clusters if identity.startswith(FOUNDER)}
-        return (len(founded) < 2 or not self.has_guarantees) and self.is_other_cluster_reported()
+        return (len(founded) < 2 or not self.has_guarantees) and is_other_cluster_reported(
+            self.world
+        )
 
     def begin_list(self) -> ListCheck:
         return self.disks.begin_list()
