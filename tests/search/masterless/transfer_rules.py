@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import TYPE_CHECKING
 
-from cluster.effects import DropRecord, Emit
+from cluster.effects import DiskWrite, DropRecord, Emit, PutMeta
 from cluster.facts import (
     DrainProgressed,
     PartitionFilled,
@@ -15,11 +15,12 @@ from cluster.facts import (
     TransferFinished,
     TransfersQueued,
 )
-from cluster.inputs import Booted
+from cluster.inputs import Booted, PersistRefused
 from cluster.messages import Fetch, FetchPage
 from cluster.node import Node
 from cluster.sim.disk import Disk
 from cluster.sim.invariants.base import context_covers
+from cluster.sim.simulator import Host
 from cluster.values.members import ALIVE, NodeId
 from cluster.values.versions import Versions
 from tests.search.masterless.disks import has_left
@@ -39,6 +40,8 @@ class _Partition:
     """The nodes that have owned the partition ever since this complete copy lost it."""
     sources: dict[str, bool] = field(default_factory=dict)
     """The nodes whose last page the current transfer has received, and whether they were complete."""
+    saved_sources: dict[str, bool] = field(default_factory=dict)
+    """The sources of the saved progress, while the commit that deletes it is still running."""
     offered: dict[Disk, dict[bytes, Versions]] = field(default_factory=dict)
     """The records that each source had when it sent its first page to this disk."""
 
@@ -54,6 +57,9 @@ class TransferRules:
         """The disk of the node that has sent each request for a page, by node and number."""
         self.drained_processes: set[Node] = set()
         world.on_input[Booted].append(self._on_boot)
+        world.on_effect[PutMeta].append(self._on_meta_written)
+        world.on_durable.append(self._on_durable)
+        world.on_input[PersistRefused].append(self._on_commit_rejected)
         world.on_input[FetchPage].append(self._on_page)
         world.on_send[Fetch].append(self._on_fetch)
         world.on_send[FetchPage].append(self._on_page_sent)
@@ -83,6 +89,8 @@ class TransferRules:
             partition = self._partitions[disk][number]
             partition.was_ever_complete |= not booted.seeds
             partition.successors = set()
+            partition.sources |= partition.saved_sources
+            partition.saved_sources = {}
             partition.is_complete = node.placement.owns(number) and number not in queued
             self._require(
                 partition.was_ever_complete
@@ -141,6 +149,25 @@ class TransferRules:
             partition.is_complete = False
             if type(step.cause) is not Booted:  # A restart resumes the saved progress.
                 partition.sources = {}
+
+    def _on_meta_written(self, step: Step, write: PutMeta) -> None:
+        """Note what a crash would resume. A node can't remember a deletion that it hasn't committed."""
+        if partition := self._whose_progress_is_deleted(step.host.disk, write):
+            partition.saved_sources |= partition.sources
+
+    def _on_durable(self, host: Host, writes: tuple[DiskWrite, ...]) -> None:
+        for write in writes:
+            if partition := self._whose_progress_is_deleted(host.disk, write):
+                partition.saved_sources = {}
+
+    def _on_commit_rejected(self, step: Step, _event: PersistRefused) -> None:
+        for partition in self._partitions[step.host.disk].values():
+            partition.saved_sources = {}  # The node knows of the failure, and must repeat the write.
+
+    def _whose_progress_is_deleted(self, disk: Disk, write: DiskWrite) -> _Partition | None:
+        if type(write) is not PutMeta or write.blob or not write.name.startswith("filling/"):
+            return None
+        return self._partitions[disk][int(write.name.removeprefix("filling/"))]
 
     def _on_page(self, step: Step, page: FetchPage) -> None:
         if page.last and not page.refused:
