@@ -37,7 +37,7 @@ ROUTES = (*http_routes.ROUTES, *routes_admin.ROUTES)
 class _ServedNode:
     def __init__(self, world: World, host: Host) -> None:
         self._world, self._host = world, host
-        self.name, self.config = host.node_name, host.config
+        self.name, self.config = host.node_name, host.node.config
 
     async def request(self, request: NodeRequest) -> Response:
         responses: list[Response] = []
