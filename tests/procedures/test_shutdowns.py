@@ -16,8 +16,11 @@ from tests.procedures.deployment import MANUAL
 from tests.procedures.shutdowns import History, Shutdown, all_histories, run_history
 from tests.procedures.simulated import run_with_json
 from tui.fold.fold import fold
+from tui.scene import Scene
+from tui.screens.panels.cluster_picture.ring_status import ring_status_label
 from tui.status.details.advice import advice_steps
 from tui.status.health.findings import assess_health
+from tui.status.state.assessment import assess
 from tui.status.state.node_states import node_state
 from tui.view.model import ClusterView
 
@@ -178,8 +181,10 @@ def test_nodes_that_an_absent_member_might_have_readmitted_are_started_before_it
     cluster.kill("n2", "n3")
     restart_and_settle(cluster, "n1", "n4")
     assert alarms(cluster)["holders-stopped"] == ["n3"]
-    health = assess_health(*cluster.view())
+    view, now = cluster.view()
+    health, assessment = assess_health(view, now), assess(view, now)
     assert (health.state, health.effect.kind) == ("DATA AT RISK", "served")
+    assert ring_status_label(Scene(view, now), assessment.ring, assessment.health)[1] == "warn"
     steps = [(step.nodes, step.is_destructive) for step in cluster.advice()]
     assert steps == [(("n3",), False), (("n2",), False), ((), True)]
     assert preview(cluster, "n3")["former_members"] == ["n2"]

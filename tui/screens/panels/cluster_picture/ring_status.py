@@ -110,6 +110,8 @@ def _status_without_failed_replica(scene: Scene, ring: RingTable) -> StyledVaria
     glyphs, assessment = SETS[scene.glyphs], assess(scene.view, scene.now)
     if assessment.is_split and not assessment.is_external:
         return [f"{glyphs.suspect} split"], "warn"  # Each partition is stored on only one side.
+    if assessment.keepers:
+        return [f"{glyphs.suspect} degraded"], "warn"  # The owners are up, but might lack keys.
     if outdated := outdated_status(scene, ring.members):
         return outdated
     # A node can be down without owning a partition, for example after its removal from the ring.
