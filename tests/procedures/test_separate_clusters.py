@@ -81,5 +81,5 @@ def test_other_cluster_at_the_address_of_a_former_member_passes_strict(lists_old
     hosts.sleep(20)
     assert list(notices(hosts, "n1")) == (["former-seed"] if lists_old_cluster else [])
     assert hosts.status("n1", "--strict") == 0
-    assert not is_other_cluster_reported(hosts.world)  # A stored record isn't enough.
+    assert is_other_cluster_reported(hosts.world) == lists_old_cluster
     assert hosts.status("n4", "--strict") == int(lists_old_cluster)

@@ -7,10 +7,15 @@ from tests.procedures.simulated import run_with_json
 
 
 def is_other_cluster_reported(world: World) -> bool:
-    """Return whether `status --strict` fails at every node, and names another cluster."""
+    """Return whether `status --strict` names another cluster at every node, and fails. Only a
+    cluster that knows the other one's address as a former member's may pass, if the other one fails.
+    """
+    has_failed = False
     for host in [host for host in world.hosts.values() if host.node is not None]:
         exit_status, report = run_with_json(world, "status", host.http_address, "--strict")
-        codes = {each["word"] for each in (*report["reasons"], *report["notices"])}
-        if exit_status != 1 or "other-cluster" not in codes:
+        findings = (*report["reasons"], *report["notices"])
+        subcodes = {each["subcode"] for each in findings if each["word"] == "other-cluster"}
+        if not subcodes or (exit_status != 1 and subcodes != {"former-seed"}):
             return False
-    return True
+        has_failed |= exit_status == 1
+    return has_failed
