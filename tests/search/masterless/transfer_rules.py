@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 from cluster.effects import DiskWrite, DropRecord, Emit, PutMeta
 from cluster.facts import (
     DrainProgressed,
+    MemberChanged,
     PartitionFilled,
     RingChanged,
     TransferFinished,
@@ -194,7 +195,8 @@ class TransferRules:
         partition.is_complete = partition.was_ever_complete = True
         ring = node.placement.ring
         needed = max(1, ring.replicas - node.config.data.write_quorum + 1)
-        candidates = {*ring.owners[fact.partition], *node.members.peers(ALIVE)} - {step.name}
+        live = set(node.members.peers(ALIVE)) - _revived_after(step, fact)
+        candidates = {*ring.owners[fact.partition], *live} - {step.name}
         has_asked_all = candidates <= partition.sources.keys() and len(node.members.claims) > 1
         self._require(
             sum(partition.sources.values()) >= needed or has_asked_all,
@@ -221,3 +223,10 @@ class TransferRules:
             "copy-dropped-early",
             f"{step.name} deletes its copy of {key.decode()}, which the owners {lacking} lack",
         )
+
+
+def _revived_after(step: Step, fact: PartitionFilled) -> set[NodeId]:
+    """Return the members that only a later update in the same packet has marked as alive."""
+    facts = [effect.fact.payload for effect in step.effects if type(effect) is Emit]
+    changes = (each for each in facts[facts.index(fact) :] if type(each) is MemberChanged)
+    return {change.claim.name for change in changes if change.old is not ALIVE}
