@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 from cluster.effects import DiskWrite, DropRecord, Emit, PutMeta
 from cluster.facts import (
+    DrainEnded,
     DrainProgressed,
     MemberChanged,
     PartitionFilled,
@@ -70,12 +71,13 @@ class TransferRules:
         world.on_effect[PartitionFilled].append(self._on_filled)
         world.on_effect[DropRecord].append(self._on_drop)
         world.on_effect[DrainProgressed].append(self._on_drain)
+        world.on_effect[DrainEnded].append(self._on_drain)  # An empty node reports no progress.
 
     def is_complete(self, name: str, partition: int) -> bool:
         """Return whether a node owns a partition and has finished its transfer."""
         return self._partitions[self._world.hosts[name].disk][partition].is_complete
 
-    def _on_drain(self, step: Step, _fact: DrainProgressed) -> None:
+    def _on_drain(self, step: Step, _fact: DrainProgressed | DrainEnded) -> None:
         self.drained_processes.add(step.host.node)
 
     # --- complete replicas ---------------------------------------------------------------------
