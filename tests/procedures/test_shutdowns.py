@@ -15,6 +15,7 @@ from cluster.inputs import SnapshotQuery
 from tests.procedures.deployment import MANUAL
 from tests.procedures.shutdowns import History, Shutdown, all_histories, run_history
 from tests.procedures.simulated import run_with_json
+from tui.explain.forecast import upcoming_events
 from tui.fold.fold import fold
 from tui.scene import Scene
 from tui.screens.panels.cluster_picture.ring_status import ring_status_label
@@ -105,6 +106,28 @@ def test_dashboard_that_saw_the_shutdown_reports_the_wait_and_no_loss():
     cluster.restart("n3", "n4")
     cluster.world.run_until(lambda: not cluster.world.host("n1").node.members.is_returning, 10**7)
     assert not fold(view, facts).nodes["n1"].rejoin_wait
+
+
+def test_dashboard_forecasts_no_removal_for_a_node_that_died_while_it_waited():
+    cluster, facts = Shutdown(), []
+    cluster.world.watchers.append(facts.append)
+    cluster.shut_down()
+    restart_and_settle(cluster, "n1", "n2")
+    cluster.kill("n2")
+    restart_and_settle(cluster, "n3", "n4")
+
+    def awaited_removals() -> set[str]:
+        for name in cluster.running():
+            cluster.world.ask(name, SnapshotQuery(), facts.append)
+        cluster.sleep(0.1)
+        view = fold(ClusterView(), [fact for fact in facts if fact.node in cluster.names])
+        events = upcoming_events(Scene(view, cluster.world.now))
+        return {name for event in events if event.counts_down_to_removal for name in event.nodes}
+
+    assert awaited_removals() == set()
+    cluster.kill("n4")
+    cluster.sleep(DETECTION_S)
+    assert awaited_removals() == {"n4"}
 
 
 def test_returning_node_restores_the_quorum_after_a_crash():

@@ -369,6 +369,8 @@ def _ring_removal_forecasts(scene: Scene, membership: MemberViews) -> list[Timed
         dead = {n: b.since for n, b in beliefs.items() if b.state is MemberState.DEAD}
         if not dead or (name in membership.suspicions and not membership.network_groups):
             continue  # A node that is running and reachable will refute its death.
+        if not any(_has_on_ring(scene.view.nodes[observer], name) for observer in dead):
+            continue
         remover = next((n for n in dead if _sees_majority(scene, membership, n)), None)
         if remover is None:
             half_gone = True
@@ -386,6 +388,11 @@ def _ring_removal_forecasts(scene: Scene, membership: MemberViews) -> list[Timed
             event = "the missing replicas are rebuilt"
         due.append((scene.now + _UNSCHEDULED_US, EventForecast(MOST_BACK, event)))
     return due
+
+
+def _has_on_ring(observer: NodeView, member: NodeId) -> bool:
+    """Return whether a member is on a node's ring. It might be if the node has reported no ring."""
+    return observer.ring is None or member in observer.ring.members
 
 
 def _first_removal_time(scene: Scene, dead_since: dict[NodeId, int], usual: Config) -> int | None:
