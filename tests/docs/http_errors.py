@@ -40,7 +40,7 @@ ERRORS: dict[str, tuple[int, str]] = {
     "hung up": (400, "The client disconnected before it had sent the whole body."),
     "key too long": (413, "The key is longer than 1,024 bytes."),
     "wrong options": (503, "The cluster hasn't accepted the node's architecture or fixed master. Send the request to another node."),
-    "rejoining": (503, "The node has left the cluster, and no member has readmitted it yet. Send the request to another node."),
+    "rejoining": (503, "The node has left the cluster, and no member has readmitted it yet. Start the members that the response names, or send the request to a node that is ready."),
     "leaving": (503, "The node is leaving the cluster. Send the request to another node."),
     "mailbox full": (503, "The room's mailbox is full."),
     "message too long": (413, "The message exceeds the size limit for a room or a topic."),

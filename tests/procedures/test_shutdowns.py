@@ -9,12 +9,13 @@ import pytest
 import yaml
 from msgspec.structs import replace
 
+import masterless
 from cluster.analysis.node_problems import problems_by_code
 from cluster.api.routes_monitoring import not_ready_reason
 from cluster.inputs import SnapshotQuery
 from tests.procedures.deployment import MANUAL
 from tests.procedures.shutdowns import History, Shutdown, all_histories, run_history
-from tests.procedures.simulated import run_with_json
+from tests.procedures.simulated import commands_in, run_with_json
 from tui.explain.forecast import upcoming_events
 from tui.fold.fold import fold
 from tui.scene import Scene
@@ -128,6 +129,30 @@ def test_dashboard_forecasts_no_removal_for_a_node_that_died_while_it_waited():
     cluster.kill("n4")
     cluster.sleep(DETECTION_S)
     assert awaited_removals() == {"n4"}
+
+
+def test_every_response_during_the_wait_names_the_nodes_to_start(capsys):
+    cluster = Shutdown()
+    cluster.shut_down()
+    restart_and_settle(cluster, "n1", "n2")
+    assert "Start n3, n4" in cluster.try_reads(cluster.keys[:1])[0].detail
+    with commands_in(cluster.world):
+        assert masterless.main(["forget", "--accept-loss", "--at", cluster.address("n1")]) == 0
+    assert "might be only on n3 and n4" in capsys.readouterr().out
+
+
+def test_status_names_the_last_keeper_as_the_cause_of_failed_reads():
+    cluster = Shutdown()
+    cluster.shut_down()
+    restart_and_settle(cluster, "n1", "n2")
+    restart_and_settle(cluster, "n3")
+    assert not cluster.hidden_keys()
+    assert not cluster.are_all_keys_readable()
+    alarm = assess_health(*cluster.view()).alarms[0]
+    assert alarm.subcode == "owners-down"
+    assert "transfers wait for n4" in alarm.summary
+    restart_and_settle(cluster, "n4")
+    assert cluster.are_all_keys_readable()
 
 
 def test_returning_node_restores_the_quorum_after_a_crash():

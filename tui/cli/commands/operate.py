@@ -202,6 +202,8 @@ def _accept_loss(args: argparse.Namespace) -> ExitStatus:
     """Show the cluster's losses, ask for confirmation and accept them on the running nodes."""
     from tui.cli.text.json_text import to_json
     from tui.cli.text.partitions import format_loss_preview, loss_preview, loss_reporters
+    from tui.status.state.assessment import assess
+    from tui.view.format import joined
 
     view, now = cluster_view(args.at)
     result = loss_preview(view, now)
@@ -210,6 +212,10 @@ def _accept_loss(args: argparse.Namespace) -> ExitStatus:
     if args.json and not (args.yes and has_loss):
         return print_result(to_json(result))
     if not has_loss:
+        if keepers := assess(view, now).keepers:
+            names = joined(keepers, len(keepers))
+            message = f"Earlier writes might be only on {names}, so they aren't lost yet."
+            return print_result([f"{message} Start {names}. Nothing was changed."])
         return print_result(["The nodes report no data loss. Nothing was changed."])
     addresses = loss_reporters(view, now)
     if not addresses:

@@ -562,7 +562,7 @@ def _empty_start_warning(assessment: Assessment, lost: Sequence[NodeId]) -> str:
         return ""
     share = format_ring_share(ring, max(failing.values()))
     if len(sharing) == 2:
-        which, others = f"the {share} that {joined(sorted_nodes(sharing))} share", "node is"
+        which, others = f"{share}, which {joined(sorted_nodes(sharing))} share,", "node is"
     else:
         which, others = f"up to {share}, which it shares with other absent nodes,", "nodes are"
     return (
