@@ -2175,7 +2175,8 @@ x-error-codes:
   key too long: The key is longer than 1,024 bytes.
   wrong options: The cluster hasn't accepted the node's architecture or fixed master. Send the request to another
     node.
-  rejoining: The node has left the cluster, and no member has readmitted it yet. Send the request to another node.
+  rejoining: The node has left the cluster, and no member has readmitted it yet. Start the members that the response
+    names, or send the request to a node that is ready.
   leaving: The node is leaving the cluster. Send the request to another node.
   mailbox full: The room's mailbox is full.
   message too long: The message exceeds the size limit for a room or a topic.
