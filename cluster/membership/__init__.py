@@ -31,8 +31,9 @@ The other modules guard against operational accidents, and you can skip them at 
 keeps clusters apart, `founders` compares the lists of voters, `option_votes` compares the
 architectures, `disks` detects replaced data directories, `moves` keeps a copy of a directory from
 replacing its running node, `vouchers` decides whether a restarted node survives a minority's
-`forget`, `holders` tracks the disks that might have each partition, and `absences` finds the stopped
-members that might have the only copies.
+`forget`, `holders` tracks the disks that might have each partition, `absences` finds the stopped
+members that might have the only copies, and `witnesses` adds the former members whose return a lost
+disk might have recorded.
 
 docs/guide/read-the-code.md follows one probe through this package.
 

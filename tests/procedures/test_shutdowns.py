@@ -155,6 +155,56 @@ def test_status_names_the_last_keeper_as_the_cause_of_failed_reads():
     assert cluster.are_all_keys_readable()
 
 
+def lose_the_disk_that_recorded_two_returns() -> Shutdown:
+    """Leave the newest keys on n1 and n2, which n3 knows as having left, and start n3 and an empty n4."""
+    cluster = Shutdown()
+    cluster.shut_down()
+    restart_and_settle(cluster, "n4", "n1", "n2")
+    assert cluster.try_writes("second")
+    cluster.shut_down("in-turn", "n4", "n1", "n2")
+    cluster.wipe("n4")
+    restart_and_settle(cluster, "n3", "n4")
+    assert cluster.hidden_keys()
+    return cluster
+
+
+def test_status_fails_after_the_loss_of_the_only_disk_that_recorded_a_return():
+    cluster = lose_the_disk_that_recorded_two_returns()
+    for _ in range(2):
+        assert alarms(cluster)["holders-stopped"] == ["n1", "n2"]
+        assert "holders-stopped" in gauges(cluster, "n3")
+        assert cluster.advice()[0].nodes == ("n1", "n2")
+        assert cluster.report("--without", "n1,n2")[0] == 1
+        cluster.kill("n3")
+        restart_and_settle(cluster, "n3")
+    restart_and_settle(cluster, "n1", "n2")
+    cluster.wait()
+    assert cluster.are_all_keys_readable()
+
+
+def test_forget_ends_the_doubt_about_former_members_and_warns_of_their_data(capsys):
+    cluster = lose_the_disk_that_recorded_two_returns()
+    assert preview(cluster, "n1", "n2")["might_lose_every_key"]
+    with commands_in(cluster.world):
+        masterless.main(["forget", "n1", "n2", "--yes", "--at", cluster.address("n3")])
+    output = " ".join(capsys.readouterr().out.split())
+    assert "Never start n1 and n2 with the old data" in output
+    assert "also start" not in output
+    cluster.wait("n3")
+
+
+@pytest.mark.parametrize("restarted", [(), ("n2",)])
+def test_disk_that_is_replaced_in_a_running_cluster_casts_no_doubt_on_a_leave(restarted):
+    cluster = Shutdown()
+    cluster.shut_down("in-turn", "n1")
+    for name in ("n4", *restarted):
+        cluster.kill(name)
+    cluster.wipe("n4")
+    restart_and_settle(cluster, "n4")
+    restart_and_settle(cluster, *restarted)
+    assert alarms(cluster) == {}
+
+
 def test_returning_node_restores_the_quorum_after_a_crash():
     cluster = Shutdown(size=3)
     cluster.shut_down("in-turn", "n1")

@@ -456,6 +456,11 @@ def _restart_step(view: ClusterView, lost: Sequence[NodeId], launcher: Launcher)
 def _replacement_advice(
     assessment: Assessment, lost: Sequence[NodeId], *, can_restart: bool
 ) -> Iterator[AdviceStep]:
+    forget = _forget_advice(assessment, sorted_nodes(lost))
+    if former := tuple(name for name in former_members(assessment.live_nodes) if name not in lost):
+        text = former_members_text(former)
+        shorter = (text, f"Before you replace or forget a node, also start {joined(former)}.")
+        yield AdviceStep(text, shorter, forget.applies_now, action="restart", nodes=former)
     if can_restart:
         yield AdviceStep(
             "If a node then reports that its data.mdb is damaged, follow the steps in that message "
@@ -466,11 +471,6 @@ def _replacement_advice(
         yield AdviceStep(
             f"{step} {_empty_start_warning(assessment, lost)}".strip(), applies_now=False
         )
-    forget = _forget_advice(assessment, sorted_nodes(lost))
-    if former := former_members(assessment.live_nodes):
-        text = former_members_text(former)
-        shorter = (text, f"Before you forget a node, also start {joined(former)}.")
-        yield AdviceStep(text, shorter, forget.applies_now, action="restart", nodes=former)
     yield forget
 
 
@@ -478,9 +478,9 @@ def former_members_text(former: Sequence[NodeId]) -> str:
     """Return the advice for the nodes that an absent member might have readmitted."""
     subject = singular_or_plural(former, "It has", "They have")
     return (
-        f"Before you forget a node, also start {joined(former, len(former))}, unless the data "
-        f"directory is gone. {subject} left, but might have rejoined through an absent node and "
-        "stored writes."
+        f"Before you replace or forget a node, also start {joined(former, len(former))}, unless "
+        f"the data directory is gone. {subject} left, but might have rejoined through an absent "
+        "node and stored writes."
     )
 
 
