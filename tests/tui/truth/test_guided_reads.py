@@ -27,14 +27,17 @@ def reads_of_cart(run: ReaderRun) -> list:
 
 
 def true_answers(run: ReaderRun, call) -> dict[str, tuple[str, ...]]:
-    """Return the values in each replica's reply to a client's read."""
+    """Return the values in each replica's reply to a client's read. A speculative request can be
+    answered after the client's response, and that reply has no part in the result.
+    """
     answers = {}
     for name in run.world.hosts:
         asked = run.wiretap.delivered[call.node, name]
         queries = [m.body for m in asked if isinstance(m.body, ReplicaRead) and m.at >= call.at]
         numbers = {each.number for each in queries if each.key == b"cart"}
         for reply in run.wiretap.delivered[name, call.node]:
-            if isinstance(reply.body, ReplicaValue) and reply.body.number in numbers:
+            is_in_time = reply.at <= call.answered_at
+            if is_in_time and isinstance(reply.body, ReplicaValue) and reply.body.number in numbers:
                 answers[name] = values_of(reply.body.versions)
     return answers
 
