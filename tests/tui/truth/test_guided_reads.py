@@ -48,6 +48,9 @@ def check_read(run: ReaderRun) -> tuple[set[tuple[str, ...]], tuple[str, ...]]:
     stop = drawn_stop(scene)
     assert not list(run.mark_faults(stop, since=call.at))
     replies = [mark for mark in marks_of(stop.rows) if is_counted_copy(mark)]
+    for own in (mark for mark in replies if not mark.links):  # The coordinator is a fallback node.
+        assert (own.node, own.meaning.values) == (call.node, ())
+    replies = [mark for mark in replies if mark.links]
     drawn = {mark.links[0].source: tuple(sorted(mark.meaning.values)) for mark in replies}
     assert drawn == true_answers(run, call)
     assert len(drawn) == 2
