@@ -88,6 +88,12 @@ class RecordCache:
         self.written_metas.clear()
         self._added_keys.clear()
 
+    def end_input(self) -> None:
+        """Stop counting the input's keys, because the storage counts them once the effects have run.
+        The simulator lists keys between two inputs.
+        """
+        self._added_keys.clear()
+
     def apply_writes(self, writes: tuple[DiskWrite, ...]) -> None:
         for write in writes:
             if isinstance(write, PutRecord):

@@ -10,7 +10,7 @@ from cluster.effects import DropRecord, Persist, PutRecord
 from cluster.sim.disk import Disk
 from cluster.store.replica import RecordCache
 from cluster.values.versions import Record
-from tests.scripted import NEW, OLD
+from tests.scripted import NEW, OLD, ScriptedNode
 
 
 def scan_all(records, bytes_max: int) -> list:
@@ -54,3 +54,11 @@ def test_count_equals_that_of_a_disk_with_the_same_writes(seed: int) -> None:
         disk.enqueue_and_check_idle(Persist(number, writes))
         cache.clear()
         assert through_cache == [disk.keys(0), disk.keys(1)]
+
+
+def test_key_of_a_finished_input_is_counted_once():
+    """The simulator lists keys between two inputs, and skips a partition whose count is 0."""
+    node = ScriptedNode()
+    with node.slow_disk():
+        node.store(OLD)
+        assert node.core._records.keys(0) == 1
