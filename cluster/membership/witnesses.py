@@ -7,7 +7,8 @@ has a new data directory at their first contact since this node started.
 
 A peer that still has its saved boot epoch ran for as long as this node was stopped. It would have
 learned of the return, and has its own doubts otherwise, so this node then raises none. A doubt is
-saved, and ends when the former member returns or is forgotten. It changes only what the node reports.
+saved, and ends when the former member returns or is forgotten. Meanwhile, the node reports that member
+as awaited and retries its address. Requests are unaffected.
 """
 
 from __future__ import annotations

@@ -205,6 +205,22 @@ def test_disk_that_is_replaced_in_a_running_cluster_casts_no_doubt_on_a_leave(re
     assert alarms(cluster) == {}
 
 
+def test_long_absence_during_a_disk_replacement_raises_an_alarm_that_forget_ends():
+    cluster = Shutdown(size=5)
+    cluster.shut_down("in-turn", "n1")
+    cluster.shut_down("kill", "n2", "n5")
+    cluster.wipe("n5")
+    restart_and_settle(cluster, "n5")
+    for name in ("n3", "n4"):
+        cluster.kill(name)
+        restart_and_settle(cluster, name)
+    restart_and_settle(cluster, "n2")
+    assert alarms(cluster)["holders-stopped"] == ["n1"]
+    cluster.forget("n1", at="n2")
+    cluster.wait("n2")
+    assert cluster.are_all_keys_readable()
+
+
 def test_returning_node_restores_the_quorum_after_a_crash():
     cluster = Shutdown(size=3)
     cluster.shut_down("in-turn", "n1")
