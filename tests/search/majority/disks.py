@@ -16,7 +16,7 @@ from cluster.sim.disk import Disk, position
 from cluster.sim.simulator import Host
 from cluster.undecodable import decode_or_none
 from cluster.values.versions import Versions, has_value
-from tests.search.history import ListCheck
+from tests.search.key_history import ListCheck
 from tests.search.steps import Step
 
 if TYPE_CHECKING:

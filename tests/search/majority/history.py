@@ -18,7 +18,7 @@ from cluster.sim.options import SimOptions, options_from_seed
 from cluster.sim.simulator import Host
 from cluster.values.members import NodeId
 from tests.search.faults import Fault, Faults, Injection, Target
-from tests.search.history import History, ListCheck
+from tests.search.key_history import KeyHistory, ListCheck
 from tests.search.majority.clients import FewKeyClients
 from tests.search.majority.disks import DiskChecks, durable_vote_state, vote_states_in
 from tests.search.majority.master_rules import MasterRules
@@ -85,7 +85,7 @@ class MajorityFaults(Faults):
         return self._restart_with(name, replace(config, architecture=architecture))
 
 
-class MajorityHistory(History):
+class MajorityHistory(KeyHistory):
     """A history of three or five voters, of which a minority can lose data."""
 
     clients: FewKeyClients

@@ -14,7 +14,7 @@ from cluster.sim.invariants.durability import WriteSurvivalInvariant, _supersede
 from cluster.sim.simulator import Host
 from cluster.values.receipts import Receipt
 from cluster.values.versions import EMPTY, Context, Versions, join_contexts, merge
-from tests.search.history import ListCheck
+from tests.search.key_history import ListCheck
 from tests.search.steps import Step
 
 if TYPE_CHECKING:

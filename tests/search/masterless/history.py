@@ -22,7 +22,7 @@ from cluster.sim.invariants.nodes import (
 from cluster.sim.invariants.registry import INVARIANTS
 from cluster.sim.invariants.responses import ResponseInvariant
 from cluster.sim.options import SimOptions, options_from_seed
-from tests.search.history import History, ListCheck
+from tests.search.key_history import KeyHistory, ListCheck
 from tests.search.masterless.clients import DeletingClients
 from tests.search.masterless.disks import DiskChecks
 from tests.search.masterless.member_rules import MemberRules
@@ -56,7 +56,7 @@ class _Responses(ResponseInvariant):
             super().wrote(op, response)
 
 
-class MasterlessHistory(History):
+class MasterlessHistory(KeyHistory):
     """A history of three to five nodes, with short timers so that data moves and is discarded often."""
 
     clients: DeletingClients
@@ -64,8 +64,8 @@ class MasterlessHistory(History):
 
     def __init__(self, plan: Plan, ignored: frozenset[str]) -> None:
         rng = Random(f"{plan.seed}/settings")
-        options = _draw_options(plan.seed, rng)
-        super().__init__(plan, ignored, options, _draw_config(options, rng))
+        options = draw_options(plan.seed, rng)
+        super().__init__(plan, ignored, options, draw_config(options, rng))
         victims = [rng.choice(node_names(options.nodes))]
         self.faults = Operator(self.world, victims, is_reckless=rng.random() < 0.1)
         self.faults.on_data_loss = self._on_data_loss
@@ -144,7 +144,7 @@ class MasterlessHistory(History):
                     self.world.persist_watchers.remove(invariant.on_persist)
 
 
-def _draw_options(seed: int, rng: Random) -> SimOptions:
+def draw_options(seed: int, rng: Random) -> SimOptions:
     nodes = rng.choice((3, 4, 4, 4, 5))
     return replace(
         options_from_seed(seed, "calm", DURATION_US, nodes, rooms=0),
@@ -164,7 +164,7 @@ def _draw_options(seed: int, rng: Random) -> SimOptions:
     )
 
 
-def _draw_config(options: SimOptions, rng: Random) -> Config:
+def draw_config(options: SimOptions, rng: Random) -> Config:
     config = options.config()
     membership = replace(
         config.membership,
