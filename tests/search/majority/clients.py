@@ -12,16 +12,20 @@ from cluster.sim.clients.public import PublicClient
 from cluster.values.versions import EMPTY, Versions
 from tests.search.world import SearchWorld
 
+KEYS_MAX = 40
+
 
 class FewKeyClients(KeyClients):
-    """Clients that read, write and delete one to four keys. Depending on the seed, they use
-    conditions, or repeat their writes as the public client does.
+    """Clients that read, write and delete one to four keys at a time. Depending on the seed, they use
+    conditions, repeat their writes as the public client does, or keep creating keys.
     """
 
     def __init__(self, world: SearchWorld, names: list[str], unit_us: int) -> None:
         super().__init__(world, names, CLIENT_TIMEOUT_US)
         rng = self._rng = world.random.stream("clients")
         self.keys = [f"k{number}".encode() for number in range(rng.randint(1, 4))]
+        """All keys so far. The checks share this list."""
+        self._busy_keys = list(self.keys)
         self._think_us = int(rng.choice((0.3, 1, 2)) * unit_us)
         self._read_share = rng.choice((0.2, 0.5, 0.7))
         self._delete_share = rng.choice((0, 0.1, 0.4))
@@ -29,6 +33,7 @@ class FewKeyClients(KeyClients):
         if rng.random() < 0.2:
             self.public_client = PublicClient(self, world.config).run
             self._condition_share = 0
+        self._new_key_share = rng.choice((0, 0.2, 0.7))
         self._last_read: dict[str, Versions] = {}
 
     def start(self) -> None:
@@ -41,11 +46,13 @@ class FewKeyClients(KeyClients):
         """Send a random request from a new client."""
         if self.stopped:
             return
-        key, kind = rng.choice(self.keys), "write"
+        key, kind = rng.choice(self._busy_keys), "write"
         if rng.random() < self._read_share:
             kind = "read"
         elif rng.random() < self._delete_share:
             kind = "delete"
+        elif len(self.keys) < KEYS_MAX and rng.random() < self._new_key_share:
+            key = self._replace_with_new_key(key)
         client = len(self.history.operations)
         op = self.history.begin_operation(client, kind, key.decode(), self.now)
         request = GetRequest(key) if kind == "read" else self._make_change(op, rng)
@@ -53,6 +60,13 @@ class FewKeyClients(KeyClients):
             self.send_request(node, op, request, self._on_done)
         else:
             self.public_client(op, request, rng, self._on_done)
+
+    def _replace_with_new_key(self, old_key: bytes) -> bytes:
+        """Return a key that no node has a record of. The clients use it instead of the old key."""
+        key = f"k{len(self.keys)}".encode()
+        self.keys.append(key)
+        self._busy_keys[self._busy_keys.index(old_key)] = key
+        return key
 
     def _make_change(self, op: KeyOperation, rng: Random) -> PutRequest | DeleteRequest:
         key = op.key.encode()

@@ -57,13 +57,13 @@ class DiskChecks:
     def __init__(self, history: MajorityHistory) -> None:
         self._history, self._world = history, history.world
         self._keys = history.clients.keys
-        self.revealed = dict.fromkeys(self._keys, NO_WRITE)
+        self.revealed: dict[bytes, WriteStamp] = defaultdict(lambda: NO_WRITE)
         """The latest write of each key that a response has revealed."""
-        self._chosen = dict.fromkeys(self._keys, NO_WRITE)
+        self._chosen: dict[bytes, WriteStamp] = defaultdict(lambda: NO_WRITE)
         """The latest write of each key that a majority has stored with one stamp."""
         self._stored: dict[tuple[str, bytes], set[WriteStamp]] = defaultdict(set)
         """The stamps that each node has ever had on disk for a key."""
-        self._is_value = {key: {NO_WRITE: False} for key in self._keys}
+        self._is_value: dict[bytes, dict[WriteStamp, bool]] = defaultdict(lambda: {NO_WRITE: False})
         """For each write of a key that any disk has stored, whether it isn't a delete."""
         self._in_use: set[Disk] = set()
         """The disks whose vote state is their own, and not that of a backup."""
@@ -149,7 +149,7 @@ class DiskChecks:
     # --- lists ---------------------------------------------------------------------------------
 
     def begin_list(self) -> ListCheck:
-        return partial(self._check_list, dict(self.revealed))
+        return partial(self._check_list, {key: self.revealed[key] for key in self._keys})
 
     def _check_list(self, revealed_before: dict[bytes, WriteStamp], listed: list[bytes]) -> None:
         """Check a complete list as a read of each key, which reveals the earliest write that fits."""

@@ -64,6 +64,8 @@ class _Term:
     copies: dict[str, _Copy] = field(default_factory=lambda: defaultdict(_Copy))
     recovered: dict[bytes, Versions] | None = None
     """The result of the recovery, without the keys that had too few readable copies."""
+    blocked: set[bytes] = field(default_factory=set)
+    """The keys that had too few readable copies."""
     round_times: dict[int, int] = field(default_factory=dict)
     confirmed_at: dict[str, int] = field(default_factory=dict)
     """For each voter, the time at which the latest heartbeat that it acknowledged was sent."""
@@ -229,7 +231,9 @@ class MasterRules:
         for key in self._history.clients.keys:
             readable = [c.records.get(key, EMPTY) for c in copies if key not in c.unreadable]
             is_blocked = len(readable) < (self._needed if term.is_ordinary else len(copies))
-            if not is_blocked:
+            if is_blocked:
+                term.blocked.add(key)
+            else:
                 term.recovered[key] = stored.get(key, self._own_record(step, key))
                 self._check_recovered_key(term, key, max(readable, key=write_stamp_of))
 
@@ -358,7 +362,7 @@ class MasterRules:
             return
         term, key = self._current_term(step), request.key
         self._require(
-            key in term.recovered,
+            key not in term.blocked,
             "blocked-key-served",
             f"{step.name} serves {key.decode()}, which was readable in too few copies",
         )
