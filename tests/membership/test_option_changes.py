@@ -110,6 +110,22 @@ def test_corrected_joiner_counts_as_no_replica_until_it_has_the_data(crashes: in
         world.run(0.02)
 
 
+def test_corrected_joiner_that_was_never_rejected_counts_as_no_replica() -> None:
+    world = formed(3, with_slow_repair("masterless"))
+    replace_keys(world, {})
+
+    # The replacement of n3 starts as a fixed master. It can't count the votes without n2.
+    world.partition(("n3",), ("n2",))
+    start(world, options("single", ("n3",)), "n3", wipe=True)
+    world.run(0.1)
+    world.node("n3")._save_state()
+    world.run(0.5)
+    assert not world.node("n3").members.options.saved.is_rejected_joiner
+
+    start(world, None, "n3")
+    assert not world.node("n3").transfers.source.complete
+
+
 def status_of(world: World) -> Status:
     snapshots = [world.call(node.name, SnapshotQuery()) for node in world.live()]
     return build_status(fold(ClusterView(), snapshots), world.now)
