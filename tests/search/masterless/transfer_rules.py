@@ -217,6 +217,8 @@ class TransferRules:
             "hinted-record-dropped",
             f"{step.name} deletes {key.decode()}, although it has a hint for that key",
         )
+        for partitions in self._partitions.values():  # The node no longer offers the record.
+            partitions[drop.partition].offered.get(disk, {}).pop(key, None)
         record = disk.latest(drop.partition, key)
         owners = placement.ring.owners[drop.partition]
         lacking = [name for name in owners if not self._history.disks.has_stored(name, key, record)]
