@@ -182,6 +182,28 @@ def test_status_fails_after_the_loss_of_the_only_disk_that_recorded_a_return():
     assert cluster.are_all_keys_readable()
 
 
+@pytest.mark.parametrize("stop", ["in-turn", "kill"])
+def test_doubt_about_former_members_outlives_the_nodes_that_raised_it(stop: str):
+    cluster = Shutdown(size=5)
+    cluster.shut_down("in-turn", "n1", "n2")
+    cluster.kill("n3", "n4")
+    restart_and_settle(cluster, "n1", "n2")
+    assert cluster.try_writes("second")
+    cluster.kill("n5", "n1", "n2")
+    cluster.wipe("n5")
+    restart_and_settle(cluster, "n3", "n4", "n5")
+    for name in ("n3", "n4"):
+        cluster.shut_down(stop, name)
+        if stop == "kill":
+            cluster.wipe(name)
+        assert alarms(cluster)["holders-stopped"] == ["n1", "n2"]
+        restart_and_settle(cluster, name)
+        assert alarms(cluster)["holders-stopped"] == ["n1", "n2"]
+    restart_and_settle(cluster, "n1", "n2")
+    assert "holders-stopped" not in alarms(cluster)
+    assert cluster.are_all_keys_readable()
+
+
 def test_forget_ends_the_doubt_about_former_members_and_warns_of_their_data(capsys):
     cluster = lose_the_disk_that_recorded_two_returns()
     assert preview(cluster, "n1", "n2")["might_lose_every_key"]
@@ -244,6 +266,22 @@ def test_new_node_admits_no_node_while_the_keepers_are_stopped():
     restart_and_settle(cluster, "n3", "n4")
     cluster.wait()
     assert cluster.are_all_keys_readable()
+
+
+@pytest.mark.parametrize("order", [("n4", "n2"), ("n2", "n4")])
+def test_wiped_former_member_admits_no_node_while_a_member_is_stopped(order):
+    cluster = Shutdown()
+    cluster.shut_down()
+    restart_and_settle(cluster, "n3", "n4", "n1")
+    cluster.shut_down("in-turn", "n4")
+    cluster.kill("n1", "n3")
+    cluster.wipe("n4")
+    for name in order:
+        cluster.restart(name)
+        cluster.sleep(0.05)
+    cluster.sleep(DETECTION_S)
+    assert cluster.waiting() == ["n2"]
+    assert not cluster.try_writes("later")
 
 
 def test_status_fails_while_new_nodes_serve_without_the_keepers():
