@@ -26,6 +26,7 @@ from cluster.messages import BroadcastItem, Refusal, RoomRequest
 from cluster.store.operations import DataRequest
 from cluster.values.faults import ActiveFaultDescriptions, Direction, FaultKind
 from cluster.values.members import EpochAndSeq, NodeId
+from cluster.values.request_errors import NOT_STORED
 from cluster.values.snapshot import DroppedMessageCount
 
 JSON: Final = "application/json"
@@ -115,6 +116,8 @@ class HttpError(Exception):
 
     def to_response(self, **more: object) -> HttpResponse:
         body = {"error": self.error, "detail": self.detail, **more}
+        if self.error == NOT_STORED:
+            body["may_still_land"] = True
         return HttpResponse(self.status, msgspec.json.encode(body), headers=self.headers)
 
 

@@ -34,11 +34,13 @@ from cluster.effects import (
 )
 from cluster.facts import DropReason, Fact, MessageDropped, PulseReported
 from cluster.inputs import (
+    AcceptLossCommand,
     Booted,
     CorruptionFound,
     CorruptionKind,
     DnsChanged,
     FaultChanged,
+    ForgetCommand,
     Input,
     LinkClosed,
     PacketReceived,
@@ -54,6 +56,7 @@ from cluster.inputs import (
     SnapshotQuery,
     TimerFired,
     TimerKey,
+    TransferCommand,
 )
 from cluster.messages import (
     DeleteRequest,
@@ -87,6 +90,7 @@ from cluster.runtime.storage.store import Store
 from cluster.runtime.timers import Timers
 from cluster.values.faults import ActiveFaultDescriptions, FaultKind
 from cluster.values.members import Address, EpochAndSeq, NodeId
+from cluster.values.request_errors import NOT_STORED
 
 if TYPE_CHECKING:
     from cluster.encryption import Keyring
@@ -114,6 +118,8 @@ def _response_on_shutdown(request: Request) -> Response:
             )
         case RoomRequest():
             return Refusal(504, "unknown", "the outcome is unknown because the node stopped")
+        case ForgetCommand() | AcceptLossCommand() | TransferCommand():
+            return Refusal(503, NOT_STORED, "the node stopped while it was saving the change")
         case _:
             return _STOPPED
 

@@ -11,6 +11,8 @@ from typing import Final, Literal, NamedTuple
 ErrorClass = Literal["normal", "invalid", "failure"]
 """A regular result, a request that no healthy cluster would accept, or the cluster's failure."""
 RequestService = Literal["keys", "rooms", "topics"]
+NOT_STORED: Final = "not stored"
+"""The error code of a command that has taken effect in memory, although it isn't on disk."""
 
 
 class ErrorRule(NamedTuple):
