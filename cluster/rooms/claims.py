@@ -18,29 +18,27 @@ job that runs `init` or `merge`.
 from __future__ import annotations
 
 from collections import deque
+from collections.abc import Callable
 from functools import partial, reduce
-from typing import Any, Literal
+from typing import Any
 
-from msgspec import Struct, field
 from msgspec.structs import replace
 
-from cluster.facts import NameClaimed, NameWon, RoomExited, RoomStarted, StartReason
+from cluster.facts import NameClaimed, NameWon, RoomStarted, StartReason
 from cluster.membership.membership import Membership
 from cluster.messages import (
-    DeleteRequest,
     GetRequest,
     PutRequest,
     ReadResponse,
     Refusal,
-    RoomHandoff,
-    RoomHandoffAck,
     RoomRecall,
-    RoomResponse,
     WriteResponse,
 )
 from cluster.outbox import Outbox
-from cluster.rooms.behaviour import Behaviour, UnknownMessageError
+from cluster.rooms.acquisition import AcquiredRoom, ReceivedHandoff, RoomAcquisition
+from cluster.rooms.behaviour import UnknownMessageError
 from cluster.rooms.call_receipts import CallDeduplicator, add_dedup_receipt
+from cluster.rooms.closing import ClosedRooms
 from cluster.rooms.json_room import JsonBehaviour
 from cluster.rooms.process import (
     HasPendingWork,
@@ -51,87 +49,25 @@ from cluster.rooms.process import (
 )
 from cluster.rooms.quarantine import quarantine_message
 from cluster.rooms.quiz import BEHAVIOURS, unknown_room_kind_message
-from cluster.rooms.registry import decode_checkpoints
-from cluster.rooms.runner import FORGOTTEN_ATTEMPT, UNKNOWN_OUTCOME, RoomRunner
+from cluster.rooms.runner import RoomRunner
 from cluster.rooms.user_rooms import UserRooms, refusal_for_failed_job
 from cluster.store.operations import ClientResponse
 from cluster.values.members import NOBODY, NodeId
 from cluster.values.receipts import Receipts, merge_receipts, trim_receipts
 from cluster.values.room_jobs import JobResult
+from cluster.values.room_lineage import Lineage, merge_lineages
 from cluster.values.rooms import (
     CONTENT_TYPE,
     NO_TOKEN,
     CallbackContext,
     Checkpoint,
+    RoomRecord,
     Token,
     encode_checkpoint,
     room_key,
 )
 from cluster.values.snapshot import RoomRow
-from cluster.values.versions import EMPTY, Context, Versions, join_contexts
-
-
-class ReceivedHandoff(Struct, frozen=True):
-    """A room that another node has handed off to this node. The sender is still waiting for an
-    acknowledgement.
-    """
-
-    handoff: RoomHandoff
-    sender: NodeId
-
-
-class RoomAcquisition(Struct):
-    """The state of this node's attempt to become the owner of a room."""
-
-    name: str
-    reason: StartReason
-    began: int
-    step: Literal["waiting", "reading", "bringing", "writing"] = "waiting"
-    number: int = 0
-    """Number of the current attempt. Responses to earlier attempts are ignored."""
-    tries: int = 0
-    due: int = 0
-    """Time at which the claim is retried, or stops waiting for a handoff, in microseconds."""
-    queued: bool = False
-    """Whether the claim is waiting for one of the `claims_parallel` slots."""
-    last_error: str = ""
-    """Reason that the last attempt failed."""
-    queue: deque[QueuedMessage] = field(default_factory=deque)
-    handoffs: list[ReceivedHandoff] = []
-    inherited_state: Any = None
-    """The state that a crashed process left, for rooms with `keep="heir"`."""
-    recalled_at: int = 0
-    """Time at which the holder of the last token was first asked to hand off the room."""
-    stopped_token: Token = NO_TOKEN
-    """Token whose holder has responded that it doesn't run the room."""
-    token_floor: int = 0
-    """Highest token number that a caller has seen. The new token must be higher."""
-    skip_read: bool = False
-    """Whether the claim started from a handoff, which contains the full state, so that the initial
-    read can be skipped.
-    """
-    revived: bool = False
-    """Whether a client is reopening a room that was stopped after repeated crashes."""
-    merged: tuple[tuple[bytes, ...], bytes] | None = None
-    """For a user-defined room that runs here: the states that a job has merged, and its result."""
-    receipts: Receipts = ()
-    """The receipts in the room's record, as the current attempt read it."""
-
-
-class AcquiredRoom(Struct, frozen=True):
-    """The data that is needed to start a room, such as its state and fencing token. The room starts
-    after this node has been recorded as its owner.
-    """
-
-    behaviour: Behaviour[Any]
-    newest: Checkpoint
-    token: Token
-    previous_token: Token
-    state: Any
-    context: Context
-    handoffs: tuple[ReceivedHandoff, ...]
-    """The handoffs that have been merged into `state`."""
-    receipts: Receipts = ()
+from cluster.values.versions import EMPTY, Versions, join_contexts
 
 
 class RoomAcquirer:
@@ -145,6 +81,9 @@ class RoomAcquirer:
         self._runner = runner
         self._config = runner.config
         self.user_rooms = UserRooms(out, runner)
+        self.closed_rooms = ClosedRooms(out, members, runner)
+        self.on_started: Callable[[RoomProcess], None] = lambda _process: None
+        """Callback for a process that has started, whose record or home might have changed since."""
         self.open: dict[str, RoomAcquisition] = {}
         self._active: set[str] = set()
         self._ready: deque[str] = deque()
@@ -164,6 +103,7 @@ class RoomAcquirer:
         received: ReceivedHandoff | None = None,
         inherited_state: Any = None,
         highest_token: int = 0,
+        predecessor: RoomProcess | None = None,
     ) -> None:
         """Start acquiring ownership of a room for this node. If an attempt is already in progress,
         add the arguments to that attempt.
@@ -173,7 +113,7 @@ class RoomAcquirer:
             claim = self.open[room] = RoomAcquisition(room, reason, self._out.now)
             claim.skip_read = received is not None and not received.handoff.again
         if inherited_state is not None:
-            claim.inherited_state = inherited_state
+            claim.inherited_state, claim.predecessor = inherited_state, predecessor
         claim.token_floor = max(claim.token_floor, highest_token)
         for message in messages:
             if len(claim.queue) >= self._config.mailbox_max:
@@ -196,6 +136,8 @@ class RoomAcquirer:
             self._queue_acquisition(claim)
             return
         self._active.add(claim.name)
+        if claim.skip_read:
+            self.closed_rooms.discard_closed_states(claim, EMPTY)
         if claim.skip_read and len(claim.handoffs) == 1:
             claim.number += 1
             claim.skip_read = False
@@ -273,58 +215,76 @@ class RoomAcquirer:
         return claim.number != attempt or self.open.get(claim.name) is not claim
 
     def _on_record_read(
-        self, claim: RoomAcquisition, attempt: int, response: ClientResponse
+        self,
+        claim: RoomAcquisition,
+        attempt: int,
+        response: ClientResponse,
+        *,
+        is_proven: bool = False,
     ) -> None:
         if self._is_attempt_superseded(claim, attempt):
             return
         if not isinstance(response, ReadResponse):
             self._retry_with_backoff(claim, _failure_detail(response))
+            self._resume_unverified_room(claim)
             return
-        records = decode_checkpoints(response.versions.siblings)
-        if not records:
-            self._drop_handoffs_of_closed_room(claim, response.versions.context)
-        highest = max((c.token for c in records), default=NO_TOKEN)
+        record = self.closed_rooms.discard_closed_states(claim, response.versions)
+        highest = record.highest_token
         process = self._runner.running.get(claim.name)
         if self._needs_handoff_from_owner(claim, highest, process):
             self._request_handoff(claim, highest)
-        elif not (records or claim.handoffs or process) and not self._proves_room_missing(
-            claim, response
-        ):
-            reason = (
-                f"not applied: cannot determine whether {claim.name} is open, because too few "
-                "owners of its record responded"
-            )
-            self.abandon_acquisition(claim, Refusal(503, "not known", reason))
-        else:
+        elif record.checkpoints or claim.handoffs or process or claim.has_opener:
             self._merge_and_take_ownership(claim, response.versions)
+        elif not (response.versions.siblings or is_proven):
+            self._prove_room_missing(claim)
+        elif is_proven or self._have_enough_owners_responded(claim, response):
+            self._merge_and_take_ownership(claim, response.versions)
+        else:
+            self._reject_as_not_known(claim)
 
-    def _drop_handoffs_of_closed_room(
-        self, claim: RoomAcquisition, delete_context: Context
-    ) -> None:
-        """Discard the received handoffs of a room that has since been closed.
-
-        `delete_context` is the causal context of the delete that closed the room. A handoff is discarded
-        if that context covers all of its versions.
+    def _prove_room_missing(self, claim: RoomAcquisition) -> None:
+        """Read the record again from every node, as a client's read of a missing key does. The record
+        of a new room can be on one owner and on a fallback node.
         """
-        for received in list(claim.handoffs):
-            handoff = received.handoff
-            if handoff.context and join_contexts(delete_context, handoff.context) == delete_context:
-                claim.handoffs.remove(received)
-                ack = RoomHandoffAck(claim.name, handoff.token, NO_TOKEN)
-                self._members.send(received.sender, ack)
+        attempt = claim.number
 
-    def _proves_room_missing(self, claim: RoomAcquisition, response: ReadResponse) -> bool:
-        """Return whether it is safe to conclude that a room doesn't exist. The caller has read the
-        room's key and found no record.
+        def on_response(response: ClientResponse) -> None:
+            if self._is_attempt_superseded(claim, attempt):
+                return
+            if isinstance(response, ReadResponse):
+                self._on_record_read(claim, attempt, response, is_proven=True)
+            elif claim.has_opener or claim.handoffs:
+                self._read_room_record(claim)
+            else:
+                self._reject_as_not_known(claim)
 
-        The conclusion is safe if a client is opening the room, or if the owners that didn't respond
-        are too few to form a write quorum. Only responses from owners count, because fallback nodes
-        don't have old records.
+        read = GetRequest(room_key(claim.name))
+        self._runner.submit_to_store(read, on_response, needs_proof=True)
+
+    def _have_enough_owners_responded(self, claim: RoomAcquisition, response: ReadResponse) -> bool:
+        """Return whether the owners that didn't respond to a read are too few for a write quorum.
+        Fallback nodes don't count, because they don't have old records.
         """
-        if any(message.request.act == "open" for message in claim.queue):
-            return True
         config, owners = self._out.config, self._runner.homes.replica_count(claim.name)
         return response.primaries > owners - min(config.data.write_quorum, owners)
+
+    def _reject_as_not_known(self, claim: RoomAcquisition) -> None:
+        reason = (
+            f"not applied: cannot determine whether {claim.name} is open, because too few "
+            "owners of its record responded"
+        )
+        self.abandon_acquisition(claim, Refusal(503, "not known", reason))
+
+    def _resume_unverified_room(self, claim: RoomAcquisition) -> None:
+        """Resume a room without checkpoints whose record is unreadable, because it needs no quorum."""
+        process = self._runner.running.get(claim.name)
+        if process is None or process.verification != "reading":
+            return
+        process.verification = "none"
+        is_fenced = process.token_floor >= process.token.number
+        if process.status == "starting" and not (is_fenced or process.handoff_at):
+            self._runner.restore_timers(process)
+            self._runner.resume(process)
 
     def _needs_handoff_from_owner(
         self, claim: RoomAcquisition, owner_token: Token, process: RoomProcess | None
@@ -333,6 +293,8 @@ class RoomAcquirer:
             return False
         if process is not None and owner_token <= process.token:
             return False
+        if claim.predecessor is not None and self._has_other_home(claim):
+            return False  # The holder hands the room only to its home.
         handed_off = any(h.handoff.token == owner_token for h in claim.handoffs)
         if handed_off or not self._runner.homes.token_holder_may_be_running(owner_token):
             return False
@@ -369,15 +331,16 @@ class RoomAcquirer:
         """Merge all known states of the room, and write a record that makes this node the room's
         owner. The record has a higher fencing token than all earlier records.
         """
-        records = decode_checkpoints(versions.siblings)
-        claim.receipts = versions.receipts
+        record = self.closed_rooms.discard_closed_states(claim, versions)
+        records, claim.receipts = record.checkpoints, versions.receipts
         process = self._runner.running.get(claim.name)
         if process is not None:
-            self._merge_into_running_room(claim, process, records, versions.context)
+            self._merge_into_running_room(claim, process, record)
             return
-        if not claim.handoffs and all(record.failed for record in records):
-            self._ack_duplicate_requests(claim)
-        newest = self._newest_checkpoint_or_reject(claim, records, versions.context)
+        cannot_run = not claim.handoffs and all(checkpoint.failed for checkpoint in records)
+        if cannot_run and self._try_delete_record(claim, record):
+            return
+        newest = self._newest_checkpoint_or_reject(claim, records)
         if newest is None:
             return
         behaviour = BEHAVIOURS.get(newest.behaviour)
@@ -393,11 +356,19 @@ class RoomAcquirer:
         context = versions.context
         for received in claim.handoffs:
             context = join_contexts(context, received.handoff.context)
-        token = self._next_fencing_token(claim.name, max(superseded, Token(claim.token_floor)))
-        merged = tuple(claim.handoffs)
-        receipts = self._merged_dedup_receipts(claim)
+        floor = max([superseded.number, claim.token_floor, *(c.number for c in record.closed)])
+        token = self._next_fencing_token(claim.name, Token(floor))
+        lineages = claim.lineages() + [checkpoint.known_lineage for checkpoint in records]
         claimed = AcquiredRoom(
-            behaviour, newest, token, superseded, None, context, merged, receipts
+            behaviour,
+            newest,
+            token,
+            previous_token=superseded,
+            state=None,
+            context=context,
+            handoffs=tuple(claim.handoffs),
+            receipts=self._merged_dedup_receipts(claim),
+            lineage=merge_lineages(lineages or [Lineage((token.opening,))], record.closed),
         )
         if isinstance(behaviour, JsonBehaviour):
             self._init_user_defined_room(claim, behaviour, claimed, records)
@@ -414,41 +385,54 @@ class RoomAcquirer:
             return
         self._write_ownership_record(claim, replace(claimed, state=state))
 
-    def _ack_duplicate_requests(self, claim: RoomAcquisition) -> None:
-        """Respond to the `open` and `close` requests that were applied before the room stopped, so
-        that a late attempt doesn't open the room again.
+    def _try_delete_record(self, claim: RoomAcquisition, record: RoomRecord) -> bool:
+        """Start a delete if a room that can't run needs one, and read the record again afterwards.
+
+        The delete closes a quarantined room, repeats a close, or removes obsolete checkpoints.
         """
-        calls = CallDeduplicator(claim.receipts)
-        for message in list(claim.queue):
-            request = message.request
-            if request.act not in ("open", "close"):
-                continue
-            if calls.may_have_forgotten(request, message.at):
-                claim.queue.remove(message)
-                self._runner.respond(message.caller, FORGOTTEN_ATTEMPT)
-            elif calls.has_applied(request):
-                claim.queue.remove(message)
-                self._runner.respond(message.caller, RoomResponse(b"", self._out.name))
+        closers = self.closed_rooms.answer_repeats(claim, record)
+        if record.checkpoints and not claim.has_opener:
+            closers = [message for message in claim.queue if message.request.act == "close"]
+            claim.queue = deque(message for message in claim.queue if message not in closers)
+        has_only_obsolete = bool(record.obsolete) and not (record.checkpoints or claim.has_opener)
+        if not (closers or has_only_obsolete):
+            return False
+        claim.step = "writing"
+        on_finished = partial(self._on_record_deleted, claim, claim.number)
+        self.closed_rooms.delete_record(claim.name, record, closers, on_finished)
+        return True
+
+    def _on_record_deleted(self, claim: RoomAcquisition, attempt: int, is_deleted: bool) -> None:
+        if self._is_attempt_superseded(claim, attempt):
+            return
+        if is_deleted:
+            self._read_room_record(claim)
+        else:
+            self._retry_with_backoff(claim)
 
     def _merged_dedup_receipts(self, claim: RoomAcquisition) -> Receipts:
         """Return the receipts of the states that a claim merges, and of its first `open` request."""
         receipts = claim.receipts
+        if claim.predecessor is not None:
+            receipts = trim_receipts(merge_receipts(receipts, claim.predecessor.calls.receipts))
         for received in claim.handoffs:
             receipts = trim_receipts(merge_receipts(receipts, received.handoff.receipts))
         opener = next((m.request for m in claim.queue if m.request.act == "open"), None)
         return receipts if opener is None else add_dedup_receipt(receipts, opener, self._out.now)
 
     def _newest_checkpoint_or_reject(
-        self, claim: RoomAcquisition, records: list[Checkpoint], context: Context
+        self, claim: RoomAcquisition, records: list[Checkpoint]
     ) -> Checkpoint | None:
         """Return the stored record that determines the room's kind and its durability setting.
 
-        If the room doesn't exist or is quarantined, reject the queued messages and return None.
+        If the room doesn't exist or is quarantined, reject the queued messages and return None. A
+        handoff ends a quarantine, because its sender would otherwise keep that state for ever.
         """
         opener = next((e.request for e in claim.queue if e.request.act == "open"), None)
         newest = max(records, key=Checkpoint.sort_key, default=None)
-        if newest is not None and newest.failed and opener is None:
-            self._reject_quarantined(claim, newest, context)
+        if newest is not None and newest.failed and opener is None and not claim.handoffs:
+            detail = quarantine_message(claim.name, newest.reason)
+            self.abandon_acquisition(claim, Refusal(409, "given up", detail))
             return None
         claim.revived = newest is not None and newest.failed
         if claim.revived or (newest is None and not claim.handoffs):
@@ -466,32 +450,6 @@ class RoomAcquirer:
             reason = f"room {claim.name} was never opened, or has been closed"
             self.abandon_acquisition(claim, Refusal(404, "no such room", reason))
         return newest
-
-    def _reject_quarantined(
-        self, claim: RoomAcquisition, record: Checkpoint, context: Context
-    ) -> None:
-        """Reject the messages for a room that was stopped because it kept failing (quarantined). A
-        `close` request is still accepted, and deletes the room's record.
-        """
-        closers = [message for message in claim.queue if message.request.act == "close"]
-        for closer in closers:
-            claim.queue.remove(closer)
-        self.abandon_acquisition(
-            claim, Refusal(409, "given up", quarantine_message(claim.name, record.reason))
-        )
-
-        def on_deleted(response: ClientResponse) -> None:
-            result = response if isinstance(response, Refusal) else UNKNOWN_OUTCOME
-            if isinstance(response, WriteResponse) and response.outcome == "ok":
-                self._out.emit(RoomExited(claim.name, record.token, "closed"))
-                result = RoomResponse(b"", self._out.name, record.token)
-            for closer in closers:
-                self._runner.respond(closer.caller, result)
-
-        if closers:
-            receipts = add_dedup_receipt(claim.receipts, closers[0].request, self._out.now)
-            delete = DeleteRequest(room_key(claim.name), context, receipts=receipts)
-            self._runner.submit_to_store(delete, on_deleted)
 
     def _next_fencing_token(self, room: str, superseded: Token) -> Token:
         number = max(superseded.number, self._token_numbers.get(room, 0)) + 1
@@ -566,15 +524,11 @@ class RoomAcquirer:
         failures.record_failure(claim.name, result, self._out.now)
         reason = failures.quarantine_reason(claim.name)
         if reason and claimed.newest.keep != "checkpoint":
-            record = replace(claimed.newest, failed=True, reason=reason)
+            record = replace(claimed.newest, failed=True, reason=reason, lineage=claimed.lineage)
             self.user_rooms.quarantine(claim.name, record, claimed.context)
 
     def _try_merge_checkpoints(
-        self,
-        claim: RoomAcquisition,
-        process: RoomProcess,
-        records: list[Checkpoint],
-        context: Context,
+        self, claim: RoomAcquisition, process: RoomProcess, record: RoomRecord
     ) -> bool:
         """Merge the states from other instances of a user-defined room into the instance on this
         node.
@@ -583,7 +537,7 @@ class RoomAcquirer:
         uses the job's result unless one of the states has changed in the meantime.
         """
         assert process.pending is not None
-        blobs = [process.state, *(c.state for c in records if c.token != process.token)]
+        blobs = [process.state, *(c.state for c in record.checkpoints if c.token != process.token)]
         blobs += [received.handoff.state for received in claim.handoffs]
         states = tuple(dict.fromkeys(blob for blob in blobs if blob is not None))
         if len(states) == 1:
@@ -601,7 +555,7 @@ class RoomAcquirer:
                 self._retry_with_backoff(claim, result.detail)
                 return
             claim.merged = states, result.state
-            self._merge_into_running_room(claim, process, records, context)
+            self._merge_and_take_ownership(claim, record.versions)
 
         if process.status == "serving":
             process.status, process.since = "starting", self._out.now
@@ -614,7 +568,16 @@ class RoomAcquirer:
         blob = claimed.behaviour.checkpoint(claimed.state)
         keep, argument = claimed.newest.keep, claimed.newest.argument
         stored_state = blob if keep == "checkpoint" else None
-        record = Checkpoint(claimed.behaviour.name, keep, claimed.token, argument, stored_state)
+        record = Checkpoint(
+            claimed.behaviour.name,
+            keep,
+            claimed.token,
+            argument,
+            stored_state,
+            lineage=claimed.lineage,
+        )
+        if claim.reason == "opened" or claim.revived:
+            claim.queue = deque(map(_after_write_if_opener, claim.queue))
         key, value = room_key(claim.name), encode_checkpoint(record)
         put = PutRequest(key, value, CONTENT_TYPE, claimed.context, receipts=claimed.receipts)
         on_response = partial(self._on_ownership_written, claim, claim.number, claimed, len(blob))
@@ -637,6 +600,9 @@ class RoomAcquirer:
             self._retry_with_backoff(claim)
             return
         out, now = self._out, self._out.now
+        calls = CallDeduplicator() if claim.predecessor is None else claim.predecessor.calls
+        calls.merge(claimed.receipts)
+        calls.saved = claimed.receipts
         process = RoomProcess(
             name=claim.name,
             partition=self._runner.homes.partition_of_room(claim.name),
@@ -651,7 +617,8 @@ class RoomAcquirer:
             size=size_bytes,
             queue=claim.queue,
             handoffs=[(h.sender, h.handoff.token, False) for h in claimed.handoffs],
-            calls=CallDeduplicator(claimed.receipts),
+            calls=calls,
+            lineage=claimed.lineage,
         )
         if isinstance(claimed.behaviour, JsonBehaviour):
             process.pending = PendingCallbacks(claimed.behaviour)
@@ -672,14 +639,11 @@ class RoomAcquirer:
             )  # This handoff arrived during the write.
         if process.reread:
             self._runner.on_conflict(process)
+        self.on_started(process)
         self._start_queued_attempts()
 
     def _merge_into_running_room(
-        self,
-        claim: RoomAcquisition,
-        process: RoomProcess,
-        records: list[Checkpoint],
-        context: Context,
+        self, claim: RoomAcquisition, process: RoomProcess, record: RoomRecord
     ) -> None:
         """Merge the states of a room's other instances into the instance that runs on this node. If
         necessary, this instance also takes a higher fencing token.
@@ -688,14 +652,16 @@ class RoomAcquirer:
             self._retry_with_backoff(claim)
             return
         is_built_in = process.pending is None
-        if not is_built_in and not self._try_merge_checkpoints(claim, process, records, context):
+        if not is_built_in and not self._try_merge_checkpoints(claim, process, record):
             return
         self.open.pop(claim.name, None)
         self._active.discard(claim.name)
         process.queue.extend(claim.queue)
         claim.queue.clear()
-        rivals = [c for c in records if c.token != process.token]
-        process.context = join_contexts(process.context, context)
+        rivals = [c for c in record.checkpoints if c.token != process.token]
+        lineages = [process.lineage, *claim.lineages(), *(c.known_lineage for c in rivals)]
+        process.lineage = merge_lineages(lineages, record.closed)
+        process.context = join_contexts(process.context, record.versions.context)
         process.calls.merge(claim.receipts)
         highest = max((c.token for c in rivals), default=NO_TOKEN)
         for rival in rivals:
@@ -706,11 +672,12 @@ class RoomAcquirer:
                 process.merge_state(received.handoff.state)
             process.context = join_contexts(process.context, received.handoff.context)
             process.calls.merge(received.handoff.receipts)
-        process.reread, process.unmerged_context = False, {}
+        process.reread, process.verification = False, "none"
         # If this process was handed off, the receiver might still acknowledge it. A new token
         # distinguishes later changes from the state that was sent.
         if (
             rivals
+            or record.obsolete
             or claim.handoffs
             or process.handoff_at
             or process.token_floor >= process.token.number
@@ -745,8 +712,10 @@ class RoomAcquirer:
                 reason = claim.last_error or "its process has not started yet"
                 refusal = Refusal(503, "not started", f"not applied: {claim.name}: {reason}"[:256])
                 self._runner.respond(message.caller, refusal)
-            home = self._runner.homes.assigned_node(claim.name)
-            if home not in (self._out.name, None) and claim.name not in self._runner.running:
+            # A claim with a state must finish, so that the room can be handed off with that state.
+            has_state = claim.predecessor is not None or claim.name in self._runner.running
+            if self._has_other_home(claim) and not has_state:
+                home = self._runner.homes.assigned_node(claim.name)
                 self.abandon_acquisition(claim, make_redirect_refusal(home))
             elif claim.step == "bringing" and claim.due <= now:
                 self._read_room_record(claim)
@@ -754,6 +723,9 @@ class RoomAcquirer:
                 self._queue_acquisition(claim)
         self._start_queued_attempts()
         return bool(self.open)
+
+    def _has_other_home(self, claim: RoomAcquisition) -> bool:
+        return self._runner.homes.assigned_node(claim.name) not in (self._out.name, None)
 
     def status_rows(self) -> list[RoomRow]:
         """Return a status entry for each room that is starting on this node. The `behaviour` field
@@ -773,6 +745,13 @@ def make_redirect_refusal(owner: NodeId | None) -> Refusal:
     Request").
     """
     return Refusal(421, "elsewhere", owner or NOBODY)
+
+
+def _after_write_if_opener(message: QueuedMessage) -> QueuedMessage:
+    """Return a queued message, marked as possibly applied if it asks to open the room."""
+    if message.request.act != "open":
+        return message
+    return replace(message, caller=message.caller.after_write())
 
 
 def _failure_detail(response: ClientResponse) -> str:

@@ -138,6 +138,7 @@ class RoomHandoffs:
             process.context,
             is_retry,
             process.calls.receipts,
+            process.lineage,
         )
         self._members.send(process.to, handoff)
 

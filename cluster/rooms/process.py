@@ -6,6 +6,7 @@ from collections import deque
 from typing import Any, Literal
 
 from msgspec import Struct, field
+from msgspec.structs import replace
 
 from cluster.messages import (
     RoomRequest,
@@ -14,6 +15,7 @@ from cluster.rooms.behaviour import Behaviour, CallbackResult
 from cluster.rooms.call_receipts import CallDeduplicator
 from cluster.rooms.json_room import JsonBehaviour
 from cluster.values.members import NOBODY, NodeId
+from cluster.values.room_lineage import NO_LINEAGE, Lineage
 from cluster.values.rooms import (
     NO_TOKEN,
     CallbackContext,
@@ -36,6 +38,13 @@ class Caller(Struct, frozen=True):
 
     number: int
     node: NodeId = NOBODY
+    may_be_applied: bool = False
+    """Whether a write might have stored the effect of the call. Any error is then reported as an
+    unknown outcome.
+    """
+
+    def after_write(self) -> Caller:
+        return replace(self, may_be_applied=True)
 
 
 class QueuedMessage(Struct, frozen=True):
@@ -131,14 +140,15 @@ class RoomProcess(Struct):
     """Whether the record must be read before the next checkpoint, because it might have versions
     that the state doesn't include.
     """
-    unmerged_context: Context = {}
-    """Causal context of stored versions that `context` doesn't cover. Only closing the room
-    replaces them.
-    """
     pending: PendingCallbacks | None = None
     """The pending callbacks of a user-defined room, or None for a built-in room."""
     calls: CallDeduplicator = field(default_factory=CallDeduplicator)
     """The receipts of the requests that `state` includes."""
+    lineage: Lineage = NO_LINEAGE
+    verification: Literal["none", "due", "reading"] = "none"
+    """The state of the check that a room without checkpoints hasn't been closed on another node.
+    Such a room writes nothing that a replica could reject, so it has to read its record.
+    """
 
     @property
     def has_unsaved_changes(self) -> bool:
@@ -171,8 +181,16 @@ class RoomProcess(Struct):
         self, encoded_state: bytes, *, failed: bool = False, reason: str = ""
     ) -> Checkpoint:
         state = encoded_state if self.keep == "checkpoint" else None
-        name = self.behaviour.name
-        return Checkpoint(name, self.keep, self.token, self.argument, state, failed, reason)
+        return Checkpoint(
+            self.behaviour.name,
+            self.keep,
+            self.token,
+            self.argument,
+            state,
+            failed=failed,
+            reason=reason,
+            lineage=self.lineage,
+        )
 
     def merge_state(self, encoded_state: bytes) -> None:
         """Merge the serialized state of another process of the same room into this process's state."""

@@ -12,7 +12,7 @@ instead, rooms would remain away from their homes after every network partition.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 
 from msgspec import Struct
 
@@ -27,11 +27,11 @@ from cluster.values.rooms import (
     Checkpoint,
     RoomName,
     Token,
-    decode_checkpoint,
+    read_room_record,
     room_key,
     room_name_from_key,
 )
-from cluster.values.versions import Record, Sibling
+from cluster.values.versions import Record
 
 
 class RoomPlacement:
@@ -90,11 +90,6 @@ class RoomPlacement:
         return claim is not None and self.is_reachable(claim.name) and claim.epoch == token.epoch
 
 
-def decode_checkpoints(siblings: Iterable[Sibling]) -> list[Checkpoint]:
-    """Return the room records in the siblings of a key, skipping tombstones and other values."""
-    return [c for sibling in siblings if (c := decode_checkpoint(sibling)) is not None]
-
-
 class KnownRoom(Struct):
     """A summary of a room record that is stored on this node."""
 
@@ -130,11 +125,15 @@ class RoomRegistry:
             return None
         self.known.pop(room, None)
         if record is not None:
-            checkpoints = decode_checkpoints(record.versions.siblings)
-            newest = max(checkpoints, key=Checkpoint.sort_key, default=None)
+            stored = read_room_record(record.versions)
+            # Obsolete checkpoints keep the room in the index, so that its home deletes them.
+            newest = max(
+                stored.checkpoints or stored.obsolete, key=Checkpoint.sort_key, default=None
+            )
             if newest is not None:
+                failed = newest.failed and bool(stored.checkpoints)
                 self.known[room] = KnownRoom(
-                    partition, newest.token, newest.failed, newest.behaviour, newest.reason
+                    partition, newest.token, failed, newest.behaviour, newest.reason
                 )
         return room
 

@@ -43,8 +43,6 @@ HOPS_MAX = 8
 """Number of redirects after which a call pauses before it is sent again, because the nodes' views
 evidently differ.
 """
-INVALID_CALL_STATUSES = (400, 413)
-"""Status codes for an invalid call, which every node would reject in the same way."""
 FENCES_MAX = 20_000
 SURVEYS_MAX = 64
 SURVEY_US = 1_000 * MS
@@ -181,11 +179,7 @@ class RoomRouter:
             self._on_redirect(call_id, call, NodeId(response.detail))
             return
         del self._calls[call_id]
-        if (
-            call.maybe_applied
-            and isinstance(response, Refusal)
-            and response.status not in INVALID_CALL_STATUSES
-        ):
+        if call.maybe_applied and isinstance(response, Refusal):
             # This attempt wasn't applied, but an earlier one might have been.
             detail = f"the outcome is unknown, and a retry failed: {response.detail}"
             response = Refusal(504, "unknown", detail[:256])

@@ -18,6 +18,7 @@ from functools import partial
 from typing import Any
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from cluster.config import RoomsConfig
 from cluster.facts import ExitReason, NameClaimed, NameFenced, RoomCheckpointed, RoomExited
@@ -48,8 +49,10 @@ from cluster.store.coordinator import Coordinator
 from cluster.store.operations import ClientResponse, DataRequest, ReplyTo
 from cluster.values.members import NOBODY
 from cluster.values.receipts import Receipts
+from cluster.values.room_lineage import encode_tombstone_type
 from cluster.values.rooms import (
     CONTENT_TYPE,
+    FENCED,
     Checkpoint,
     Token,
     blocking_token_number,
@@ -57,7 +60,7 @@ from cluster.values.rooms import (
     room_key,
 )
 from cluster.values.snapshot import RoomCounts
-from cluster.values.versions import Context, join_contexts
+from cluster.values.versions import Context
 
 
 class CallIdSequence:
@@ -95,6 +98,16 @@ FORGOTTEN_ATTEMPT = Refusal(
 _REOPENED = Refusal(
     504, "unknown", "the outcome is unknown: the room is open after an earlier attempt to close it"
 )
+
+
+def refusal_for_failed_delete(response: ClientResponse) -> Refusal:
+    """Return the error for a `close` whose delete hasn't reached a quorum. One replica can fence a
+    delete that the others store, so that outcome is unknown too.
+    """
+    if isinstance(response, Refusal) and response.error != FENCED:
+        return response
+    detail = "the outcome is unknown: too few replicas have confirmed the close. Repeat the request"
+    return Refusal(504, "unknown", detail)
 
 
 class RoomRunner:
@@ -136,13 +149,15 @@ class RoomRunner:
 
     # --- access to the store --------------------------------------------------------------------
 
-    def submit_to_store(self, request: DataRequest, on_response: OnStored) -> None:
+    def submit_to_store(
+        self, request: DataRequest, on_response: OnStored, *, needs_proof: bool = False
+    ) -> None:
         """Submit a request to this node's coordinator. `on_response` receives the response, possibly
-        before this method returns.
+        before this method returns. With `needs_proof`, a read that finds no record queries every node.
         """
         number = self.ids.next_id()
         self._callbacks[number] = on_response
-        self._coordinator.handle_request(ReplyTo(internal=number), request)
+        self._coordinator.handle_request(ReplyTo(internal=number, needs_proof=needs_proof), request)
 
     def _on_store_response(self, call_id: int, response: ClientResponse) -> None:
         on_response = self._callbacks.pop(call_id, None)
@@ -152,6 +167,9 @@ class RoomRunner:
     # --- responses ------------------------------------------------------------------------------
 
     def respond(self, caller: Caller, response: RoomResponse | Refusal) -> None:
+        if caller.may_be_applied and isinstance(response, Refusal) and response.status != 504:
+            detail = f"the outcome is unknown: the request failed after a write ({response.error})"
+            response = Refusal(504, "unknown", detail)
         if caller.node == NOBODY:
             self.on_local(caller.number, response)
         elif caller.number and caller.node in self._members.claims:
@@ -366,7 +384,8 @@ class RoomRunner:
         if process.reread or process.retry_at > self._out.now:
             return
         blob = process.serialize_state()
-        if process.stored and len(blob) > self.config.state_bytes_max:
+        is_oversized = process.keep == "checkpoint" and len(blob) > self.config.state_bytes_max
+        if process.stored and is_oversized:
             # Roll back only if the token is stored. Otherwise a merge is in progress, and a
             # rollback would lose changes that the other process has acknowledged.
             self._roll_back_oversized_state(process, len(blob))
@@ -442,6 +461,8 @@ class RoomRunner:
         self, process: RoomProcess, waiters: list[WaitingReply], response: ClientResponse
     ) -> None:
         # These replies keep waiting, because the next checkpoint also covers them.
+        if not isinstance(response, Refusal) or response.error == FENCED:
+            waiters = [replace(each, caller=each.caller.after_write()) for each in waiters]
         process.waiting[:0] = waiters
         if isinstance(response, WriteResponse):
             self.update_causal_context(process, response)
@@ -468,7 +489,6 @@ class RoomRunner:
         if response.outcome == "ok" and response.siblings <= 1:
             process.context = response.context
         else:
-            process.unmerged_context = join_contexts(process.unmerged_context, response.context)
             process.reread = True
 
     def fence_off_process(self, process: RoomProcess, higher_token: Token) -> None:
@@ -486,11 +506,26 @@ class RoomRunner:
         """
         if process.writing or process.close_request is None:
             return
-        context = join_contexts(process.context, process.unmerged_context)
+        if process.waiting and not (process.tries or process.reread):
+            self.checkpoint_and_reply(process)  # The earlier messages get their replies first.
+            if process.writing or process.close_request is None:
+                return
+        if process.reread:
+            # The record might have another instance's checkpoint, which the close has to include.
+            process.queue.appendleft(process.close_request)
+            process.close_request = None
+            self.on_conflict(process)
+            return
         receipts = add_dedup_receipt(
             process.calls.receipts, process.close_request.request, self._out.now
         )
-        delete = DeleteRequest(room_key(process.name), context, receipts=receipts)
+        closed = process.lineage.closes_after_closing(process.token.opening)
+        delete = DeleteRequest(
+            room_key(process.name),
+            process.context,
+            receipts=receipts,
+            tombstone_type=encode_tombstone_type(closed),
+        )
         process.writing = True
         self.submit_to_store(delete, partial(self._on_record_deleted, process))
 
@@ -500,18 +535,14 @@ class RoomRunner:
         if message is None or self.running.get(process.name) is not process:
             return
         if isinstance(response, WriteResponse) and response.outcome == "ok":
-            closed = Refusal(404, "no such room", f"{process.name} was closed during the call")
-            waiting, process.waiting = process.waiting, []
             self.stop_room(process, "closed")
-            for waiter in waiting:
-                self.respond(waiter.caller, closed)
             self.respond(message.caller, RoomResponse(b"", self._out.name, process.token))
             for late in process.queue:  # An `open` request creates a new room.
                 self.on_late(late)
             return
-        refusal = response if isinstance(response, Refusal) else UNKNOWN_OUTCOME
+        refusal = refusal_for_failed_delete(response)
         self.respond(message.caller, refusal)
-        if isinstance(response, Refusal) and response.status != 409:
+        if refusal.status != UNKNOWN_OUTCOME.status:
             self.restore_timers(process)
             self.resume(process)
             return
@@ -542,9 +573,14 @@ class RoomRunner:
         for waiter in waiting:
             self.respond(waiter.caller, UNKNOWN_OUTCOME)
 
-    def store_failure_record(self, room: str, record: Checkpoint, context: Context) -> None:
-        """Store a record that marks a room as failed, so that no node starts the room."""
-        put = PutRequest(room_key(room), encode_checkpoint(record), CONTENT_TYPE, context)
+    def store_failure_record(
+        self, room: str, record: Checkpoint, context: Context, receipts: Receipts = ()
+    ) -> None:
+        """Store a record that marks a room as failed, so that no node starts the room. `receipts`
+        belong to the calls that the record's state includes.
+        """
+        value = encode_checkpoint(record)
+        put = PutRequest(room_key(room), value, CONTENT_TYPE, context, receipts=receipts)
         self.submit_to_store(put, lambda _response: None)
 
     # --- periodic work --------------------------------------------------------------------------

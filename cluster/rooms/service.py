@@ -30,13 +30,14 @@ from cluster.messages import (
     RoomWatch,
 )
 from cluster.outbox import Outbox
-from cluster.rooms.claims import ReceivedHandoff, RoomAcquirer, make_redirect_refusal
+from cluster.rooms.acquisition import ReceivedHandoff
+from cluster.rooms.claims import RoomAcquirer, make_redirect_refusal
 from cluster.rooms.execution import WorkerBehaviour
 from cluster.rooms.handoff import RoomHandoffs
 from cluster.rooms.process import Caller, QueuedMessage, RoomProcess
 from cluster.rooms.quarantine import quarantine_message
 from cluster.rooms.quiz import BEHAVIOURS, unknown_room_kind_message
-from cluster.rooms.registry import RoomPlacement, RoomRegistry, decode_checkpoints
+from cluster.rooms.registry import RoomPlacement, RoomRegistry
 from cluster.rooms.router import RoomRouter
 from cluster.rooms.runner import RoomRunner
 from cluster.rooms.supervisor import CrashedRoomStates, Escalate, GiveUp, Restart, Supervisor
@@ -46,15 +47,19 @@ from cluster.store.policy import Policy
 from cluster.streams.topics import Topics
 from cluster.values.members import MemberState, NodeId
 from cluster.values.room_jobs import WorkerReport
+from cluster.values.room_lineage import merge_lineages
 from cluster.values.rooms import (
     NO_TOKEN,
     ROOM_NAME_PATTERN,
     ROOM_TOPICS,
     Token,
+    read_room_record,
+    room_key,
+    room_name_from_key,
     room_topic,
 )
 from cluster.values.snapshot import RoomCode, RoomCounts, RoomRow
-from cluster.values.versions import Record
+from cluster.values.versions import Record, Versions
 
 LISTED_ROOMS_MAX = 16
 """Maximum number of room names in each list of a `RoomCode`."""
@@ -95,6 +100,7 @@ class RoomService:
         self._config = config.rooms
         self._write_quorum = config.data.write_quorum
         self._members = members
+        self._records = records
         self.policy: Policy = coordinator.policy
         self.homes = RoomPlacement(config, members, placement)
         self.registry = RoomRegistry(config, records)
@@ -110,10 +116,14 @@ class RoomService:
         self._crashed_states: CrashedRoomStates[Any] = CrashedRoomStates(config.rooms)
         self._conflicts: dict[str, None] = {}
         """Rooms on this node whose record another process has written to."""
+        self._dead_peers: set[NodeId] = set()
+        """The members that were dead or removed at the last check of the placement."""
         self._ticking = False
         self._review_scheduled = False
         self._pulse_due: int | None = None
         """Time of the node's next periodic report. If it is overdue, the node has been paused."""
+        self.claims.on_started = self._on_started
+        self.claims.closed_rooms.on_closed = self._stop_closed_room
         runner.on_crash = self._on_crash
         runner.on_late = lambda message: self._deliver_locally(
             message.caller, message.request, NO_TOKEN
@@ -228,6 +238,7 @@ class RoomService:
         for name in conflicts:
             if name in self.running_processes:
                 self._resolve_owner_conflict(self.running_processes[name])
+        self._doubt_rooms_if_peer_returned()
         self.handoffs.queue_rooms_to_rebalance()
         for name, known in list(self.registry):
             if name in self.running_processes or known.failed or name in self.claims.open:
@@ -247,11 +258,36 @@ class RoomService:
         if process is None:
             self.schedule_placement_check()
             return
+        self._check_stored_record(process, record)
+
+    def _check_stored_record(self, process: RoomProcess, record: Record) -> None:
+        """Schedule a review of a process whose record has a close or another process's checkpoint."""
         context = process.context
-        unseen = [s for s in record.versions.siblings if context.get(s.actor, 0) < s.counter]
-        if any(checkpoint.token != process.token for checkpoint in decode_checkpoints(unseen)):
-            self._conflicts.setdefault(name)
+        unseen = tuple(s for s in record.versions.siblings if context.get(s.actor, 0) < s.counter)
+        if not unseen or process.close_request is not None:
+            return
+        stored = read_room_record(Versions({}, unseen))
+        if stored.closed and stored.closed != process.lineage.closed:
+            process.lineage = merge_lineages([process.lineage], stored.closed)
+        if sum(checkpoint.token == process.token for checkpoint in stored.checkpoints) < len(
+            unseen
+        ):
+            self._conflicts.setdefault(process.name)
             self.schedule_placement_check()
+
+    def _on_started(self, process: RoomProcess) -> None:
+        """Handle the changes of a room's record and home that happened during its claim."""
+        record = self._records.load(process.partition, room_key(process.name))
+        if record is not None:
+            self._check_stored_record(process, record)
+        if self.homes.assigned_node(process.name) not in (self._out.name, None):
+            self.handoffs.enqueue(process)
+            self._schedule_tick()
+
+    def has_room_with_key(self, key: bytes) -> bool:
+        """Return whether the room whose record has this key is running or starting on this node."""
+        name = room_name_from_key(key)
+        return name in self.running_processes or name in self.claims.open
 
     # --- requests -------------------------------------------------------------------------------
 
@@ -300,13 +336,15 @@ class RoomService:
         message = QueuedMessage(caller, request, self._out.now)
         process = self.running_processes.get(name)
         if process is not None:
-            if request.write_id is not None and self._was_node_paused():
-                # The request waited during a pause, so another node might have applied a repeat.
+            if self._must_verify_before(process, request):
                 self._verify_ownership(process)
-            if fencing_token > process.token:
+            if fencing_token > process.token and self._is_running(process):
                 self.runner.fence_off_process(process, fencing_token)
                 self._resolve_owner_conflict(process)
-            self.runner.deliver(process, message)
+            if self._is_running(process):
+                self.runner.deliver(process, message)
+            else:  # The room turned out to be closed.
+                self._deliver_locally(caller, request, fencing_token)
         elif name in self.claims.open or room_count < self._config.rooms_max:
             self.claims.acquire(
                 name, "died", messages=(message,), highest_token=fencing_token.number
@@ -317,6 +355,20 @@ class RoomService:
             )
             self.runner.respond(caller, Refusal(503, "too many rooms", capacity_detail))
         self._schedule_tick()
+
+    def _is_running(self, process: RoomProcess) -> bool:
+        return self.running_processes.get(process.name) is process
+
+    def _must_verify_before(self, process: RoomProcess, request: RoomRequest) -> bool:
+        """Return whether a room has to read its record before it handles a request.
+
+        During a pause, another node might have applied a repeat of the request, or closed the room.
+        The replicas fence the other changes of a room that has checkpoints.
+        """
+        if process.verification == "due":
+            return True
+        is_fenced = request.write_id is None and process.keep == "checkpoint"
+        return (not is_fenced or request.act == "open") and self._was_node_paused()
 
     # --- messages from other nodes --------------------------------------------------------------
 
@@ -385,6 +437,9 @@ class RoomService:
         """Resolve a conflict between two instances of the same room. A conflict arises when another
         instance takes ownership of the room or writes to its record.
         """
+        if process.lineage.is_closed_by(process.lineage.closed) and process.close_request is None:
+            self._stop_closed_room(process)
+            return
         if process.token_floor >= process.token.number:
             self.runner.fence_off_process(process, Token(process.token_floor))
         if self.homes.assigned_node(process.name) in (self._out.name, None):
@@ -393,9 +448,29 @@ class RoomService:
             self.handoffs.enqueue(process)
         self._schedule_tick()
 
+    def _stop_closed_room(self, process: RoomProcess) -> None:
+        """Stop a process that has missed the close of its room, and route its messages again."""
+        self.runner.stop_room(process, "closed", "by an earlier request")
+        self.handoffs.cancel_handoff(process)
+        redirect = make_redirect_refusal(self.homes.assigned_node(process.name))
+        while process.queue:
+            self.runner.respond(process.queue.popleft().caller, redirect)
+        self.schedule_placement_check()
+        self._schedule_tick()
+
+    def _doubt_rooms_if_peer_returned(self) -> None:
+        """Make the rooms without checkpoints read their records after a split has ended."""
+        if any(map(self.homes.is_reachable, self._dead_peers)):
+            for process in self.running_processes.values():
+                if process.keep != "checkpoint" and process.verification == "none":
+                    process.verification = "due"
+        self._dead_peers = {
+            name for name in self._members.claims if not self.homes.is_reachable(name)
+        }
+
     def on_node_pause_detected(self) -> None:
         """Handle a pause of this node's process. Other nodes might have taken over its rooms in the
-        meantime, so the node verifies that it still owns each checkpointed room.
+        meantime, so the node verifies that it still owns each room.
         """
         for process in list(self.running_processes.values()):
             self._verify_ownership(process)
@@ -413,7 +488,9 @@ class RoomService:
         return due is not None and self._out.now - due > self._config.doubt_us
 
     def _verify_ownership(self, process: RoomProcess) -> None:
-        if process.status == "serving" and process.keep == "checkpoint":
+        if process.status == "serving":
+            if process.keep != "checkpoint":
+                process.verification = "reading"
             process.status, process.since = "starting", self._out.now
             self.claims.acquire(process.name, "merged")
 
@@ -453,7 +530,9 @@ class RoomService:
     ) -> None:
         inherited = self._crashed_states.take_state(process.name)
         state = inherited.state if inherited is not None else None
-        self.claims.acquire(process.name, start_reason, messages=queue, inherited_state=state)
+        self.claims.acquire(
+            process.name, start_reason, messages=queue, inherited_state=state, predecessor=process
+        )
 
     def _restart_all_rooms(
         self, crashed: RoomProcess, queue: tuple[QueuedMessage, ...], decision: Escalate
@@ -477,14 +556,15 @@ class RoomService:
     ) -> None:
         self._crashed_states.forget(process.name)
         # During a merge, the context already covers versions that are not in `saved_state` yet.
-        blob = process.behaviour.checkpoint(
-            process.saved_state if process.stored else process.state
-        )
+        state, receipts = process.saved_state, process.calls.saved
+        if not process.stored:
+            state, receipts = process.state, process.calls.receipts
+        blob = process.behaviour.checkpoint(state)
         record = process.make_checkpoint(blob, failed=True, reason=reason)
         if process.pending is None:
-            self.runner.store_failure_record(process.name, record, process.context)
+            self.runner.store_failure_record(process.name, record, process.context, receipts)
         else:
-            self.claims.user_rooms.quarantine(process.name, record, process.context)
+            self.claims.user_rooms.quarantine(process.name, record, process.context, receipts)
         detail = quarantine_message(process.name, reason)
         for message in queue:
             self.runner.respond(message.caller, Refusal(409, "given up", detail))
@@ -558,9 +638,11 @@ class RoomService:
         """Describe the room that this node must still hand off before it can leave the cluster.
         Return an empty string if no rooms run here.
         """
-        if not self.running_processes:
+        restarting = (claim.predecessor for claim in self.claims.open.values())
+        processes = [*self.running_processes.values(), *filter(None, restarting)]
+        if not processes:
             return ""
-        process, *others = self.running_processes.values()
+        process, *others = processes
         more = f" and {len(others)} more" if others else ""
         target = process.to or self.homes.assigned_node(process.name) or "a node"
         return f"{target} to take over room {process.name}{more}"

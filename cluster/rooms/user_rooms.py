@@ -27,6 +27,7 @@ from cluster.rooms.json_room import JsonBehaviour
 from cluster.rooms.process import PendingCallbacks, RoomProcess
 from cluster.rooms.quarantine import FailureCounts, quarantine_message
 from cluster.rooms.runner import RoomRunner
+from cluster.values.receipts import Receipts
 from cluster.values.room_jobs import (
     MEMORY_STATE_BYTES_MAX,
     REMINDERS_MAX,
@@ -89,13 +90,15 @@ class UserRooms:
 
         self.jobs.submit(PendingJob(behaviour, lambda: job, finish))
 
-    def quarantine(self, room: str, record: Checkpoint, context: Context) -> None:
+    def quarantine(
+        self, room: str, record: Checkpoint, context: Context, receipts: Receipts = ()
+    ) -> None:
         """Mark a room as failed in its stored record, so that no node restarts it. Also emit an
         event and log a warning.
         """
         self._out.emit(RoomExited(room, record.token, "failed", record.reason))
         self.jobs.queue_warning(quarantine_message(room, record.reason))
-        self._runner.store_failure_record(room, record, context)
+        self._runner.store_failure_record(room, record, context, receipts)
 
     def _max_state_bytes(self, durability: Durability) -> int:
         checkpointed = durability == "checkpoint"

@@ -58,6 +58,8 @@ class ReplyTo(Struct, frozen=True):
     """Whether the node relayed the request to a master. If false, it forwarded a write to a replica
     of the key.
     """
+    needs_proof: bool = False
+    """Whether an internal read needs as much evidence for a missing key as a client's read."""
 
     @property
     def is_forwarded_write(self) -> bool:

@@ -351,7 +351,7 @@ class Replica:
                 has_typed_sibling = any(is_reserved_type(s.content_type) for s in after.siblings)
                 return _TYPED_VALUE_CONFLICT if has_typed_sibling else after
             case DeleteRequest(_, context):
-                return put(current, context, writer_id, None, "", now)
+                return put(current, context, writer_id, None, request.tombstone_type, now)
             case UpdateRequest():
                 return self._apply_update(current, writer_id, request)
 

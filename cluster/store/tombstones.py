@@ -8,7 +8,7 @@ removed, except members that left after draining. A member confirms only if all 
 are true:
 
 - It has exactly the proposed versions of the key, or no record.
-- It has no hint for the key, and isn't coordinating an operation on the key.
+- It has no hint for the key, isn't coordinating an operation on the key, and has no room that uses it.
 - It knows of no member that is missing from the proposal.
 
 A member adds the key to its `ReapedKeys` before it confirms. A member that doesn't respond blocks
@@ -27,6 +27,7 @@ A node runs one round at a time, with at most `batch` keys of one partition, and
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Final
 
 import msgspec
@@ -197,6 +198,10 @@ class Reaper:
         """
         self._found_tombstone = False
         """Whether the current partition scan has found a tombstone so far."""
+        self.has_room: Callable[[bytes], bool] = lambda _key: False
+        """Callback that returns whether this node has a state of the room whose record has a key.
+        Only the tombstone shows that this state is closed.
+        """
 
     def on_record_changed(self, partition: int, new: Record | None) -> None:
         if new is None:
@@ -361,6 +366,7 @@ class Reaper:
                     mismatched.append(index)
                 elif (
                     key not in busy_keys
+                    and not self.has_room(key)
                     and not self._hints.has_hint(proposal.partition, key)
                     and self._reaped_keys.free_capacity() > 0
                 ):

@@ -205,7 +205,8 @@ class Writes:
             if response.error in ("wrong options", "rejoining") and sender in op.pending:
                 assert isinstance(op.request, WriteRequest)
                 self._forward(op, op.request)
-            if op.refusals == len(op.asked):
+            # Some replicas might have stored a fenced write, so another error must not replace it.
+            if op.refusals == len(op.asked) or response.error == FENCED:
                 self._operations.finish(op, response, "failed")
             return  # An earlier node might have applied the write, so wait for it or the deadline.
         if response.outcome == "ok" and sender == op.first_forwarded_to and len(op.asked) > 1:

@@ -16,6 +16,15 @@ from msgspec import Meta, Struct
 
 from cluster.undecodable import UNDECODABLE
 from cluster.values.members import Count, NameOrNobody, NodeId
+from cluster.values.room_lineage import (
+    NO_LINEAGE,
+    Lineage,
+    Opening,
+    Openings,
+    decode_tombstone_type,
+    join_closes,
+    make_opening,
+)
 from cluster.values.versions import Sibling, Versions
 
 ROOM_NAME_PATTERN: Final = r"^[A-Za-z0-9_~-][A-Za-z0-9_.~-]{0,63}\Z"
@@ -55,8 +64,18 @@ class Token(Struct, frozen=True, array_like=True, order=True):
     def writer_id(self) -> str:
         return f"{self.number}.{self.node}.{self.epoch:x}"
 
+    @property
+    def opening(self) -> Opening:
+        """The identity of a room that is created with this token."""
+        return make_opening(self.number, self.node, self.epoch)
+
 
 NO_TOKEN: Final = Token()
+
+
+def lineage_or_default(lineage: Lineage, token: Token) -> Lineage:
+    """Return the lineage of a state. A state from an earlier release is identified by its token."""
+    return lineage if lineage.openings else Lineage((token.opening,))
 
 
 class Checkpoint(Struct, frozen=True, array_like=True):
@@ -79,6 +98,12 @@ class Checkpoint(Struct, frozen=True, array_like=True):
     """
     reason: str = ""
     """Why a user-defined room is quarantined, if `failed` is set."""
+    lineage: Lineage = NO_LINEAGE
+    """The identity of the state. Earlier releases omit it, so read `known_lineage`."""
+
+    @property
+    def known_lineage(self) -> Lineage:
+        return lineage_or_default(self.lineage, self.token)
 
     def sort_key(self) -> tuple[Token, bool]:
         """Return a sort key that orders records from oldest to newest. A failed record sorts after
@@ -125,9 +150,42 @@ def decode_checkpoint(sibling: Sibling) -> Checkpoint | None:
         return None
 
 
+class RoomRecord(Struct, frozen=True):
+    """The versions of a room's key, with their checkpoints divided into current and closed ones."""
+
+    versions: Versions
+    checkpoints: list[Checkpoint]
+    """The checkpoints of the room that is open. There are none if the room is closed."""
+    obsolete: list[Checkpoint]
+    """The checkpoints that an instance wrote without knowing that its room was closed."""
+    closed: Openings
+    """All known closes of the name."""
+
+    @property
+    def highest_token(self) -> Token:
+        return max((checkpoint.token for checkpoint in self.checkpoints), default=NO_TOKEN)
+
+
+def read_room_record(versions: Versions, known_closes: Openings = ()) -> RoomRecord:
+    """Decode the versions of a room's key. `known_closes` has closes from other sources."""
+    decoded: list[Checkpoint] = []
+    closed = known_closes
+    for sibling in versions.siblings:
+        if sibling.value is None:
+            closed = join_closes(closed, decode_tombstone_type(sibling.content_type))
+        elif (checkpoint := decode_checkpoint(sibling)) is not None:
+            decoded.append(checkpoint)
+            if checkpoint.lineage.closed:
+                closed = join_closes(closed, checkpoint.lineage.closed)
+    if not closed:  # This is the common case.
+        return RoomRecord(versions, decoded, [], closed)
+    obsolete = [each for each in decoded if each.known_lineage.is_closed_by(closed)]
+    current = [each for each in decoded if each not in obsolete]
+    return RoomRecord(versions, current, obsolete, closed)
+
+
 def highest_fencing_token(versions: Versions) -> Token:
-    checkpoints = (decode_checkpoint(s) for s in versions.siblings)
-    return max((c.token for c in checkpoints if c is not None), default=NO_TOKEN)
+    return read_room_record(versions).highest_token
 
 
 def format_fence_error(higher_token: Token, node: str) -> str:
@@ -162,7 +220,8 @@ def find_newer_fencing_token(stored: Versions, incoming: Versions) -> Token:
     fencing token that blocks the write, or `NO_TOKEN` if the write is allowed.
 
     `stored` contains the stored versions, and `incoming` contains the incoming versions. A stored token
-    blocks the write if the writer hasn't seen it and it is higher than the incoming token.
+    blocks the write if the writer hasn't seen it and it is higher than the incoming token. A close that
+    the writer hasn't seen blocks every checkpoint of the closed room, whatever its token.
 
     The storage layer must make this check, because a paused process can't detect that another
     process has taken over its room.
@@ -170,8 +229,11 @@ def find_newer_fencing_token(stored: Versions, incoming: Versions) -> Token:
     unseen = tuple(s for s in stored.siblings if incoming.context.get(s.actor, 0) < s.counter)
     if not unseen:
         return NO_TOKEN
-    unseen_token = highest_fencing_token(Versions({}, unseen))
-    return unseen_token if unseen_token > highest_fencing_token(incoming) else NO_TOKEN
+    written = read_room_record(incoming)
+    rivals = read_room_record(Versions({}, unseen), written.closed)
+    if any(each.known_lineage.is_closed_by(rivals.closed) for each in written.checkpoints):
+        return max(rivals.highest_token, written.highest_token)
+    return rivals.highest_token if rivals.highest_token > written.highest_token else NO_TOKEN
 
 
 class CallbackContext(Struct, frozen=True):

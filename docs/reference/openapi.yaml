@@ -815,7 +815,7 @@ paths:
               schema:
                 $ref: '#/components/schemas/Error'
         '409':
-          description: 'The request failed. Error codes: `given up`, `no rooms`.'
+          description: 'The request failed. Error codes: `given up`, `no rooms`, `context too long`, `too many siblings`.'
           content:
             application/json:
               schema:
@@ -833,8 +833,9 @@ paths:
               schema:
                 $ref: '#/components/schemas/Error'
         '503':
-          description: 'The request failed. Error codes: `mailbox full`, `no home`, `no worker`, `not known`, `not
-            started`, `too many rooms`, `leaving`, `rejoining`, `wrong options`.'
+          description: 'The request failed. Error codes: `mailbox full`, `no home`, `no master`, `no quorum`, `no
+            worker`, `not known`, `not started`, `overload`, `too many hints`, `too many rooms`, `leaving`, `rejoining`,
+            `wrong options`.'
           content:
             application/json:
               schema:
@@ -893,7 +894,7 @@ paths:
               schema:
                 $ref: '#/components/schemas/RoomResult'
         '400':
-          description: 'The request failed. Error codes: `bad room name`, `bad message`.'
+          description: 'The request failed. Error codes: `bad room name`, `bad message`, `unknown behaviour`.'
           content:
             application/json:
               schema:
@@ -905,14 +906,21 @@ paths:
               schema:
                 $ref: '#/components/schemas/Error'
         '409':
-          description: 'The request failed. Error codes: `no rooms`.'
+          description: 'The request failed. Error codes: `given up`, `no rooms`, `context too long`, `too many siblings`.'
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/Error'
+        '500':
+          description: 'The request failed. Error codes: `crashed`, `damaged`.'
           content:
             application/json:
               schema:
                 $ref: '#/components/schemas/Error'
         '503':
-          description: 'The request failed. Error codes: `no home`, `not known`, `leaving`, `rejoining`, `wrong
-            options`.'
+          description: 'The request failed. Error codes: `mailbox full`, `no home`, `no master`, `no quorum`, `no
+            worker`, `not known`, `not started`, `overload`, `too many hints`, `too many rooms`, `leaving`, `rejoining`,
+            `wrong options`.'
           content:
             application/json:
               schema:
@@ -1490,7 +1498,7 @@ components:
           description: A message for people. The wording can change between releases.
         may_still_land:
           type: boolean
-          description: For `quorum not reached`, whether the write might still be applied.
+          description: For `quorum not reached` and `not stored`, whether the request might still take effect.
       required:
       - error
       - detail
@@ -2167,7 +2175,8 @@ x-error-codes:
   elsewhere: The room runs on a different node. Nodes use this code to redirect each other.
   empty key: The path doesn't contain a key.
   faults not allowed: The node was started without `--allow-faults`.
-  fenced: The write was rejected because the room has been restarted with a higher fencing token.
+  fenced: A replica rejected the checkpoint of a room that has been closed, or restarted with a higher fencing token.
+    Nodes use this code among themselves.
   flow runs: A pipeline with this name is already running.
   given up: The room is quarantined because it crashed repeatedly.
   headers too long: The request headers are larger than 32 KiB in total.
@@ -2201,7 +2210,8 @@ x-error-codes:
   not forgotten: The node can't be forgotten, for example because it is still running.
   not known: Too few replicas responded to determine whether the room exists.
   not started: The node couldn't start the room.
-  not stored: The node couldn't write the command to its disk, so a restart would undo the command.
+  not stored: The command has taken effect, but the node couldn't write it to its disk, so a restart might undo
+    it. `may_still_land` is true.
   not the master: The request was forwarded to a node that is not the master.
   not understood: The room doesn't recognize the message.
   nothing to drain: The architecture of the cluster doesn't support draining.

@@ -1,0 +1,99 @@
+"""The in-memory state of a claim, which makes this node the owner of a room (see `claims`)."""
+
+from __future__ import annotations
+
+from collections import deque
+from typing import Any, Literal
+
+from msgspec import Struct, field
+
+from cluster.facts import StartReason
+from cluster.messages import RoomHandoff
+from cluster.rooms.behaviour import Behaviour
+from cluster.rooms.process import QueuedMessage, RoomProcess
+from cluster.values.members import NodeId
+from cluster.values.receipts import Receipts
+from cluster.values.room_lineage import NO_LINEAGE, Lineage
+from cluster.values.rooms import NO_TOKEN, Checkpoint, Token, lineage_or_default
+from cluster.values.versions import Context
+
+
+class ReceivedHandoff(Struct, frozen=True):
+    """A room that another node has handed off to this node. The sender is still waiting for an
+    acknowledgement.
+    """
+
+    handoff: RoomHandoff
+    sender: NodeId
+
+    @property
+    def lineage(self) -> Lineage:
+        return lineage_or_default(self.handoff.lineage, self.handoff.token)
+
+
+class RoomAcquisition(Struct):
+    """The state of this node's attempt to become the owner of a room."""
+
+    name: str
+    reason: StartReason
+    began: int
+    step: Literal["waiting", "reading", "bringing", "writing"] = "waiting"
+    number: int = 0
+    """Number of the current attempt. Responses to earlier attempts are ignored."""
+    tries: int = 0
+    due: int = 0
+    """Time at which the claim is retried, or stops waiting for a handoff, in microseconds."""
+    queued: bool = False
+    """Whether the claim is waiting for one of the `claims_parallel` slots."""
+    last_error: str = ""
+    """Reason that the last attempt failed."""
+    queue: deque[QueuedMessage] = field(default_factory=deque)
+    handoffs: list[ReceivedHandoff] = []
+    inherited_state: Any = None
+    """The state that a crashed process left, for rooms with `keep="heir"`."""
+    recalled_at: int = 0
+    """Time at which the holder of the last token was first asked to hand off the room."""
+    stopped_token: Token = NO_TOKEN
+    """Token whose holder has responded that it doesn't run the room."""
+    token_floor: int = 0
+    """Highest token number that a caller has seen. The new token must be higher."""
+    skip_read: bool = False
+    """Whether the claim started from a handoff, which contains the full state, so that the initial
+    read can be skipped.
+    """
+    revived: bool = False
+    """Whether a client is reopening a room that was stopped after repeated crashes."""
+    merged: tuple[tuple[bytes, ...], bytes] | None = None
+    """For a user-defined room that runs here: the states that a job has merged, and its result."""
+    receipts: Receipts = ()
+    """The receipts in the room's record, as the current attempt read it."""
+    predecessor: RoomProcess | None = None
+    """The crashed process that left `inherited_state`, with the receipts and the lineage of that state.
+    """
+
+    @property
+    def has_opener(self) -> bool:
+        """Whether a queued request asks to open the room."""
+        return any(message.request.act == "open" for message in self.queue)
+
+    def lineages(self) -> list[Lineage]:
+        """Return the lineages of the states that the claim has received or inherited."""
+        inherited = [] if self.predecessor is None else [self.predecessor.lineage]
+        return inherited + [received.lineage for received in self.handoffs]
+
+
+class AcquiredRoom(Struct, frozen=True):
+    """The data that is needed to start a room, such as its state and fencing token. The room starts
+    after this node has been recorded as its owner.
+    """
+
+    behaviour: Behaviour[Any]
+    newest: Checkpoint
+    token: Token
+    previous_token: Token
+    state: Any
+    context: Context
+    handoffs: tuple[ReceivedHandoff, ...]
+    """The handoffs that have been merged into `state`."""
+    receipts: Receipts = ()
+    lineage: Lineage = NO_LINEAGE
