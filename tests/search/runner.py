@@ -9,10 +9,15 @@ from tests.search.history import Finding, History
 from tests.search.majority.history import MajorityHistory
 from tests.search.masterless.history import MasterlessHistory
 from tests.search.nemesis import Plan
+from tests.search.rooms.history import RoomHistory
 from tests.search.steps import Step
 from tests.search.trace import Trace
 
-ARCHITECTURES = {"majority": MajorityHistory, "masterless": MasterlessHistory}
+ARCHITECTURES = {
+    "majority": MajorityHistory,
+    "masterless": MasterlessHistory,
+    "rooms": RoomHistory,
+}
 SHRINK_STEPS_MAX = 100_000
 """Number of steps that each phase of shrinking may use, which takes about ten CPU seconds."""
 STEPS_SHOWN = 25

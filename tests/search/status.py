@@ -19,3 +19,10 @@ def is_other_cluster_reported(world: World) -> bool:
             return False
         has_failed |= exit_status == 1
     return has_failed
+
+
+def failure_subcodes(world: World) -> list[str]:
+    """Return the subcodes for which `status --strict` fails at the first running node."""
+    host = next(host for host in world.hosts.values() if host.node is not None)
+    _, report = run_with_json(world, "status", host.http_address, "--strict")
+    return [reason["subcode"] for reason in report["reasons"]]

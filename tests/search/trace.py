@@ -6,10 +6,20 @@ from typing import Any
 
 from cluster.config import SECOND
 from cluster.effects import Emit, Halt, Persist, PutMeta, Reply, Send
-from cluster.facts import MasterChosen, MemberChanged, RingChanged
+from cluster.facts import (
+    MasterChosen,
+    MemberChanged,
+    NameWon,
+    RingChanged,
+    RoomExited,
+    RoomMoveFailed,
+    RoomStarted,
+)
 from cluster.inputs import RequestReceived, TimerFired
+from cluster.messages import RoomRequest
 from cluster.sim.simulator import START
-from cluster.values.versions import Record, Versions
+from cluster.values.rooms import Token, decode_checkpoint
+from cluster.values.versions import Record, Sibling, Versions
 from tests.search.history import History
 from tests.search.steps import Step
 
@@ -66,17 +76,19 @@ def _describe_fact(payload: object) -> str:
             return f"the ring is {' '.join(payload.ring.members)}"
         case MasterChosen():
             return f"the master is {payload.master or 'unknown'}"
+        case RoomStarted() | RoomExited() | RoomMoveFailed() | NameWon():
+            return _describe(payload)
     return ""
 
 
 def _describe(value: Any) -> str:
     match value:
         case Versions():
-            siblings = (
-                f"{_describe(s.value) if s.value else 'deleted'}@{s.actor}:{s.counter}"
-                for s in value.siblings
-            )
-            return f"<{' '.join(siblings)}>"
+            return f"<{' '.join(map(_describe_sibling, value.siblings))}>"
+        case Token():
+            return f"{value.number}.{value.node}"
+        case RoomRequest():
+            return f"{value.act} {value.room} {value.message.decode()}"
         case Record():
             return _describe(value.versions)
         case RequestReceived():
@@ -90,6 +102,13 @@ def _describe(value: Any) -> str:
         case tuple():
             return f"[{' '.join(map(_describe, value[:ITEMS_MAX]))}]"
     return _describe_struct(value) if hasattr(value, "__struct_fields__") else str(value)[:60]
+
+
+def _describe_sibling(sibling: Sibling) -> str:
+    content = _describe(sibling.value) if sibling.value else "deleted"
+    if (checkpoint := decode_checkpoint(sibling)) is not None:
+        content = f"token {_describe(checkpoint.token)}"
+    return f"{content}@{sibling.actor}:{sibling.counter}"
 
 
 def _describe_struct(value: Any) -> str:

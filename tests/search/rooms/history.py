@@ -1,0 +1,147 @@
+"""The settings and the faults of a history of rooms, and the limits of their guarantees."""
+
+from __future__ import annotations
+
+from random import Random
+from unittest.mock import patch
+
+from msgspec.structs import replace
+
+from cluster.config import MS, SECOND, ArchitectureConfig, Config, apply_architecture_quorums
+from cluster.effects import Halt, HaltKind
+from cluster.facts import MemberChanged
+from cluster.inputs import PublishCommand
+from cluster.rooms.json_room import JsonBehaviour
+from cluster.rooms.quiz import BEHAVIOURS
+from cluster.sim.cluster import SimulatedCluster
+from cluster.sim.faults import node_names
+from cluster.sim.invariants.rooms import FencingTokenInvariant
+from cluster.sim.options import SimOptions
+from cluster.values.members import ALIVE
+from tests.search.history import Finding, History
+from tests.search.masterless.history import UNIT_US, draw_config, draw_options
+from tests.search.nemesis import Nemesis, Plan
+from tests.search.rooms.clients import LedgerClients
+from tests.search.rooms.faults import RoomFaults
+from tests.search.rooms.final_rules import FinalRules
+from tests.search.rooms.instances import Instances
+from tests.search.rooms.ledger import BuiltInLedger, Reports, UserLedger
+from tests.search.rooms.records import StoredRooms
+from tests.search.rooms.response_rules import ResponseRules
+from tests.search.status import is_other_cluster_reported
+from tests.search.steps import Step
+
+ARCHITECTURE_WEIGHTS = {"masterless": 8, "primary": 1.5, "single": 0.5}
+
+
+class RoomHistory(History):
+    """A history of one to three rooms on three to five nodes."""
+
+    clients: LedgerClients
+    faults: RoomFaults
+
+    def __init__(self, plan: Plan, ignored: frozenset[str]) -> None:
+        rng = Random(f"{plan.seed}/settings")
+        options = draw_options(plan.seed, rng)
+        super().__init__(plan, ignored, options, _draw_config(options, rng))
+        self.write_quorum = self.world.config.data.write_quorum
+        victims = [rng.choice(node_names(options.nodes))]
+        self.faults = RoomFaults(self.world, victims)
+        nodes = self.faults.expected
+        self.clients = LedgerClients(self.world, nodes)
+        self.reports = Reports()
+        self.stored = StoredRooms(self)
+        self.instances = Instances(self)
+        self.responses = ResponseRules(self, subscribes=rng.random() < 0.2)
+        self.world.watchers.append(FencingTokenInvariant(self.world, failure_free=False).on_fact)
+        self._nodes_missing_quorum: set[str] = set()
+        self._missed_quorum_at = 0
+        self.world.on_effect[MemberChanged].append(self._on_member_changed)
+        self._has_any_left = False
+        self.world.on_effect[Halt].append(self._on_exit)
+        probes = {self.clients.request: 0.3, self._publish: 0.03}
+        self.nemesis = Nemesis(self.world, plan, nodes, self.faults.weights(), probes, UNIT_US)
+
+    def _publish(self, node: str, rng: Random) -> None:
+        """Publish on a topic, sometimes with an invalid name, for the rule about rejected commands."""
+        command = PublishCommand(rng.choice(("news", "news", "")), b"{}")
+        self.world.ask(node, command, lambda _response: None)
+
+    def run(self) -> Finding | None:
+        kinds = JsonBehaviour(UserLedger(self.reports)), BuiltInLedger(self.reports)
+        with patch.dict(BEHAVIOURS, {kind.name: kind for kind in kinds}):
+            return super().run()
+
+    def is_ready(self, cluster: SimulatedCluster) -> bool:
+        return cluster.has_converged() and cluster.has_one_master()
+
+    def may_exit(self, name: str, kind: HaltKind) -> bool:
+        return kind == "forgotten" and name in self.faults.forgotten
+
+    def awaits_operator(self) -> bool:
+        return is_other_cluster_reported(self.world)
+
+    def check_recovery(self, cluster: SimulatedCluster) -> None:
+        FinalRules(self, cluster).check()
+
+    # --- the limits of the guarantees ----------------------------------------------------------
+
+    def may_be_closed(self, room: str, since: int) -> bool:
+        """Return whether a `close` might have taken effect at or after a time."""
+        closes = self.clients.operations(room, "close")
+        return any(
+            op.outcome == "maybe" or (op.outcome == "ok" and op.ended >= since) for op in closes
+        )
+
+    def _on_exit(self, _step: Step, halt: Halt) -> None:
+        self._has_any_left |= halt.kind == "left"
+
+    def _on_member_changed(self, step: Step, _fact: MemberChanged) -> None:
+        if step.name in self._nodes_missing_quorum:
+            self._missed_quorum_at = self.world.now
+        claims = step.host.node.members.claims.values()
+        if sum(claim.state is not ALIVE for claim in claims) >= self.write_quorum:
+            self._nodes_missing_quorum.add(step.name)
+        else:
+            self._nodes_missing_quorum.discard(step.name)
+
+    def was_quorum_unreachable(self, since: int) -> bool:
+        """Return whether any node has missed enough members for a write quorum since a time."""
+        if self.write_quorum == 1 and self._has_any_left:
+            return True  # Only `masterless` waits for the nodes that have left with their data.
+        stopped = sum(host.node is None for host in self.world.hosts.values())
+        if stopped >= self.write_quorum:  # A new node doesn't know all of these members.
+            return True
+        return bool(self._nodes_missing_quorum) or self._missed_quorum_at >= since
+
+    def is_loss_reported(self) -> bool:
+        """Return whether a node reports a partition that started empty, so that `status` fails."""
+        nodes = (host.node for host in self.world.hosts.values() if host.node is not None)
+        return any(node.transfers.losses.status_rows() for node in nodes)
+
+
+def _draw_config(options: SimOptions, rng: Random) -> Config:
+    config = draw_config(options, rng)
+    (kind,) = rng.choices(list(ARCHITECTURE_WEIGHTS), list(ARCHITECTURE_WEIGHTS.values()))
+    if kind != "masterless":
+        architecture = ArchitectureConfig(kind, tuple(node_names(options.nodes)))
+        config = apply_architecture_quorums(replace(config, architecture=architecture))
+    rooms = replace(
+        config.rooms,
+        call_timeout_us=2 * SECOND,
+        tick_us=50 * MS,
+        claim_retry_us=60 * MS,
+        move_timeout_us=200 * MS,
+        bring_us=rng.choice((400, 2_000)) * MS,
+        doubt_us=UNIT_US,
+        watch_us=UNIT_US,
+        mailbox_max=rng.choice((256, 256, 256, 3)),
+        state_bytes_max=rng.choice((262_144, 262_144, 262_144, 500)),
+        claims_parallel=rng.choice((1, 32)),
+        quarantine_crashes=rng.choice((3, 16)),
+        restarts_max=rng.choice((1, 3)),
+    )
+    # The default grace period of tombstones is longer than every wait of a room.
+    reap = replace(config.reap, tombstone_grace_us=rng.choice((3, 30)) * SECOND)
+    observe = replace(config.observe, pulse_period_us=UNIT_US)
+    return replace(config, rooms=rooms, reap=reap, observe=observe)

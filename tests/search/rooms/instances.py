@@ -1,0 +1,78 @@
+"""The states of the running rooms, and the losses that the manual allows for those states."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from cluster.facts import DrainEnded, RoomExited, SupervisorEscalated
+from cluster.inputs import Booted
+from tests.search.rooms.ledger import REPEATED, entries_of
+from tests.search.steps import Step
+
+if TYPE_CHECKING:
+    from tests.search.rooms.history import RoomHistory
+
+
+class Instances:
+    """Follows the state of every instance, from the step in which it starts."""
+
+    def __init__(self, history: RoomHistory) -> None:
+        self._history = history
+        self._states: dict[tuple[str, str], object] = {}
+        """The latest state of each room on each node, until the node has passed it on."""
+        self._lost: set[str] = set()
+        """The entries whose loss the manual allows for rooms without checkpoints."""
+        world = history.world
+        world.step_watchers.append(self._on_step)
+        world.on_input[Booted].append(self._on_boot)
+        world.on_effect[DrainEnded].append(self._on_drain_ended)
+        world.on_effect[RoomExited].append(self._on_exit)
+        world.on_effect[SupervisorEscalated].append(self._on_escalation)
+
+    def _on_step(self, step: Step) -> None:
+        crashes = self._history.reports.crashes
+        while crashes:  # A built-in room can change its state and crash within one step.
+            room, state = crashes.pop(0)
+            self._states[step.name, room] = state
+        for room, process in step.host.node.rooms.running_processes.items():
+            if self._states.get((step.name, room)) is not process.state:
+                self._states[step.name, room] = process.state
+                self._check_state(step.name, entries_of(process.state))
+
+    def _check_state(self, node: str, entries: frozenset[str]) -> None:
+        repeats = [entry for entry in entries if entry.startswith(REPEATED)]
+        self._history.require(not repeats, "applied-twice", f"{node} has applied {repeats}")
+
+    def _rooms_on(self, node: str) -> list[str]:
+        return [room for name, room in self._states if name == node]
+
+    def _allow_loss(self, node: str, room: str) -> None:
+        self._lost |= entries_of(self._states.pop((node, room), None))
+
+    def _on_boot(self, step: Step, _event: Booted) -> None:
+        for room in self._rooms_on(step.name):
+            self._allow_loss(step.name, room)
+
+    def _on_drain_ended(self, step: Step, fact: DrainEnded) -> None:
+        """Allow no loss when a node exits after a complete drain."""
+        if fact.outcome == "drained":
+            for room in self._rooms_on(step.name):
+                if room not in step.host.node.rooms.running_processes:
+                    del self._states[step.name, room]
+
+    def _on_exit(self, step: Step, fact: RoomExited) -> None:
+        is_crash = fact.why in ("crashed", "escalated")
+        if fact.why == "failed" or (is_crash and self._history.clients.keep == "memory"):
+            self._allow_loss(step.name, fact.room)
+        elif not is_crash:
+            self._states.pop((step.name, fact.room), None)
+
+    def _on_escalation(self, step: Step, fact: SupervisorEscalated) -> None:
+        if fact.level == 2:  # A quarantine keeps only checkpoints.
+            self._allow_loss(step.name, fact.room)
+
+    def may_be_lost(self, entry: str) -> bool:
+        """Return whether an entry was in a room without checkpoints when that room lost its state."""
+        hosts = self._history.world.hosts
+        stopped = (state for (name, _), state in self._states.items() if hosts[name].node is None)
+        return entry in self._lost or any(entry in entries_of(state) for state in stopped)
