@@ -19,7 +19,7 @@ stage_long() { run_tests "slow and long and not real and not sweep"; }
 stage_timed() { run_tests_with sweep "timed"; }
 stage_properties() { run_tests "hypothesis and not real" --hypothesis-profile thorough; }
 stage_sweep() { run_tests "sweep and not real" --hypothesis-profile thorough; }
-stage_search_sweep() { search_faults 10000 5000 3000; }
+stage_search_sweep() { search_faults 10000 5000 3000 2000 2000; }
 
 # Each commit has its own order of files. To repeat an order, add `-- --shuffle-files SEED`.
 stage_shuffled() {

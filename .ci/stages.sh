@@ -29,7 +29,7 @@ stage_clone() { .ci/test-python --install-in "$results/clone" "${oldest_python[@
 stage_oldest() { quick_tests --installed-in "$results/clone" "${oldest_python[@]}"; }
 
 stage_slow() { run_tests "slow and not long and not real and not sweep"; }
-stage_search() { search_faults 1 500 300; }
+stage_search() { search_faults 1 500 300 80 60; }
 stage_smoke() { run_tests "smoke and not sweep"; }
 
 # tests/policy/outcomes.py restricts the reruns to set-up errors, and defines --allow-skips.
@@ -49,15 +49,16 @@ quick_tests() {
     .ci/test-python "$@" "${strict[@]}" --allow-skips=real "${pytest_arguments[@]}"
 }
 
-# search_faults FIRST MAJORITY MASTERLESS: searches these numbers of seeds, with one process for each
-# architecture.
+# search_faults FIRST MAJORITY MASTERLESS FAILOVER ROOMS: searches these numbers of seeds, in two
+# processes.
 search_faults() {
     install_environment || return
-    local status=0 majority
-    .venv/bin/python -m tests.search majority --first "$1" --seeds "$2" &
-    majority=$!
-    .venv/bin/python -m tests.search masterless --first "$1" --seeds "$3" || status=1
-    wait "$majority" || status=1
+    local status=0 background search=(.venv/bin/python -m tests.search --first "$1")
+    { "${search[@]}" majority --seeds "$2" && "${search[@]}" failover --seeds "$4"; } &
+    background=$!
+    "${search[@]}" masterless --seeds "$3" || status=1
+    "${search[@]}" rooms --seeds "$5" || status=1
+    wait "$background" || status=1
     return "$status"
 }
 
