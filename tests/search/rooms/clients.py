@@ -31,6 +31,10 @@ class LedgerOperation(RetryableOperation):
     """Whether all attempts carry one write ID."""
     seen: frozenset[str] = frozenset()
     """The entries in the reply to a call."""
+    open_since: int = 0
+    """For an `open` that has created its room, the time of the request. Any other `open` might have
+    found an instance that had missed an earlier close.
+    """
 
 
 class LedgerClients(Clients[LedgerOperation]):
@@ -136,6 +140,7 @@ class LedgerClients(Clients[LedgerOperation]):
                 self._is_open[op.key] = op.action == "open"
             if op.outcome != "ok":
                 op.seen = entries_of(response.reply or None)
+                op.open_since = op.invoked if response.made else 0
                 self.log.end(op, "ok", self.now)
         elif response.status != UNKNOWN_STATUS:
             op.unrejected_tries -= 1

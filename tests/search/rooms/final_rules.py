@@ -122,7 +122,7 @@ class FinalRules:
         self._check_nothing_lost(room, frozenset())
         for op in self._acknowledged(room, "open"):
             self._require(
-                self._history.is_loss_reported() or self._history.may_be_closed(room, op.invoked),
+                self._history.is_loss_reported() or self._history.may_be_closed(room, op.open_since),
                 "room-lost",
                 f"{room} doesn't exist, although {op.value} was acknowledged",
             )

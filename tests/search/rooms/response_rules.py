@@ -117,7 +117,7 @@ class ResponseRules:
         for opener in self._clients.operations(op.key, "open"):
             is_earlier = opener.outcome == "ok" and opener.ended < op.invoked
             self._require(
-                not is_earlier or self._history.may_be_closed(op.key, since=opener.invoked),
+                not is_earlier or self._history.may_be_closed(op.key, since=opener.open_since),
                 "open-room-not-found",
                 f"{op.value} doesn't find {op.key}, although {opener.value} was acknowledged",
             )
