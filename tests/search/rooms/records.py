@@ -47,6 +47,8 @@ class StoredRooms:
         """The nodes that have had each entry on disk."""
         self.unaware_holders: dict[str, set[str]] = defaultdict(set)
         """The holders that stored the entry before they stored a close of the entry's room."""
+        self._created_twice: set[str] = set()
+        """The openings that stand for two rooms, of which a close might end only one."""
         history.world.on_effect[PutRecord].append(self._on_write)
         history.world.on_durable.append(self._on_durable)
 
@@ -58,10 +60,19 @@ class StoredRooms:
             dot = sibling.actor, sibling.counter
             if sibling.value is not None:
                 if dot not in self._checkpoints[room]:
-                    self._checkpoints[room][dot] = _read_checkpoint(sibling)
+                    entries = _read_checkpoint(sibling)
+                    self._note_second_creation(room, entries, versions.context)
+                    self._checkpoints[room][dot] = entries
             elif all(known.dot != dot for known in self.tombstones[room]):
                 openings = self._openings_replaced(room, versions.context, live)
                 self.tombstones[room].append(Tombstone(dot, self._history.world.now, openings, {}))
+
+    def _note_second_creation(self, room: str, entries: frozenset[str], context: Context) -> None:
+        """Detect that two attempts of an `open` have each created a room, unaware of each other."""
+        for opening in openings_in(entries):
+            earlier = [dot for dot, known in self._checkpoints[room].items() if opening in known]
+            if earlier and not any(_covers(context, dot) for dot in earlier):
+                self._created_twice.add(opening)
 
     def _openings_replaced(self, room: str, context: Context, live: set[Dot]) -> frozenset[str]:
         openings: set[str] = set()
@@ -99,13 +110,13 @@ class StoredRooms:
             for each in self.tombstones[room]
             if _covers(context, each.dot) and each.holders[host.name] <= since
         )
-        return set().union(*(each.openings for each in deletes))
+        return set().union(*(each.openings for each in deletes)) - self._created_twice
 
     def closed_on_quorum(self, room: str) -> set[str]:
         """Return the openings whose close has been on a write quorum of disks."""
         quorum = self._history.write_quorum
         deletes = (each for each in self.tombstones[room] if len(each.holders) >= quorum)
-        return set().union(*(each.openings for each in deletes))
+        return set().union(*(each.openings for each in deletes)) - self._created_twice
 
 
 def _read_checkpoint(sibling: Sibling) -> frozenset[str]:
