@@ -36,7 +36,7 @@ def problems_by_code(state: SnapshotTaken) -> dict[str, bool]:
             state.new_disks, unproven, state.write_quorum, awaited=state.awaited_members
         ),
         "writes-discarded": bool(state.discarded_writes),
-        "corrupt-records": bool(voting and voting.blocked_keys),
+        "corrupt-records": bool(state.blocked_keys or (voting and voting.blocked_keys)),
         "other-cluster": any(other.has_same_members for other in state.other_clusters),
         "disk-error": bool(state.disk_error),
         "disk-low": state.disk_usage is not None and is_disk_low(state.disk_usage),

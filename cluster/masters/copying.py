@@ -8,7 +8,6 @@ from functools import partial
 from cluster.config import ArchitectureConfig, Config
 from cluster.effects import DiskWrite, DropRecord, PutRecord, Records
 from cluster.facts import WritesDiscarded
-from cluster.masters.origin_values import lacks_updates, replaces_typed_value
 from cluster.masters.replication import has_write_stamp, write_stamp_of
 from cluster.membership.membership import Membership
 from cluster.messages import (
@@ -65,13 +64,6 @@ def scan_partition(config: Config, records: Records, partition: int) -> Partitio
         copy.update((key, record.versions) for key, record in rows)
         after = rows[-1][0]
     return copy
-
-
-def _is_later_write(local: Versions, master: Versions | None) -> bool:
-    """Return whether a follower's record is newer than the master's record of the same key."""
-    if master is None or not local.siblings:
-        return master is None
-    return local.siblings[0].written_at > master.siblings[0].written_at
 
 
 class FullSyncReader:
@@ -185,8 +177,10 @@ class FollowerReplica:
         """
         self.on_committed: Callable[[tuple[DiskWrite, ...]], None] = lambda _writes: None
         """Callback that receives the disk writes that have become durable."""
-        self.is_merged_data: Callable[[], bool] = lambda: False
-        """Callback that returns whether the master has merged data of another origin."""
+        self.loses_writes: Callable[[Versions, Versions | None], bool] = lambda _own, _kept: False
+        """Callback that returns whether a local record loses writes to the master's record."""
+        self.are_terms_ordered = True
+        """Whether the master's term is at least as high as the term of every local record."""
         self.on_copied: Callable[[], None] = lambda: None
         """Callback for when a full copy is on disk."""
 
@@ -246,11 +240,10 @@ class FollowerReplica:
             return  # An invalid write gets no response.
         existing = self._records.load(body.partition, body.key)
         writes = extra_writes
-        if existing is None or write_stamp_of(existing.versions) < write_stamp_of(body.versions):
+        if existing is None or self._is_replaced_by(existing.versions, body.versions):
             writes = (PutRecord(body.partition, body.key, Record(body.versions)), *extra_writes)
-            if existing is not None and self._merge_missed_updates(
-                existing.versions, body.versions
-            ):
+            if existing is not None and self._loses_writes_before_copy(existing.versions, body):
+                self._discarded += write_stamp_of(existing.versions).master == self._out.name
                 writes += self.count_discarded(1)
         elif write_stamp_of(existing.versions) == write_stamp_of(body.versions):
             repeated = with_receipts(existing.versions, body.versions.receipts)
@@ -272,6 +265,18 @@ class FollowerReplica:
             callback(error)
 
         self._out.persist(writes, on_stored)
+
+    def _is_replaced_by(self, local: Versions, replicated: Versions) -> bool:
+        if self.are_terms_ordered or self._is_of_current_term(local):
+            return write_stamp_of(local) < write_stamp_of(replicated)
+        return local.siblings != replicated.siblings
+
+    def _loses_writes_before_copy(self, local: Versions, body: Accept) -> bool:
+        """Return whether a replicated write discards writes that the copy hasn't compared yet."""
+        is_uncopied = self._reader is not None and body.partition >= self._reader.partition
+        if not is_uncopied and self._retry_at is None:
+            return False
+        return not self._is_of_current_term(local) and self.loses_writes(local, body.versions)
 
     def on_page(self, page: CopyPage, sender: NodeId) -> None:
         reader = self._reader
@@ -319,7 +324,6 @@ class FollowerReplica:
         self._discarded = 0
 
     def _diff_partition(self, partition: int, master_copy: PartitionRecords) -> Iterator[DiskWrite]:
-        current_term = (self.term, self.master)
         local_copy = scan_partition(self._out.config, self._records, partition)
         local_copy = without_keys(local_copy, partition, self.blocked)
         master_copy = without_keys(master_copy, partition, self.blocked)
@@ -330,33 +334,23 @@ class FollowerReplica:
                 master_copy[key] = with_receipts(local_versions, master_copy[key].receipts)
                 if master_copy[key] == local_versions:
                     del master_copy[key]
-            elif (local_stamp.term, local_stamp.master) == current_term and (
+            elif self._is_of_current_term(local_versions) and (
                 master_stamp is None or master_stamp < local_stamp
             ):
                 master_copy.pop(key, None)  # The key was written while the copy was in flight.
             else:
-                lost = master_stamp is None or master_stamp.term < local_stamp.term
+                loses_writes = self.loses_writes(local_versions, master_copy.get(key))
+                lost = loses_writes or master_stamp is None or master_stamp.term < local_stamp.term
                 self._discarded += lost and local_stamp.master == self._out.name
-                self._keys_losing_writes += self._loses_writes(local_versions, master_copy.get(key))
+                self._keys_losing_writes += loses_writes
                 if master_stamp is None:
                     yield DropRecord(partition, key)
         for key, versions in master_copy.items():
             yield PutRecord(partition, key, Record(versions))
 
-    def _loses_writes(self, local: Versions, master: Versions | None) -> bool:
-        if _is_later_write(local, master):
-            return True
-        if master is None or not local.siblings:
-            return False
-        if self.is_merged_data() and replaces_typed_value(master, local):
-            return True  # The master's write might come from an origin that never had this value.
-        return self._merge_missed_updates(local, master)
-
-    def _merge_missed_updates(self, local: Versions, master: Versions) -> bool:
-        """Return whether the master has merged a follower that lacked some of this node's updates.
-        The times don't show that, because a joined value has the time of its latest update.
-        """
-        return self.is_merged_data() and bool(local.siblings) and lacks_updates(master, local)
+    def _is_of_current_term(self, versions: Versions) -> bool:
+        stamp = write_stamp_of(versions)
+        return (stamp.term, stamp.master) == (self.term, self.master)
 
     @property
     def is_full_sync_running(self) -> bool:

@@ -125,6 +125,9 @@ class ForwardingPolicy:
     def discarded_writes(self) -> int:
         return 0
 
+    def blocked_keys(self) -> int:
+        return 0
+
     def voting_state(self) -> VotingState | None:
         return None
 

@@ -29,7 +29,7 @@ from typing import Final, NamedTuple
 import msgspec
 from msgspec.structs import replace
 
-from cluster.masters.replication import is_reusable_writer_id
+from cluster.masters.replication import DELETION_NOTE, is_reusable_writer_id
 from cluster.masters.version_receipts import with_own_receipt
 from cluster.messages import Origins
 from cluster.values.crdt import (
@@ -84,7 +84,7 @@ def import_record(theirs: OriginRecord) -> MergedRecord:
 
 def merge_records(own: OriginRecord, theirs: OriginRecord) -> MergedRecord:
     """Return the record for a key that both the master and the follower have."""
-    if _content(own.write) == _content(theirs.write):
+    if write_content(own.write) == write_content(theirs.write):
         return MergedRecord(own.versions)
     later = own if own.write.written_at >= theirs.write.written_at else theirs
     older, newer = sorted((own, theirs), key=lambda record: sorted(record.origins))
@@ -93,7 +93,7 @@ def merge_records(own: OriginRecord, theirs: OriginRecord) -> MergedRecord:
         if older_state is not None:
             return _discard_other_value(older, newer)
         if older.write.value is None and later is newer:  # The deletion has had its effect.
-            return import_record(newer)
+            return _keep_value_after_deletion(newer, older)
         return _discard_other_value(newer, older)
     a, b = _attributed_state(older), _attributed_state(newer)
     if a is None or b is None:
@@ -102,14 +102,14 @@ def merge_records(own: OriginRecord, theirs: OriginRecord) -> MergedRecord:
         return _discard_other_value(older, newer)
     receipts = interleave_receipts(own.versions.receipts, theirs.versions.receipts)
     joined = _with_state(replace(later.versions, receipts=()), merge_states(a, b))
-    if _content(joined.siblings[0]) == _content(own.write):
+    if write_content(joined.siblings[0]) == write_content(own.write):
         return MergedRecord(own.versions)
     return MergedRecord(with_receipts(joined, receipts))
 
 
 def lacks_updates(master: Versions, follower: Versions) -> bool:
     """Return whether the master's typed value hasn't seen all updates of the follower's value."""
-    kept, replaced = _joinable_state(master.siblings[0]), _joinable_state(follower.siblings[0])
+    kept, replaced = joinable_state(master.siblings[0]), joinable_state(follower.siblings[0])
     if kept is None or replaced is None:
         return False
     return merge_seen_dots(kept.seen, replaced.seen) != kept.seen
@@ -120,6 +120,15 @@ def replaces_typed_value(master: Versions, follower: Versions) -> bool:
     replaced = decode_crdt_state(follower.siblings[0])
     kept = decode_crdt_state(master.siblings[0])
     return replaced is not None and type(kept) is not type(replaced)
+
+
+def _keep_value_after_deletion(kept: OriginRecord, deletion: OriginRecord) -> MergedRecord:
+    """Return the typed value of `kept`, with a note that it follows the other record's deletion."""
+    state = _attributed_state(kept)
+    if state is None:
+        return MergedRecord(kept.versions)
+    note = {DELETION_NOTE: min(max(deletion.write.written_at, 1), _COUNTER_MAX)}
+    return MergedRecord(_with_state(kept.versions, _with_notes(state, note)))
 
 
 def _discard_other_value(kept: OriginRecord, discarded: OriginRecord) -> MergedRecord:
@@ -151,7 +160,7 @@ def _writer_sources(state: _Joinable) -> dict[str, str]:
 
 def _attributed_state(record: OriginRecord) -> _Joinable | None:
     """Return the record's state with a note for each reusable writer ID, if it can be joined."""
-    state = _joinable_state(record.write)
+    state = joinable_state(record.write)
     if state is None:
         return None
     writers = {*state.seen.upto, *(actor for actor, _ in state.seen.cloud)}
@@ -159,7 +168,8 @@ def _attributed_state(record: OriginRecord) -> _Joinable | None:
     return _with_notes(state, {f"{writer}/{record.source}": 1 for writer in unattributed})
 
 
-def _joinable_state(write: Sibling) -> _Joinable | None:
+def joinable_state(write: Sibling) -> _Joinable | None:
+    """Return the state of a counter, set, map or register, or None for any other write."""
     state = decode_crdt_state(write)
     return None if isinstance(state, Lww) else state
 
@@ -175,6 +185,6 @@ def _with_state(versions: Versions, state: _Joinable | Lww) -> Versions:
     return replace(versions, siblings=(replace(write, value=encode_crdt_state(state)),))
 
 
-def _content(write: Sibling) -> tuple[object, str, int]:
+def write_content(write: Sibling) -> tuple[object, str, int]:
     """Return the parts of a write that a new version doesn't change."""
     return decode_crdt_state(write) or write.value, write.content_type, write.written_at

@@ -208,11 +208,13 @@ class OriginMerge:
         follower: NodeId,
         follower_origins: Origins,
         request_id: int,
+        on_committed: Callable[[Iterable[DiskWrite]], None],
         on_finished: Callable[[OriginMerge], None],
     ) -> None:
         self._out = out
         self._records = records
         self._writes = writes
+        self._on_committed = on_committed
         self._on_finished = on_finished
         self._discarded = discarded
         self._own_origins = own_origins
@@ -256,7 +258,7 @@ class OriginMerge:
         def on_stored(error: str) -> None:
             self.has_failed = self.has_failed or bool(error)
             if not error:
-                self._discarded.on_committed(writes)
+                self._on_committed(writes)
             if is_last:
                 self._on_finished(self)
 

@@ -30,7 +30,7 @@ from typing import Final, NamedTuple
 from msgspec import Struct, field
 
 from cluster.config import DataConfig, TimeUs
-from cluster.effects import PutRecord, Records
+from cluster.effects import DiskWrite, PutRecord, Records
 from cluster.masters.version_receipts import receipts_with_creation, with_original_version
 from cluster.membership.membership import Membership
 from cluster.messages import (
@@ -72,6 +72,10 @@ HeartbeatRound = int
 LastWriteSeq = int
 NO_WRITE: Final = WriteStamp(0, 0, NOBODY)
 """A write position that sorts before the position of every real write."""
+DELETION_NOTE: Final = "deleted"
+"""The entry among the seen dots of a `failover` value that has the time of the preceding deletion
+(`cluster.masters.lost_writes`). No writer has this ID.
+"""
 _ACTOR: Final = re.compile(r"([A-Za-z0-9_.-]{1,64})\.([0-9a-f]{1,14})\.0")
 
 
@@ -167,7 +171,8 @@ def apply_write(
             actor = typed_writer_id or version_vector_writer_id(stamp.master, stamp.term)
             if typed_writer_id is not None:
                 # The value must not count the record's version as seen, because that ID is reusable.
-                stored = Versions({actor: stamp.seq - 1}, stored.siblings)
+                seen = {actor: stamp.seq - 1, **_deletion_note(stored)}
+                stored = Versions(seen, stored.siblings)
             result = apply_crdt_update(
                 stored, actor, request.update, now, limits, may_have_twin=False
             )
@@ -175,6 +180,15 @@ def apply_write(
                 return Refusal(409, "does not fit", f"not written: {result.why}")
             newest = next(sibling for sibling in result.siblings if sibling.actor == actor)
             return make_stamped_record(stamp, newest.value, newest.content_type, now)
+
+
+def _deletion_note(stored: Versions) -> Context:
+    """Return the note for a typed value that replaces this record, which is empty unless the record
+    is a tombstone.
+    """
+    if not stored.siblings or has_value(stored):
+        return {}
+    return {DELETION_NOTE: max(stored.siblings[0].written_at, 1)}
 
 
 def _version_of_applied_write(receipt: Receipt, stored_versions: Versions) -> Context:
@@ -237,6 +251,8 @@ class MasterWrites:
         self.serves = False
         self.typed_writer_id: str | None = None
         """The writer ID inside typed values, if terms aren't unique."""
+        self.orders_by_time = False
+        """Whether each write gets a later time than the record that it replaces."""
         self._writes: dict[int, _PendingWrite] = {}
         self._keys: dict[bytes, _PendingKey] = {}
         self.unstored: dict[bytes, PutRecord] = {}
@@ -249,6 +265,8 @@ class MasterWrites:
         """
         self.on_refused: Callable[[str], None] = lambda _why: None
         """Callback for a failed write to this node's disk, after which local reads may be stale."""
+        self.on_committed: Callable[[tuple[DiskWrite, ...]], None] = lambda _writes: None
+        """Callback that receives the disk writes that have become durable on this node."""
         self.confirm_declined: Callable[[Operation], None] = self.finish_declined
         """Callback for a declined write whose record is committed. It leads to `finish_declined`."""
         self.make_heartbeat: Callable[[int, int, int, bool], Heartbeat] = Heartbeat
@@ -333,9 +351,11 @@ class MasterWrites:
         previous_causes = self._out.swap_causing_fact_ids(op.causes)
         for name in self._members.peers(MemberState.SUSPECT):
             self._members.send(name, body, traced=op.traced, key=key)
-        term = self.term
+        term, writes = self.term, (PutRecord(partition, key, Record(result)),)
 
         def on_stored(error: str) -> None:
+            if not error:
+                self.on_committed(writes)
             if term != self.term:
                 return
             if error:
@@ -348,7 +368,7 @@ class MasterWrites:
                 self._operations.report_own_copy(op)
                 self.on_persisted(op.number, own_name)
 
-        self._out.persist((PutRecord(partition, key, Record(result)),), on_stored)
+        self._out.persist(writes, on_stored)
         self._out.swap_causing_fact_ids(previous_causes)
 
     def _decline(self, op: Operation, response: Refusal | WriteResponse) -> None:
@@ -377,6 +397,8 @@ class MasterWrites:
                 key, receipts, write_id.first_attempt_at(now)
             ):
                 return UNVERIFIABLE_REPEAT
+        if self.orders_by_time and stored.siblings:
+            now = max(now, stored.siblings[0].written_at + 1)
         result = apply_write(stored, request, stamp, now, self._config, self.typed_writer_id)
         op.creates_key = not stored.siblings
         if isinstance(result, Refusal) or (write_id is None and not receipts):

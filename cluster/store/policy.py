@@ -103,6 +103,12 @@ class Policy(Protocol):
         """
         ...
 
+    def blocked_keys(self) -> int:
+        """Return the number of keys that a `failover` master rejects because of corrupt records. A
+        `majority` master reports such keys in its `voting_state`.
+        """
+        ...
+
     def rule(self) -> FollowedMaster:
         """Return the master that this node currently follows."""
         ...
@@ -162,6 +168,9 @@ class Masterless:
         """Do nothing, because a corrupt record never makes its key unavailable."""
 
     def discarded_writes(self) -> int:
+        return 0
+
+    def blocked_keys(self) -> int:
         return 0
 
     def rule(self) -> FollowedMaster:

@@ -9,6 +9,7 @@ from cluster.config import SECOND
 from cluster.facts import OperationFinished, TermEnded, WritesDiscarded
 from cluster.inputs import AcceptLossCommand, Persisted
 from cluster.masters.copying import read_sync_page
+from cluster.masters.replication import WriteStamp, make_stamped_record
 from cluster.membership.founders import SAVED_FOUNDERS
 from cluster.messages import (
     Accept,
@@ -386,7 +387,8 @@ def test_deposed_master_reports_the_acknowledged_writes_that_it_discards():
         node.ask(replace(PUT, key=key))
         assert node.reply().replicas == (B,)
     heartbeat(node, A, term=2)
-    send_copy(node, A, {KEY: stamped(2, 1, A), KEY2: stamped(0, 1, A)})
+    later = make_stamped_record(WriteStamp(2, 1, A), b"later", "", node.now + 1)
+    send_copy(node, A, {KEY: later, KEY2: stamped(0, 1, A)})
     assert node.facts(WritesDiscarded) == [WritesDiscarded(2, A)]
     heartbeat(node, A, term=3)
     send_copy(node, A)
@@ -427,9 +429,13 @@ def test_only_the_master_of_the_requested_term_can_be_copied():
     node = promoted()
     node.receive(C, CopyRequest(7, 2, 0, b""))
     node.receive(C, CopyRequest(7, 1, 1, b""))
+    node.receive(D, CopyRequest(7, 1, 0, b""))
+    node.fire("policy", "read")
+    assert node.recipients(CopyPage) == [D]
     heartbeat(node, A)
     node.receive(C, CopyRequest(7, 1, 0, b""))
     assert node.recipients(CopyPage) == []
+    assert ("policy", "read") not in node.timers
 
 
 def test_failed_write_of_a_master_is_not_read_and_reports_the_disk_error():
@@ -437,6 +443,7 @@ def test_failed_write_of_a_master_is_not_read_and_reports_the_disk_error():
     node.disk.full = True
     node.ask(PUT)
     node.ask(GET)
+    node.fire("policy", "read")
     assert node.reply().versions == EMPTY
     node.time_out_operations()
     assert node.reply().detail == "disk full"

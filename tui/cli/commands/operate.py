@@ -207,7 +207,14 @@ def _accept_loss(args: argparse.Namespace) -> ExitStatus:
 
     view, now = cluster_view(args.at)
     result = loss_preview(view, now)
-    kinds = ("partitions", "new_disks", "blocked_keys", "other_cluster", "discarded_writes")
+    kinds = (
+        "partitions",
+        "new_disks",
+        "blocked_keys",
+        "corrupt_keys",
+        "other_cluster",
+        "discarded_writes",
+    )
     has_loss = any(result[kind] for kind in kinds)
     if args.json and not (args.yes and has_loss):
         return print_result(to_json(result))

@@ -99,7 +99,10 @@ def check_voters(assessment: Assessment) -> list[Finding]:
 def check_corrupt_records(assessment: Assessment) -> Iterator[Finding]:
     """Report the keys that the master can't serve, because a corrupt record might be the latest."""
     for name in assessment.masters:
-        voting = assessment.view.nodes[name].voting
+        node = assessment.view.nodes[name]
+        if node.blocked_keys:
+            yield _corrupt_failover_master_alarm(assessment, name, node.blocked_keys)
+        voting = node.voting
         if voting is None or not voting.blocked_keys:
             continue
         impact = f"{counted(voting.blocked_keys, 'key has', 'keys have')} corrupt records"
@@ -113,6 +116,21 @@ def check_corrupt_records(assessment: Assessment) -> Iterator[Finding]:
             short_text=impact,
             short_step="start all voters",
         )
+
+
+def _corrupt_failover_master_alarm(assessment: Assessment, master: NodeId, keys: int) -> Finding:
+    impact = f"{counted(keys, 'key has', 'keys have')} corrupt records"
+    return build_alarm(
+        "queries-refused",
+        "corrupt-records",
+        [master],
+        impact=impact,
+        cause=f"the master, {master}, can't read its copy",
+        next_step=f"stop {master} until a follower has taken over, or, if no follower has the "
+        f"data, run {accept_loss_command(assessment)}",
+        short_text=impact,
+        short_step=f"stop {master}",
+    )
 
 
 def voters_blocking_restart(view: ClusterView, membership: MemberViews) -> tuple[NodeId, ...]:

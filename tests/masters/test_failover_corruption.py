@@ -1,0 +1,114 @@
+"""Tests of corrupt records in a `failover` cluster."""
+
+from __future__ import annotations
+
+import pytest
+
+from cluster.inputs import CorruptionFound
+from cluster.messages import Refusal, UpdateRequest
+from cluster.store.ring import partition_of
+from cluster.values.crdt import CounterAdd
+from tests.masters.failover_support import discard_counts, strict_status, write
+from tests.masters.small_cluster import FOUNDERS, Mastered
+from tests.procedures.simulated import run_with_json
+
+BLOCKED = "!no quorum"
+
+
+def corrupt(cluster: Mastered, name: str, key: bytes = b"k") -> None:
+    partition = partition_of(key, cluster.world.config.ring.partitions)
+    assert cluster.world.host(name).disk.try_corrupt_record(partition, key)
+
+
+def restart(cluster: Mastered, name: str) -> None:
+    cluster.world.kill(name)
+    cluster.start(name)
+    cluster.wait(4)
+
+
+@pytest.fixture
+def cluster() -> Mastered:
+    """Return a cluster whose master, n1, hasn't noticed that its record of `k` is corrupt."""
+    cluster = Mastered("failover")
+    assert (cluster.put("n1", "k", "v"), cluster.put("n1", "other", "v")) == ("ok", "ok")
+    cluster.wait(0.1)
+    corrupt(cluster, "n1")
+    return cluster
+
+
+def test_master_rejects_reads_of_a_corrupt_record_and_status_fails(cluster: Mastered) -> None:
+    assert [cluster.get("n2", key) for key in ("k", "other", "absent")] == [BLOCKED, "v", ""]
+    exit_status, subcodes = strict_status(cluster)
+    assert exit_status == 1
+    assert "corrupt-records" in subcodes
+
+
+def test_update_does_not_restart_a_corrupt_counter(cluster: Mastered) -> None:
+    request = UpdateRequest(b"visits", CounterAdd(1))
+    write(cluster, "n1", request)
+    corrupt(cluster, "n1", b"visits")
+    response = cluster.ask("n1", request)
+    assert isinstance(response, Refusal)
+    assert response.status == 503
+
+
+def test_follower_keeps_its_copy_and_serves_it_after_a_takeover(cluster: Mastered) -> None:
+    restart(cluster, "n2")
+    cluster.world.kill("n1")
+    assert cluster.until(lambda: cluster.masters() == ["n2"])
+    cluster.start("n1")
+    cluster.wait(4)
+    assert cluster.get("n1", "k") == "v"
+    assert cluster.copies("n1") == cluster.copies("n2")
+    assert strict_status(cluster)[0] == 0
+
+
+def test_restarted_master_finds_the_record_again(cluster: Mastered) -> None:
+    restart(cluster, "n1")
+    assert cluster.masters() == ["n1"]
+    assert "corrupt-records" in strict_status(cluster)[1]
+    assert cluster.get("n1", "k") == BLOCKED
+
+
+def test_put_replaces_a_corrupt_record(cluster: Mastered) -> None:
+    assert cluster.get("n1", "k") == BLOCKED
+    assert cluster.put("n1", "k", "new") == "ok"
+    assert cluster.get("n1", "k") == "new"
+    assert strict_status(cluster)[0] == 0
+
+
+def test_accepted_loss_survives_a_restart_but_not_a_new_write(cluster: Mastered) -> None:
+    assert cluster.get("n1", "k") == BLOCKED
+    address = cluster.world.host("n2").http_address
+    _, result = run_with_json(cluster.world, "forget", "--accept-loss", "--yes", "--at", address)
+    assert result["corrupt_keys"] == 1
+    restart(cluster, "n1")
+    assert (cluster.get("n1", "k"), strict_status(cluster)[0]) == ("", 0)
+    assert cluster.put("n1", "k", "new") == "ok"
+    corrupt(cluster, "n1")
+    assert cluster.get("n1", "k") == BLOCKED
+
+
+def test_corrupt_record_that_the_next_master_lacks_counts_as_discarded() -> None:
+    cluster = Mastered("failover")
+    cluster.cut("n1")
+    assert cluster.put("n1", "k", "v") == "ok"
+    corrupt(cluster, "n1")
+    cluster.world.kill("n1")
+    cluster.heal()
+    assert cluster.until(lambda: cluster.masters() == ["n2"])
+    for _ in range(2):
+        cluster.start("n1")
+        cluster.wait(4)
+        assert discard_counts(cluster) == [1, 0, 0, 0, 0]
+        cluster.world.kill("n1")
+
+
+def test_corrupt_page_blocks_every_absent_key_and_every_copy(cluster: Mastered) -> None:
+    host = cluster.world.host("n1")
+    with host.disk.without_reporting_corruption():
+        cluster.world._deliver_input(host, CorruptionFound("record", 0, 1))
+        assert [cluster.get("n1", key) for key in ("k", "other")] == [BLOCKED, "v"]
+        restart(cluster, "n2")
+    assert all(b"k" in cluster.copies(name) for name in FOUNDERS[1:])
+    assert strict_status(cluster)[0] == 1
