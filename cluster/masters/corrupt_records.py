@@ -17,6 +17,7 @@ from typing import Final
 import msgspec
 
 from cluster.effects import DiskWrite, PutMeta, PutRecord, Records
+from cluster.messages import CopyPage
 from cluster.outbox import Outbox
 from cluster.store.policy import NO_KEYS, KeyPositions
 from cluster.undecodable import decode_or_none
@@ -56,9 +57,17 @@ class CorruptRecords:
         position = partition, scan_position(key)
         return self.has_unknown_keys or (position in self._found and position not in self._accepted)
 
-    def positions_in(self, partition: int) -> tuple[bytes, ...]:
-        """Return the scan positions of a partition's corrupt records, including the accepted ones."""
-        return tuple(sorted(position for each, position in self._found if each == partition))
+    def omitted_from(self, page: CopyPage, after: bytes) -> tuple[bytes, ...]:
+        """Return the scan positions of the corrupt records, including the accepted ones, that belong
+        in a page which follows the key `after`. A record that a pending write replaces is in the page.
+        """
+        positions = {position for partition, position in self._found if partition == page.partition}
+        if not positions:
+            return ()
+        included = [scan_position(key) for key, _ in page.records]
+        start = scan_position(after) if after else b""
+        omitted = sorted(positions.difference(included))
+        return tuple(each for each in omitted if each > start and (page.last or each < included[-1]))
 
     def accept(self, keys: KeyPositions) -> PutMeta:
         """Return the disk write after which the records of these keys count as absent."""

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import pytest
 
+from cluster.config import SECOND
 from cluster.inputs import CorruptionFound
-from cluster.messages import Refusal, UpdateRequest
+from cluster.messages import PutRequest, Refusal, UpdateRequest
 from cluster.store.ring import partition_of
 from cluster.values.crdt import CounterAdd
 from tests.masters.failover_support import discard_counts, strict_status, write
@@ -75,6 +76,16 @@ def test_put_replaces_a_corrupt_record(cluster: Mastered) -> None:
     assert cluster.put("n1", "k", "new") == "ok"
     assert cluster.get("n1", "k") == "new"
     assert strict_status(cluster)[0] == 0
+
+
+def test_follower_copies_a_replaced_record_whose_commit_is_pending(cluster: Mastered) -> None:
+    assert cluster.get("n1", "k") == BLOCKED
+    cluster.world.kill("n5")
+    cluster.world.host("n1").disk.sync_us = (2 * SECOND, 2 * SECOND)
+    cluster.world.ask("n1", PutRequest(b"k", b"new"), lambda _response: None)
+    cluster.start("n5")
+    cluster.wait(5)
+    assert cluster.copies("n5") == cluster.copies("n1")
 
 
 def test_accepted_loss_survives_a_restart_but_not_a_new_write(cluster: Mastered) -> None:
