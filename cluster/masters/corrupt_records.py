@@ -67,7 +67,9 @@ class CorruptRecords:
         included = [scan_position(key) for key, _ in page.records]
         start = scan_position(after) if after else b""
         omitted = sorted(positions.difference(included))
-        return tuple(each for each in omitted if each > start and (page.last or each < included[-1]))
+        return tuple(
+            each for each in omitted if each > start and (page.last or each < included[-1])
+        )
 
     def accept(self, keys: KeyPositions) -> PutMeta:
         """Return the disk write after which the records of these keys count as absent."""
@@ -79,7 +81,7 @@ class CorruptRecords:
             return
         rewritten: set[tuple[int, bytes]] = set()
         for write in writes:
-            if isinstance(write, PutRecord):
+            if isinstance(write, PutRecord) and self._is_readable(write):
                 rewritten.add((write.partition, scan_position(write.key)))
             elif isinstance(write, PutMeta) and write.name == _ACCEPTED_KEY:
                 self._accepted = _decode_positions(write.blob)
@@ -87,6 +89,10 @@ class CorruptRecords:
         if not self._accepted.isdisjoint(rewritten):
             self._accepted -= rewritten  # A later corruption of these keys is a new loss.
             self._save_accepted()
+
+    def _is_readable(self, write: PutRecord) -> bool:
+        """Return False if the new record is already corrupt too, which is reported only once."""
+        return self._records.load(write.partition, write.key) is not None
 
     def _save_accepted(self) -> None:
         self._out.persist_or_repeat((_accepted_write(self._accepted),), self._save_accepted)

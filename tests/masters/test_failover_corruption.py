@@ -88,6 +88,18 @@ def test_follower_copies_a_replaced_record_whose_commit_is_pending(cluster: Mast
     assert cluster.copies("n5") == cluster.copies("n1")
 
 
+def test_key_stays_blocked_if_its_new_record_is_corrupt_too(cluster: Mastered) -> None:
+    cluster.world.ask("n1", PutRequest(b"k", b"new"), lambda _response: None)
+    cluster.world.pause("n1")
+    cluster.wait(0.05)
+    corrupt(cluster, "n1")
+    host = cluster.world.host("n1")
+    host.disk.scan(partition_of(b"k", cluster.world.config.ring.partitions), b"", 1_000)
+    host.disk.found.clear()  # The node has handled this report before it learns of the commit.
+    cluster.world.resume("n1")
+    assert cluster.get("n1", "k") == BLOCKED
+
+
 def test_accepted_loss_survives_a_restart_but_not_a_new_write(cluster: Mastered) -> None:
     assert cluster.get("n1", "k") == BLOCKED
     address = cluster.world.host("n2").http_address
