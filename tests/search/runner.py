@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from cluster.sim.cluster import NotReachedError
+from tests.search.failover.history import create_failover_history
 from tests.search.history import Finding, History
 from tests.search.majority.history import MajorityHistory
 from tests.search.masterless.history import MasterlessHistory
@@ -17,6 +18,9 @@ ARCHITECTURES = {
     "majority": MajorityHistory,
     "masterless": MasterlessHistory,
     "rooms": RoomHistory,
+    "failover": create_failover_history,
+    "majority": MajorityHistory,
+    "masterless": MasterlessHistory,
 }
 SHRINK_STEPS_MAX = 100_000
 """Number of steps that each phase of shrinking may use, which takes about ten CPU seconds."""

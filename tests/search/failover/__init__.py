@@ -1,0 +1,8 @@
+"""The search of the `failover` architecture. One seed in ten runs `primary` or `single` instead.
+
+`failover` loses writes by design, so the checks compare what it loses with what it reports. They
+don't rely on the product's own rule for a loss. `lineage` notes which client writes each record
+descends from, and `loss_rules` compares that with the count whenever a disk replaces a record.
+
+The search omits restored backups and mixed versions.
+"""
