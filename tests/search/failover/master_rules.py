@@ -153,14 +153,25 @@ class MasterRules:
         write = self._lineage.find_write(host, key, stamp)
         if write is None:
             return  # The response to a repeat has the stamp that a merge gave to the record.
-        stored = (Versions({}, (sibling,)) for sibling in self._stored[host.disk, key])
         self._require(
-            any(write in self._lineage.ancestry(key, versions).writes for versions in stored),
+            self._has_stored(host.disk, write),
             "acknowledged-before-durable",
             f"{host.name} acknowledges {write}, which isn't on its disk",
         )
-        self.acknowledged.add(write)
+        if not self._was_rejected_by_its_master(write):
+            self.acknowledged.add(write)
         self._readable[host.disk, key] = self._readable.get((host.disk, key), frozenset()) | {write}
+
+    def _has_stored(self, disk: Disk, write: AppliedWrite) -> bool:
+        records = (Versions({}, (sibling,)) for sibling in self._stored[disk, write.key])
+        return any(write in self._lineage.ancestry(write.key, each).writes for each in records)
+
+    def _was_rejected_by_its_master(self, write: AppliedWrite) -> bool:
+        """Return whether only followers have stored a write, so that its loss might not be counted
+        (docs/reference/guarantees.md).
+        """
+        disk = self._history.world.hosts[write.stamp.master].disk
+        return disk.has_rejected and not self._has_stored(disk, write)
 
     def _check_read(self, host: Host, key: bytes, versions: Versions) -> None:
         is_own_write = write_stamp_of(versions).term == host.node.policy.rule().term
