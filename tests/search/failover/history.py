@@ -105,9 +105,12 @@ class FailoverHistory(MasterHistory):
         TakeoverRules(self)
 
     def awaits_operator(self) -> bool:
-        """Return whether `status` reports a second cluster, which began on lost disks."""
+        """Return whether `status` reports a second cluster, which began on lost disks or consists of
+        joiners that reached only each other.
+        """
         has_lost_disk = any(map(self.faults.last_wipe_at, self.world.hosts))
-        return has_lost_disk and is_other_cluster_reported(self.world)
+        has_joiners = len(self.world.hosts) > self.options.nodes
+        return (has_lost_disk or has_joiners) and is_other_cluster_reported(self.world)
 
     # --- corrupt records -----------------------------------------------------------------------
 
