@@ -5,8 +5,9 @@ from __future__ import annotations
 import pytest
 
 from cluster.config import SECOND
+from cluster.effects import Response
 from cluster.inputs import CorruptionFound
-from cluster.messages import PutRequest, Refusal, UpdateRequest
+from cluster.messages import GetRequest, PutRequest, Refusal, UpdateRequest
 from cluster.store.ring import partition_of
 from cluster.values.crdt import CounterAdd
 from tests.masters.failover_support import discard_counts, strict_status, write
@@ -98,6 +99,15 @@ def test_key_stays_blocked_if_its_new_record_is_corrupt_too(cluster: Mastered) -
     host.disk.found.clear()  # The node has handled this report before it learns of the commit.
     cluster.world.resume("n1")
     assert cluster.get("n1", "k") == BLOCKED
+
+
+def test_record_that_becomes_corrupt_while_its_read_waits_is_not_absent(cluster: Mastered) -> None:
+    responses: list[Response] = []
+    for key in (b"absent", b"other"):  # The second read waits behind the first.
+        cluster.world.ask("n1", GetRequest(key), responses.append)
+    corrupt(cluster, "n1", b"other")
+    cluster.wait(0.1)
+    assert isinstance(responses[1], Refusal)
 
 
 def test_accepted_loss_survives_a_restart_but_not_a_new_write(cluster: Mastered) -> None:
