@@ -17,8 +17,9 @@ from cluster.config import (
 )
 from cluster.effects import HaltKind
 from cluster.masters.replication import write_stamp_of
-from cluster.messages import GetRequest, ReadResponse
+from cluster.messages import CopyPage, GetRequest, ReadResponse
 from cluster.sim.cluster import SimulatedCluster
+from cluster.sim.disk import Disk
 from cluster.sim.faults import node_names
 from cluster.sim.invariants.base import SIM
 from cluster.sim.options import SimOptions
@@ -36,6 +37,7 @@ from tests.search.key_history import KeyHistory
 from tests.search.masterless.history import draw_config, draw_options
 from tests.search.nemesis import Nemesis, Plan
 from tests.search.status import is_other_cluster_reported
+from tests.search.steps import Step
 
 FAILOVER_AFTER_US = 400 * MS
 DURATION_US = 12 * FAILOVER_AFTER_US
@@ -99,6 +101,9 @@ class FailoverHistory(MasterHistory):
         if rng.random() < 0.3:
             for name in node_names(self.options.nodes):
                 self.world.host(name).disk.sync_us = (MS, rng.choice((2, 20, 100)) * MS)
+        self._copied_over: set[tuple[Disk, bytes]] = set()
+        """The records that a corrupt page hid while their node copied the partition."""
+        self.world.on_input[CopyPage].append(self._on_page)
         self.lineage = Lineage(self.world)
         self.masters = MasterRules(self)
         LossRules(self)
@@ -114,6 +119,12 @@ class FailoverHistory(MasterHistory):
 
     # --- corrupt records -----------------------------------------------------------------------
 
+    def _on_page(self, step: Step, page: CopyPage) -> None:
+        disk = step.host.disk
+        if disk.hides_corrupt_keys and page.last:
+            corrupt = disk.corrupt_partition_key_pairs()
+            self._copied_over.update((disk, key) for each, key in corrupt if each == page.partition)
+
     def was_corrupted(self, host: Host, key: bytes) -> bool:
         return any(loss.node == host.name and loss.key == key for loss in self.faults.losses)
 
@@ -123,9 +134,11 @@ class FailoverHistory(MasterHistory):
         return is_corrupt and not self.has_accepted_corruption(host, key)
 
     def has_accepted_corruption(self, host: Host, key: bytes) -> bool:
-        """Return whether the loss of a corrupt record has been accepted or counted."""
+        """Return whether the loss of a corrupt record has been accepted, counted or copied over."""
         if not self.was_corrupted(host, key):
             return False
+        if (host.disk, key) in self._copied_over:
+            return True
         return host.disk in self.faults.accepting_disks or durable_count(host.disk) > 0
 
     def has_rewritten_corrupt_record(self, host: Host, key: bytes) -> bool:
