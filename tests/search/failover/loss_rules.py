@@ -93,10 +93,12 @@ class LossRules:
         for write in writes:
             if type(write) is PutRecord or type(write) is DropRecord:
                 new = write.record.versions if type(write) is PutRecord else EMPTY
+                old = self._records[disk].get(write.key, EMPTY)
                 lost = self._replace_record(host, write.key, new)
                 if lost:
                     possible.append(write.key)
-                if self._must_count(host, write.key, new, lost):
+                is_rejected = self._history.masters.was_rejected_by_its_master(write.key, old)
+                if not is_rejected and self._must_count(host, write.key, new, lost):
                     certain.append(write.key)
         count = durable_count(disk)
         counted, self._counts[disk] = count - self._counts[disk], count

@@ -158,7 +158,7 @@ class MasterRules:
             "acknowledged-before-durable",
             f"{host.name} acknowledges {write}, which isn't on its disk",
         )
-        if not self._was_rejected_by_its_master(write):
+        if not self._is_only_on_followers(write):
             self.acknowledged.add(write)
         self._readable[host.disk, key] = self._readable.get((host.disk, key), frozenset()) | {write}
 
@@ -166,12 +166,19 @@ class MasterRules:
         records = (Versions({}, (sibling,)) for sibling in self._stored[disk, write.key])
         return any(write in self._lineage.ancestry(write.key, each).writes for each in records)
 
-    def _was_rejected_by_its_master(self, write: AppliedWrite) -> bool:
+    def _is_only_on_followers(self, write: AppliedWrite) -> bool:
         """Return whether only followers have stored a write, so that its loss might not be counted
         (docs/reference/guarantees.md).
         """
         disk = self._history.world.hosts[write.stamp.master].disk
         return disk.has_rejected and not self._has_stored(disk, write)
+
+    def was_rejected_by_its_master(self, key: bytes, versions: Versions) -> bool:
+        """Return whether only followers have stored a record."""
+        if not versions.siblings:
+            return False
+        disk = self._history.world.hosts[write_stamp_of(versions).master].disk
+        return disk.has_rejected and versions.siblings[0] not in self._stored[disk, key]
 
     def _check_read(self, host: Host, key: bytes, versions: Versions) -> None:
         is_own_write = write_stamp_of(versions).term == host.node.policy.rule().term
