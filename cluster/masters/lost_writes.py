@@ -12,7 +12,6 @@ A follower that only lags therefore never has a later write than its master.
 
 from __future__ import annotations
 
-from cluster.config import TimeUs
 from cluster.masters.origin_values import (
     joinable_state,
     lacks_updates,
@@ -36,7 +35,7 @@ def loses_writes(local: Versions, master: Versions | None, *, is_merged_data: bo
         return True  # The master's write might come from an origin that never had this value.
     if not is_merged_data and _is_earlier_in_same_term(local, master):
         return False
-    if _is_superseded(own.written_at, kept):
+    if _is_superseded(own, kept):
         return False
     if joinable_state(own) is None or joinable_state(kept) is None:
         return True
@@ -48,9 +47,11 @@ def _is_earlier_in_same_term(local: Versions, master: Versions) -> bool:
     return (own.term, own.master) == (kept.term, kept.master) and own.seq < kept.seq
 
 
-def _is_superseded(written_at: TimeUs, kept: Sibling) -> bool:
-    """Return whether the whole value has been replaced since a write at this time."""
+def _is_superseded(own: Sibling, kept: Sibling) -> bool:
+    """Return whether the master's whole value has been replaced since the local write."""
     state = joinable_state(kept)
     if state is None:
-        return written_at < kept.written_at
-    return written_at <= state.seen.upto.get(DELETION_NOTE, 0)
+        return own.written_at < kept.written_at
+    deleted_at = state.seen.upto.get(DELETION_NOTE, 0)
+    is_that_deletion = own.value is None and own.written_at == deleted_at
+    return is_that_deletion or own.written_at < deleted_at

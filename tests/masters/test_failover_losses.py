@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from cluster.config import SECOND
+from cluster.config import DEMO, SECOND
 from cluster.inputs import Request
-from cluster.masters.replication import WriteStamp, make_stamped_record
+from cluster.masters.lost_writes import loses_writes
+from cluster.masters.replication import WriteStamp, apply_write, make_stamped_record
 from cluster.messages import (
     Accept,
     DeleteRequest,
@@ -16,6 +17,7 @@ from cluster.messages import (
 )
 from cluster.store.ring import partition_of
 from cluster.values.crdt import CounterAdd, LwwSet, MapUpdate, RegisterSet, SetAdd, Update
+from cluster.values.versions import EMPTY
 from tests.masters.failover_support import discard_counts, strict_status, write
 from tests.masters.small_cluster import Mastered
 
@@ -123,3 +125,11 @@ def test_replicated_write_that_overtakes_the_copy_is_stored_and_counted(term: in
     cluster.wait(0.3)
     assert cluster.world.host("n3").disk.record(partition, b"k").versions == earlier
     assert policy.discarded_writes() == 1
+
+
+def test_update_at_the_time_of_the_deletion_is_counted() -> None:
+    deleted = apply_write(EMPTY, DELETE, WriteStamp(1, 2, "n1"), 5, DEMO.data, "n1.1.1")
+    recreated = apply_write(deleted, ADD, WriteStamp(3, 2, "n1"), 6, DEMO.data, "n1.1.3")
+    updated = apply_write(EMPTY, ADD, WriteStamp(2, 2, "n2"), 5, DEMO.data, "n2.1.2")
+    assert loses_writes(updated, recreated, is_merged_data=False)
+    assert not loses_writes(deleted, recreated, is_merged_data=False)
