@@ -7,7 +7,7 @@ import pytest
 from cluster.config import SECOND
 from cluster.effects import Response
 from cluster.inputs import CorruptionFound
-from cluster.messages import GetRequest, PutRequest, Refusal, UpdateRequest
+from cluster.messages import GetRequest, Heartbeat, PutRequest, Refusal, UpdateRequest
 from cluster.store.ring import partition_of
 from cluster.values.crdt import CounterAdd
 from tests.masters.failover_support import discard_counts, strict_status, write
@@ -55,7 +55,7 @@ def test_update_does_not_restart_a_corrupt_counter(cluster: Mastered) -> None:
 
 
 def test_follower_keeps_its_copy_and_serves_it_after_a_takeover(cluster: Mastered) -> None:
-    restart(cluster, "n2")
+    restart(cluster, "n1")  # The followers copy the master again in its new term.
     cluster.world.kill("n1")
     assert cluster.until(lambda: cluster.masters() == ["n2"])
     cluster.start("n1")
@@ -142,6 +142,7 @@ def test_corrupt_page_blocks_every_absent_key_and_every_copy(cluster: Mastered) 
     with host.disk.without_reporting_corruption():
         cluster.world._deliver_input(host, CorruptionFound("record", 0, 1))
         assert [cluster.get("n1", key) for key in ("k", "other")] == [BLOCKED, "v"]
-        restart(cluster, "n2")
+        cluster.node("n1").policy.on_message(Heartbeat(term=7, seq=1, round=1), "n2")
+        cluster.wait(2)  # The followers try to copy the master again in its new term.
     assert all(b"k" in cluster.copies(name) for name in FOUNDERS[1:])
     assert strict_status(cluster)[0] == 1
