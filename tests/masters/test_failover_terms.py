@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from cluster.config import SECOND
 from cluster.masters.failover_terms import _TERM_KEY
-from cluster.messages import Heartbeat
+from cluster.messages import Heartbeat, HeartbeatAck
 from cluster.values.snapshot import FollowedMaster
 from tests.masters.small_cluster import Mastered
 
@@ -67,3 +67,13 @@ def test_merge_waits_for_its_term() -> None:
     cluster.start("n2")
     run_and_check_terms(cluster, 6)
     assert cluster.get("n1", "k") == "old"
+
+
+def test_merge_ends_if_its_follower_loses_the_data() -> None:
+    cluster = Mastered("failover")
+    policy = cluster.node("n1").policy
+    policy.on_message(HeartbeatAck(0, 0, 1, unmerged_origins=((1, "n2"),)), "n2")
+    cluster.wait(1)  # n2 reports no such origin, as after the loss of its disk.
+    policy.on_message(HeartbeatAck(7, 0, 1, unmerged_origins=((2, "n3"),)), "n3")
+    cluster.wait(1)
+    assert cluster.rule("n1").term == 8, "the next merge has begun"
