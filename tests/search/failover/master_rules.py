@@ -91,7 +91,8 @@ class MasterRules:
         self._require(is_durable, "term-not-durable", f"{step.name} uses term {term} too early")
 
     def _check_conflict(self, step: Step, _heartbeat: Heartbeat) -> None:
-        if step.name in self._leading:
+        is_member = step.sender in step.host.node.members.claims
+        if step.name in self._leading and is_member:
             stays = step.host.node.policy.rule().leads
             self._require(
                 stays == (step.name < step.sender),
