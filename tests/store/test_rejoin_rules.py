@@ -59,7 +59,8 @@ def also_waits(node: ScriptedNode, name: NodeId, *awaited: NodeId) -> None:
 def established() -> ScriptedNode:
     """Return A, which has heard from all members, and has seen D leave and start again."""
     node = ScriptedNode(members=(A, B, C, D))
-    for name in (B, C, D):
+    node.receive(B, PushPull((), answer=True))
+    for name in (C, D):
         node.receive(name, Gossip())
     node.mark(D, LEFT, draining=True)
     node.mark(D, ALIVE, draining=True)
@@ -265,7 +266,7 @@ def test_waiting_node_admits_no_other_node():
 def test_new_node_admits_only_after_it_has_heard_from_every_member():
     node = ScriptedNode(members=(A, B, C, D))
     node.restart()
-    node.receive(B, Gossip())
+    node.receive(B, PushPull((), answer=True))
     node.receive(D, REQUEST)
     assert not node.sends(DrainAnswer)
     node.receive(C, Gossip())
