@@ -15,12 +15,10 @@ from tests.search.steps import Step
 from tests.search.trace import Trace
 
 ARCHITECTURES = {
-    "majority": MajorityHistory,
-    "masterless": MasterlessHistory,
-    "rooms": RoomHistory,
     "failover": create_failover_history,
     "majority": MajorityHistory,
     "masterless": MasterlessHistory,
+    "rooms": RoomHistory,
 }
 SHRINK_STEPS_MAX = 100_000
 """Number of steps that each phase of shrinking may use, which takes about ten CPU seconds."""
