@@ -235,6 +235,9 @@ class RoomAcquirer:
             self._request_handoff(claim, highest)
         elif record.checkpoints or claim.handoffs or process or claim.has_opener:
             self._merge_and_take_ownership(claim, response.versions)
+        elif not response.versions.siblings and self._runner.registry.stores_record(claim.name):
+            # The read has used another ring. No later event might start the room.
+            self._retry_with_backoff(claim, "its record has not reached its owners yet")
         elif not (response.versions.siblings or is_proven):
             self._prove_room_missing(claim)
         elif is_proven or self._have_enough_owners_responded(claim, response):

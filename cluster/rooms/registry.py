@@ -137,6 +137,11 @@ class RoomRegistry:
                 )
         return room
 
+    def stores_record(self, room: str) -> bool:
+        """Return whether this node has a readable record of a room that it knows."""
+        known = self.known.get(room)
+        return known is not None and self._records.load(known.partition, room_key(room)) is not None
+
     def fencing_token(self, room: str) -> Token:
         known = self.known.get(room)
         return known.token if known is not None else NO_TOKEN

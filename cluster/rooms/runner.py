@@ -299,14 +299,22 @@ class RoomRunner:
         """
         request, calls = message.request, process.calls
         changed = result.state is not process.state or bool(result.wakes or result.publish)
-        if changed and calls.may_have_forgotten(request, message.at):
+        if changed and (
+            calls.may_have_forgotten(request, message.at)
+            or calls.was_applied_by_closed_room(request, process.lineage.closed)
+        ):
             self.respond(message.caller, FORGOTTEN_ATTEMPT)
             return
         if not calls.has_applied(request):
             self.apply_result(process, result)
         durable = process.keep == "checkpoint" or request.act == "open"
         calls.record_handled(
-            request, result.reply, self._out.now, state_changed=changed, durable=durable
+            request,
+            result.reply,
+            self._out.now,
+            state_changed=changed,
+            durable=durable,
+            opening=next(iter(process.lineage.openings), None),
         )
         self.reply_to_message(process, message, result.reply)
 

@@ -81,7 +81,9 @@ class Receipt(Struct, frozen=True, array_like=True, gc=False, order=True):
     """One more than the highest serial that the record had when the attempt was applied."""
     actor: Annotated[str, Meta(max_length=128)]
     counter: Natural
-    """The dot (actor, counter) of the version that the attempt created. A room call has none."""
+    """The dot (actor, counter) of the version that the attempt created. A room call has the opening
+    of its room instead.
+    """
     write: Identifier
     at: Natural
     """Time at which the attempt was applied, in microseconds, by the clock of that node."""

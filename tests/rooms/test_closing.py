@@ -224,6 +224,19 @@ def test_tombstone_stays_while_a_node_has_a_state_of_the_room() -> None:
     world.until(lambda: bool(world.told(TombstonesReaped)), 15)
 
 
+def test_reopened_room_does_not_acknowledge_a_call_that_the_closed_room_applied() -> None:
+    show = with_open_room(5)
+    world, (home, other) = show.world, split_owners(show)
+    assert isinstance(world.call(other, CLOSE, 8), RoomResponse)
+    show.open(other, ROOM)
+    write_id = derive_write_id("join")
+    show.say(home, ROOM, JOIN, again=True, write_id=write_id)  # The client misses this reply.
+    world.heal()
+    world.run(15)
+    repeat = show.refused(home, ROOM, JOIN, again=True, write_id=write_id.for_retry(15 * SECOND))
+    assert repeat.status == 504
+
+
 def test_messages_before_a_close_get_their_replies() -> None:
     show = with_open_room()
     world, home = show.world, show.runner(ROOM)

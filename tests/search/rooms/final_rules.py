@@ -122,7 +122,8 @@ class FinalRules:
         self._check_nothing_lost(room, frozenset())
         for op in self._acknowledged(room, "open"):
             self._require(
-                self._history.is_loss_reported() or self._history.may_be_closed(room, op.open_since),
+                self._history.is_loss_reported()
+                or self._history.may_be_closed(room, op.open_since),
                 "room-lost",
                 f"{room} doesn't exist, although {op.value} was acknowledged",
             )
@@ -153,9 +154,7 @@ class FinalRules:
         for op in self._acknowledged(room, "change"):
             if op.value in entries:
                 continue
-            opened_at = min(
-                self._clients.named(each).invoked for each in {op.value, *openings_in(op.seen)}
-            )
+            opened_at = min(self._clients.named(each).invoked for each in openings_in(op.seen))
             is_allowed = op.keep != "checkpoint" and self._history.instances.may_be_lost(op.value)
             self._require(
                 is_allowed or self._history.may_be_closed(room, since=opened_at),

@@ -68,10 +68,6 @@ class ResponseRules:
         self.revealed |= {entry for entry in entries if not entry.endswith(op.value)}
         if op.action != "change":
             return
-        holders = self._stored.holders[op.value]
-        is_unstored_repeat = op.retried and len(holders) < self._history.write_quorum
-        if is_unstored_repeat and self._history.may_be_closed(op.key, since=op.invoked):
-            return  # A room that has been closed since might have applied an earlier attempt.
         if op.keep == "checkpoint":
             self._check_durable(f"the reply to {op.value}", op.value, op.key)
             is_first_reply = op.value not in self.revealed
