@@ -143,6 +143,8 @@ class RoomRunner:
         """
         self.on_late: Callable[[QueuedMessage], None] = lambda _message: None
         """Callback for a message whose room has just been closed."""
+        self.on_close_unconfirmed: Callable[[RoomProcess], None] = lambda _p: None
+        """Callback for a process whose delete might be stored, for example on this node's disk."""
         self.on_publish: Callable[[str, bytes], None] = lambda _room, _payload: None
         self.on_pending: Callable[[RoomProcess, PendingCallbacks], None] = lambda _p, _c: None
         """Callback for a user-defined room that might have work to run."""
@@ -563,6 +565,7 @@ class RoomRunner:
         )
         process.token_floor = max(process.token_floor, process.token.number, fenced)
         process.reread = True
+        self.on_close_unconfirmed(process)
         self.on_conflict(process)
 
     # --- stopping a process ---------------------------------------------------------------------

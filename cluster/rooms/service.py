@@ -124,6 +124,7 @@ class RoomService:
         """Time of the node's next periodic report. If it is overdue, the node has been paused."""
         self.claims.on_started = self._on_started
         self.claims.closed_rooms.on_closed = self._stop_closed_room
+        runner.on_close_unconfirmed = self._check_own_replica
         runner.on_crash = self._on_crash
         runner.on_late = lambda message: self._deliver_locally(
             message.caller, message.request, NO_TOKEN
@@ -269,17 +270,19 @@ class RoomService:
         stored = read_room_record(Versions({}, unseen))
         if stored.closed and stored.closed != process.lineage.closed:
             process.lineage = merge_lineages([process.lineage], stored.closed)
-        if sum(checkpoint.token == process.token for checkpoint in stored.checkpoints) < len(
-            unseen
-        ):
+        own = [each for each in stored.checkpoints if each.token == process.token]
+        if len(own) < len(unseen):
             self._conflicts.setdefault(process.name)
             self.schedule_placement_check()
 
-    def _on_started(self, process: RoomProcess) -> None:
-        """Handle the changes of a room's record and home that happened during its claim."""
+    def _check_own_replica(self, process: RoomProcess) -> None:
         record = self._records.load(process.partition, room_key(process.name))
         if record is not None:
             self._check_stored_record(process, record)
+
+    def _on_started(self, process: RoomProcess) -> None:
+        """Handle the changes of a room's record and home that happened during its claim."""
+        self._check_own_replica(process)
         if self.homes.assigned_node(process.name) not in (self._out.name, None):
             self.handoffs.enqueue(process)
             self._schedule_tick()

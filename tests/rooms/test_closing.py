@@ -287,7 +287,7 @@ def test_repeated_close_is_acknowledged_only_by_a_quorum() -> None:
     repeat = replace(CLOSE, write_id=write_id.for_retry(SECOND))
     reject_commits(world, others)
     assert world.call(home, replace(CLOSE, write_id=write_id), 8).status == 504
-    world.until(lambda: not show.processes(ROOM), 5)
+    assert not show.processes(ROOM)  # The home's own replica has the tombstone.
     assert world.call(home, repeat, 8).status == 504
     reject_commits(world, others, full=False)
     assert isinstance(world.call(home, repeat, 8), RoomResponse)
