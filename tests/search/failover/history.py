@@ -203,8 +203,8 @@ class FailoverHistory(MasterHistory):
 
     def _has_master_rejected(self, master: Host, key: bytes, versions: Versions) -> bool:
         stamp, kept = write_stamp_of(versions), master.disk.committed(self.partition(key), key)
-        is_current = (stamp.master, stamp.term) == (master.name, master.node.policy.rule().term)
-        return is_current and master.disk.has_rejected and stamp > write_stamp_of(kept)
+        is_rejected = self.masters.was_rejected_by_its_master(key, versions)
+        return stamp.master == master.name and is_rejected and stamp > write_stamp_of(kept)
 
     def _reporting_nodes(self) -> list[str]:
         return [name for name in self.faults.expected if durable_count(self.world.hosts[name].disk)]
