@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from typing import TYPE_CHECKING
 
-from cluster.effects import DiskWrite, DropRecord, PutMeta, PutRecord
+from cluster.effects import DiskWrite, DropRecord, Persist, PutMeta, PutRecord
 from cluster.masters.corrupt_records import _ACCEPTED_KEY
 from cluster.masters.origins import _DISCARDED_KEY
 from cluster.messages import Heartbeat, Origins
@@ -39,6 +39,8 @@ class LossRules:
         self._counts: dict[Disk, int] = defaultdict(int)
         self._lossy_merges: set[tuple[bytes, Sibling]] = set()
         """The records in which a merge has dropped updates of a typed value."""
+        self._counted_in_merges: set[AppliedWrite] = set()
+        """The later writes that a merge has discarded and counted."""
         self._created: set[tuple[Disk, bytes, Sibling]] = set()
         """The records that each disk's node has created as master, and that aren't durable yet."""
         self._announced: dict[str, Origins] = {}
@@ -67,6 +69,12 @@ class LossRules:
         if record.merged is None:
             return
         sources = [each for each in (record.own, record.merged) if each.siblings]
+        if any(
+            _has_meta(e.writes, _DISCARDED_KEY) for e in record.step.effects if type(e) is Persist
+        ):
+            kept_at = versions.siblings[0].written_at
+            writes = self._lineage.ancestry(key, versions).writes
+            self._counted_in_merges.update(each for each in writes if each.written_at > kept_at)
         if all(map(replaces_whole_value, sources)):
             self._check_later_write_remains(record, sources)
             return
@@ -138,7 +146,9 @@ class LossRules:
         if new.siblings and (key, new.siblings[0]) in self._lossy_merges:
             self._lossy_merges.remove((key, new.siblings[0]))
             return True
-        return not self._history.masters.acknowledged.isdisjoint(lost)
+        return not self._history.masters.acknowledged.isdisjoint(
+            set(lost) - self._counted_in_merges
+        )
 
     def _is_acceptance(self, host: Host, writes: tuple[DiskWrite, ...]) -> bool:
         is_reset = _has_meta(writes, _DISCARDED_KEY) and not durable_count(host.disk)
