@@ -106,7 +106,7 @@ def refusal_for_failed_delete(response: ClientResponse) -> Refusal:
     """
     if isinstance(response, Refusal) and response.error != FENCED:
         return response
-    detail = "the outcome is unknown: too few replicas have confirmed the close. Repeat the request"
+    detail = "the outcome is unknown: too few replicas have confirmed the close. Try another node"
     return Refusal(504, "unknown", detail)
 
 

@@ -44,8 +44,9 @@ def discard_advice(view: ClusterView, now: int) -> Iterator[AdviceStep]:
     yield from _absent_master_warnings(assessment)
     if discard_findings(view, now):
         yield AdviceStep(
-            "The discarded writes can't be recovered from the cluster. Have the clients repeat them, "
-            f"and then run {accept_loss_command(assessment)}."
+            "The discarded writes can't be recovered from the cluster. Have the clients repeat those "
+            "that the values still lack. Repair a counter, set or map with updates, because a PUT "
+            f"turns it into a plain value. Then run {accept_loss_command(assessment)}."
         )
 
 
@@ -64,7 +65,7 @@ def _several_masters_warning(assessment: Assessment) -> AdviceStep:
     warning = (
         f"Healing the network discards the writes made through {names} since the split, because "
         f"{winner} stays master. First stop the clients of {names}, or send them to {winner}, and "
-        f"copy the keys that you need from {others[0]}."
+        f"read the keys that you need from {others[0]}."
     )
     text = f"{warning} {_key_list(assessment, others[0])} lists them."
     return AdviceStep(text, (text, warning), at_risk=losers)
@@ -88,12 +89,12 @@ def _absent_master_warnings(assessment: Assessment) -> Iterator[AdviceStep]:
         text = (
             f"If {' or '.join(others)} is only cut off, it can be a second master. Healing the "
             f"network then discards the writes made through {joined(absent)}, so first stop the "
-            "clients there, and copy the keys that you need. On that side, "
+            "clients there, and read the keys that you need. On that side, "
             f"{_key_list(assessment, others[0])} lists the keys of {others[0]}."
         )
         short = (
             f"A second master might serve {joined(absent)}. Healing the network would discard its "
-            "writes, so first copy them."
+            "writes, so first read them."
         )
         with_command = f"{short} {_key_list(assessment, others[0])} lists its keys."
         yield AdviceStep(text, (text, with_command, short), at_risk=absent)
