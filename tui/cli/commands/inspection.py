@@ -69,9 +69,9 @@ The exit status is 0 if the cluster is healthy, and 3 if no node responds. It is
 attention: data was lost or might be only on stopped nodes, reads or writes are failing, replicas are
 missing, the nodes disagree about membership, or a member is suspect, dead or removed without having left gracefully. With --json, the
 `reasons` field lists the problems. If no problem was found but something couldn't be checked, the first
-line starts with "Unverified", and the exit status is 0 unless you specify --strict. The same applies to
-writes that a `failover` cluster has discarded, to a --join option that names a node of another cluster,
-and to RabbitMQ quotas that admit only unused localhost users.
+line starts with "Unverified", and the exit status is 0 unless you specify --strict. In addition, --strict fails for
+writes that a `failover` cluster has discarded, for a --join option that names a node of another cluster,
+and for RabbitMQ quotas that admit only unused localhost users.
 """
 
 

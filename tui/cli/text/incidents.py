@@ -592,7 +592,7 @@ def _milestone_row(incident: IncidentDocument, milestone: MilestoneDocument) -> 
 
 
 def _format_time_offset(incident: IncidentDocument, time_us: int) -> str:
-    return f"+{(time_us - incident.began) / 1e6:.3f} s" if time_us else ""
+    return f"{(time_us - incident.began) / 1e6:+.3f} s" if time_us else ""
 
 
 def _lacks_suspicion(incident: IncidentDocument) -> bool:
