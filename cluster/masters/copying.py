@@ -340,8 +340,7 @@ class FollowerReplica:
                 master_copy.pop(key, None)  # The key was written while the copy was in flight.
             else:
                 loses_writes = self.loses_writes(local_versions, master_copy.get(key))
-                lost = loses_writes or master_stamp is None or master_stamp.term < local_stamp.term
-                self._discarded += lost and local_stamp.master == self._out.name
+                self._discarded += loses_writes and local_stamp.master == self._out.name
                 self._keys_losing_writes += loses_writes
                 if master_stamp is None:
                     yield DropRecord(partition, key)

@@ -49,7 +49,7 @@ from cluster.rooms.process import (
 )
 from cluster.rooms.quarantine import quarantine_message
 from cluster.rooms.quiz import BEHAVIOURS, unknown_room_kind_message
-from cluster.rooms.runner import RoomRunner
+from cluster.rooms.runner import UNKNOWN_OUTCOME, RoomRunner
 from cluster.rooms.user_rooms import UserRooms, refusal_for_failed_job
 from cluster.store.operations import ClientResponse
 from cluster.values.members import NOBODY, NodeId
@@ -240,6 +240,10 @@ class RoomAcquirer:
             self._retry_with_backoff(claim, "its record has not reached its owners yet")
         elif not (response.versions.siblings or is_proven):
             self._prove_room_missing(claim)
+        elif is_proven and response.out_of_reach:
+            names = ", ".join(response.out_of_reach)
+            reason = f"no reachable node knows room {claim.name}, but it might be open on {names}"
+            self.abandon_acquisition(claim, Refusal(404, "no such room", reason[:256]))
         elif is_proven or self._have_enough_owners_responded(claim, response):
             self._merge_and_take_ownership(claim, response.versions)
         else:
@@ -720,12 +724,20 @@ class RoomAcquirer:
             if self._has_other_home(claim) and not has_state:
                 home = self._runner.homes.assigned_node(claim.name)
                 self.abandon_acquisition(claim, make_redirect_refusal(home))
+            elif claim.step == "waiting" and not (has_state or self._is_needed(claim)):
+                self.abandon_acquisition(claim, UNKNOWN_OUTCOME)  # No message is waiting.
             elif claim.step == "bringing" and claim.due <= now:
                 self._read_room_record(claim)
             elif claim.step == "waiting" and claim.due <= now:
                 self._queue_acquisition(claim)
         self._start_queued_attempts()
         return bool(self.open)
+
+    def _is_needed(self, claim: RoomAcquisition) -> bool:
+        """Return whether a request is waiting for a claim, or this node knows that its room exists.
+        Any other claim would be reported as a room that is down.
+        """
+        return bool(claim.queue or claim.handoffs) or claim.name in self._runner.registry.known
 
     def _has_other_home(self, claim: RoomAcquisition) -> bool:
         return self._runner.homes.assigned_node(claim.name) not in (self._out.name, None)

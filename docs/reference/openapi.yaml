@@ -835,7 +835,7 @@ paths:
         '503':
           description: 'The request failed. Error codes: `mailbox full`, `no home`, `no master`, `no quorum`, `no
             worker`, `not known`, `not started`, `overload`, `too many hints`, `too many rooms`, `leaving`, `rejoining`,
-            `wrong options`.'
+            `stopped`, `wrong options`.'
           content:
             application/json:
               schema:
@@ -920,7 +920,7 @@ paths:
         '503':
           description: 'The request failed. Error codes: `mailbox full`, `no home`, `no master`, `no quorum`, `no
             worker`, `not known`, `not started`, `overload`, `too many hints`, `too many rooms`, `leaving`, `rejoining`,
-            `wrong options`.'
+            `stopped`, `wrong options`.'
           content:
             application/json:
               schema:

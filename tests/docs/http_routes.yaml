@@ -122,14 +122,14 @@ operations:
         headers: &room_headers [X-Masterless-Room-Node, X-Masterless-Room-Token]
       201: {text: The room was created., schema: RoomResult, headers: *room_headers}
       202: {text: The cast was accepted., schema: RoomResult, headers: *room_headers}
-    errors: [bad room name, bad act, bad behaviour, bad keep, bad number, bad message, not understood, unknown behaviour, no such room, given up, no rooms, context too long, too many siblings, message too long, room full, crashed, damaged, mailbox full, no home, no master, no quorum, no worker, not known, not started, overload, too many hints, too many rooms, leaving, rejoining, wrong options, unknown]
+    errors: [bad room name, bad act, bad behaviour, bad keep, bad number, bad message, not understood, unknown behaviour, no such room, given up, no rooms, context too long, too many siblings, message too long, room full, crashed, damaged, mailbox full, no home, no master, no quorum, no worker, not known, not started, overload, too many hints, too many rooms, leaving, rejoining, stopped, wrong options, unknown]
   DELETE /rooms/NAME:
     id: closeRoom
     summary: Close a room and delete its state.
     parameters: [room, X-Masterless-Write-Id, X-Masterless-Repeat]
     responses:
       200: {text: The room was closed., schema: RoomResult, headers: *room_headers}
-    errors: [bad room name, bad message, no such room, unknown behaviour, given up, no rooms, context too long, too many siblings, crashed, damaged, mailbox full, no home, no master, no quorum, no worker, not known, not started, overload, too many hints, too many rooms, leaving, rejoining, wrong options, unknown]
+    errors: [bad room name, bad message, no such room, unknown behaviour, given up, no rooms, context too long, too many siblings, crashed, damaged, mailbox full, no home, no master, no quorum, no worker, not known, not started, overload, too many hints, too many rooms, leaving, rejoining, stopped, wrong options, unknown]
   GET /rooms/NAME/feed:
     id: subscribeToRoom
     summary: Subscribe to the events that a room publishes.

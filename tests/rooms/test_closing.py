@@ -301,3 +301,25 @@ def test_room_on_one_owner_and_a_fallback_node_is_not_reported_as_missing() -> N
     world.kill(home)
     world.until(lambda: Show(world).home("new", others[0]) == others[0], 10)
     assert isinstance(world.call(others[0], request("new", JOIN), 8), RoomResponse)
+
+
+def test_missing_room_names_the_nodes_that_might_have_it() -> None:
+    world = with_open_room(5).world
+    first, *others = world.owners(room_key("new"))
+    rest = tuple(name for name in world.hosts if name not in others)
+    world.partition(rest, tuple(others))
+    world.run(6)
+    assert world.call(first, RoomRequest("new", "open", b"{}"), 8).made
+    refusal = world.call(others[0], RoomRequest("new", "close"), 8)
+    assert refusal.status == 404
+    assert all(name in refusal.detail for name in rest)
+
+
+def test_request_without_a_quorum_leaves_no_room_waiting() -> None:
+    world = with_open_room().world
+    world.kill("n2")
+    world.kill("n3")
+    world.run(6)
+    assert world.call("n1", request("typo", JOIN), 8).status == 503
+    world.run(3)
+    assert [row.room for row in world.node("n1").rooms.status_rows()] == [ROOM]
