@@ -146,3 +146,20 @@ def test_corrupt_page_blocks_every_absent_key_and_every_copy(cluster: Mastered) 
         cluster.wait(2)  # The followers try to copy the master again in its new term.
     assert all(b"k" in cluster.copies(name) for name in FOUNDERS[1:])
     assert strict_status(cluster)[0] == 1
+
+
+def test_merge_that_replaces_a_corrupt_record_counts_the_key() -> None:
+    cluster = Mastered("failover")
+    write(cluster, "n1", UpdateRequest(b"k", CounterAdd(1)))
+    for name in list(cluster.world.hosts):
+        cluster.world.kill(name)
+
+    # n1 starts empty, and has the only copy of a further update.
+    cluster.world.wipe_disk("n1")
+    cluster.world.start("n1", ("n2",))
+    assert cluster.until(lambda: cluster.masters() == ["n1"])
+    write(cluster, "n1", UpdateRequest(b"k", CounterAdd(10)))
+    corrupt(cluster, "n1")
+    cluster.start("n2")
+    cluster.wait(6)
+    assert cluster.node("n1").policy.discarded_writes() == 1
