@@ -142,7 +142,8 @@ class FailoverHistory(MasterHistory):
         return host.disk in self.faults.accepting_disks or durable_count(host.disk) > 0
 
     def has_rewritten_corrupt_record(self, host: Host, key: bytes) -> bool:
-        return self.was_corrupted(host, key) and not host.disk.is_corrupt(self.partition(key), key)
+        is_rewritten = not is_unreadable(host.disk, self.partition(key), key)
+        return self.was_corrupted(host, key) and is_rewritten
 
     # --- the final state -----------------------------------------------------------------------
 
