@@ -24,6 +24,7 @@ class AppliedWrite(NamedTuple):
     stamp: WriteStamp
     written_at: int
     """The time of the write, by the clock of its master."""
+    is_deletion: bool = False
 
     def __str__(self) -> str:
         stamp = self.stamp
@@ -40,8 +41,11 @@ class Ancestry(NamedTuple):
     """The time of the latest write that replaced the whole value."""
 
     def lacks(self, writes: frozenset[AppliedWrite]) -> list[AppliedWrite]:
-        """Return those of the writes that this record neither descends from nor supersedes."""
-        return sorted(w for w in writes - self.writes if w.written_at >= self.replaced_at)
+        """Return those of the writes that this record neither descends from nor supersedes. A
+        deletion in the same microsecond as the replacing write might have preceded that write.
+        """
+        lacking = writes - self.writes
+        return sorted(w for w in lacking if w.written_at >= self.replaced_at + w.is_deletion)
 
 
 class NewRecord(NamedTuple):
@@ -116,7 +120,9 @@ class Lineage:
         parent, numbers = self.ancestry(key, own), frozenset(writes_in(versions))
         if merged is None:
             written_at = versions.siblings[0].written_at
-            writes = parent.writes | {AppliedWrite(key, write_stamp_of(versions), written_at)}
+            is_deletion = versions.siblings[0].value is None
+            applied = AppliedWrite(key, write_stamp_of(versions), written_at, is_deletion)
+            writes = parent.writes | {applied}
             replaced_at = written_at if replaces_whole_value(versions) else parent.replaced_at
             ancestry = Ancestry(writes, parent.numbers | numbers, replaced_at)
         else:
