@@ -37,8 +37,8 @@ class LossRules:
         self._records: dict[Disk, dict[bytes, Versions]] = defaultdict(dict)
         """The durable records of each disk before the current batch."""
         self._counts: dict[Disk, int] = defaultdict(int)
-        self._lossy_merges: set[tuple[bytes, Sibling]] = set()
-        """The records in which a merge has dropped updates of a typed value."""
+        self._lossy_merges: set[tuple[Disk, bytes, Sibling]] = set()
+        """The records in which a merge on a disk has dropped updates of a typed value."""
         self._counted_in_merges: set[AppliedWrite] = set()
         """The later writes that a merge has discarded and counted."""
         self._created: set[tuple[Disk, bytes, Sibling]] = set()
@@ -82,7 +82,7 @@ class LossRules:
             return  # A deletion in one origin can remove updates that both origins have.
         kept = writes_in(versions).keys()
         if any(only_grows(each) and writes_in(each).keys() - kept for each in sources):
-            self._lossy_merges.add((key, versions.siblings[0]))
+            self._lossy_merges.add((record.step.host.disk, key, versions.siblings[0]))
 
     def _check_later_write_remains(self, record: NewRecord, sources: list[Versions]) -> None:
         if len({type_and_value(each) is None for each in sources}) > 1:
@@ -143,8 +143,8 @@ class LossRules:
     def _must_count(self, host: Host, key: bytes, new: Versions, lost: list[AppliedWrite]) -> bool:
         if self._history.was_corrupted(host, key) or key in self._lineage.restarted_keys:
             return False
-        if new.siblings and (key, new.siblings[0]) in self._lossy_merges:
-            self._lossy_merges.remove((key, new.siblings[0]))
+        if new.siblings and (host.disk, key, new.siblings[0]) in self._lossy_merges:
+            self._lossy_merges.remove((host.disk, key, new.siblings[0]))
             return True
         return not self._history.masters.acknowledged.isdisjoint(
             set(lost) - self._counted_in_merges
