@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from cluster.effects import DiskWrite, DropRecord, Persist, PutMeta, PutRecord
 from cluster.masters.corrupt_records import _ACCEPTED_KEY
 from cluster.masters.origins import _DISCARDED_KEY
+from cluster.masters.replication import WriteStamp, write_stamp_of
 from cluster.messages import Heartbeat, Origins
 from cluster.sim.disk import Disk
 from cluster.sim.simulator import Host
@@ -43,6 +44,8 @@ class LossRules:
         """The later writes that a merge has discarded and counted."""
         self._created: set[tuple[Disk, bytes, Sibling]] = set()
         """The records that each disk's node has created as master, and that aren't durable yet."""
+        self._committed: set[tuple[bytes, WriteStamp]] = set()
+        """The records that have become durable on the master that created them."""
         self._announced: dict[str, Origins] = {}
         """The origins in the latest heartbeat of each node."""
         self._origins: dict[tuple[bytes, Sibling], Origins] = {}
@@ -80,9 +83,16 @@ class LossRules:
             return
         if any(self._lineage.ancestry(key, each).replaced_at for each in sources):
             return  # A deletion in one origin can remove updates that both origins have.
+        if any(map(self._was_rejected, self._lineage.ancestry(key, versions).writes)):
+            return  # The master's next update has taken the place of the rejected one.
         kept = writes_in(versions).keys()
         if any(only_grows(each) and writes_in(each).keys() - kept for each in sources):
             self._lossy_merges.add((record.step.host.disk, key, versions.siblings[0]))
+
+    def _was_rejected(self, write: AppliedWrite) -> bool:
+        """Return whether the master's own disk rejected a write, even if it was copied there later."""
+        has_rejected = self._history.world.hosts[write.stamp.master].disk.has_rejected
+        return has_rejected and (write.key, write.stamp) not in self._committed
 
     def _check_later_write_remains(self, record: NewRecord, sources: list[Versions]) -> None:
         if len({type_and_value(each) is None for each in sources}) > 1:
@@ -133,6 +143,7 @@ class LossRules:
             return []
         if new.siblings and (host.disk, key, new.siblings[0]) in self._created:
             self._created.remove((host.disk, key, new.siblings[0]))
+            self._committed.add((key, write_stamp_of(new)))
             return []
         self._history.masters.on_record_copied(host, key, new)
         if old.siblings and new.siblings and _is_same_write(old.siblings[0], new.siblings[0]):
@@ -146,9 +157,10 @@ class LossRules:
         if new.siblings and (host.disk, key, new.siblings[0]) in self._lossy_merges:
             self._lossy_merges.remove((host.disk, key, new.siblings[0]))
             return True
-        return not self._history.masters.acknowledged.isdisjoint(
-            set(lost) - self._counted_in_merges
-        )
+        uncounted = {
+            write for write in lost if not self._was_rejected(write)
+        } - self._counted_in_merges
+        return not self._history.masters.acknowledged.isdisjoint(uncounted)
 
     def _is_acceptance(self, host: Host, writes: tuple[DiskWrite, ...]) -> bool:
         is_reset = _has_meta(writes, _DISCARDED_KEY) and not durable_count(host.disk)
