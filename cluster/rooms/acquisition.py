@@ -70,6 +70,8 @@ class RoomAcquisition(Struct):
     predecessor: RoomProcess | None = None
     """The crashed process that left `inherited_state`, with the receipts and the lineage of that state.
     """
+    read_at: int = 0
+    """Time at which the current attempt began to read the record."""
 
     @property
     def has_opener(self) -> bool:

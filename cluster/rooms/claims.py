@@ -159,7 +159,7 @@ class RoomAcquirer:
 
     def _read_room_record(self, claim: RoomAcquisition) -> None:
         claim.number += 1
-        claim.step = "reading"
+        claim.step, claim.read_at = "reading", self._out.now
         on_response = partial(self._on_record_read, claim, claim.number)
         self._runner.submit_to_store(GetRequest(room_key(claim.name)), on_response)
 
@@ -243,7 +243,7 @@ class RoomAcquirer:
         elif is_proven and response.out_of_reach:
             names = ", ".join(response.out_of_reach)
             reason = f"no reachable node knows room {claim.name}, but it might be open on {names}"
-            self.abandon_acquisition(claim, Refusal(404, "no such room", reason[:256]))
+            self._reject_as_missing(claim, reason[:256])
         elif is_proven or self._have_enough_owners_responded(claim, response):
             self._merge_and_take_ownership(claim, response.versions)
         else:
@@ -274,6 +274,16 @@ class RoomAcquirer:
         """
         config, owners = self._out.config, self._runner.homes.replica_count(claim.name)
         return response.primaries > owners - min(config.data.write_quorum, owners)
+
+    def _reject_as_missing(self, claim: RoomAcquisition, reason: str) -> None:
+        """Reject the messages that preceded the read. Later messages need another read, because
+        another node might have opened the room in the meantime.
+        """
+        later = tuple(message for message in claim.queue if message.at > claim.read_at)
+        claim.queue = deque(message for message in claim.queue if message.at <= claim.read_at)
+        self.abandon_acquisition(claim, Refusal(404, "no such room", reason))
+        if later:
+            self.acquire(claim.name, claim.reason, messages=later, highest_token=claim.token_floor)
 
     def _reject_as_not_known(self, claim: RoomAcquisition) -> None:
         reason = (
@@ -455,7 +465,7 @@ class RoomAcquirer:
             newest = Checkpoint(opener.behaviour, opener.keep, NO_TOKEN, opener.message, None)
         if newest is None:
             reason = f"room {claim.name} was never opened, or has been closed"
-            self.abandon_acquisition(claim, Refusal(404, "no such room", reason))
+            self._reject_as_missing(claim, reason)
         return newest
 
     def _next_fencing_token(self, room: str, superseded: Token) -> Token:

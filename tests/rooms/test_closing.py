@@ -323,3 +323,16 @@ def test_request_without_a_quorum_leaves_no_room_waiting() -> None:
     assert world.call("n1", request("typo", JOIN), 8).status == 503
     world.run(3)
     assert [row.room for row in world.node("n1").rooms.status_rows()] == [ROOM]
+
+
+def test_message_that_arrives_during_a_read_gets_its_own_read() -> None:
+    show = with_open_room()
+    world, home = show.world, show.runner(ROOM)
+    assert isinstance(world.call(home, CLOSE), RoomResponse)
+    first = world.ask(home, request(ROOM, JOIN))
+    world.run(0.000_01)
+    second = world.ask(home, request(ROOM, JOIN))
+    world.until(lambda: first in world.replies, 5)
+    assert second not in world.replies
+    world.until(lambda: second in world.replies, 5)
+    assert world.replies[second].status == 404
