@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from copy import copy
+
 from msgspec.structs import replace
 
 from cluster.config import DEMO, SECOND, Config
@@ -83,17 +85,18 @@ def test_large_state_survives_a_write_of_the_record() -> None:
     assert show.scores(home, ROOM) == {"ada": 10}
 
 
-def test_handoff_ends_a_quarantine_from_the_other_side_of_a_split() -> None:
+def test_handoff_ends_a_quarantine() -> None:
     show, home = with_heir_room()
     world = show.world
-    outsider = next(name for name in world.hosts if name not in world.owners(room_key(ROOM)))
-    other, third = world.owners(room_key(ROOM))[1:]
-    world.partition((home, outsider), (other, third))
-    world.until(lambda: show.home(ROOM, other) == other, 20)
-    show.say(other, ROOM, {"ask": QUESTION})
-    show.answer(other, ROOM, "bob")
+    show.answer(home, ROOM, "ada")
+    duplicate = copy(show.processes(ROOM)[0][1])
     while show.refused(home, ROOM, CRASH).error != "given up":
         world.run(0.05)
-    world.heal()
+
+    # A node without a replica of the record still runs an instance with a lower token.
+    outsider = next(name for name in world.hosts if name not in world.owners(room_key(ROOM)))
+    duplicate.status = "serving"
+    world.node(outsider).rooms.running_processes[ROOM] = duplicate
+    world.node(outsider).rooms.schedule_placement_check()
     world.until(lambda: show.settled(ROOM) and show.runner(ROOM) == home, 30)
-    assert show.scores(home, ROOM) == {"bob": 10}
+    assert show.scores(home, ROOM) == {"ada": 10}
