@@ -8,7 +8,7 @@ from typing import Any, Literal
 from msgspec import Struct, field
 
 from cluster.facts import StartReason
-from cluster.messages import RoomHandoff
+from cluster.messages import RoomHandoff, RoomRequest
 from cluster.rooms.behaviour import Behaviour
 from cluster.rooms.process import QueuedMessage, RoomProcess
 from cluster.values.members import NodeId
@@ -72,6 +72,14 @@ class RoomAcquisition(Struct):
     """
     read_at: int = 0
     """Time at which the current attempt began to read the record."""
+    opener: RoomRequest | None = None
+    """The `open` request from which the current attempt takes the room's options."""
+
+    @property
+    def has_lost_opener(self) -> bool:
+        """Whether that request has expired since the attempt chose it."""
+        is_queued = any(message.request is self.opener for message in self.queue)
+        return self.opener is not None and not is_queued
 
     @property
     def has_opener(self) -> bool:

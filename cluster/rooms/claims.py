@@ -446,6 +446,7 @@ class RoomAcquirer:
         handoff ends a quarantine, because its sender would otherwise keep that state for ever.
         """
         opener = next((e.request for e in claim.queue if e.request.act == "open"), None)
+        claim.opener = opener
         newest = max(records, key=Checkpoint.sort_key, default=None)
         if newest is not None and newest.failed and opener is None and not claim.handoffs:
             detail = quarantine_message(claim.name, newest.reason)
@@ -529,6 +530,9 @@ class RoomAcquirer:
         self, claim: RoomAcquisition, attempt: int, claimed: AcquiredRoom, result: JobResult
     ) -> None:
         if self._is_attempt_superseded(claim, attempt):
+            return
+        if claim.has_lost_opener:
+            self._retry_with_backoff(claim)  # That request has been rejected as not applied.
             return
         if result.state is not None:
             self._active.add(claim.name)

@@ -9,7 +9,11 @@ from msgspec.structs import replace
 from cluster.config import DEMO, SECOND
 from cluster.effects import PutRecord
 from cluster.facts import RoomExited, TombstonesReaped
+from cluster.inputs import TimerFired
 from cluster.messages import Refusal, RoomRequest, RoomResponse
+from cluster.rooms.job_queue import JOB_TIMER
+from cluster.rooms.json_room import JsonBehaviour, JsonRoom
+from cluster.rooms.quiz import BEHAVIOURS
 from cluster.store.ring import partition_of
 from cluster.values.receipts import derive_write_id
 from cluster.values.rooms import (
@@ -336,3 +340,19 @@ def test_message_that_arrives_during_a_read_gets_its_own_read() -> None:
     assert second not in world.replies
     world.until(lambda: second in world.replies, 5)
     assert world.replies[second].status == 404
+
+
+def test_open_that_expires_before_its_init_has_run_creates_no_room(restore_behaviours) -> None:
+    class Empty(JsonRoom):
+        name = "empty"
+
+    BEHAVIOURS["empty"] = JsonBehaviour(Empty())
+    world = with_open_room().world
+    home = world.owners(room_key("new"))[0]
+    jobs = world.node(home).rooms.claims.user_rooms.jobs
+    jobs._dispatching = True  # The worker is busy with other rooms.
+    assert world.call(home, RoomRequest("new", "open", b"{}", "empty"), 8).status == 503
+    jobs._dispatching = False
+    world.give(world.hosts[home], TimerFired(JOB_TIMER))
+    world.run(3)
+    assert not Show(world).processes("new")
