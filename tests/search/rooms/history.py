@@ -100,7 +100,7 @@ class RoomHistory(History):
         if step.name in self._nodes_missing_quorum:
             self._missed_quorum_at = self.world.now
         claims = step.host.node.members.claims.values()
-        if sum(claim.state is not ALIVE for claim in claims) >= self.write_quorum:
+        if sum(each.state is not ALIVE or each.draining for each in claims) >= self.write_quorum:
             self._nodes_missing_quorum.add(step.name)
         else:
             self._nodes_missing_quorum.discard(step.name)
