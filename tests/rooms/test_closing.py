@@ -353,6 +353,6 @@ def test_open_that_expires_before_its_init_has_run_creates_no_room(restore_behav
     jobs._dispatching = True  # The worker is busy with other rooms.
     assert world.call(home, RoomRequest("new", "open", b"{}", "empty"), 8).status == 503
     jobs._dispatching = False
-    world.give(world.hosts[home], TimerFired(JOB_TIMER))
+    world.give(world.hosts[home], TimerFired(JOB_TIMER, world.now))
     world.run(3)
     assert not Show(world).processes("new")
