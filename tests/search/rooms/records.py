@@ -10,7 +10,7 @@ from cluster.effects import DiskWrite, DropRecord, PutRecord
 from cluster.sim.disk import Disk
 from cluster.sim.simulator import Host
 from cluster.values.rooms import decode_checkpoint, room_name_from_key
-from cluster.values.versions import Context, Sibling
+from cluster.values.versions import Context, Sibling, Versions
 from tests.search.rooms.ledger import entries_of, openings_in
 from tests.search.steps import Step
 
@@ -52,7 +52,7 @@ class StoredRooms:
         history.world.on_effect[PutRecord].append(self._on_write)
         history.world.on_durable.append(self._on_durable)
 
-    def _on_write(self, _step: Step, write: PutRecord) -> None:
+    def _on_write(self, step: Step, write: PutRecord) -> None:
         """Register the versions that a node has just created."""
         room, versions = room_name_from_key(write.key), write.record.versions
         live = {(sibling.actor, sibling.counter) for sibling in versions.siblings}
@@ -61,17 +61,20 @@ class StoredRooms:
             if sibling.value is not None:
                 if dot not in self._checkpoints[room]:
                     entries = _read_checkpoint(sibling)
-                    self._note_second_creation(room, entries, versions.context)
+                    claim = step.host.node.rooms.claims.open.get(room)
+                    if claim is not None and claim.reason == "opened":
+                        self._note_second_creation(room, entries, versions)
                     self._checkpoints[room][dot] = entries
             elif all(known.dot != dot for known in self.tombstones[room]):
                 openings = self._openings_replaced(room, versions.context, live)
                 self.tombstones[room].append(Tombstone(dot, self._history.world.now, openings, {}))
 
-    def _note_second_creation(self, room: str, entries: frozenset[str], context: Context) -> None:
+    def _note_second_creation(self, room: str, entries: frozenset[str], versions: Versions) -> None:
         """Detect that two attempts of an `open` have each created a room, unaware of each other."""
         for opening in openings_in(entries):
             earlier = [dot for dot, known in self._checkpoints[room].items() if opening in known]
-            if earlier and not any(_covers(context, dot) for dot in earlier):
+            has_read = any(_covers(versions.context, dot) for dot in earlier)
+            if earlier and (not has_read or len(versions.siblings) > 1):
                 self._created_twice.add(opening)
 
     def _openings_replaced(self, room: str, context: Context, live: set[Dot]) -> frozenset[str]:
