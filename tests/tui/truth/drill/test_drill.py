@@ -66,12 +66,12 @@ def test_the_unread_node_itself_can_be_stopped() -> None:
     assert not list(stop_node(cluster, "n2"))
 
 
-@pytest.mark.parametrize(("fault", "failing"), [("hang", []), ("fill", ["n2", "n3"])])
-def test_a_successor_with_a_failed_disk_makes_a_failover_unsafe(fault, failing) -> None:
-    """A hung disk can't store a term, so n3 takes over. That disk could recover at any time."""
+@pytest.mark.parametrize("fault", ["hang", "fill"])
+def test_a_successor_with_a_failed_disk_makes_a_failover_unsafe(fault) -> None:
+    """A failed disk can't store a term, so n3 takes over. That disk could recover at any time."""
     cluster = cluster_after(f"{fault} n2", architecture="failover")
     assert predict_outage(cluster.view_from(ALL), cluster.now, ["n1"]).outcome != "safe"
-    assert list(stop_node(cluster, "n1")) == failing
+    assert not list(stop_node(cluster, "n1"))
 
 
 @pytest.mark.parametrize("is_rejected", [False, True])
