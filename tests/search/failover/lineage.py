@@ -98,7 +98,9 @@ class Lineage:
         return self._by_stamp.get((host.name, key, stamp))
 
     def _on_page(self, step: Step, page: CopyPage) -> None:
-        self.has_merged |= step.host.node.policy.rule().leads and bool(page.records)
+        self.has_merged |= step.host.node.policy.rule().leads and bool(
+            page.records or page.unreadable
+        )
         for key, versions in page.records:
             self._received[step.name, key] = versions
 
