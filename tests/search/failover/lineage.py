@@ -41,11 +41,8 @@ class Ancestry(NamedTuple):
     """The time of the latest write that replaced the whole value."""
 
     def lacks(self, writes: frozenset[AppliedWrite]) -> list[AppliedWrite]:
-        """Return those of the writes that this record neither descends from nor supersedes. A
-        deletion in the same microsecond as the replacing write might have preceded that write.
-        """
-        lacking = writes - self.writes
-        return sorted(w for w in lacking if w.written_at >= self.replaced_at + w.is_deletion)
+        """Return those of the writes that this record neither descends from nor supersedes."""
+        return sorted(w for w in writes - self.writes if w.written_at >= self.replaced_at)
 
 
 class NewRecord(NamedTuple):

@@ -157,9 +157,10 @@ class LossRules:
         if new.siblings and (host.disk, key, new.siblings[0]) in self._lossy_merges:
             self._lossy_merges.remove((host.disk, key, new.siblings[0]))
             return True
-        uncounted = {
-            write for write in lost if not self._was_rejected(write)
-        } - self._counted_in_merges
+        # A deletion in the same microsecond as the replacing write might have preceded that write.
+        replaced_at = self._lineage.ancestry(key, new).replaced_at
+        certain = {w for w in lost if not (w.is_deletion and w.written_at == replaced_at)}
+        uncounted = {w for w in certain if not self._was_rejected(w)} - self._counted_in_merges
         return not self._history.masters.acknowledged.isdisjoint(uncounted)
 
     def _is_acceptance(self, host: Host, writes: tuple[DiskWrite, ...]) -> bool:
