@@ -62,14 +62,23 @@ class Instances:
 
     def _on_exit(self, step: Step, fact: RoomExited) -> None:
         is_crash = fact.why in ("crashed", "escalated")
-        if fact.why == "failed" or (is_crash and self._history.clients.keep == "memory"):
+        if fact.why == "failed":
+            self._on_quarantine(step.name, fact.room)
+        elif is_crash and self._history.clients.keep == "memory":
             self._allow_loss(step.name, fact.room)
         elif not is_crash:
             self._states.pop((step.name, fact.room), None)
 
     def _on_escalation(self, step: Step, fact: SupervisorEscalated) -> None:
-        if fact.level == 2:  # A quarantine keeps only checkpoints.
-            self._allow_loss(step.name, fact.room)
+        if fact.level == 2:
+            self._on_quarantine(step.name, fact.room)
+
+    def _on_quarantine(self, node: str, room: str) -> None:
+        """Allow the loss of the states that aren't running, because a quarantine keeps only checkpoints."""
+        self._allow_loss(node, room)
+        for name, host in self._history.world.hosts.items():
+            if host.node is not None and room not in host.node.rooms.running_processes:
+                self._allow_loss(name, room)
 
     def may_be_lost(self, entry: str) -> bool:
         """Return whether an entry was in a room without checkpoints when that room lost its state."""
