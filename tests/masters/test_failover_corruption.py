@@ -163,3 +163,21 @@ def test_merge_that_replaces_a_corrupt_record_counts_the_key() -> None:
     cluster.start("n2")
     cluster.wait(6)
     assert cluster.node("n1").policy.discarded_writes() == 1
+
+
+def test_update_behind_a_pending_write_does_not_restart_a_corrupt_counter(
+    cluster: Mastered,
+) -> None:
+    request = UpdateRequest(b"visits", CounterAdd(1))
+    write(cluster, "n1", request)
+
+    # The record becomes corrupt after its commit, but before the paused master has noticed the commit.
+    responses: list[Response] = []
+    cluster.world.ask("n1", request, responses.append)
+    cluster.world.pause("n1")
+    cluster.world.ask("n1", request, responses.append)
+    cluster.wait(0.1)
+    corrupt(cluster, "n1", b"visits")
+    cluster.world.resume("n1")
+    cluster.wait(0.5)
+    assert [type(response) for response in responses].count(Refusal) == 1
