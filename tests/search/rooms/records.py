@@ -6,7 +6,7 @@ import json
 from collections import defaultdict
 from typing import TYPE_CHECKING, NamedTuple
 
-from cluster.effects import DiskWrite, DropRecord, PutRecord
+from cluster.effects import DiskWrite, DropRecord, PutHint, PutRecord
 from cluster.sim.disk import Disk
 from cluster.sim.simulator import Host
 from cluster.values.rooms import decode_checkpoint, room_name_from_key
@@ -49,6 +49,9 @@ class StoredRooms:
         """The holders that stored the entry before they stored a close of the entry's room."""
         self._created_twice: set[str] = set()
         """The openings that stand for two rooms, of which a close might end only one."""
+        self.hinted_keys: set[bytes] = set()
+        """The keys for which a node has stored a write in place of an owner."""
+        history.world.on_effect[PutHint].append(lambda _step, hint: self.hinted_keys.add(hint.key))
         history.world.on_effect[PutRecord].append(self._on_write)
         history.world.on_durable.append(self._on_durable)
 
