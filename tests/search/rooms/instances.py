@@ -64,10 +64,14 @@ class Instances:
         is_crash = fact.why in ("crashed", "escalated")
         if fact.why == "failed":
             self._on_quarantine(step.name, fact.room)
-        elif is_crash and self._history.clients.keep == "memory":
+        elif is_crash and not self._has_heir(fact.room):
             self._allow_loss(step.name, fact.room)
         elif not is_crash:
             self._states.pop((step.name, fact.room), None)
+
+    def _has_heir(self, room: str) -> bool:
+        is_stale = self._history.stored.may_read_stale_tombstone(room)
+        return self._history.clients.keep != "memory" and not is_stale
 
     def _on_escalation(self, step: Step, fact: SupervisorEscalated) -> None:
         if fact.level == 2:

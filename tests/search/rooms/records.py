@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from cluster.effects import DiskWrite, DropRecord, PutHint, PutRecord
 from cluster.sim.disk import Disk
 from cluster.sim.simulator import Host
-from cluster.values.rooms import decode_checkpoint, room_name_from_key
+from cluster.values.rooms import decode_checkpoint, room_key, room_name_from_key
 from cluster.values.versions import Context, Sibling, Versions
 from tests.search.rooms.ledger import entries_of, openings_in
 from tests.search.steps import Step
@@ -107,6 +107,10 @@ class StoredRooms:
         for tombstone in self.tombstones[room]:
             if _covers(versions.context, tombstone.dot):
                 tombstone.holders.setdefault(host.name, self._history.world.now)
+
+    def may_read_stale_tombstone(self, room: str) -> bool:
+        """Return whether a sloppy quorum can miss the reopening of a room, and find its earlier close."""
+        return bool(self.tombstones[room]) and room_key(room) in self.hinted_keys
 
     def closed_on_disk(self, host: Host, room: str, since: int) -> set[str]:
         """Return the openings whose close has been part of a node's durable record since a time."""

@@ -12,7 +12,7 @@ from cluster.effects import DeliverToListeners
 from cluster.inputs import Booted, SetListenerCountCommand
 from cluster.messages import Refusal, RoomResponse
 from cluster.sim.simulator import Host
-from cluster.values.rooms import room_key, room_topic
+from cluster.values.rooms import room_topic
 from tests.search.rooms.clients import LedgerOperation
 from tests.search.rooms.ledger import entries_of
 from tests.search.steps import Step
@@ -110,8 +110,8 @@ class ResponseRules:
             return
         if self._history.faults.losses or self._history.was_quorum_unreachable(since=op.invoked):
             return  # As for a key, no reachable node might have the record.
-        if self._stored.tombstones[op.key] and room_key(op.key) in self._stored.hinted_keys:
-            return  # A sloppy quorum can miss the reopening, and find the earlier tombstone.
+        if self._stored.may_read_stale_tombstone(op.key):
+            return
         for opener in self._clients.operations(op.key, "open"):
             is_earlier = opener.outcome == "ok" and opener.ended < op.invoked
             self._require(
