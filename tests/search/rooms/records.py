@@ -58,6 +58,10 @@ class StoredRooms:
     def _on_write(self, step: Step, write: PutRecord) -> None:
         """Register the versions that a node has just created."""
         room, versions = room_name_from_key(write.key), write.record.versions
+        if step.host.disk.is_corrupt(write.partition, write.key):
+            self._contexts.pop(
+                (step.host.disk, room), None
+            )  # The node can't read an earlier close.
         live = {(sibling.actor, sibling.counter) for sibling in versions.siblings}
         for sibling in versions.siblings:
             dot = sibling.actor, sibling.counter
