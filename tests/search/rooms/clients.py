@@ -63,6 +63,8 @@ class LedgerClients(Clients[LedgerOperation]):
         self._opens_first = rng.random() < 0.7
         self._is_open = dict.fromkeys(self.rooms, False)
         """Whether the latest response has shown each room as open."""
+        self.latest_errors: dict[str, str] = {}
+        """The error in the latest response about each room, or an empty string after a success."""
         self.on_answer: list[Callable[[LedgerOperation, RoomResponse | Refusal], None]] = []
         """Callbacks for the response to each attempt. They run before the log records it."""
 
@@ -135,6 +137,7 @@ class LedgerClients(Clients[LedgerOperation]):
             return
         for callback in self.on_answer:
             callback(op, response)
+        self.latest_errors[op.key] = "" if isinstance(response, RoomResponse) else response.error
         if isinstance(response, RoomResponse):
             if op.action in ("open", "close"):
                 self._is_open[op.key] = op.action == "open"

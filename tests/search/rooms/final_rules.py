@@ -105,8 +105,9 @@ class FinalRules:
         if isinstance(response, Refusal) and response.error == "no such room":
             self._check_closed_room(room)
             return
+        may_await_call = self._clients.latest_errors.get(room) == "not known"
         self._require(
-            isinstance(response, RoomResponse) and is_running,
+            isinstance(response, RoomResponse) and (is_running or may_await_call),
             "room-not-running",
             f"{room} wasn't running before a call, or doesn't respond: {response}",
         )
