@@ -102,6 +102,9 @@ class SmallDisk(Disk):
         targets = (target for target, _, hint_key, _ in self.hints() if hint_key == key)
         return any((target, key) not in self.announced_hint_drops for target in targets)
 
+    def has_corrupt_records(self) -> bool:
+        return bool(self._corrupt)
+
     def is_corrupt(self, partition: int, key: bytes) -> bool:
         return (partition, key) in self._corrupt
 

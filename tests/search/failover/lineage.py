@@ -75,6 +75,7 @@ class Lineage:
     """Follows the creation of every record."""
 
     def __init__(self, world: SearchWorld) -> None:
+        self._world = world
         self._ancestries: dict[tuple[bytes, Sibling], Ancestry] = {}
         self._received: dict[tuple[str, bytes], Versions] = {}
         """The latest record of each key that each node has received in a page."""
@@ -95,9 +96,9 @@ class Lineage:
         return self._by_stamp.get((host.name, key, stamp))
 
     def _on_page(self, step: Step, page: CopyPage) -> None:
-        self.has_merged |= step.host.node.policy.rule().leads and bool(
-            page.records or page.unreadable
-        )
+        sender_disk = self._world.hosts[step.sender].disk
+        has_data = bool(page.records or page.unreadable) or sender_disk.has_corrupt_records()
+        self.has_merged |= step.host.node.policy.rule().leads and has_data
         for key, versions in page.records:
             self._received[step.name, key] = versions
 
