@@ -105,7 +105,7 @@ class FinalRules:
         if isinstance(response, Refusal) and response.error == "no such room":
             self._check_closed_room(room)
             return
-        may_await_call = self._clients.latest_errors.get(room) == "not known"
+        may_await_call = self._clients.latest_errors.get(room) in ("not known", "no such room")
         self._require(
             isinstance(response, RoomResponse) and (is_running or may_await_call),
             "room-not-running",
