@@ -85,6 +85,9 @@ class LossRules:
             return  # A deletion in one origin can remove updates that both origins have.
         if any(map(self._was_rejected, self._lineage.ancestry(key, versions).writes)):
             return  # The master's next update has taken the place of the rejected one.
+        own, other = (self._lineage.ancestry(key, each) for each in (record.own, record.merged))
+        if own.writes <= other.writes:
+            sources = [record.merged]  # An earlier merge has counted what it lacks of these writes.
         kept = writes_in(versions).keys()
         if any(only_grows(each) and writes_in(each).keys() - kept for each in sources):
             self._lossy_merges.add((record.step.host.disk, key, versions.siblings[0]))
