@@ -32,7 +32,7 @@ def test_further_seeds_keep_or_report_all_surviving_writes(first: int) -> None:
 
 def test_schedule_detects_an_empty_master_that_erases_its_followers(monkeypatch) -> None:
     monkeypatch.setattr(DataOrigins, "try_begin_copy", lambda _self, _origins: True)
-    monkeypatch.setattr("cluster.masters.copying._is_later_write", lambda _local, _master: False)
+    monkeypatch.setattr("cluster.masters.failover.loses_writes", lambda *_records, **_flags: False)
     with pytest.raises(InvariantBrokenError) as caught:
         run_seed(FAILOVER_SEED)
     assert caught.value.code == "write-lost"
