@@ -348,6 +348,38 @@ def test_nodes_that_an_absent_member_might_have_readmitted_are_started_before_it
     assert cluster.are_all_keys_readable()
 
 
+@pytest.mark.parametrize(("size", "profile"), [(4, "lan"), (5, "lan"), (5, "demo")])
+def test_verdict_limits_its_replica_count_while_a_former_member_might_have_keys(size, profile):
+    # Only n2 records the return of n1, and only those two nodes store the second writes.
+    cluster = Shutdown(size, profile)
+    bystanders = cluster.names[2:]
+    cluster.shut_down("in-turn", "n1")
+    cluster.kill(*bystanders)
+    restart_and_settle(cluster, "n1")
+    assert cluster.try_writes("second")
+    cluster.kill("n1", "n2")
+    cluster.restart(*bystanders)
+    for pause_s in (0.5, 3, DETECTION_S):
+        cluster.sleep(pause_s)
+        assert cluster.hidden_keys()
+        exit_status, report = cluster.report()
+        assert exit_status == 1
+        assert not re.search("Every key|All keys", str(report))
+        assert not assess(*cluster.view()).is_all_data_reachable
+    assert any("n1 might have rejoined" in str(notice) for notice in report["notices"])
+    assert ("n1",) in [step.nodes for step in cluster.advice()]
+    restart_and_settle(cluster, "n1", "n2")
+    cluster.wait()
+    assert "Every key has 3 of 3" in cluster.report()[1]["verdict"]
+
+
+def test_verdict_counts_the_replicas_of_every_key_after_a_scale_down():
+    cluster = Shutdown()
+    cluster.shut_down("in-turn", "n1")
+    cluster.sleep(DETECTION_S)
+    assert "Every key has 3 of 3" in cluster.report()[1]["verdict"]
+
+
 def test_first_leaver_does_not_take_later_leaves_for_lost_disks():
     cluster = Shutdown()
     cluster.shut_down()

@@ -27,7 +27,6 @@ from tui.status.state.certificates import failed_handshakes
 from tui.status.state.coverage import has_left
 from tui.status.state.diagnoses import ABSENT
 from tui.status.state.forgotten import ForgetConflict, find_forget_conflict
-from tui.status.state.keepers import former_members
 from tui.status.state.legacy_findings import disk_error_cause
 from tui.status.state.masters import architecture_of
 from tui.status.state.node_states import node_states
@@ -457,7 +456,7 @@ def _replacement_advice(
     assessment: Assessment, lost: Sequence[NodeId], *, can_restart: bool
 ) -> Iterator[AdviceStep]:
     forget = _forget_advice(assessment, sorted_nodes(lost))
-    if former := tuple(name for name in former_members(assessment.live_nodes) if name not in lost):
+    if former := tuple(name for name in assessment.possibly_readmitted if name not in lost):
         text = former_members_text(former)
         shorter = (text, f"Before you replace or forget a node, also start {joined(former)}.")
         yield AdviceStep(text, shorter, forget.applies_now, action="restart", nodes=former)
