@@ -12,6 +12,7 @@ from msgspec.structs import replace
 import masterless
 from cluster.analysis.node_problems import problems_by_code
 from cluster.api.routes_monitoring import not_ready_reason
+from cluster.config import SECOND
 from cluster.inputs import SnapshotQuery
 from tests.procedures.deployment import MANUAL
 from tests.procedures.shutdowns import History, Shutdown, all_histories, run_history
@@ -210,7 +211,7 @@ def test_forget_ends_the_doubt_about_former_members_and_warns_of_their_data(caps
     with commands_in(cluster.world):
         masterless.main(["forget", "n1", "n2", "--yes", "--at", cluster.address("n3")])
     output = " ".join(capsys.readouterr().out.split())
-    assert "Never start n1 and n2 with the old data" in output
+    assert "start n1 and n2 only with an empty data directory" in output
     assert "also start" not in output
     cluster.wait("n3")
 
@@ -378,6 +379,27 @@ def test_verdict_counts_the_replicas_of_every_key_after_a_scale_down():
     cluster.shut_down("in-turn", "n1")
     cluster.sleep(DETECTION_S)
     assert "Every key has 3 of 3" in cluster.report()[1]["verdict"]
+
+
+@pytest.mark.parametrize("names", [("n1",), ("n2",), ("n1", "n2")])
+def test_forget_preview_predicts_which_data_directories_are_rejected(names, capsys):
+    cluster = Shutdown(size=5)
+    cluster.shut_down("in-turn", "n1")
+    cluster.kill("n2")
+    cluster.sleep(DETECTION_S)
+    with commands_in(cluster.world):
+        masterless.main(["forget", *names, "--yes", "--at", cluster.address("n3")])
+    output = " ".join(capsys.readouterr().out.split())
+    assert ("never accept" in output) == ("n2" in names)
+    assert ("n1 can rejoin" in output) == ("n1" in names)
+    if len(names) == 2:
+        assert "never accept the data directory of n2 again" in output
+    cluster.sleep(5)
+    for name in names:
+        cluster.world.start(name, cluster.names)
+    cluster.world.run(cluster.world.now + DETECTION_S * SECOND)
+    assert cluster.is_running("n1") == ("n1" in names)
+    assert not cluster.is_running("n2")
 
 
 def test_first_leaver_does_not_take_later_leaves_for_lost_disks():
