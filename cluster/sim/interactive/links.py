@@ -28,6 +28,7 @@ from cluster.config import SECOND, TimeUs
 from cluster.demo_key.writer import WriterOrder
 from cluster.sim.faults import node_names
 from cluster.sim.interactive.commands import Setup, UserAction
+from cluster.sim.interactive.link_orders import ORDER_VERBS, format_order, parse_order
 from cluster.sim.interactive.manual_requests import ManualRequest
 from cluster.sim.simulator import START
 from cluster.values.fault_actions import (
@@ -90,7 +91,9 @@ class ReplayLink(Struct, frozen=True):
         key, is_experiment = "", False
         for _, action in self.actions:
             if isinstance(action, WriterOrder):
-                key, is_experiment = "", action.verb != "resume"
+                key = ""
+                if action.verb != "write":
+                    is_experiment = action.verb == "pause"
             elif isinstance(action, ManualRequest) and not is_experiment:
                 key = action.key.decode()
         return key
@@ -264,7 +267,7 @@ def _format_action(action: UserAction) -> str:
     if isinstance(action, StepCommand):
         return action.text
     if isinstance(action, WriterOrder):
-        return f"writer {action.verb}"
+        return format_order(action)
     values = [action.value.decode()] if action.kind == "put" else []
     options = [
         f"{field.name}={int(value)}"
@@ -290,8 +293,8 @@ def _parse_action(text: str, request_id: int) -> UserAction:
     verb, _, subject = text.partition(" ")
     if verb in STEP_SYNTAX:
         return parse_step(text)
-    if verb == "writer":
-        return msgspec.convert({"verb": subject}, WriterOrder)
+    if verb in ORDER_VERBS:
+        return parse_order(text)
     # With a node and a key, `add` is a request that increments a counter.
     if verb in FAULT_VERBS and not (verb == "add" and " " in subject.strip()):
         return toggle_if_repeated(_parse_link_fault(verb, subject))

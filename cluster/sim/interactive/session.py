@@ -160,6 +160,7 @@ class InteractiveSim:
             self.requests,
             self.players,
             rotates=setup.rotate_writes,
+            has_schedule=setup.background_writes,
         )
         self.world.watchers += [self._on_fact, self.copies.on_fact]
         start_cluster(self.world, self.faults, all_names)
@@ -253,8 +254,6 @@ class InteractiveSim:
                 self.background.prepare_for(requested_fault(action), len(self.faults.expected))
             return self.stepper.inject_fault(lambda: self.acts.perform(action))
         if isinstance(action, WriterOrder):
-            if not self.setup.background_writes:
-                raise FaultRefusedError("this simulation has no background writes")
             self.background.obey(action)
             return self.background.writer.key
         if action.kind == "put":
@@ -466,6 +465,10 @@ class WatchSession:
         """The choices that remain to be repeated after a rewind."""
         self._rewind_target = 0
         """Target time of the rewind. New actions are rejected until it is reached."""
+        self._has_replayed_hold = False
+        """Whether the latest order came from the replay, and holds timers. No experiment would end
+        that hold, so it ends with the replay.
+        """
         self._restarted = True
         self._key_scan: SimulatedKeyScan | None = None
 
@@ -507,7 +510,7 @@ class WatchSession:
             case Rewind(to):
                 self._plan_key_choices(to)
                 done = [(at, act) for at, act in self.simulation.done if at <= to]
-                self._world = InteractiveSim(self.simulation.setup)
+                self._world, self._has_replayed_hold = InteractiveSim(self.simulation.setup), False
                 self._replay_queue, self._rewind_target, self._restarted = done, to, True
         return self._build_response()
 
@@ -575,9 +578,22 @@ class WatchSession:
             except FaultRefusedError as error:  # A link can contain any action.
                 behind = bool(queue) or not simulation.stepper.active
                 return self._build_response(lagging=behind, error_text=str(error), code=error.code)
+            self._note_replayed_action(act)
             if simulation.stepper.active:  # The dashboard keeps a view of each step, for undo.
                 return self._build_response(lagging=bool(queue))
+        is_replaying = bool(queue) or self._is_rewinding()
+        if self._has_replayed_hold and not (is_replaying or simulation.stepper.active):
+            self._has_replayed_hold = False
+            simulation.apply_action(WriterOrder("resume"))
         return self._build_response(lagging=not self._advance_to(command))
+
+    def _note_replayed_action(self, action: UserAction) -> None:
+        if isinstance(action, WriterOrder):
+            self._has_replayed_hold = bool(self.simulation.background.writer.held_timers)
+        elif isinstance(action, ManualRequest):
+            for _, key in self._chosen_keys[-1:]:
+                if action.key == key.encode():  # An experiment has observed its own key since.
+                    self.simulation.copies.follow(key)
 
     def _is_rewinding(self) -> bool:
         if self.simulation.stepper.active:
@@ -589,6 +605,8 @@ class WatchSession:
         if self._is_rewinding():
             return self._build_response(error_text=STILL_REWINDING, code="rewinding")
         self._replay_queue, self._rewind_target = [], 0
+        if isinstance(action, WriterOrder) and action.verb != "write":
+            self._has_replayed_hold = False
         try:
             return self._build_response(message=self.simulation.apply_action(action))
         except FaultRefusedError as error:
