@@ -8,39 +8,13 @@ from __future__ import annotations
 
 from typing import Final
 
-from msgspec.structs import replace
-
-from cluster.values.key_names import is_about_key
 from cluster.values.members import NodeId
 from tui.draw.cluster_diagram import Arrow, ClusterDiagram
-from tui.explain.followed import highlighted_key, message_arrows, retained_traces
-from tui.scene import Scene
 from tui.screens.panels.cluster_picture.client import WAITING
 from tui.status.details.key_copies import NO_COPIES, KeyCopies
 
 TRAVEL_S: Final = 1.3
 """Real time for which the earlier values stay. `page/diagram.css` moves the dots within this time."""
-
-
-def request_arrows(scene: Scene, since: int = 0) -> tuple[Arrow, ...]:
-    """Return all messages that the latest request for the followed key has caused so far, without
-    the delay of a replay. There are none if the request began before `since` or a fault.
-    """
-    key = highlighted_key(scene)
-    traces = [trace for trace in retained_traces(scene).user_operations if is_about_key(trace, key)]
-    if not traces or traces[-1].began < since:
-        return ()
-    selection = replace(scene.story_selection, pictured=traces[-1], step=None)
-    return message_arrows(replace(scene, story_selection=selection))
-
-
-def hint_arrows(copies: KeyCopies) -> tuple[Arrow, ...]:
-    """Return an arrow for each waiting hint. A node deletes a hint only after delivering it."""
-    return tuple(
-        Arrow(name, target, "hint", "warn")
-        for name, copy in copies.nodes.items()
-        for target in copy.hints_for
-    )
 
 
 class ArrivalDelay:
@@ -72,7 +46,9 @@ class ArrivalDelay:
         """Return the picture to show at the real time `now_s`."""
         receivers = self.receivers(copies)
         self._update_deliveries(diagram, copies, receivers)
-        arrows = tuple(dict.fromkeys((*diagram.arrows, *self._deliveries)))
+        drawn = {(arrow.sender, arrow.receiver) for arrow in diagram.arrows}
+        others = (each for each in self._deliveries if (each.sender, each.receiver) not in drawn)
+        arrows = (*diagram.arrows, *others)
         diagram = diagram._replace(arrows=arrows)
         awaited = {*receivers, *(arrow for arrow in arrows if arrow.receiver in receivers)}
         if not awaited.issubset(self._awaited):

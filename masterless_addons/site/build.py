@@ -14,14 +14,17 @@ from string import Template
 from threading import Event
 from typing import Final
 
+import msgspec
 from msgspec.structs import replace
 
 from cluster.config import SECOND
-from cluster.sim.interactive.commands import AdvanceTime, ObserveKey, Replay
+from cluster.experiments.compare.simulated import compare_architectures
+from cluster.sim.interactive.commands import AdvanceTime, Replay
 from cluster.sim.interactive.links import simulator_fingerprint
 from cluster.sim.interactive.session import WatchSession
 from masterless_addons.site.cluster_app import FRONT_PAGE
 from masterless_addons.site.diagram import diagram_to_svg
+from masterless_addons.site.experiment_player import COMPARISON_FILE
 from masterless_addons.site.manual import (
     REDIRECT_SCRIPT,
     THEME_FIXES,
@@ -44,7 +47,9 @@ from talk.learn.cli import SEED, check_lessons, record_lessons_as_html
 from talk.learn.lesson import Lesson, open_lessons
 from talk.pictures.animations import AnimationPlayer, BroadcastTraces
 from tui.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_USAGE, CommandError
+from tui.dashboard.compare_player import SEED as COMPARISON_SEED
 from tui.fold.fold import fold
+from tui.guided import COMPARED_SCHEDULE
 from tui.scene import Scene
 from tui.view.model import ClusterView
 
@@ -119,12 +124,10 @@ def live_page_files(
     wheels = {
         n: d for pin, files in packages.items() if pin.tool == "pip" for n, d in files.items()
     }
-    on_progress("Simulating the animations of the lessons")
-    packed_lessons = _pack_lessons(lessons)
+    on_progress("Simulating the animations of the lessons, and the comparison of the designs")
+    simulated = {"lessons.pickle": _pack_lessons(lessons), COMPARISON_FILE.name: pack_comparison()}
     on_progress("Compiling the Python modules for the browser")
-    runtime = pack_runtime(
-        nodejs_path, by_name["pyodide"], wheels | {"lessons.pickle": packed_lessons}
-    )
+    runtime = pack_runtime(nodejs_path, by_name["pyodide"], wheels | simulated)
     settings = {
         "fingerprint": simulator_fingerprint(),
         "sizes": {name: len(data) for name, data in runtime.items()},
@@ -169,6 +172,11 @@ def _pack_lessons(lessons: Sequence[Lesson]) -> bytes:
     return pickle.dumps((tuple(map(_without_local_path, lessons)), film), protocol=5)
 
 
+def pack_comparison() -> bytes:
+    """Simulate the last experiment, because a phone would need too long for it."""
+    return msgspec.msgpack.encode(compare_architectures(COMPARED_SCHEDULE, COMPARISON_SEED))
+
+
 def _without_local_path(lesson: Lesson) -> Lesson:
     """Remove the paths of this machine. The new path identifies the lesson in saved progress."""
     path = Path(lesson.deck.path).resolve()
@@ -181,14 +189,11 @@ def _render_loading_picture() -> str:
     """Draw the cluster at the moment at which the live page starts."""
     link, view = FRONT_PAGE, ClusterView()
     session = WatchSession()
-    for command in (
-        Replay(link.setup, link.actions, link.shown_from),
-        ObserveKey(link.followed_key),
-    ):
-        view = fold(view, session.handle_command(command).facts)
+    replay = Replay(link.setup, link.actions, link.shown_from)
+    view = fold(view, session.handle_command(replay).facts)
     while session.simulation.world.now < link.shown_from:
         view = fold(
             view, session.handle_command(AdvanceTime(link.shown_from, 3_600 * SECOND)).facts
         )
-    scene = Scene(view, link.shown_from, followed_key=link.followed_key)
+    scene = Scene(view, link.shown_from)
     return diagram_to_svg(page_diagram(scene)._replace(arrows=()))

@@ -9,8 +9,10 @@ from typing import TYPE_CHECKING, Final
 from msgspec.structs import replace
 
 from cluster.config import SECOND
+from cluster.demo_key.writer import WriterOrder
 from cluster.sim.interactive.links import ReplayLink, ReplayLinkError, format_link, parse_link
-from masterless_addons.site.arrivals import ArrivalDelay, request_arrows
+from masterless_addons.site.arrivals import ArrivalDelay
+from masterless_addons.site.arrows import with_request_arrows, with_story_arrows
 from masterless_addons.site.bridge import LocalSimulation
 from masterless_addons.site.content import (
     PLACES,
@@ -26,35 +28,34 @@ from masterless_addons.site.content import (
 )
 from masterless_addons.site.controls import control_groups
 from masterless_addons.site.data_loss import explain_loss, find_lost_write
+from masterless_addons.site.experiment_player import ExperimentPlayer
 from masterless_addons.site.link_replay import LinkReplay, describe_action
-from masterless_addons.site.page_app import LESSON_LIST, PageApp
-from masterless_addons.site.stories import STORIES, Story, can_tell_story
-from masterless_addons.site.story_player import StoryPlayer
+from masterless_addons.site.page_app import LESSON_LIST, PageApp, page_diagram
+from masterless_addons.site.svg import Markup
 from tui.app import attach_simulation, sim_dashboard_options
 from tui.dashboard.actions import FaultInjector
 from tui.dashboard.feed import FactSink, FactSource
 from tui.dashboard.heap import configure_gc
-from tui.draw.cluster_diagram import Arrow, ClusterDiagram
+from tui.draw.cluster_diagram import ClusterDiagram
 from tui.draw.themes import AppearanceOptions
 from tui.explain.followed import followed_copies
 from tui.explain.pictured_story import pictured_story
 from tui.names import TABS_BY_NAME, Action
 from tui.offers.model import Offer
 from tui.scene import Scene, WalkStop, can_walk
-from tui.screens.panels.cluster_picture.summary import NAMED_PARTITIONS_MAX
 from tui.screens.recovery.walk_panel import stop_title
 from tui.sources.simulated import SimSource
+from tui.status.text.stage_text import stage_headline
 from tui.view.format import capitalized
 
 if TYPE_CHECKING:
     from talk.learn.menu import LessonMenu
 
 FRONT_PAGE: Final = parse_link(
-    "#partitions=8&rooms=0&answers_per_s=0&profile=interactive&do=4.2+put+n1+cart+milk"
+    "#partitions=8&rooms=0&answers_per_s=0&profile=interactive&do=4.2+writer+write"
 )
-"""The run that the site opens on. Its ring is small enough to name every replica. No story
-lets time run until a dead node is removed, so the profile affects only the visitor's own faults.
-It has no rooms and no background clients, because the page doesn't introduce them.
+"""The run that the site opens on. Its ring is small enough to name every replica. It has no rooms
+and no background clients, because the page doesn't introduce them.
 """
 LEAD_IN_US: Final = 2 * SECOND
 """Simulated time for which a shared run plays before its first action."""
@@ -65,6 +66,14 @@ REPLAYING: Final = "Replaying a shared run"
 _KILL: Final = PageButton("kill", "Kill a node", "bad")
 _SPLIT: Final = PageButton("split", "Split the network", "warn")
 _ADD: Final = PageButton("add", "Add a node")
+_INTRODUCTION: Final = PageButton("introduction", "Introduction")
+_EXPERIMENTS: Final = {
+    "kill": "hint",
+    "split": "fork",
+    "add": "join",
+    "introduction": "introduction",
+}
+"""The experiment that each main button starts."""
 _RUN_COMPARISON: Final = PageButton("press run", "Run the comparison", "primary")
 _WALK: Final = PageButton("replay", "Replay stages", "primary")
 _WALK_ACTIONS: Final[dict[str, Action]] = {"previous stage": "left", "next stage": "right"}
@@ -84,8 +93,6 @@ class PageClusterApp(PageApp):
         self.simulation = LocalSimulation(
             link, is_seeking=lambda: bool(self.source.rewinding_to), is_paused=self._is_link_paused
         )
-        self.story: StoryPlayer | None = None
-        self._story_has_stages = link is not FRONT_PAGE and bool(link.actions)
         self._arrivals = ArrivalDelay()
         self.shows_diagram = link.setup.partitions > 0 and not link.tab
         """Whether the visitor has chosen the picture. Links without a small ring open the dashboard."""
@@ -102,6 +109,7 @@ class PageClusterApp(PageApp):
             begin, options, now=lambda view: max(source.now, view.at), clockwork=source
         )
         attach_simulation(self, source)
+        self.player = ExperimentPlayer(self, source, self._arrivals)
 
     @cached_property
     def menu(self) -> LessonMenu:
@@ -119,8 +127,9 @@ class PageClusterApp(PageApp):
         self._lesson_list = self.menu if fragment == LESSON_LIST else None
         return fragment in (LESSON_LIST, self._fragment)
 
-    def _playing_story(self) -> StoryPlayer | None:
-        return self.story if self.story is not None and self.story.is_playing else None
+    def tick(self) -> None:
+        self.player.update()
+        super().tick()
 
     def _playing_link(self) -> LinkReplay | None:
         replay = self.simulation.replay
@@ -131,17 +140,17 @@ class PageClusterApp(PageApp):
         return self.source.paused or not self.feed.playback.is_following_live
 
     def _offers_walk(self, scene: Scene) -> bool:
-        """Return whether the walk is a main action, as it is after a story or a link with a failure."""
-        if self._playing_link() is not None:
-            return False
-        return self._story_has_stages and self.shows_diagram and can_walk(scene)
+        """Return whether the walk is a main action, as it is after a failure."""
+        return self._playing_link() is None and self.shows_diagram and can_walk(scene)
 
-    def diagram(self, scene: Scene) -> ClusterDiagram:
-        story = self._playing_story()
-        if story is not None and story.request is not None:
-            scene = replace(scene, operation=story.request)
-        diagram = super().diagram(scene)
-        diagram = diagram._replace(arrows=_arrows(scene, diagram, story))
+    def diagram(self, scene: Scene) -> ClusterDiagram | Markup:
+        if self.player.is_playing:
+            return self.player.picture(scene)
+        diagram = page_diagram(scene)
+        if scene.walk is not None or (self._playing_link() and not scene.followed_key):
+            diagram = with_story_arrows(diagram, scene)
+        else:
+            diagram = with_request_arrows(diagram, scene)
         if self.source.rewinding_to or scene.frozen:
             self._arrivals.reset()
             return diagram
@@ -155,8 +164,9 @@ class PageClusterApp(PageApp):
         if (replay := self._playing_link()) is not None:
             progress = _replay_progress(replay, is_paused=self._is_link_paused())
             status = replace(status, notice=f"{progress} {status.notice}".strip())
-        if (story := self._playing_story()) is not None:
-            return _story_status(story, notice=status.notice)
+        if self.player.is_playing:
+            return self.player.status(scene)
+        status = replace(status, picture="diagram" if self.shows_diagram else "terminal")
         if scene.walk is not None and self.state.selection.screen == "home":
             return _walk_status(scene, scene.walk, status)
         if scene.stepping is not None:
@@ -170,6 +180,8 @@ class PageClusterApp(PageApp):
             card, main = self._card(scene), _main_buttons(offers)
             if self._offers_walk(scene):
                 main.insert(-1, _WALK)
+            elif self._can_play(_INTRODUCTION.id, scene):
+                main.insert(-1, _INTRODUCTION)
         main_ids = {button.id for button in main}
         others = [offer for offer in offers if offer.id not in main_ids]
         place: Place = "more" if self.shows_diagram else "actions"
@@ -178,8 +190,7 @@ class PageClusterApp(PageApp):
             *control_groups(others, place, without={"split", "add"} | (main_ids & {_WALK.id})),
             main_buttons(*main),
         )
-        picture = "diagram" if self.shows_diagram else "terminal"
-        return replace(status, card=card, groups=groups, picture=picture)
+        return replace(status, card=card, groups=groups)
 
     def _card(self, scene: Scene) -> Card:
         copies = followed_copies(scene)
@@ -192,7 +203,7 @@ class PageClusterApp(PageApp):
         if not self.shows_diagram:
             return plain_card(TITLE, "Select a node to see what you can do to it.")
         where = copies.caption.text
-        if self.story is None and not scene.view.incidents:
+        if self.experiments.progress.run is None and not scene.view.incidents:
             texts = (
                 f"A client writes to servers, called nodes. {where}",
                 "The ring divides all keys into partitions, and shows which nodes store each.",
@@ -206,17 +217,15 @@ class PageClusterApp(PageApp):
     def press_button(self, name: str) -> None:
         if name == "share":
             self._send_share_link()
-        elif (story := self._playing_story()) is not None and name == "continue":
-            story.advance()
-        elif story is not None and name in ("skip", "dashboard", "list"):
-            story.stop()
+        elif self.player.is_playing and name in ("skip", "dashboard", "list"):
+            self.player.stop()
             self.press_button(name)
-        elif story is not None:
-            pass  # Any other action would contradict the story's next caption.
-        elif name in STORIES and (self.source.rewinding_to or not self.source.began):
-            pass  # The page is still loading, and the simulation would refuse the story's fault.
-        elif name in STORIES and self._can_play_story():
-            self._play(STORIES[name])
+        elif self.player.is_playing:
+            self.player.press_button(name)
+        elif name in _EXPERIMENTS and (self.source.rewinding_to or not self.source.began):
+            pass  # The page is still loading, and the simulation would refuse the first order.
+        elif name in _EXPERIMENTS and self._can_play(name, self._present_scene()):
+            self.player.start(_EXPERIMENTS[name])
         elif name in _WALK_ACTIONS:
             self.walk.try_handle_action(_WALK_ACTIONS[name])
         elif name == "kill":
@@ -240,21 +249,15 @@ class PageClusterApp(PageApp):
             self._arrivals.reset()
         self.shows_diagram = is_shown
 
-    def _can_play_story(self) -> bool:
+    def _present_scene(self) -> Scene:
         self.feed.apply_all_facts()
-        scene = self.displayed_scene()
-        is_idle = not (self.faults.is_injecting or self.keys.operations.busy or scene.frozen)
-        setup = self.source.setup
-        is_usual = (setup.architecture, setup.replicas, setup.faults) == ("masterless", 3, "calm")
-        is_usual &= 0 < setup.partitions <= NAMED_PARTITIONS_MAX and not setup.background_writes
-        return self.shows_diagram and is_usual and is_idle and can_tell_story(scene)
+        return self.displayed_scene()
 
-    def _play(self, story: Story) -> None:
-        self.state.selection = replace(self.state.selection, selected=None)
-        self.state.show_notice("")
-        self.story = StoryPlayer(self, self.source, self._arrivals, story.name)
-        self._story_has_stages = story.has_stages
-        self.story.start(story.play)
+    def _can_play(self, button: str, scene: Scene) -> bool:
+        """Return whether a main button starts its experiment. Otherwise, it only injects its fault."""
+        is_idle = not (self.faults.is_injecting or self.keys.operations.busy or scene.frozen)
+        is_ready = self.shows_diagram and is_idle and scene.stepping is None
+        return is_ready and self.player.can_start(_EXPERIMENTS[button], scene)
 
     def _kill_a_node(self) -> None:
         """Kill the selected node, or else a replica of the followed key, or else any node."""
@@ -268,8 +271,7 @@ class PageClusterApp(PageApp):
         self._run_live(f"kill {next(name for name in candidates if name in running)}")
 
     def leave(self) -> None:
-        if self.story is not None:
-            self.story.stop()
+        self.player.stop()
         super().leave()
 
     def _run_live(self, command: str) -> None:
@@ -281,7 +283,9 @@ class PageClusterApp(PageApp):
         source, actions = self.source, self.simulation.session.timed_actions
         ready = ReplayLink().shown_from
         first_action = next((at for at, _ in actions if at >= ready), ready)
-        is_frozen = source.state().paused and self._playing_story() is None
+        if self.experiments.progress.timers:  # A link's hold would end with its last action.
+            actions = (*actions, (source.now, WriterOrder("resume")))
+        is_frozen = source.state().paused and not self.player.is_playing
         shown_from = source.now if is_frozen else max(ready, first_action - LEAD_IN_US)
         screen = self.state.selection.screen
         tab = next((name for name in TABS_BY_NAME if TABS_BY_NAME[name] == screen), "")
@@ -298,17 +302,6 @@ class PageClusterApp(PageApp):
             self.page.send("share", text=fragment)
 
 
-def _arrows(scene: Scene, diagram: ClusterDiagram, story: StoryPlayer | None) -> tuple[Arrow, ...]:
-    """Return the story's messages, or else those of the latest request, or else the replayed ones."""
-    if story is not None and story.request is not None:
-        return request_arrows(scene, since=story.request.at)
-    if story is not None:
-        return story.arrows
-    if diagram.client is None or not (messages := request_arrows(scene)):
-        return diagram.arrows
-    return (*(arrow for arrow in diagram.arrows if arrow.is_cut_link), *messages)
-
-
 def _main_buttons(offers: list[Offer]) -> list[PageButton]:
     labels = {offer.id: offer.label for offer in offers}
     split = replace(_SPLIT, disabled="split" not in labels)
@@ -319,7 +312,7 @@ def _main_buttons(offers: list[Offer]) -> list[PageButton]:
 
 def _replay_progress(replay: LinkReplay, *, is_paused: bool) -> str:
     state = "The shared run is paused" if is_paused else REPLAYING
-    position = replay.total - len(replay.pending)
+    position = replay.total - len(replay.upcoming)
     return f"{state}: {position} of {replay.total}." if position > 0 else f"{state}."
 
 
@@ -328,9 +321,8 @@ def _replay_card(replay: LinkReplay, where: str) -> Card:
     title, outlook = "A shared run", "This is the last action of the link."
     if replay.latest:
         title = capitalized(", ".join(map(describe_action, replay.latest)))
-    if replay.pending:
-        _, action = replay.pending[0]
-        outlook = f"Next: {describe_action(action)}. Any action of yours ends the replay."
+    if upcoming := replay.upcoming:
+        outlook = f"Next: {describe_action(upcoming[0])}. Any action of yours ends the replay."
     return plain_card(title, where, outlook, caption=CAPTION)
 
 
@@ -339,16 +331,11 @@ def _walk_status(scene: Scene, stop: WalkStop, status: PageStatus) -> PageStatus
     caption = pictured_story(scene, followed_copies(scene)).caption
     text = " ".join(caption.wordings[0]) if caption is not None else ""
     main = main_buttons(
-        PageButton("previous stage", "Previous", disabled=not stop.index),
+        PageButton("previous stage", "Back", disabled=not stop.index),
         PageButton("next stage", "Next" if stop.index + 1 < stop.count else "Finish", "primary"),
-        PageButton("live", "Back to live"),
+        PageButton("live", "Return to live"),
     )
-    card, verdict = plain_card(stop_title(scene, stop), text), f"In the past: {status.verdict}"
-    return replace(status, verdict=verdict, card=card, groups=(main,), picture="terminal")
-
-
-def _story_status(story: StoryPlayer, notice: str) -> PageStatus:
-    label = story.next_label or "Running…"
-    advance = PageButton("continue", label, "primary", disabled=not story.next_label)
-    main = main_buttons(advance, PageButton("skip", "Explore on your own"))
-    return PageStatus(live=True, notice=notice, card=story.card, groups=(main,), picture="diagram")
+    position = f"Stage {stop_title(scene, stop)}"
+    headline = stage_headline(stop.stage, stop.incident)
+    card = highlight_data(plain_card(headline, text, caption=position), followed_copies(scene))
+    return replace(status, verdict=f"In the past: {status.verdict}", card=card, groups=(main,))

@@ -100,16 +100,22 @@ def plain_card(title: str, *texts: str, caption: str = "", story: str = "") -> C
     return Card(title, paragraphs, caption, story)
 
 
-def highlight_data(card: Card, copies: KeyCopies) -> Card:
-    """Colour the followed key and its values in a plain card, so that they don't read as words."""
+def highlight_data(card: Card, copies: KeyCopies, term: str = "") -> Card:
+    """Colour the followed key and its values in a plain card, so that they don't read as words.
+    Emphasize `term` in the last paragraph.
+    """
     data = {copies.key, *(value for copy in copies.nodes.values() for value in copy.values)}
     data.update(write.value for write in copies.writes)
-    paragraphs = []
-    for paragraph in card.paragraphs:
-        words = re.split(r"([\w+]+)", "".join(text for text, _ in paragraph.text))
-        runs = groupby(filter(None, words), key=data.__contains__)
-        text = [("".join(run), "accent" if is_data else "") for is_data, run in runs]
-        paragraphs.append(CardParagraph(text))
+
+    def coloured(text: str) -> StyledText:
+        runs = groupby(filter(None, re.split(r"([\w+]+)", text)), key=data.__contains__)
+        return [("".join(run), "accent" if is_data else "") for is_data, run in runs]
+
+    texts = ["".join(text for text, _ in paragraph.text) for paragraph in card.paragraphs]
+    paragraphs = [CardParagraph(coloured(text)) for text in texts]
+    if term and texts and term in texts[-1]:
+        before, _, after = texts[-1].partition(term)
+        paragraphs[-1] = CardParagraph([*coloured(before), (term, "title"), *coloured(after)])
     return replace(card, paragraphs=tuple(paragraphs))
 
 

@@ -7,14 +7,14 @@ move or take the focus has a `data-id`, by which `page/diagram.js` updates it in
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from html import escape
 from math import atan2, cos, hypot, sin, tau
 from typing import Final, NamedTuple
 
 from cluster.values.members import NodeId
+from masterless_addons.site.svg import Markup, Point, centred_text, element, rectangle
 from tui.draw.cluster_diagram import Arrow, ClientBox, ClusterDiagram, RingMarker
 from tui.draw.node_box import NodeBox, StoredValue
-from tui.draw.panel import first_fitting, fit
+from tui.draw.panel import first_fitting
 from tui.draw.ring_band import Arc, ReplicaMark, RingSegment
 from tui.view.format import counted, joined
 from tui.view.text_width import text_width
@@ -31,28 +31,8 @@ _INNER_RADIUS: Final = BAND_RADIUS - BAND_WIDTH / 2
 _FULL_SIZE_NODES_MAX: Final = 6
 _NAMED_SEGMENTS_MAX: Final = 8
 """Number of segments up to which a replica's whole name fits. Smaller segments show its initial."""
-_CHARACTER_WIDTH: Final = 0.66
-"""Width that a character is assumed to have, in units of the font size."""
-_FONT_SIZE_MIN: Final = 8
 _NOTE_COLUMNS: Final = 13
 _SIBLINGS_MAX: Final = 3
-
-
-class Markup(NamedTuple):
-    """SVG source text. Any other string is escaped when it becomes part of an element."""
-
-    source: str
-
-
-class Point(NamedTuple):
-    x: float
-    y: float
-
-    def __str__(self) -> str:
-        return f"{self.x:.1f} {self.y:.1f}"
-
-    def towards(self, other: Point, fraction: float) -> Point:
-        return Point(self.x + (other.x - self.x) * fraction, self.y + (other.y - self.y) * fraction)
 
 
 CENTRE: Final = Point(0, 0)
@@ -69,19 +49,19 @@ class NodeLayout(NamedTuple):
 def diagram_to_svg(diagram: ClusterDiagram) -> str:
     layout = _place_nodes(diagram.sides)
     links = (
-        _element("path", class_="link", d=f"M{layout.centres[one]}L{layout.centres[other]}")
+        element("path", class_="link", d=f"M{layout.centres[one]}L{layout.centres[other]}")
         for one, other in diagram.links
     )
     edge = _distance_to_edge(diagram)
     ring = {"role": "img", "aria_label": _ring_description(diagram)} if diagram.arcs else {}
     nodes = (_node(node, layout) for side in diagram.sides for node in side)
-    return _element(
+    return element(
         "svg",
-        _element("g", *_band(diagram), **ring),
-        _element("g", *_walls(layout), *links, aria_hidden="true"),
-        _element("g", *nodes),
-        _element("g", *_client(diagram, layout, edge)),
-        _element("g", *_arrows(diagram.arrows, layout), aria_hidden="true"),
+        element("g", *_band(diagram), **ring),
+        element("g", *_walls(layout), *links, aria_hidden="true"),
+        element("g", *nodes),
+        element("g", *_client(diagram, layout, edge)),
+        element("g", *_arrows(diagram.arrows, layout), aria_hidden="true"),
         xmlns="http://www.w3.org/2000/svg",
         viewBox=f"{-edge} {-edge} {2 * edge} {2 * edge}",
         role="group",
@@ -94,30 +74,6 @@ def _distance_to_edge(diagram: ClusterDiagram) -> float:
     if diagram.arcs:
         return EDGE
     return EDGE - 18 if diagram.client is not None else _INNER_RADIUS - 12
-
-
-def _element(tag: str, *children: Markup | str, **attributes: str | float) -> Markup:
-    """Return an element. Underscores in attribute names stand for hyphens, or follow a keyword."""
-    parts = [tag]
-    for name, value in attributes.items():
-        text = escape(value) if isinstance(value, str) else f"{round(value, 1):g}"
-        parts.append(f'{name.rstrip("_").replace("_", "-")}="{text}"')
-    content = "".join(
-        child.source if isinstance(child, Markup) else escape(child) for child in children
-    )
-    return Markup(f"<{' '.join(parts)}>{content}</{tag}>")
-
-
-def _text(text: str, at: Point, *, size: float, width: float, style: str = "") -> Markup:
-    """Return a centred text. If it is wider than `width`, it shrinks first, and is then shortened."""
-    text = fit(text, int(width / _CHARACTER_WIDTH / _FONT_SIZE_MIN))
-    size = min(size, width / _CHARACTER_WIDTH / max(1, text_width(text)))
-    return _element("text", text, class_=style, x=at.x, y=at.y, font_size=size)
-
-
-def _rectangle(at: Point, width: float, height: float, *, corner: float, style: str = "") -> Markup:
-    x, y = at.x - width / 2, at.y - height / 2
-    return _element("rect", class_=style, x=x, y=y, width=width, height=height, rx=corner)
 
 
 def _on_circle(turn: float, radius: float) -> Point:
@@ -154,12 +110,12 @@ def _band(diagram: ClusterDiagram) -> Iterator[Markup]:
     for index, arc in enumerate(diagram.arcs):
         gap = min(0.006, 0.06 / count)
         path = _arc_path(index / count + gap, (index + 1) / count - gap, BAND_RADIUS)
-        parts = [_element("path", class_="arc", d=path, stroke_width=BAND_WIDTH)]
+        parts = [element("path", class_="arc", d=path, stroke_width=BAND_WIDTH)]
         replicas: tuple[ReplicaMark, ...] = ()
         if len(diagram.segments) == count:
             parts += _segment_label(diagram.segments[index], count)
             replicas = diagram.segments[index].replicas
-        yield _element("g", *parts, class_=f"partition {_partition_style(arc, replicas)}")
+        yield element("g", *parts, class_=f"partition {_partition_style(arc, replicas)}")
     # A corner has room for one label.
     pins = filter(None, (diagram.compared_pin, diagram.pin))
     for pin in {_nearest_corner(_on_circle(pin.turn, 1)): pin for pin in pins}.values():
@@ -197,10 +153,10 @@ def _segment_label(segment: RingSegment, count: int) -> Iterator[Markup]:
 
 def _replica_mark(replica: ReplicaMark, at: Point, *, is_named: bool) -> Markup:
     name = replica.label if is_named else replica.initial
-    return _element(
+    return element(
         "g",
-        _element("circle", cx=at.x, cy=at.y, r=10 if is_named else 9),
-        _text(name, at, size=11.5, width=19),
+        element("circle", cx=at.x, cy=at.y, r=10 if is_named else 9),
+        centred_text(name, at, size=11.5, width=19),
         class_=f"replica {replica.state}",
     )
 
@@ -214,12 +170,12 @@ def _pin(pin: RingMarker, count: int) -> Markup:
     at = _in_corner(_nearest_corner(target), Point(EDGE - 10 - width / 2, EDGE - 24))
     # The bend keeps the line outside the band.
     bend = Point(target.x, at.y) if abs(target.x) > abs(target.y) else Point(at.x, target.y)
-    return _element(
+    return element(
         "g",
-        _element("path", d=_arc_path(pin.turn - 0.46 / count, pin.turn + 0.46 / count, radius)),
-        _element("path", class_="leader", d=f"M{target}Q{bend} {at}"),
-        _rectangle(at, width, 26, corner=13),
-        _text(label, at, size=15, width=width - 12),
+        element("path", d=_arc_path(pin.turn - 0.46 / count, pin.turn + 0.46 / count, radius)),
+        element("path", class_="leader", d=f"M{target}Q{bend} {at}"),
+        rectangle(at, width, 26, corner=13),
+        centred_text(label, at, size=15, width=width - 12),
         class_="pin",
     )
 
@@ -244,7 +200,7 @@ def _place_nodes(sides: Sequence[Sequence[NodeBox]]) -> NodeLayout:
 
 def _walls(layout: NodeLayout) -> Iterator[Markup]:
     for turn in layout.walls:
-        yield _element("path", class_="wall", d=f"M0 0L{_on_circle(turn, _INNER_RADIUS - 5)}")
+        yield element("path", class_="wall", d=f"M0 0L{_on_circle(turn, _INNER_RADIUS - 5)}")
 
 
 def _node(node: NodeBox, layout: NodeLayout) -> Markup:
@@ -252,17 +208,19 @@ def _node(node: NodeBox, layout: NodeLayout) -> Markup:
     heading = f"{node.label} {node.caption}".strip()
     header = f"M{left} {top + 19}v-11q0 -8 8 -8h{CARD_WIDTH - 16}q8 0 8 8v11z"
     if node.stored is None:
-        content = [_text(node.share, Point(0, 9), size=13, width=CARD_WIDTH - 8, style="note")]
+        content = [
+            centred_text(node.share, Point(0, 9), size=13, width=CARD_WIDTH - 8, style="note")
+        ]
     else:
         content = list(_stored_value(node.stored, node.caption))
     at = layout.centres[node.name]
-    return _element(
+    return element(
         "g",
-        _element("title", _node_description(node, heading)),
-        _rectangle(CENTRE, CARD_WIDTH + 7, CARD_HEIGHT + 7, corner=11, style="halo"),
-        _rectangle(CENTRE, CARD_WIDTH, CARD_HEIGHT, corner=8, style="card"),
-        _element("path", class_="header", d=header),
-        _text(heading, Point(0, top + 10), size=13, width=CARD_WIDTH + 2, style="name"),
+        element("title", _node_description(node, heading)),
+        rectangle(CENTRE, CARD_WIDTH + 7, CARD_HEIGHT + 7, corner=11, style="halo"),
+        rectangle(CENTRE, CARD_WIDTH, CARD_HEIGHT, corner=8, style="card"),
+        element("path", class_="header", d=header),
+        centred_text(heading, Point(0, top + 10), size=13, width=CARD_WIDTH + 2, style="name"),
         *content,
         class_=f"node {node.condition}{' new' if node.is_new else ''}",
         style=f"transform: translate({at.x:.1f}px, {at.y:.1f}px) scale({layout.scale:.2f})",
@@ -278,7 +236,7 @@ def _node_description(node: NodeBox, heading: str) -> str:
     if node.stored is None:
         return heading
     values = " and ".join(node.stored.values) or node.stored.placeholder or "no value"
-    return ", ".join(dict.fromkeys((heading, values, *node.stored.notes[:1])))
+    return ", ".join(dict.fromkeys(filter(None, (heading, values, *node.stored.notes[:1]))))
 
 
 def _stored_value(stored: StoredValue, caption: str) -> Iterator[Markup]:
@@ -289,22 +247,22 @@ def _stored_value(stored: StoredValue, caption: str) -> Iterator[Markup]:
     style = f"{stored.kind} last-known" if stored.is_last_known else stored.kind
     room = CARD_WIDTH - 6
     if stored.placeholder:
-        yield _rectangle(Point(0, 2), room - 2, 20, corner=6, style="gap")
-        yield _text(stored.placeholder, Point(0, 2), size=13, width=room, style="note bad")
+        yield rectangle(Point(0, 2), room - 2, 20, corner=6, style="gap")
+        yield centred_text(stored.placeholder, Point(0, 2), size=13, width=room, style="note bad")
     for index, value in enumerate(values):
         width = room / len(values)
         at = Point(width * (index + 0.5) - room / 2, 2)
-        yield _element(
+        yield element(
             "g",
-            _rectangle(at, width - 2, 20, corner=6),
-            _text(value, at, size=16, width=width - 4),
+            rectangle(at, width - 2, 20, corner=6),
+            centred_text(value, at, size=16, width=width - 4),
             class_=f"value {style}",
             data_id=f"{index} {value}",
         )
     note = first_fitting(stored.notes, _NOTE_COLUMNS) or "".join(stored.notes[-1:])
     if note != caption:
         style = f"note {stored.note_role}"
-        yield _text(note, Point(0, 21), size=11.5, width=CARD_WIDTH + 8, style=style)
+        yield centred_text(note, Point(0, 21), size=11.5, width=CARD_WIDTH + 8, style=style)
 
 
 # --- the client --------------------------------------------------------------------------------------
@@ -325,13 +283,13 @@ def _client(diagram: ClusterDiagram, layout: NodeLayout, edge: float) -> Iterato
         start = _in_corner(corner, Point(edge - CLIENT_WIDTH, edge - CLIENT_HEIGHT))
         yield _request_arrow(client, start, node, layout.scale, radius=edge - 7)
     width = CLIENT_WIDTH - 6
-    yield _element(
+    yield element(
         "g",
-        _rectangle(CENTRE, CLIENT_WIDTH, CLIENT_HEIGHT, corner=8, style="card"),
-        _text("client", Point(0, -17), size=11.5, width=width, style="note"),
-        _text(client.request, Point(0, -3), size=13, width=width, style="request"),
-        _rectangle(Point(0, 14.5), width, 17, corner=6, style="result"),
-        _text(client.result, Point(0, 14.5), size=11, width=width - 6, style="result"),
+        rectangle(CENTRE, CLIENT_WIDTH, CLIENT_HEIGHT, corner=8, style="card"),
+        centred_text("client", Point(0, -17), size=11.5, width=width, style="note"),
+        centred_text(client.request, Point(0, -3), size=13, width=width, style="request"),
+        rectangle(Point(0, 14.5), width, 17, corner=6, style="result"),
+        centred_text(client.result, Point(0, 14.5), size=11, width=width - 6, style="result"),
         class_=f"client {client.role}{' earlier' if client.is_earlier else ''}",
         style=f"transform: translate({at.x:.1f}px, {at.y:.1f}px)",
         data_id="client",
@@ -353,7 +311,7 @@ def _request_arrow(
         f"M{_on_circle(first, radius)}A{radius} {radius} 0 0 {int(angle > 0)} {before_bend}"
         f"Q{outside} {_on_circle(last, radius - 12)}L{end}"
     )
-    return _element(
+    return element(
         "g",
         *_arrow_line(path, end, outside),
         _travelling_dot(path, order=0),
@@ -388,8 +346,8 @@ def _arrow(arrow: Arrow, layout: NodeLayout, order: int) -> Markup:
     if not arrow.is_cut_link:
         parts.append(_travelling_dot(path, order))
     label_at = start.towards(bend, 0.62).towards(bend.towards(end, 0.62), 0.62)
-    parts.append(_text(arrow.label, label_at, size=12, width=70))
-    return _element(
+    parts.append(centred_text(arrow.label, label_at, size=12, width=70))
+    return element(
         "g",
         *parts,
         class_=f"arrow {arrow.role}{' lost' if arrow.lost else ''}",
@@ -402,13 +360,13 @@ def _arrow_line(path: str, end: Point, bend: Point, *, is_lost: bool = False) ->
     degrees = atan2(end.y - bend.y, end.x - bend.x) / tau * 360
     tip = "M-9 -5L1 5M-9 5L1 -5" if is_lost else "M-9 -5L0 0L-9 5"
     return [
-        _element("path", class_="line", d=path),
-        _element("path", d=tip, transform=f"translate({end}) rotate({degrees:.0f})"),
+        element("path", class_="line", d=path),
+        element("path", d=tip, transform=f"translate({end}) rotate({degrees:.0f})"),
     ]
 
 
 def _travelling_dot(path: str, order: int) -> Markup:
-    return _element("circle", r=5, style=f"offset-path: path('{path}'); --order: {order}")
+    return element("circle", r=5, style=f"offset-path: path('{path}'); --order: {order}")
 
 
 def _card_edge(centre: Point, target: Point, scale: float) -> Point:

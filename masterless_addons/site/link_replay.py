@@ -36,14 +36,19 @@ class LinkReplay:
 
     def __init__(self, session: WatchSession, link: ReplayLink) -> None:
         self._session = session
-        self.total = sum(at > link.shown_from for at, _ in link.actions)
-        """The number of actions after the moment at which the link opens."""
+        self.total = sum(at > link.shown_from and _is_shown(act) for at, act in link.actions)
+        """The number of actions to show after the moment at which the link opens."""
         self.pending = link.actions
         """The actions that remain to be replayed, with their times."""
         self.latest: tuple[UserAction, ...] = ()
         """The action that is being shown, or several if they have the same time."""
         self._hold_us = ACTION_SHOWN_US if self.total else 0
         """The time that must still be requested before the next action, including the first."""
+
+    @property
+    def upcoming(self) -> list[UserAction]:
+        """The pending actions that will be shown."""
+        return [action for _, action in self.pending if _is_shown(action)]
 
     @property
     def is_playing(self) -> bool:
@@ -84,7 +89,7 @@ class LinkReplay:
             due, _ = self.pending[0]
             until = min(until, due - 1 if is_held else due)
         response = self._session.handle_command(replace(command, until=until))
-        if replayed := self._take_replayed_actions():
+        if replayed := tuple(filter(_is_shown, self._take_replayed_actions())):
             self.latest, self._hold_us = replayed, ACTION_SHOWN_US
         return replace(response, behind=response.behind or until < command.until)
 
@@ -95,6 +100,11 @@ class LinkReplay:
         return tuple(action for _, action in before[: len(before) - len(self.pending)])
 
 
+def _is_shown(action: UserAction) -> bool:
+    """Return False for an order that only pauses or resumes the writer and the timers."""
+    return not isinstance(action, WriterOrder) or action.verb == "write"
+
+
 def describe_action(action: UserAction) -> str:
     """Return an action in the words of the command line, such as `kill n5`."""
     if isinstance(action, ManualRequest):
@@ -102,5 +112,5 @@ def describe_action(action: UserAction) -> str:
     if isinstance(action, StepCommand):
         return action.text
     if isinstance(action, WriterOrder):
-        return f"writer {action.verb}"
+        return "merge the siblings" if action.merges else "write a new value"
     return requested_fault(action).text

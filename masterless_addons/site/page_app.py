@@ -11,6 +11,7 @@ from masterless_addons.site.bridge import Page, PageDriver
 from masterless_addons.site.content import PageStatus, button_groups
 from masterless_addons.site.controls import explain_disabled
 from masterless_addons.site.diagram import diagram_to_svg
+from masterless_addons.site.svg import Markup
 from tui.dashboard.app import MasterlessApp
 from tui.draw.cluster_diagram import ClusterDiagram
 from tui.draw.frame import Frame
@@ -28,6 +29,7 @@ NEEDS_A_TERMINAL: Final[dict[Action, str]] = {
     "picture": f"Saving a screenshot needs the terminal version ({PROGRAM} sim).",
     "page": f"Serving a cluster needs real processes. Run {PROGRAM} demo --serve PORT.",
     "suspend": "Suspending needs a real process. Press space to pause the simulation.",
+    "menu": "The page's buttons have the actions.",
     "quit": "To quit, close this tab. Shift+Tab moves the focus out of the dashboard.",
 }
 UNSUPPORTED: Final = frozenset(NEEDS_A_TERMINAL)
@@ -54,7 +56,7 @@ class PageApp(MasterlessApp):
         """Connect the app to the page, before it runs."""
         self.page, self._status = page, PageStatus()
         self._regions: tuple[list[tuple[int, int, int, int]], bool] = ([], False)
-        self._diagram: ClusterDiagram | None = None
+        self._diagram: ClusterDiagram | Markup | None = None
         self.draws_controls = False
         driver: Any = partial(PageDriver, page)
         self.driver_class = driver
@@ -93,14 +95,15 @@ class PageApp(MasterlessApp):
         self._send_regions(frame)
         return frame
 
-    def diagram(self, scene: Scene) -> ClusterDiagram:
+    def diagram(self, scene: Scene) -> ClusterDiagram | Markup:
         """Return the picture that the page shows in place of the terminal."""
         return page_diagram(scene)
 
     def _send_diagram(self, scene: Scene) -> None:
         if has_state_to_draw(scene.view) and (diagram := self.diagram(scene)) != self._diagram:
             self._diagram = diagram
-            self.page.send("diagram", text=diagram_to_svg(diagram))
+            svg = diagram.source if isinstance(diagram, Markup) else diagram_to_svg(diagram)
+            self.page.send("diagram", text=svg)
 
     def _send_status(self, scene: Scene) -> None:
         offers = self.offers(scene)

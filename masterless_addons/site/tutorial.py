@@ -28,7 +28,7 @@ from masterless_addons.site.content import (
 )
 from masterless_addons.site.controls import control_groups, needed_group
 from masterless_addons.site.lesson_picture import focus_diagram
-from masterless_addons.site.page_app import LESSON_LIST, VERDICT_CHARACTERS, PageApp
+from masterless_addons.site.page_app import LESSON_LIST, VERDICT_CHARACTERS, PageApp, page_diagram
 from talk.learn.app import TutorialApp
 from talk.learn.backends import RealTimeSimLessonBackend
 from talk.learn.card_text import card_sections, challenge_text
@@ -131,14 +131,14 @@ class PageTutorial(PageApp, TutorialApp):
     def diagram(self, scene: Scene) -> ClusterDiagram:
         view = displayed_diagram(self.session.state) if self.session is not None else None
         if view is None or self.session is None:
-            return super().diagram(scene)
+            return page_diagram(scene)
         # The client also shows the requests that the lesson sends for the reader.
         scene = replace(scene, finished_operations=tuple(self.session.backend.operations))
         focus = focus_of(view, scene)
         scene = focus_scene(scene, focus)
-        diagram = focus_diagram(super().diagram(scene), scene, focus)
+        diagram = focus_diagram(page_diagram(scene), scene, focus)
         if diagram.pin is not None and (beside := view.options.get("beside")):
-            other = super().diagram(replace(scene, followed_key=beside))
+            other = page_diagram(replace(scene, followed_key=beside))
             diagram = diagram._replace(compared_pin=other.pin)
         return diagram
 

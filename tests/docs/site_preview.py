@@ -1,6 +1,6 @@
 """Generates the site's image for link previews: `python -m tests.docs.site_preview DIR`.
 
-DIR is a folder that `masterless site` built. The image is a screenshot of its first story in Chromium.
+DIR is a folder that `masterless site` built. The image is a screenshot of its first experiment in Chromium.
 """
 
 from __future__ import annotations

@@ -1,11 +1,12 @@
 // Displays a PageStatus of masterless_addons/site/content.py. Elements are updated in place, so that the focus, a
 // touch in progress and a screen reader's position survive each update.
-/* exported showContent, expectSelection, revealMoreActions */
+/* exported showContent, isVisible, focusNextStep, expectSelection, revealMoreActions */
 "use strict";
 
 const PLACES = ["views", "choices", "actions", "more", "dock"];
 const element = (id) => document.getElementById(id);
 const create = (tag, className = "", textContent = "") => Object.assign(document.createElement(tag), { className, textContent });
+const isVisible = (target) => target.checkVisibility({ visibilityProperty: true });
 let shown = { mode: "cluster", card: { story: "" }, groups: [] };
 let isSelecting = false;
 
@@ -115,6 +116,12 @@ function revealMoreActions() {
   requestAnimationFrame(() => element("more").closest("details").scrollIntoView({ block: "nearest" }));
 }
 
+// Focuses the button that continues an experiment or a replay, so that Enter presses it. Otherwise, focuses the text.
+function focusNextStep() {
+  const button = element("dock").querySelector('[data-button="continue"], [data-button="next stage"]');
+  (button ?? element("text")).focus({ preventScroll: true });
+}
+
 function showContent(status) {
   const focused = document.activeElement;
   Object.assign(document.body.dataset, { mode: status.mode, picture: status.picture, challenge: status.is_challenge, typing: status.is_typing });
@@ -130,8 +137,8 @@ function showContent(status) {
   const hasPrompt = ({ groups }) => groups.some((group) => group.id === "prompt");
   if (hasPrompt(status) && !hasPrompt(shown) && focused.matches("button")) {
     element("dock").querySelector("button").focus({ preventScroll: true });
-  } else if (!focused.isConnected) {
-    element("text").focus({ preventScroll: true });
+  } else if (!isVisible(focused)) {
+    focusNextStep();
   }
   revealChanges(shown, status);
   shown = status;

@@ -1,6 +1,6 @@
 // The page around the dashboard. Python runs in worker.js, and masterless_addons/site/bridge.py describes the
 // messages. Text from Python or from the URL is only ever assigned as text.
-/* global element, terminal, openTerminal, showRegions, showContent, showDiagram, expectSelection, revealMoreActions */
+/* global element, terminal, openTerminal, focusKeys, showRegions, showContent, showDiagram, expectSelection, revealMoreActions */
 "use strict";
 
 const WORKER = new URL("worker.js", document.currentScript.src);
@@ -34,13 +34,14 @@ function fail(reason) {
 function showStatus({ status }) {
   const { dataset } = document.body;
   const opensDashboard = status.mode === "cluster" && status.picture === "terminal" && dataset.picture === "diagram";
+  const opensPrompt = status.is_typing && dataset.typing !== "true";
   showContent(status);
-  if (opensDashboard && !isTouch) terminal.focus();
+  if ((opensDashboard || opensPrompt) && !isTouch) terminal.focus();
   if (status.verdict && dataset.state === "loading") dataset.state = "replaying";
   if (status.live && dataset.state !== "live") {
     dataset.state = "live";
     performance.mark("live");
-    if (!isTouch && document.activeElement === document.body) terminal.focus();
+    if (!isTouch && document.activeElement === document.body) focusKeys();
   }
 }
 
@@ -112,7 +113,7 @@ function press({ target, detail }) {
   element("warning").textContent = ""; // A warning can fill a third of a phone's screen.
   expectSelection(Boolean(button.closest("#diagram")));
   send({ type: "button", text: button.dataset.button });
-  if (detail && !isTouch) terminal.focus(); // After a mouse click, the dashboard's keys keep working.
+  if (detail && !isTouch) focusKeys(); // After a mouse click, the dashboard's keys keep working.
 }
 
 async function start() {

@@ -1,6 +1,6 @@
 // The picture: a terminal that shows the dashboard's frames, and reports keys, clicks and touches.
-/* global Terminal, FitAddon, element, send, type, expectSelection */
-/* exported openTerminal, showRegions */
+/* global Terminal, FitAddon, element, send, type, expectSelection, isVisible, focusNextStep */
+/* exported openTerminal, showRegions, focusKeys */
 "use strict";
 
 const CELL = { width: 0.603, height: 1.17 }; // In units of the font size.
@@ -9,6 +9,10 @@ const FULL = { columns: 120, rows: 34 }; // The size at which the Overview has a
 const NARROW = { columns: 58, rows: 29 }; // The size for one picture at a time.
 const BOTTOM_ROWS = 2; // The timeline and the shortcuts.
 const FINGER_REACH = 22; // The distance in pixels from a tap to the centre of a cell that it can hit.
+const KEY_CODES = {
+  Enter: "\r", Escape: "\x1b", PageUp: "\x1b[5~", PageDown: "\x1b[6~",
+  ArrowUp: "\x1b[A", ArrowDown: "\x1b[B", ArrowRight: "\x1b[C", ArrowLeft: "\x1b[D",
+};
 let terminal;
 let regions = { boxes: [], scrolls: false };
 
@@ -38,6 +42,22 @@ function fit(addon) {
 function isDashboardKey(event) {
   const isShortcut = event.ctrlKey || event.metaKey || event.altKey || /^F\d+$/.test(event.key);
   return event.type === "keypress" || !(isShortcut || (event.key === "Tab" && event.shiftKey));
+}
+
+// Focuses the element that receives the shortcuts.
+function focusKeys() {
+  if (isVisible(terminal.textarea)) terminal.focus();
+  else focusNextStep();
+}
+
+// A hidden terminal can't have the focus, so the page passes on the shortcuts of a lesson and of the list.
+function forwardKey(event) {
+  const isForControl = event.target.closest("dialog") || (event.target.closest("a, summary, [data-button]") && ["Enter", " "].includes(event.key));
+  const code = KEY_CODES[event.key] ?? (event.key.length === 1 ? event.key : "");
+  if (document.body.dataset.mode === "cluster" || element("terminal").contains(event.target)) return;
+  if (!code || isForControl || !isDashboardKey(event)) return;
+  event.preventDefault();
+  type(code);
 }
 
 function cellAt({ clientX, clientY }) {
@@ -106,6 +126,7 @@ function openTerminal() {
   terminal.textarea.setAttribute("aria-label", "Dashboard. Press ? for its shortcuts, and Shift+Tab to leave it.");
   terminal.attachCustomKeyEventHandler(isDashboardKey);
   terminal.onData(type);
+  document.addEventListener("keydown", forwardKey);
   followPointers(element("terminal"));
   new ResizeObserver(() => fit(addon)).observe(element("terminal"));
   fit(addon);

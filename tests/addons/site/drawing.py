@@ -25,3 +25,9 @@ def hint_receivers(svg: str) -> list[str]:
     """Return the node at which each arrow of a hint points."""
     arrows = fromstring(svg).iterfind(".//*[@class='arrow warn']")
     return [arrow.attrib["data-id"].split()[1] for arrow in arrows]
+
+
+def assert_hint_precedes_value(pictures: list[str], node: str, value: str) -> None:
+    """Check that the last picture without the value on the node already has the hint's arrow."""
+    first = [drawn_values(svg).get(node) for svg in pictures].index(value)
+    assert node in hint_receivers(pictures[first - 1])

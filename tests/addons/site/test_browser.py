@@ -181,18 +181,18 @@ async def test_a_visitor_kills_a_node_and_shares_the_run(host: Host) -> None:
     page = await host.browser.open(host.url + with_clients)  # The plots need traffic.
     await wait_for(page, LIVE)
     await click(page, "#dock [data-button=kill]")
-    await wait_for(page, f"{TEXT}.includes('n5 is down') && {DIAGRAM}.includes('n5 killed')")
+    await wait_for(page, f"{TEXT}.includes('n1 is down') && {DIAGRAM}.includes('n1 killed')")
     await assert_accessible(page)
     await click(page, "[data-button=skip]")
     await wait_for(page, enabled_button("tutorial"))
     await click(page, "#diagram [data-id=n2]")
     await wait_for(page, f"{enabled_button('wipe n2')}?.checkVisibility()")
     await click(page, "[data-button=dashboard]")
-    await wait_for(page, f"{VERDICT}.includes('n5') && {SCREEN}.includes('Ring')")
+    await wait_for(page, f"{VERDICT}.includes('n1') && {SCREEN}.includes('Ring')")
     for mode in ("list", "cluster"):
         await click(page, f"[data-button={mode}]")
         await wait_for(page, f"document.body.dataset.mode === '{mode}'")
-    assert "n5" in await page.evaluate(VERDICT), "the list of lessons replaced the cluster"
+    assert "n1" in await page.evaluate(VERDICT), "the list of lessons replaced the cluster"
     for screen, digit in TAB_DIGITS.items():
         await page.press(digit)
         # Give the app time to draw the tab, so that a rendering error would crash it now.
@@ -214,7 +214,7 @@ async def test_a_visitor_kills_a_node_and_shares_the_run(host: Host) -> None:
     url = await page.evaluate("document.getElementById('link').value")
     link = parse_link(url)
     assert link.fingerprint == simulator_fingerprint()
-    assert link.actions[1][1] == parse_fault("kill n5")
+    assert parse_fault("kill n1") in [action for _, action in link.actions]
     assert_clean(page, host)
     await page.close()
 
@@ -257,15 +257,15 @@ async def assert_in_view(page: Page, *selectors: str) -> None:
 
 
 @pytest.mark.parametrize("size", [PHONE, SIDEWAYS], ids=["upright", "sideways"])
-async def test_a_story_its_walk_and_a_lesson_keep_the_picture_in_view(
+async def test_an_experiment_its_walk_and_a_lesson_keep_the_picture_in_view(
     host: Host, size: tuple[int, int]
 ) -> None:
     page = await host.browser.open(host.url, size=size, phone=True)
     await wait_for(page, LIVE)
     await tap(page, "split")
-    for button, stops in (("continue", 5), ("replay", 1), ("next stage", 8)):
+    for button, stops in (("continue", 7), ("skip", 1), ("replay", 1), ("next stage", 8)):
         for _ in range(stops):
-            await wait_for(page, enabled_button(button))
+            await wait_for(page, enabled_button("continue" if button == "skip" else button))
             await assert_in_view(page, "#stage", "#text h2", "#text p", "#dock")
             if button == "replay":
                 await wait_for(page, f"{VERDICT}.includes('Recovery took')")
@@ -274,6 +274,34 @@ async def test_a_story_its_walk_and_a_lesson_keep_the_picture_in_view(
             await tap_and_read(page, button)
     await open_lesson(page, 6)
     await finish_lesson(page)
+    assert_clean(page, host)
+
+
+async def assert_focus_is_visible(page: Page) -> None:
+    options = "{opacityProperty: true, visibilityProperty: true}"
+    focused = await page.evaluate("document.activeElement.outerHTML.slice(0, 200)")
+    assert await page.evaluate(f"document.activeElement.checkVisibility({options})"), focused
+
+
+async def test_enter_is_enough_for_an_experiment_its_stages_and_a_lesson(host: Host) -> None:
+    page = await host.browser.open(host.url)
+    await wait_for(page, LIVE)
+    for first, following, positions in (
+        ("kill", "continue", ("step 1 of 6", "step 2 of 6", "step 3 of 6")),
+        ("skip", "replay", ()),
+        ("replay", "next stage", ("Stage 1 of", "Stage 2 of")),
+        ("live", "tutorial", ()),
+        ("tutorial", "next", ("Lesson 1 · step 1", "Lesson 1 · step 2")),
+    ):
+        await wait_for(page, enabled_button(first))
+        await page.evaluate(f"{enabled_button(first)}.focus()")
+        await page.press("Enter")
+        for position in positions:
+            await wait_for(page, f"{TEXT}.includes('{position}') && {enabled_button(following)}")
+            await assert_focus_is_visible(page)
+            if position != positions[-1]:
+                await page.press("Enter")
+    await assert_accessible(page)
     assert_clean(page, host)
 
 
@@ -353,7 +381,7 @@ async def test_the_page_starts_in_firefox(site: Path, tmp_path: Path) -> None:
         await page.until(f"{LIVE} || document.body.dataset.state === 'failed'")
         assert await page.evaluate(LIVE), await page.evaluate("document.body.innerText")
         await page.evaluate(f"{enabled_button('kill')}.click()")
-        await page.until(f"{TEXT}.includes('n5 is down') && {DIAGRAM}.includes('n5 killed')")
+        await page.until(f"{TEXT}.includes('n1 is down') && {DIAGRAM}.includes('n1 killed')")
 
 
 async def open_lesson(page: Page, number: int) -> None:

@@ -2,40 +2,26 @@
 
 from __future__ import annotations
 
-import asyncio
-import json
 import re
-import sys
-from collections.abc import AsyncGenerator, Callable
-from contextlib import asynccontextmanager
 from functools import partial
-from pathlib import Path
 
-import msgspec
 import pytest
 
 from cluster.config import SECOND
 from cluster.sim.interactive.commands import AdvanceTime
-from cluster.sim.interactive.manual_requests import ReplicaQuery, stored_versions
 from cluster.sim.simulator import START
 from cluster.values.fault_actions import FaultAction
 from cluster.values.members import NodeId
-from masterless_addons.site import browser, cluster_app, tutorial
-from masterless_addons.site.cluster_app import PageClusterApp
-from masterless_addons.site.content import PageStatus
+from masterless_addons.site import cluster_app, tutorial
 from masterless_addons.site.manual import SCENARIO
 from talk.learn.card_text import _blocks_to_sections
 from talk.learn.lesson import open_lessons
-from tests.addons.site.drawing import drawn_client, drawn_values, hint_receivers
-from tests.addons.site.hosting import PATIENCE_S
+from tests.addons.site.drawing import assert_hint_precedes_value, drawn_client, drawn_values
+from tests.addons.site.visit import MILK, REPLICAS, SIZES, Visit, visiting
+from tests.addons.site.visit import outside_a_browser as outside_a_browser
 from tui.cli.manual_pages import manual_directory
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
-SIZES = ((120, 36), (56, 33))
-"""The terminal's size on a desktop and on a phone."""
-REPLICAS = ("n1", "n2", "n5")
-"""The replicas of the front page's key."""
-MILK = "#partitions=8&profile=interactive&do=4.2+put+n1+cart+milk"
 HINTED = "do=4.5+kill+n5&do=10+put+n1+cart+tea"
 """The actions after which n4 keeps a hint for n5."""
 SCENARIOS = [
@@ -56,117 +42,30 @@ PROMISES: dict[str, dict[float, str]] = {
 """What the text of each page promises, as a pattern for the screen at each simulated second."""
 
 
-class Visit:
-    """The page's side of the connection."""
-
-    def __init__(self, fragment: str) -> None:
-        self.status, self.history = PageStatus(), [fragment]
-        self.statuses: list[PageStatus] = []
-        self.diagram = ""
-        self.diagrams: list[str] = []
-        self.hints_drawn = 0
-        """The largest number of hint arrows in a picture that was shown with a story's caption."""
-        self.shared = ""
-        settings = browser.PageSettings(fragment, "", SIZES[1], progress="", motion=False)
-        self.site = browser.Site(msgspec.json.encode(settings).decode(), self._receive)
-        self.task = asyncio.create_task(self.site.run())
-
-    @property
-    def cluster(self) -> PageClusterApp:
-        assert isinstance(self.site.app, PageClusterApp)
-        return self.site.app
-
-    def _receive(self, text: str) -> None:
-        message = json.loads(text)
-        if message["type"] == "status":
-            self.status = msgspec.convert(message["status"], PageStatus)
-            self.statuses.append(self.status)
-        elif message["type"] == "diagram":
-            self.diagram = message["text"]
-            self.diagrams.append(self.diagram)
-        elif message["type"] == "share":
-            self.shared = message["text"]
-        elif message["type"] == "location":
-            if not message["is_new"]:
-                self.history.pop()
-            self.history.append(message["text"])
-
-    def send(self, kind: str, text: str) -> None:
-        self.site.receive(json.dumps({"type": kind, "text": text}))
-
-    async def until(self, condition: Callable[[], object]) -> None:
-        async with asyncio.timeout(PATIENCE_S):
-            while not condition():
-                assert not self.task.done(), self.task.result()
-                await asyncio.sleep(0.02)
-
-    def offers(self, name: str) -> bool:
-        buttons = (button for group in self.status.groups for button in group.buttons)
-        return any(button.id == name and not button.disabled for button in buttons)
-
-    async def press(self, name: str) -> None:
-        await self.until(lambda: self.offers(name))
-        self.send("button", name)
-
-    def stored_values(self, key: str) -> dict[str, str]:
-        """Return the values that each running node of the simulator really stores."""
-        world = self.cluster.simulation.session.simulation.world
-        query = ReplicaQuery(key.encode(), tuple(map(NodeId, world.hosts)))
-        return {
-            name: " ".join(sorted((sibling.value or b"").decode() for sibling in versions.siblings))
-            for name, versions in stored_versions(world, query).items()
-        }
-
-    def go_back(self) -> None:
-        self.history.pop()
-        self.send("navigate", self.history[-1])
-
-    async def play_until(self, seconds: float) -> None:
-        """Simulate as fast as possible, and then stop the time."""
-        app = self.cluster
-        app.source.paused, app.source.rewinding_to = True, START + round(seconds * SECOND)
-        await self.until(lambda: not app.source.rewinding_to and not app.feed.facts)
-
-    def screen(self, size: tuple[int, int]) -> str:
-        frame = self.cluster.frame(self.cluster.displayed_scene(), *size)
-        return " ".join((self.status.verdict, *frame.lines()[2:-2]))
-
-    def shows(self, pattern: str, size: tuple[int, int]) -> bool:
-        return bool(re.search(pattern, self.screen(size)))
-
-
-@pytest.fixture(autouse=True)
-def outside_a_browser(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    for module in (browser, tutorial):
-        monkeypatch.setattr(module, "PROGRESS_FILE", tmp_path / "completed.txt")
-    monkeypatch.setattr(tutorial, "load_lessons", lambda: (open_lessons(), ()))
-    monkeypatch.setattr(cluster_app, "configure_gc", lambda: None)
-
-
-@asynccontextmanager
-async def visiting(fragment: str = "") -> AsyncGenerator[Visit]:
-    visit = Visit(fragment)
-    try:
-        await visit.until(lambda: visit.status.live)
-        yield visit
-    finally:
-        # Only an app's failure ends the site's loop.
-        assert visit.site.app is not None
-        visit.site.app.failure = visit.site.app.failure or EOFError()
-        visit.site.app.is_replaced = True
-        with pytest.raises(EOFError):
-            await visit.task
-
-
-async def test_buttons_walk_through_the_stages_and_return_to_the_picture() -> None:
+async def test_the_stages_stay_in_the_picture_under_plain_headings() -> None:
     async with visiting(f"{MILK}&{HINTED}") as visit:
         await visit.play_until(12)
         for name in ("replay", "next stage", "next stage", "previous stage"):
             await visit.press(name)
-        await visit.until(lambda: visit.shows("In the past.*2 of 4: Suspect", SIZES[0]))
-        assert visit.status.picture == "terminal"
+        await visit.until(lambda: visit.status.card.caption == "Stage 2 of 4: Suspect")
+        assert (visit.status.card.title, visit.status.picture) == (
+            "Other nodes suspect n5",
+            "diagram",
+        )
+        await visit.press("previous stage")
+        await visit.until(lambda: 'class="arrow gossip lost"' in visit.diagram)
         await visit.press("live")
-        await visit.until(lambda: visit.status.picture == "diagram")
+        await visit.until(lambda: visit.offers("kill"))
+
+
+async def test_the_dashboard_offers_no_menu_and_its_key_says_why() -> None:
+    async with visiting("#seed=2") as visit:
+        app = visit.cluster
+        footer = app.frame(app.displayed_scene(), *SIZES[0]).lines()[-1]
+        assert "? help" in footer
+        assert "actions" not in footer
+        visit.send("input", "o")
+        await visit.until(lambda: "buttons" in visit.status.notice)
 
 
 @pytest.mark.parametrize(("page", "fragment"), SCENARIOS, ids=[page for page, _ in SCENARIOS])
@@ -178,48 +77,7 @@ async def test_a_scenario_shows_what_the_manual_promises(page: str, fragment: st
                 await visit.until(partial(visit.shows, promise, size))
 
 
-async def read_story(visit: Visit, button: str) -> list[dict[str, str]]:
-    """Play a story to its end, and return the values that each of its pictures shows."""
-    pictures: list[dict[str, str]] = []
-    await visit.press(button)
-    await visit.until(lambda: visit.offers("skip"))
-    while visit.offers("skip"):
-        await visit.until(lambda: visit.offers("continue") or not visit.offers("skip"))
-        assert not visit.status.notice
-        card, now = visit.status.card, visit.cluster.source.now
-        await asyncio.sleep(0.1)
-        assert (visit.status.card, visit.cluster.source.now) == (card, now), "time ran on"
-        drawn = drawn_values(visit.diagram)
-        for name, stored in visit.stored_values("cart").items():
-            assert drawn.get(name, "") == stored, (card.title, name)
-        pictures.append(drawn)
-        visit.hints_drawn = max(visit.hints_drawn, len(hint_receivers(visit.diagram)))
-        visit.send("button", "continue")
-        await visit.until(lambda shown=card: visit.status.card != shown)
-    return pictures
-
-
-def assert_hint_precedes_value(visit: Visit, node: str, value: str) -> None:
-    """Check that the last picture without the value on the node already has the hint's arrow."""
-    first = [drawn_values(svg).get(node) for svg in visit.diagrams].index(value)
-    assert node in hint_receivers(visit.diagrams[first - 1])
-
-
-async def test_the_kill_story_shows_a_stale_value_a_hint_and_its_arrival() -> None:
-    async with visiting() as visit:
-        *_, hinted, restarted, arrived = await read_story(visit, "kill")
-        assert hinted == restarted == {"n1": "tea", "n2": "tea", "n4": "tea", "n5": "milk"}
-        assert arrived == {"n1": "tea", "n2": "tea", "n5": "tea"}
-        assert (visit.cluster.source.paused, visit.cluster.source.speed) == (False, 1)
-        for node in ("n4", "n5"):
-            assert_hint_precedes_value(visit, node, "tea")
-        assert ("cart = tea", "waiting…") in map(drawn_client, visit.diagrams)
-        assert drawn_client(visit.diagram) == ("cart = tea", "saved")
-        await visit.until(lambda: "Recovery took" in visit.status.verdict)
-        assert "1 hint delivered" in visit.status.verdict
-
-
-async def test_a_value_follows_the_arrow_of_its_hint_outside_a_story() -> None:
+async def test_a_value_follows_the_arrow_of_its_hint_outside_an_experiment() -> None:
     async with visiting(f"{MILK}&do=4.5+kill+n5&at=10") as visit:
         await visit.until(lambda: "n5" in visit.status.verdict)
         visit.cluster.command_line.run_command("put cart tea")
@@ -227,7 +85,7 @@ async def test_a_value_follows_the_arrow_of_its_hint_outside_a_story() -> None:
         await visit.press("start n5")
         await visit.until(lambda: drawn_values(visit.diagram)["n5"] == "tea")
         for node in ("n4", "n5"):
-            assert_hint_precedes_value(visit, node, "tea")
+            assert_hint_precedes_value(visit.diagrams, node, "tea")
 
 
 @pytest.mark.parametrize(
@@ -298,64 +156,6 @@ async def test_killed_replicas_can_be_wiped_and_a_disabled_button_says_why() -> 
         await visit.until(lambda: "n5 was wiped" in visit.status.notice)
 
 
-async def test_a_story_sees_its_kill_before_the_next_frame_with_32_bit_sizes(monkeypatch) -> None:
-    async with visiting() as visit:
-        await visit.press("kill")
-        await visit.until(lambda: visit.offers("continue"))
-        story = visit.cluster.story
-        with monkeypatch.context() as patch:
-            patch.setattr(sys, "maxsize", 2**31 - 1)  # Pyodide has this value.
-            await story.inject(FaultAction("kill", (NodeId("n3"),)))
-            assert story.scene.view.nodes["n3"].process == "gone"
-
-
-async def test_the_split_story_shows_two_values_and_then_siblings() -> None:
-    async with visiting() as visit:
-        *_, divided, healed, merged = await read_story(visit, "split")
-        assert [divided[name] for name in REPLICAS] == ["tea", "tea", "eggs"]
-        assert healed == dict.fromkeys(REPLICAS, "eggs tea")
-        assert merged == dict.fromkeys(REPLICAS, "tea+eggs")
-
-
-@pytest.mark.parametrize("story", ["kill", "split"])
-async def test_a_story_ends_with_the_offer_of_a_walk_that_agrees_with_it(story: str) -> None:
-    async with visiting() as visit:
-        await read_story(visit, story)
-        (dock,) = (group for group in visit.status.groups if group.place == "dock")
-        assert "replay" in [button.id for button in dock.buttons]
-        await visit.until(lambda: visit.status.tone == "good")
-        await visit.press("replay")
-        await visit.until(lambda: visit.offers("next stage"))
-        totals: set[str] = set()
-        while visit.offers("next stage"):
-            assert not any(visit.shows(r"(?i)\broom|\bfailed", size) for size in SIZES)
-            title, ((caption, _),) = visit.status.card.title, visit.status.card.paragraphs[0].text
-            assert not visit.shows(re.escape(caption[:25]), (200, 50)), "the caption is repeated"
-            totals.update(re.findall(r"(\d+) hints? (?:in all|delivered)", visit.screen(SIZES[0])))
-            await visit.press("next stage")
-            await visit.until(lambda shown=title: visit.status.card.title != shown)
-        assert totals == {str(visit.hints_drawn)}
-        for status in visit.statuses:
-            assert "room" not in f"{status.verdict} {status.notice} {status.card}".lower()
-            assert cluster_app.REPLAYING not in status.notice
-
-
-async def test_a_link_from_the_front_page_replays_its_run() -> None:
-    async def run_until(visit: Visit, seconds: float) -> tuple[int, dict[str, str]]:
-        await visit.play_until(seconds)
-        world = visit.cluster.simulation.session.simulation.world
-        return world.handled, visit.stored_values("cart")
-
-    async with visiting() as sender:
-        await read_story(sender, "kill")
-        sender.send("button", "share")
-        await sender.until(lambda: sender.shared)
-        seconds = (sender.cluster.source.now - START) // SECOND + 5
-        expected = await run_until(sender, seconds)
-    async with visiting(sender.shared) as recipient:
-        assert await run_until(recipient, seconds) == expected
-
-
 async def test_a_link_from_an_earlier_front_page_keeps_its_background_clients() -> None:
     released = "len=71&seed=1&rooms=0&profile=interactive&partitions=8&do=4.2+put+n1+cart+milk"
     async with visiting(released) as visit:
@@ -399,39 +199,6 @@ async def test_the_undo_button_does_not_promise_to_undo_a_write() -> None:
         await visit.until(lambda: visit.offers("undo"))
         labels = {each.id: each.label for group in visit.status.groups for each in group.buttons}
         assert labels["undo"] == "Undo a fault or node change"
-
-
-async def test_no_story_starts_while_the_run_is_replayed() -> None:
-    async with visiting() as visit:
-        app = visit.cluster
-        await visit.until(app._can_play_story)
-        app.source.rewinding_to = app.source.now + SECOND
-        app.press_button("kill")
-        assert app.story is None
-
-
-async def test_a_story_can_follow_another_at_once() -> None:
-    async with visiting() as visit:
-        await read_story(visit, "kill")
-        *_, merged = await read_story(visit, "split")
-        assert merged == dict.fromkeys(REPLICAS, "eggs+rice")
-
-
-async def test_the_join_story_marks_the_few_replicas_that_moved() -> None:
-    async with visiting() as visit:
-        await visit.press("add")
-        await visit.until(lambda: visit.offers("continue"))
-        await visit.until(lambda: visit.diagram.count('"replica new"') == 5)
-        assert "5 of the ring's 24" in str(visit.status.card)
-        assert drawn_values(visit.diagram) == dict.fromkeys(("n1", "n5", "n6"), "milk")
-
-
-async def test_a_fault_on_top_of_another_tells_no_story() -> None:
-    async with visiting("#partitions=8&do=4.2+put+n1+cart+milk&do=4.5+isolate+n3") as visit:
-        await visit.until(lambda: visit.offers("undo"))
-        await visit.press("kill")
-        await visit.until(lambda: visit.offers("start n5"))
-        assert visit.cluster.story is None
 
 
 async def test_a_link_without_a_small_ring_opens_the_dashboard_with_64_partitions() -> None:
@@ -532,16 +299,6 @@ async def test_the_ring_shows_a_cut_link_until_it_is_healed() -> None:
         assert all(visit.shows("link n1-n4 is cut|cut to +n4 +n1", size) for size in SIZES)
         await visit.play_until(10)
         assert not any(visit.shows("is cut|cut to", size) for size in SIZES)
-
-
-@pytest.mark.parametrize("button", ["skip", "dashboard"])
-async def test_leaving_a_story_restarts_the_time(button: str) -> None:
-    async with visiting() as visit:
-        await visit.press("kill")
-        await visit.until(lambda: visit.offers("continue"))
-        visit.send("button", button)
-        await visit.until(lambda: visit.offers("start n5"))
-        assert (visit.cluster.source.paused, visit.cluster.source.speed) == (False, 1)
 
 
 async def test_the_tutorial_opens_the_first_unfinished_lesson_and_back_returns() -> None:

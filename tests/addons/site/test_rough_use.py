@@ -8,8 +8,8 @@ import pytest
 
 from masterless_addons.site import browser
 from tests.addons.site.phone import tap
-from tests.addons.site.test_page import outside_a_browser as outside_a_browser
-from tests.addons.site.test_page import visiting
+from tests.addons.site.visit import outside_a_browser as outside_a_browser
+from tests.addons.site.visit import visiting
 from tests.chromium import NEEDS_CHROMIUM, chromium
 
 pytestmark = pytest.mark.slow
@@ -53,7 +53,7 @@ async def test_double_taps_on_a_phone_that_is_held_sideways(tmp_path: Path) -> N
         assert await page.evaluate("pressed") == ["a", "b", "c"]
 
 
-async def test_a_second_tap_on_kill_keeps_the_story() -> None:
+async def test_a_second_tap_on_kill_keeps_the_experiment() -> None:
     async with visiting() as visit:
         await visit.press("kill")
         await visit.until(lambda: visit.offers("continue"))

@@ -65,11 +65,13 @@ def all_outcomes() -> list[Outcome]:
     found = [each for each in vars(outcomes).values() if isinstance(each, Outcome)]
     found += [*introduction.WELCOME, *(each for move in moves for each in move.outcomes)]
     found += [move.wait.caption for move in moves if move.wait.caption]
+    found += [move.onset.outcome for move in moves if move.onset]
     return [*found, *(each.special_case for each in found if each.special_case)]
 
 
 def all_templates() -> set[str]:
     templates = {text for each in all_outcomes() for text in (*each.events, *each.rules)}
+    templates.update(text for each in all_outcomes() for text in (each.headline, each.site_events))
     for experiment in *introduction.INTRODUCTIONS, *EXPERIMENTS:
         for move in experiment.moves:
             templates.update(move.offers, move.remark)

@@ -53,6 +53,17 @@ class Repetition:
 
 
 @dataclass(frozen=True)
+class Onset:
+    """The moment of a move's fault, before any node has reacted. Only the site shows it, because
+    real nodes can't wait there.
+    """
+
+    outcome: Outcome
+    offers: tuple[str, ...]
+    """Wordings of the offer to let the time run, longest first."""
+
+
+@dataclass(frozen=True)
 class Move:
     """One operation, and the wait for its result. `{at}` in a text is the current `Situation`."""
 
@@ -89,6 +100,7 @@ class Move:
     focus: tuple[View, ...] = ("membership", "messages")
     """The views that show the result."""
     picture: StepPicture = StepPicture()  # noqa: RUF009
+    onset: Onset | None = None
     outcomes: tuple[Outcome, ...] = ()
     """The possible results, the intended one first. The guide describes the first that has happened."""
     remark: tuple[str, ...] = ()

@@ -130,6 +130,20 @@ TERMS: Final[dict[StageName, StageTexts]] = {
         result="members and rings agree"),
 }
 # fmt: on
+_HEADLINES: Final[dict[StageName, tuple[str, str]]] = {
+    "silent": ("{node} stops answering", "Messages get lost"),
+    "suspected": ("Other nodes suspect {node}", "Nodes suspect each other"),
+    "dead": ("{node} is declared dead", "Nodes declare each other dead"),
+    "promoted": ("The master is replaced", "A side needs a master"),
+    "covered": ("The nodes follow the new master", "The nodes follow the new master"),
+    "hints": ("Other nodes keep writes for {node}", "Each side keeps writes for the other"),
+    "rebuilt": ("Other nodes replace {node}", "The large side makes new replicas"),
+    "back": ("{node} is back", "The nodes find each other again"),
+    "returned": ("{node} gets what it missed", "The nodes exchange what they missed"),
+    "trees clean": ("The replicas compare their data", "The replicas compare their data"),
+    "one view": ("All nodes agree", "All nodes agree"),
+}
+"""Each stage in plain words, for the failure of a node and for a fault of the network."""
 
 
 class Failure(Protocol):
@@ -159,6 +173,13 @@ def stage_title(name: StageName, declared: DeclaredTitles, *, copies_replicas: b
     if name == "returned" and copies_replicas:
         return "Catch up"
     return dict(declared).get(name) or TERMS[name].title
+
+
+def stage_headline(name: StageName, incident: Incident) -> str:
+    of_node, of_network = _HEADLINES[name]
+    if incident.sides or not incident.subject:
+        return of_network
+    return of_node.format(node=incident.subject)
 
 
 def describe_stage_blocker(

@@ -39,12 +39,15 @@ def client_box(scene: Scene) -> ClientBox | None:
         result = f"got {', '.join(operation.values)}"
     if operation.kind == "put" and operation.outcome == "failed":
         result = "refused"
-    if operation.missed is not None:
-        result, role = f"stale: {', '.join(operation.values) or 'not found'}", "bad"
     changes = (mark.at for mark in scene.view.marks if mark.kind in ("fault", "heal"))
     is_earlier = any(operation.at < at <= scene.now for at in changes)
     is_earlier &= operation.outcome != "pending"
-    return ClientBox(operation.node, _request_text(operation), result, role, is_earlier)
+    client = ClientBox(operation.node, _request_text(operation), result, role, is_earlier)
+    return client if operation.missed is None else with_stale_result(client, operation.values)
+
+
+def with_stale_result(client: ClientBox, values: tuple[str, ...]) -> ClientBox:
+    return client._replace(result=f"stale: {', '.join(values) or 'not found'}", role="bad")
 
 
 def _request_text(operation: KeyOperation) -> str:

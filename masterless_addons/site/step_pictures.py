@@ -1,0 +1,76 @@
+"""Chooses the page's picture for a step of an experiment. The terminal opens a tab for some of them."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from msgspec.structs import replace
+
+from masterless_addons.site.arrows import with_story_arrows
+from masterless_addons.site.figures import Row, designs_figure, table_figure
+from masterless_addons.site.page_app import page_diagram
+from masterless_addons.site.svg import Markup
+from tui.dashboard.path.situation import Situation
+from tui.draw.cluster_diagram import ClusterDiagram
+from tui.explain.fork_picture import ForkPicture, VersionCard, fork_picture
+from tui.explain.stages import StageState, scene_incident, stage_state, stage_texts, stage_titles
+from tui.guided import COMPARED_SCHEDULE
+from tui.scene import Scene
+from tui.screens.panels.cluster_picture.client import with_stale_result
+from tui.status.state.incident_accounts import IncidentAccount
+from tui.view.format import capitalized
+
+_STAGE_ROLES: Final[dict[StageState, str]] = {
+    "finished": "good",
+    "running": "warn",
+    "failed": "bad",
+}
+
+
+def cluster_picture(scene: Scene) -> ClusterDiagram:
+    """Return the cluster with the request and the messages of the scene's step."""
+    if scene.step_picture.marks_hash:
+        return page_diagram(scene)._replace(arrows=())
+    read = scene.narration.read if scene.narration is not None else None
+    if read is not None:
+        scene = replace(scene, operation=read.operation)
+    diagram = with_story_arrows(page_diagram(scene), scene)
+    if read is not None and read.is_stale and diagram.client is not None:
+        return diagram._replace(client=with_stale_result(diagram.client, read.operation.values))
+    return diagram
+
+
+def step_figure(scene: Scene) -> Markup | None:
+    """Return the figure that replaces the cluster in the scene's step, if there is one."""
+    wanted = scene.step_picture
+    if scene.narration is not None and (lessons := scene.narration.summary):
+        rows = [Row(capitalized(technique), problem, "accent") for problem, technique in lessons]
+        return table_figure("Each technique, and the problem that it solves", rows)
+    if wanted.names_stages and (incident := scene_incident(scene)) is not None:
+        return _stages_figure(scene, incident)
+    if wanted.designs and (comparison := scene.compare.found.get(COMPARED_SCHEDULE)) is not None:
+        return designs_figure(comparison, wanted.designs)
+    if wanted.explains_siblings and Situation(scene.view, scene.now).has_siblings():
+        fork = fork_picture(scene.view, scene.inspection, scene.now, is_brief=True)
+        if fork is not None:
+            return _versions_figure(fork)
+    return None
+
+
+def _stages_figure(scene: Scene, incident: IncidentAccount) -> Markup:
+    stages = list(incident.stages)
+    rows: list[Row] = []
+    for stage, title in zip(stages, stage_titles(scene, stages, incident), strict=True):
+        role = _STAGE_ROLES.get(stage_state(stage), "")
+        rows.append(Row(title, stage_texts(scene, stage.name).captions[0], role))
+    return table_figure("The stages of the recovery", rows)
+
+
+def _versions_figure(fork: ForkPicture) -> Markup:
+    def row(card: VersionCard, role: str) -> Row:
+        context = card.context or {}
+        counts = (f"{name}:{context.get(actor, 0)}" for actor, name in fork.counters.items())
+        return Row(f"{card.title}: {' '.join(card.values)}", "  ".join(counts), role)
+
+    rows = [row(fork.ancestor, ""), *(row(card, "gossip") for card in fork.branches)]
+    return table_figure("Each value, and its version vector", rows)
