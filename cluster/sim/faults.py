@@ -605,6 +605,12 @@ class FaultEpisodeInjector:
             for loss in self.losses
         )
 
+    def corrupted_since(self, since: TimeUs, key: bytes) -> bool:
+        """Return whether any node's record of `key` was corrupted at or after the time `since`."""
+        return any(
+            loss.cause == "rot" and loss.at >= since and loss.key == key for loss in self.losses
+        )
+
     def _emit_fault_injected(self, kind: FaultKind, target_node: str) -> None:
         self._world.emit(FaultInjected(kind, NodeId(target_node), ()))
 

@@ -255,6 +255,9 @@ class NoDiskLost:
     so the invariants permit no data loss.
     """
 
+    def corrupted_since(self, since: int, key: bytes) -> bool:
+        return False
+
     def lost_since(self, node: NodeId, since: int, key: bytes) -> bool:
         return False
 

@@ -110,6 +110,10 @@ class Injected(Protocol):
         """Return whether a node's disk has lost its copy of `key` at or after the time `since`."""
         ...
 
+    def corrupted_since(self, since: TimeUs, key: bytes) -> bool:
+        """Return whether any node's record of `key` was corrupted at or after the time `since`."""
+        ...
+
     def clean_kills(self, settled_us: int, within_us: int) -> list[tuple[int, TimedFault]]:
         """Return the node kills that didn't overlap with any other fault, each with its time."""
         ...

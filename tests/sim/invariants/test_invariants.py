@@ -52,6 +52,9 @@ class Injected:
     def __init__(self, lost: bool) -> None:
         self.lost = lost
 
+    def corrupted_since(self, since: int, key: bytes) -> bool:
+        return False
+
     def lost_since(self, node: NodeId, since: int, key: bytes) -> bool:
         return self.lost
 
