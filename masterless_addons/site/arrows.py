@@ -9,6 +9,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from cluster.analysis.incidents.model import StageName
 from cluster.values.key_names import is_about_key
 from cluster.values.members import NodeId
 from tui.draw.cluster_diagram import Arrow, ClusterDiagram
@@ -24,7 +25,7 @@ from tui.status.stories.sequence import CLIENT
 
 _LABEL_COLUMNS: Final = 12
 _REPAIRS: Final[tuple[MarkKind, ...]] = ("followed hint", "followed repair", "followed copy")
-_DETECTION: Final = ("silent", "suspected")
+_DETECTION: Final[tuple[StageName, ...]] = ("silent", "suspected")
 _MESSAGES: Final[tuple[MarkKind, ...]] = ("message", "unanswered ping", "news")
 
 
@@ -65,7 +66,7 @@ def _story_steps(scene: Scene) -> Sequence[Step]:
     story, incident = pictured_story(scene, followed_copies(scene)), scene_incident(scene)
     if details := [step for section in story.sections for step in section.details]:
         return details
-    stages = [section.stage for section in story.sections if section.stage in _DETECTION]
+    stages = [name for name in _DETECTION if any(each.stage == name for each in story.sections)]
     if incident is None or not stages or scene.walk is not None:
         return story.steps
     if incident.sides:
@@ -86,6 +87,11 @@ def _by_importance(steps: Sequence[Step], scene: Scene) -> list[Step]:
         return [*repairs, *(step for step in steps if not step.is_reply)]
     messages = [step for step in of_kinds(_MESSAGES) if not step.is_reply]
     if scene.narration is not None and scene.narration.read is not None:
-        carrying = [step for step in messages if step.meaning is not None and step.meaning.values]
-        return [*carrying, *filter(is_counted_copy, steps)]
-    return repairs or messages
+        return [*filter(_carries_values, messages), *filter(is_counted_copy, steps)]
+    if repairs:  # A repair without values carries other keys, which the picture doesn't show.
+        return list(filter(_carries_values, repairs))
+    return messages
+
+
+def _carries_values(step: Step) -> bool:
+    return step.meaning is not None and bool(step.meaning.values)

@@ -180,7 +180,7 @@ class PageClusterApp(PageApp):
             card, main = self._card(scene), _main_buttons(offers)
             if self._offers_walk(scene):
                 main.insert(-1, _WALK)
-            elif self._can_play(_INTRODUCTION.id, scene):
+            if self._can_play(_INTRODUCTION.id, scene):
                 main.insert(-1, _INTRODUCTION)
         main_ids = {button.id for button in main}
         others = [offer for offer in offers if offer.id not in main_ids]

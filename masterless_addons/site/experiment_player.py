@@ -250,7 +250,11 @@ class ExperimentPlayer:
         position = self._position(is_onset=is_onset)
         if outcome is None:
             return plain_card(self._run.wait.texts[0], caption=position, story=position)
-        texts = outcome.headline, outcome.site_events or outcome.events[0], outcome.rules[0]
+        texts = (
+            outcome.headline,
+            outcome.site_events or outcome.events[0],
+            outcome.site_rule or outcome.rules[0],
+        )
         card = plain_card(*filled(texts, self._situation(scene)), caption=position, story=position)
         return highlight_data(card, followed_copies(scene), term=outcome.term)
 

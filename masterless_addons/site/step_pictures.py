@@ -2,22 +2,28 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import Final
 
 from msgspec.structs import replace
 
+from cluster.values.members import NodeId
 from masterless_addons.site.arrows import with_story_arrows
 from masterless_addons.site.figures import Row, designs_figure, table_figure
 from masterless_addons.site.page_app import page_diagram
 from masterless_addons.site.svg import Markup
 from tui.dashboard.path.situation import Situation
-from tui.draw.cluster_diagram import ClusterDiagram
+from tui.draw.cluster_diagram import Arrow, ClusterDiagram
+from tui.draw.node_box import NodeBox, StoredValue
+from tui.explain.followed import followed_copies
 from tui.explain.fork_picture import ForkPicture, VersionCard, fork_picture
-from tui.explain.stages import StageState, scene_incident, stage_state, stage_texts, stage_titles
+from tui.explain.guided_rows import lost_hint_rows
+from tui.explain.stages import StageState, scene_incident, stage_state, stage_titles
 from tui.guided import COMPARED_SCHEDULE
 from tui.scene import Scene
 from tui.screens.panels.cluster_picture.client import with_stale_result
 from tui.status.state.incident_accounts import IncidentAccount
+from tui.status.text.stage_text import stage_headline
 from tui.view.format import capitalized
 
 _STAGE_ROLES: Final[dict[StageState, str]] = {
@@ -34,10 +40,47 @@ def cluster_picture(scene: Scene) -> ClusterDiagram:
     read = scene.narration.read if scene.narration is not None else None
     if read is not None:
         scene = replace(scene, operation=read.operation)
-    diagram = with_story_arrows(page_diagram(scene), scene)
+    diagram = _with_hint_notes(with_story_arrows(page_diagram(scene), scene), scene)
+    diagram = diagram._replace(arrows=tuple(_arrows_of_step(diagram, scene)))
     if read is not None and read.is_stale and diagram.client is not None:
         return diagram._replace(client=with_stale_result(diagram.client, read.operation.values))
     return diagram
+
+
+def _with_hint_notes(diagram: ClusterDiagram, scene: Scene) -> ClusterDiagram:
+    """Mark each replica that also keeps a hint, and the node that has lost one."""
+    copies = followed_copies(scene).nodes
+    rows = lost_hint_rows(scene.view, scene.now) if scene.step_picture.draws_lost_hint else ()
+    marks = (mark for row in rows for mark in row.marks)
+    wiped = [mark.node for mark in marks if mark.meaning and mark.meaning.kind == "hint lost"]
+
+    def marked(node: NodeBox) -> NodeBox:
+        copy = copies.get(NodeId(node.name))
+        if node.name in wiped:
+            lost = StoredValue(
+                "missing", notes=("disk wiped",), note_role="bad", placeholder="hint lost"
+            )
+            return node._replace(stored=lost)
+        if copy is None or node.stored is None or not (copy.is_replica and copy.hints_for):
+            return node
+        notes = f"+ hint for {' '.join(copy.hints_for)}", "+ hints"
+        return node._replace(stored=node.stored._replace(notes=notes, note_role="warn"))
+
+    return diagram._replace(sides=tuple(tuple(map(marked, side)) for side in diagram.sides))
+
+
+def _arrows_of_step(diagram: ClusterDiagram, scene: Scene) -> Iterator[Arrow]:
+    """Omit the earlier write on the other side of a split. After a heal, the hints cross in the
+    middle, so they share one label.
+    """
+    client = diagram.client.node if diagram.client is not None else ""
+    sides = [{node.name for node in side} for side in diagram.sides]
+    has_siblings = Situation(scene.view, scene.now).has_siblings()
+    for arrow in diagram.arrows:
+        if has_siblings and arrow.role == "warn":
+            yield arrow._replace(label="hint")
+        elif len(sides) < 2 or any({client, arrow.sender} <= side for side in sides):
+            yield arrow
 
 
 def step_figure(scene: Scene) -> Markup | None:
@@ -58,11 +101,12 @@ def step_figure(scene: Scene) -> Markup | None:
 
 
 def _stages_figure(scene: Scene, incident: IncidentAccount) -> Markup:
-    stages = list(incident.stages)
+    """Return the stages that a returning node goes through, which doesn't include its removal."""
+    stages = [stage for stage in incident.stages if stage.name != "rebuilt"]
     rows: list[Row] = []
     for stage, title in zip(stages, stage_titles(scene, stages, incident), strict=True):
         role = _STAGE_ROLES.get(stage_state(stage), "")
-        rows.append(Row(title, stage_texts(scene, stage.name).captions[0], role))
+        rows.append(Row(title, stage_headline(stage.name, incident), role))
     return table_figure("The stages of the recovery", rows)
 
 

@@ -1,6 +1,6 @@
 // Displays a PageStatus of masterless_addons/site/content.py. Elements are updated in place, so that the focus, a
 // touch in progress and a screen reader's position survive each update.
-/* exported showContent, isVisible, focusNextStep, expectSelection, revealMoreActions */
+/* exported showContent, isVisible, expectSelection, revealMoreActions */
 "use strict";
 
 const PLACES = ["views", "choices", "actions", "more", "dock"];

@@ -1,6 +1,6 @@
 // The page around the dashboard. Python runs in worker.js, and masterless_addons/site/bridge.py describes the
 // messages. Text from Python or from the URL is only ever assigned as text.
-/* global element, terminal, openTerminal, focusKeys, showRegions, showContent, showDiagram, expectSelection, revealMoreActions */
+/* global element, isVisible, terminal, openTerminal, focusKeys, showRegions, showContent, showDiagram, expectSelection, revealMoreActions */
 "use strict";
 
 const WORKER = new URL("worker.js", document.currentScript.src);
@@ -33,10 +33,9 @@ function fail(reason) {
 
 function showStatus({ status }) {
   const { dataset } = document.body;
-  const opensDashboard = status.mode === "cluster" && status.picture === "terminal" && dataset.picture === "diagram";
-  const opensPrompt = status.is_typing && dataset.typing !== "true";
+  const wasHidden = !isVisible(terminal.textarea);
   showContent(status);
-  if ((opensDashboard || opensPrompt) && !isTouch) terminal.focus();
+  if (wasHidden && (status.mode === "cluster" || status.is_typing) && !isTouch) terminal.focus();
   if (status.verdict && dataset.state === "loading") dataset.state = "replaying";
   if (status.live && dataset.state !== "live") {
     dataset.state = "live";

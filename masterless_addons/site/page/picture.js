@@ -1,5 +1,5 @@
 // The picture: a terminal that shows the dashboard's frames, and reports keys, clicks and touches.
-/* global Terminal, FitAddon, element, send, type, expectSelection, isVisible, focusNextStep */
+/* global Terminal, FitAddon, element, send, type, expectSelection, isVisible */
 /* exported openTerminal, showRegions, focusKeys */
 "use strict";
 
@@ -47,12 +47,12 @@ function isDashboardKey(event) {
 // Focuses the element that receives the shortcuts.
 function focusKeys() {
   if (isVisible(terminal.textarea)) terminal.focus();
-  else focusNextStep();
+  else if (document.body.dataset.mode !== "cluster") element("text").focus({ preventScroll: true });
 }
 
 // A hidden terminal can't have the focus, so the page passes on the shortcuts of a lesson and of the list.
 function forwardKey(event) {
-  const isForControl = event.target.closest("dialog") || (event.target.closest("a, summary, [data-button]") && ["Enter", " "].includes(event.key));
+  const isForControl = event.target.closest("dialog") || (event.target.closest("a, summary, [data-button]:not([aria-disabled=true])") && ["Enter", " "].includes(event.key));
   const code = KEY_CODES[event.key] ?? (event.key.length === 1 ? event.key : "");
   if (document.body.dataset.mode === "cluster" || element("terminal").contains(event.target)) return;
   if (!code || isForControl || !isDashboardKey(event)) return;

@@ -182,6 +182,7 @@ async def test_a_visitor_kills_a_node_and_shares_the_run(host: Host) -> None:
     await wait_for(page, LIVE)
     await click(page, "#dock [data-button=kill]")
     await wait_for(page, f"{TEXT}.includes('n1 is down') && {DIAGRAM}.includes('n1 killed')")
+    assert await page.evaluate("document.activeElement.dataset.button") == "continue"
     await assert_accessible(page)
     await click(page, "[data-button=skip]")
     await wait_for(page, enabled_button("tutorial"))

@@ -94,7 +94,7 @@ async def test_the_kill_shows_an_old_value_a_hint_and_its_arrival() -> None:
         down, noticed, hinted, stages, restarted, arrived = await read_steps(visit, "kill", 6)
         assert "n1 killed" in down.picture
         assert 'class="arrow gossip lost"' in noticed.picture
-        assert "No master is watching" in str(noticed.card)
+        assert "No master" in str(noticed.card)
         assert hinted.card.title == outcomes.HINT_KEPT.headline
         with_hint = {"n1": "milk", "n2": "tea", "n4": "tea", "n5": "tea"}
         assert drawn_values(hinted.picture) == drawn_values(restarted.picture) == with_hint

@@ -71,7 +71,8 @@ def all_outcomes() -> list[Outcome]:
 
 def all_templates() -> set[str]:
     templates = {text for each in all_outcomes() for text in (*each.events, *each.rules)}
-    templates.update(text for each in all_outcomes() for text in (each.headline, each.site_events))
+    for each in all_outcomes():
+        templates.update((each.headline, each.site_events, each.site_rule))
     for experiment in *introduction.INTRODUCTIONS, *EXPERIMENTS:
         for move in experiment.moves:
             templates.update(move.offers, move.remark)
@@ -111,3 +112,4 @@ def test_check_of_the_fields_rejects_a_mistake(field) -> None:
 
 def test_every_wording_of_a_rule_has_its_term() -> None:
     assert [rule for each in all_outcomes() for rule in each.rules if each.term not in rule] == []
+    assert [each for each in all_outcomes() if each.term not in (each.site_rule or each.term)] == []

@@ -136,11 +136,11 @@ _HEADLINES: Final[dict[StageName, tuple[str, str]]] = {
     "dead": ("{node} is declared dead", "Nodes declare each other dead"),
     "promoted": ("The master is replaced", "A side needs a master"),
     "covered": ("The nodes follow the new master", "The nodes follow the new master"),
-    "hints": ("Other nodes keep writes for {node}", "Each side keeps writes for the other"),
+    "hints": ("Others keep writes for {node}", "Each side keeps writes for the other"),
     "rebuilt": ("Other nodes replace {node}", "The large side makes new replicas"),
     "back": ("{node} is back", "The nodes find each other again"),
     "returned": ("{node} gets what it missed", "The nodes exchange what they missed"),
-    "trees clean": ("The replicas compare their data", "The replicas compare their data"),
+    "trees clean": ("Replicas compare data", "Replicas compare data"),
     "one view": ("All nodes agree", "All nodes agree"),
 }
 """Each stage in plain words, for the failure of a node and for a fault of the network."""
