@@ -143,6 +143,7 @@ class ExperimentPlayer:
         self.is_playing = self._awaits_onset = self._source.paused = False
         self._pages, self._index, self._result_at = [], 0, 0
         self._source.turn(1)
+        self._arrivals.reset()
         self._app.state.selection = open_screen(self._app.state.selection, "home")
         self._app.state.request_repaint()
 
@@ -183,6 +184,7 @@ class ExperimentPlayer:
             at = self._situation(scene)
             if onset is not None and onset.outcome.has_happened(at):
                 card = self._card(onset.outcome, scene, is_onset=True)
+                self._arrivals.reset()  # The preparation's write might still be on its way.
                 picture = self._cluster(scene)._replace(arrows=())
                 self._pages.append(StepPage(card, picture, _next_label(onset.offers, at)))
             else:

@@ -102,7 +102,9 @@ class LinkReplay:
 
 def _is_shown(action: UserAction) -> bool:
     """Return False for an order that only pauses or resumes the writer and the timers."""
-    return not isinstance(action, WriterOrder) or action.verb == "write"
+    if isinstance(action, WriterOrder):
+        return action.verb == "write" or bool(action.second_key)
+    return True
 
 
 def describe_action(action: UserAction) -> str:
@@ -111,6 +113,8 @@ def describe_action(action: UserAction) -> str:
         return f"{action.label} through {action.node}"
     if isinstance(action, StepCommand):
         return action.text
+    if isinstance(action, WriterOrder) and action.second_key:
+        return f"show the key {action.second_key}"
     if isinstance(action, WriterOrder):
         return "merge the siblings" if action.merges else "write a new value"
     return requested_fault(action).text

@@ -29,6 +29,7 @@ NEEDS_A_TERMINAL: Final[dict[Action, str]] = {
     "picture": f"Saving a screenshot needs the terminal version ({PROGRAM} sim).",
     "page": f"Serving a cluster needs real processes. Run {PROGRAM} demo --serve PORT.",
     "suspend": "Suspending needs a real process. Press space to pause the simulation.",
+    "continue": "The buttons of the Picture start the experiments.",
     "menu": "The page's buttons have the actions.",
     "quit": "To quit, close this tab. Shift+Tab moves the focus out of the dashboard.",
 }

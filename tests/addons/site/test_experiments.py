@@ -41,8 +41,8 @@ async def read_step(visit: Visit) -> Shown:
     await asyncio.sleep(0.1)
     assert (visit.status.card, visit.cluster.source.now) == (card, now), "time ran on"
     assert (visit.status.notice, visit.status.picture) == ("", "diagram")
-    if drawn := drawn_values(visit.diagram):
-        key = visit.cluster.feed.view.followed.key
+    if 'aria-label="The cluster"' in visit.diagram:
+        key, drawn = visit.cluster.feed.view.followed.key, drawn_values(visit.diagram)
         for name, stored in visit.stored_values(key).items():
             assert drawn.get(name, "") == stored, (card.title, name)
     return Shown(card, visit.diagram)
@@ -180,6 +180,13 @@ async def test_no_experiment_starts_while_the_run_is_replayed() -> None:
         app.source.rewinding_to = app.source.now + SECOND
         app.press_button("kill")
         assert not app.player.is_playing
+
+
+async def test_a_drained_node_leaves_no_two_sides_that_can_both_write() -> None:
+    async with visiting(f"{MILK}&do=4.5+drain+n2&at=10") as visit:
+        await visit.press("split")
+        await visit.until(lambda: 'class="wall"' in visit.diagram)
+        assert not visit.cluster.player.is_playing
 
 
 async def test_a_fault_on_top_of_another_starts_no_experiment() -> None:

@@ -64,6 +64,9 @@ async def test_the_dashboard_offers_no_menu_and_its_key_says_why() -> None:
         footer = app.frame(app.displayed_scene(), *SIZES[0]).lines()[-1]
         assert "? help" in footer
         assert "actions" not in footer
+        app.perform_action("help")
+        assert visit.shows("Kill the selected", (200, 80))
+        assert not visit.shows("next step|menu of actions", (200, 80))
         visit.send("input", "o")
         await visit.until(lambda: "buttons" in visit.status.notice)
 
