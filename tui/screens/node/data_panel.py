@@ -168,8 +168,8 @@ def _transfer_and_fault_fields(node: NodeView) -> list[LabelledValue]:
     if node.drain is not None:
         remaining = f"{counted(node.drain.partitions, 'partition')} to transfer"
         fields.append(LabelledValue("draining", node.drain.waiting_on or remaining, "warn"))
-    if node.faults:
-        fields.append(LabelledValue("link faults", f"at this end: {', '.join(node.faults)}", "bad"))
+    if faults := node.active_faults:
+        fields.append(LabelledValue("link faults", f"at this end: {', '.join(faults)}", "bad"))
     return fields
 
 

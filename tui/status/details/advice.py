@@ -323,7 +323,7 @@ def _split_advice(
 ) -> AdviceStep:
     """Return the likely causes of a split that no check explains, each with a way to check it."""
     for name in member_agreement(view, now).observers:
-        if view.nodes[name].faults:
+        if view.nodes[name].active_faults:
             command = own_command("fault", "heal", "--everywhere", "--at", address_of(view, name))
             return AdviceStep(
                 f"{symptom}. Injected faults are the likely cause. To end them, run {command}.",

@@ -1,0 +1,74 @@
+"""After all faults have ended, a dashboard that saw them agrees with one that is opened now."""
+
+from __future__ import annotations
+
+import pytest
+
+from cluster.facts import Fact, WindowClosed
+from cluster.values.members import NodeId
+from tests.tui.truth.late_checks import screen_text
+from tests.tui.truth.late_observer import Schedule
+from tests.tui.truth.open_observer import OpenObserver, draw_overlapping_faults
+from tui.fold.fold import fold
+from tui.status.health.findings import assess_health
+from tui.status.state.node_states import node_states
+from tui.view.model import OBSERVER, ClusterView
+
+SETTLED_S = 20
+
+
+def present_state(view: ClusterView, now: int) -> dict[str, object]:
+    """Return what a dashboard says about the present. Its notices can also be about the past."""
+    report = assess_health(view, now)
+    return {
+        "badge": report.state,
+        "alarms": sorted((each.code, each.subcode, each.nodes) for each in report.alarms),
+        "nodes": {name: state.word for name, state in node_states(view, now).items()},
+        "faults": [(each.kind, each.subject) for each in view.casebook.lives.faults],
+    }
+
+
+def assert_agrees_with_fresh_dashboard(schedule: Schedule) -> OpenObserver:
+    observer = OpenObserver(schedule)
+    observer.follow([SETTLED_S])
+    fresh = observer.second_dashboard()
+    now = observer.now
+    assert present_state(observer.view, now) == present_state(fresh, now), schedule.steps
+    return observer
+
+
+@pytest.mark.parametrize("seed", range(8))
+def test_open_dashboard_agrees_with_a_fresh_one_after_overlapping_faults(seed: int) -> None:
+    assert_agrees_with_fresh_dashboard(draw_overlapping_faults(seed))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("first_seed", range(8, 108, 20))
+def test_open_dashboard_agrees_after_many_schedules(first_seed: int) -> None:
+    for seed in range(first_seed, first_seed + 20):
+        assert_agrees_with_fresh_dashboard(draw_overlapping_faults(seed))
+
+
+@pytest.mark.parametrize("exit_", ["kill", "leave"])
+def test_cut_ends_when_its_process_exits(exit_: str) -> None:
+    steps = [("split", "n1", "n4"), 14, (exit_, "n2"), 1, ("heal",)]
+    observer = assert_agrees_with_fresh_dashboard(Schedule(steps))
+    assert "cut to" not in screen_text(observer.view, observer.now, "home")
+    assert not observer.view.nodes[NodeId("n2")].active_faults
+
+
+def test_cut_counts_again_when_the_same_process_reports_again() -> None:
+    observer = OpenObserver(Schedule([("cut_one_way", "n1", "n2"), 1]))
+    cuts = observer.view.casebook.lives.cuts
+    closed = Fact(OBSERVER, 1, 1, observer.now, observer.now, WindowClosed(NodeId("n1")))
+    observer.view = fold(observer.view, [closed])
+    assert not observer.view.casebook.lives.cuts
+    observer.follow([1])  # A resumed stream has no snapshot.
+    assert observer.view.casebook.lives.cuts == cuts != ()
+
+
+def test_snapshot_ends_a_cut_whose_heal_was_missed() -> None:
+    observer = OpenObserver(Schedule([("cut", "n1", "n2"), 1]))
+    before_heal = observer.view
+    observer.follow([("heal",), 1])
+    assert not fold(before_heal, observer.snapshots()).casebook.lives.faults
