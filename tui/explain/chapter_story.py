@@ -22,7 +22,6 @@ from tui.explain.write_steps import Step
 from tui.scene import Scene
 from tui.status.details.incident_stages import incident_stages
 from tui.status.state.incident_accounts import IncidentAccount
-from tui.status.state.liveness import is_cluster_stopped
 from tui.status.state.masters import architecture_of
 from tui.view.format import duration
 from tui.view.memo import IdentityCache
@@ -184,7 +183,7 @@ def _is_repaired_without_hint(pictures: dict[StageName, StagePicture]) -> bool:
 
 
 def _titles(scene: Scene, chapter: Chapter, subject: str) -> tuple[str, ...]:
-    if chapter.kind == "detection" and subject and is_cluster_stopped(scene.view, scene.now):
+    if chapter.kind == "detection" and subject and scene.view.is_stopped:
         return f"the failure of {subject}", "the failure"
     about_node, about_network = _TITLES[chapter.kind]
     title = about_node.format(node=subject) if subject else about_network

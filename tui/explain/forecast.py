@@ -31,6 +31,7 @@ from tui.status.state.forgotten import find_forget_conflict, is_rejected_link
 from tui.status.state.hint_backlogs import pending_hints
 from tui.status.state.holds import held_timers, holds_timer
 from tui.status.state.incident_accounts import incident_accounts
+from tui.status.state.liveness import has_exited
 from tui.status.state.masters import architecture_of
 from tui.status.state.placement import partitions_by_node
 from tui.status.state.rates import qualify_total
@@ -281,7 +282,7 @@ def _failover_forecasts(scene: Scene) -> list[TimedForecast]:
         (now, EventForecast("once detected", f"{name}'s successor is elected"))
         for name, node in view.nodes.items()
         if name in refused.difference(start)
-        and node.process == "gone"
+        and node.has_closed_port
         and member_agreement(view, now).majority_state(name) is MemberState.ALIVE
     ]
     return due
@@ -466,14 +467,14 @@ def _countdown_forecast(now: int, start_us: int, deadline_us: int, event: str) -
 
 def _hint_handoff_forecast(scene: Scene, target: NodeId, hint_count: int) -> TimedForecast:
     """Forecast when the hints stored for an unreachable node will be delivered, and to which nodes."""
-    now, node = scene.now, scene.view.nodes.get(target)
+    now = scene.now
     hints = qualify_total(scene.view, counted(hint_count, "hint"))
     assessment = assess(scene.view, now)
     state = assessment.membership.majority_state(target)
     if state in (MemberState.REMOVED, MemberState.LEFT) and not assessment.is_split:
         verb = "goes" if hint_count == 1 else "go"
         return now, EventForecast(NOW, f"{hints} for {target} {verb} to the new replicas")
-    user = target if node is not None and node.process == "gone" else None
+    user = target if has_exited(scene.view, target, now) else None
     return now + _UNSCHEDULED_US, EventForecast(
         f"once {target} is back",
         f"it receives {hints}",

@@ -20,7 +20,6 @@ from tui.explain.caption.values import SPLIT_BRAIN_RULE
 from tui.explain.meaning import Meaning
 from tui.status.health.checks.clients import client_effect
 from tui.status.health.cluster_state import cluster_state
-from tui.status.state.liveness import is_cluster_stopped
 from tui.status.state.sides import blocked_links
 from tui.view.format import counted, singular_or_plural
 
@@ -33,7 +32,7 @@ UNRELIABLE_NETWORK: Final = caption(
 def no_running_node(moment: Moment) -> Caption | None:
     if moment.assessment.membership.observers or moment.nodes_in("starting", "joining"):
         return None
-    if not is_cluster_stopped(moment.view, moment.assessment.now):
+    if not moment.view.is_stopped:
         sentences = "No node is reporting.", "The picture shows the last known state."
         return caption("node", "bad", sentences).without_report("running")
     if all(state.cause == "wiped" for state in moment.states.values()):

@@ -27,7 +27,7 @@ from tui.explain.pictures.model import Stage, stage_of
 from tui.explain.pictures.parts import arrival_meaning, values_text
 from tui.explain.pictures.rejoin import return_clause
 from tui.status.state.incident_accounts import IncidentAccount
-from tui.status.state.liveness import has_returned, is_cluster_stopped
+from tui.status.state.liveness import has_returned
 from tui.status.state.masters import architecture_of
 from tui.status.state.stability import is_mere_suspicion, is_symptom
 from tui.view.episodes.model import EpisodeId
@@ -92,7 +92,7 @@ def _detection(view: ClusterView, incident: IncidentAccount) -> Caption:
         first = "Pings keep going unanswered."
     might_relapse = is_repeated or (is_mere_suspicion(incident) and not incident.ended)
     text = caption("suspect", "warn", (first, "Unanswered pings make a node suspect, then dead."))
-    if is_cluster_stopped(view, view.at):
+    if view.is_stopped:
         text = caption("probe", "bad", (first, "No node is left to probe it."))
     elif incident.false_alarm and not might_relapse:
         text = caption("suspect", "good", ("That was a false alarm.", "A suspect that replies in time stays alive."))  # fmt: skip

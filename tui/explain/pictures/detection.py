@@ -24,7 +24,6 @@ from tui.explain.pictures.parts import (
 )
 from tui.explain.write_steps import Link, Remark, Step
 from tui.status.health.statements import sorted_nodes
-from tui.status.state.liveness import is_cluster_stopped
 from tui.status.stories.message_wording import indirect_probe_labels, unanswered_ping_labels
 from tui.view.episodes.model import Report
 from tui.view.format import counted, singular_or_plural
@@ -107,7 +106,7 @@ def _silent_without_probe(stage: Stage) -> StagePicture:
         first = "The network has split, but no node has noticed yet."
         if stage.subject:
             first = f"{stage.subject} is silent, but no node has noticed yet."
-        if is_cluster_stopped(stage.view, stage.view.at):
+        if stage.view.is_stopped:
             steps = [no_report("unanswered ping", "no node is running")]
             first = "No node is left to notice the failure."
         text = caption("probe", "warn", (first, "A node finds out when its probe gets no reply."))

@@ -12,6 +12,7 @@ from tui.status.details.key_detail import key_hash_partition_and_owners
 from tui.status.health.statements import sorted_nodes
 from tui.status.state.agreement import is_live
 from tui.status.state.coverage import most_common_ring
+from tui.status.state.liveness import liveness
 from tui.status.state.masters import master_role
 from tui.status.state.node_states import node_states
 from tui.status.state.placement import partitions_by_node
@@ -56,6 +57,7 @@ def take_snapshot(view: ClusterView, scope: Scope) -> ClusterSnapshot:
             sees=_count_opinions(node, scope) if is_reporting else (),
             hints=node.hint_count if is_reporting else 0,
             streamed_since=node.told_from,
+            liveness=liveness(view, name, view.at),
         )
         nodes.append(_with_accused(snapshot, node, scope))
     nodes.sort(key=lambda node: natural_sort_key(node.name))  # A view is unsorted during a fold.

@@ -61,7 +61,7 @@ def _describe_leadership_role(
     if not rule.leads and not rule.master:
         return [f"has no {word}", f"no {word}"], "bad"
     master = scene.view.nodes.get(rule.master)
-    if master is not None and master.process == "gone":
+    if master is not None and master.has_closed_port:
         return [f"waits for {labels.get(rule.master, rule.master)}"], "bad"
     text = word if rule.leads else f"follows {labels.get(rule.master, rule.master)}"
     return [f"{text}, term {rule.term}" if rule.term else text, text], "title" if rule.leads else ""

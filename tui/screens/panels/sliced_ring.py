@@ -13,6 +13,7 @@ from tui.explain.ring_state import (
 from tui.glyphs import SETS, GlyphSet
 from tui.scene import Scene
 from tui.screens.panels.cluster_picture.ring_status import lagging_nodes
+from tui.screens.panels.cluster_picture.summary import failed_nodes
 from tui.status.state.placement import RingDiff, locate_partition
 from tui.view.memo import IdentityCache
 
@@ -73,7 +74,7 @@ def sliced_ring(scene: Scene, table: RingTable, move: RingDiff | None) -> Sliced
 def _node_state(scene: Scene, name: NodeId) -> ReplicaState:
     state = ring_state(scene)
     condition = state.conditions.get(name)
-    if condition == "down":
+    if name in failed_nodes(scene):
         return "down"
     if condition == "doubtful" and not state.states[name].cut_off:
         return "doubtful"

@@ -12,6 +12,7 @@ from tui.screens.panels.wrapping import wrap
 from tui.screens.ring.join_panel import paint_join_result
 from tui.status.details.detail_labels import display_label
 from tui.status.state.hint_backlogs import pending_hints
+from tui.status.state.liveness import liveness
 from tui.status.state.rates import qualify_total
 from tui.status.state.system import nodes_not_replicating
 from tui.status.stories.last_join import JoinResult
@@ -67,7 +68,7 @@ def _replication_activity_notes(scene: Scene) -> list[StyledSpan]:
         (headline(as_listed(t, view.adapter_findings)), "bad" if t.alarm else "warn")
         for t in view.adapter_findings
     ]
-    running = [node for node in view.nodes.values() if node.process != "gone"]
+    running = [n for n in view.nodes.values() if liveness(view, n.name, scene.now) == "running"]
     stalled = nodes_not_replicating(view)
     notes += [
         (_describe_incoming_transfer(n), "warn")

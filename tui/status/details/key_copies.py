@@ -181,7 +181,7 @@ def snapshot_copies(snapshot: ClusterSnapshot, key: str) -> KeyCopies:
         key,
         names=tuple(node.name for node in nodes),
         owners=tuple(node.name for node in nodes if node.is_replica),
-        stopped=tuple(node.name for node in nodes if node.process in ("paused", "gone")),
+        stopped=tuple(node.name for node in nodes if node.is_stopped),
         paused=tuple(node.name for node in nodes if node.process == "paused"),
         departed=tuple(node.name for node in nodes if node.word == "left"),
         silent=tuple(node.name for node in nodes if node.word == "silent"),

@@ -179,7 +179,7 @@ def _host_stopped_at(
     node = view.nodes.get(instance.node)
     if node is None or node.epoch != instance.epoch or alive.get(instance.node, False):
         return 0
-    if node.process in ("gone", "paused") and node.process_since:
+    if node.cannot_respond and node.process_since:
         return node.process_since
     return node.reported_at
 

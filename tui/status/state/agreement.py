@@ -211,7 +211,7 @@ def is_live(node: NodeView, now: int) -> bool:
     """
     return (
         node.connected
-        and node.process not in ("gone", "paused")
+        and not node.cannot_respond
         and node.reported_at >= now - RECENT_US
         and not node.departed
     )

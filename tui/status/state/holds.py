@@ -15,7 +15,7 @@ def held_timers(view: ClusterView) -> set[str]:
     """Return the timers that any running node holds. While there are any, no picture expires."""
     timers: set[str] = set()
     for node in view.nodes.values():
-        if node.held_timers and node.connected and node.process not in ("gone", "paused"):
+        if node.held_timers and node.connected and not node.cannot_respond:
             timers.update(node.held_timers)
     return timers
 

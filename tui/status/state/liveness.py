@@ -1,7 +1,8 @@
 """Decides whether a node is running, stopped or unread. Every caption and verdict reads the result.
 
 A late report, a poll that timed out and the peers' opinion can't prove that a process has stopped,
-because an overloaded machine and a network split have the same symptoms.
+because an overloaded machine and a network split have the same symptoms. Code that only needs to know
+whether a node can serve a request reads `NodeView.cannot_respond`, which claims no stop.
 """
 
 from __future__ import annotations
@@ -13,8 +14,7 @@ from cluster.analysis.incidents.model import Incident
 from cluster.api.http_client import REFUSES
 from cluster.values.members import MemberState, NodeId
 from tui.status.state.agreement import is_live, member_agreement
-from tui.status.state.system import engine_info, is_locally_managed
-from tui.view.model import ClusterView
+from tui.view.model import ClusterView, is_stopped_for_launcher
 
 Liveness = Literal["running", "stopped", "unread"]
 """What the observer knows about a node's process.
@@ -32,9 +32,7 @@ def liveness(view: ClusterView, name: NodeId, now: int) -> Liveness:
         return "unread"
     if is_live(node, now):
         return "running"
-    # A poller records a refused connection as an exit, but a firewall can refuse it too.
-    has_launcher = engine_info(view) is None or is_locally_managed(view)
-    if has_launcher and node.process in ("gone", "paused"):
+    if is_stopped_for_launcher(view, name):
         return "stopped"
     # `Simulation.status` has no ports to probe, but it reads every running node at once.
     if view.launcher == "simulation" or (view.launcher and node.window_fails == REFUSES):
@@ -49,8 +47,9 @@ def are_stopped(view: ClusterView, names: Iterable[NodeId], now: int) -> bool:
     return {liveness(view, name, now) for name in names} == {"stopped"}
 
 
-def is_cluster_stopped(view: ClusterView, now: int) -> bool:
-    return are_stopped(view, view.nodes, now)
+def has_exited(view: ClusterView, name: NodeId, now: int) -> bool:
+    """Return whether a node is known to be stopped, and not by a pause."""
+    return liveness(view, name, now) == "stopped" and view.nodes[name].process != "paused"
 
 
 def has_returned(view: ClusterView, incident: Incident, now: int) -> bool:

@@ -38,7 +38,7 @@ def claims_to_lead(node: NodeView) -> bool:
 
 
 def master_status_of(view: ClusterView, node: NodeView, now: int) -> Mastership:
-    if not claims_to_lead(node) or node.process == "gone" or node.departed:
+    if not claims_to_lead(node) or node.has_closed_port or node.departed:
         return ""
     if is_live(node, now):
         return "acting"
@@ -59,7 +59,7 @@ def master_role(view: ClusterView, node: NodeView, now: int) -> MasterRole:
         return "former master"
     if not node.reported_at and any(span.node == node.name for span in view.court.terms):
         return "former master"  # The node failed before the dashboard connected.
-    return "former member" if node.process == "gone" else "member"
+    return "former member" if node.has_closed_port else "member"
 
 
 def leaders(view: ClusterView, now: int) -> tuple[NodeId, ...]:

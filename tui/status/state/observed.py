@@ -193,7 +193,7 @@ def _reachable_peers_by_group(
     running = {
         node.name
         for node in _nodes_ignoring_closed_client_ports(view)
-        if not node.mute and node.process != "gone"
+        if not node.mute and not node.has_closed_port
     }
     groups: dict[frozenset[NodeId], list[NodeId]] = {}
     for name in membership.observers:

@@ -48,7 +48,7 @@ class ProcessEnd(NamedTuple):
 
 
 def is_responding(node: NodeView | None) -> bool:
-    return node is not None and node.connected and node.process not in ("paused", "gone")
+    return node is not None and node.connected and not node.cannot_respond
 
 
 def _end_of(life: ProcessLife, node_responds: bool) -> ProcessEnd | None:

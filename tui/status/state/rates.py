@@ -124,7 +124,7 @@ def scope_suffix(view: ClusterView, now: int) -> str:
         return " on sampled nodes"
     members = [node for node in view.nodes.values() if not node.departed]
     silent = [node for node in members if not is_live(node, now)]
-    if len(silent) == len(members) or all(node.process in ("gone", "paused") for node in silent):
+    if len(silent) == len(members) or all(node.cannot_respond for node in silent):
         return ""
     return f" on {len(members) - len(silent)} of {len(members)} nodes"
 

@@ -24,7 +24,7 @@ def links_cut_one_way(view: ClusterView) -> list[tuple[NodeId, NodeId]]:
     pass in the other direction.
     """
     blocked = blocked_links(view)
-    stopped = {name for name, node in view.nodes.items() if node.process == "gone"}
+    stopped = {name for name, node in view.nodes.items() if node.has_closed_port}
     return [link for link in blocked if link[::-1] not in blocked and stopped.isdisjoint(link)]
 
 
@@ -32,7 +32,7 @@ def links_cut_both_ways(view: ClusterView) -> list[tuple[NodeId, NodeId]]:
     """Return the links that a `cut` command has cut in both directions. The nodes' own reports are
     ignored, because they describe a split or an isolation as cuts too.
     """
-    running = {name for name, node in view.nodes.items() if node.process != "gone"}
+    running = {name for name, node in view.nodes.items() if not node.has_closed_port}
     links = {
         (min(fault.subject, peer), max(fault.subject, peer))
         for fault in view.casebook.lives.faults

@@ -95,7 +95,7 @@ def has_left(view: ClusterView, name: NodeId) -> bool:
     if node is None or node.departed or not is_locally_managed(view):
         return node is not None and node.departed
     beliefs = (peer.beliefs.get(name) for peer in view.nodes.values() if peer.connected)
-    return node.process == "gone" and any(b and b.state is MemberState.LEFT for b in beliefs)
+    return node.has_closed_port and any(b and b.state is MemberState.LEFT for b in beliefs)
 
 
 def dead_node_label(node: NodeView | None) -> Literal["dead", "paused", "silent"]:

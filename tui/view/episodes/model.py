@@ -176,6 +176,12 @@ class NodeSnapshot(Struct, frozen=True, array_like=True, gc=False):
     """The time since which the observer had received all the node's facts. It is 0 in a history,
     which has only some kinds of facts, and None in recordings of earlier releases.
     """
+    liveness: str = ""
+    """The result of `tui.status.state.liveness`. Empty in recordings of earlier releases."""
+
+    @property
+    def is_stopped(self) -> bool:
+        return self.liveness == "stopped" if self.liveness else self.process in ("gone", "paused")
 
     @property
     def worst_state(self) -> MemberState | None:

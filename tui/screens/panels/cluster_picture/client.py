@@ -9,6 +9,7 @@ from tui.draw.cluster_diagram import ClientBox
 from tui.explain.followed import followed_copies
 from tui.scene import Scene
 from tui.status.details.key_writes import KeyWrite
+from tui.status.state.liveness import has_exited
 from tui.status.stories.message_wording import WriteOutcome
 from tui.view.key_operation import KeyOperation, KeyOutcome
 
@@ -78,7 +79,7 @@ def _latest_operation(scene: Scene) -> KeyOperation | None:
         return own
     write = later[-1]
     outcome = _TRACED_OUTCOMES[write.outcome]
-    if outcome == "pending" and scene.view.nodes[write.node].process == "gone":
+    if outcome == "pending" and has_exited(scene.view, write.node, scene.now):
         outcome = "unknown"
     return KeyOperation("put", copies.key, write.value, write.node, write.began, outcome)
 

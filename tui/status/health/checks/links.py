@@ -11,6 +11,7 @@ from cluster.values.members import NodeId
 from tui.status.health.incidents import one_way_cuts_text
 from tui.status.health.statements import SHORT_NAMES_MAX, info_finding, sorted_nodes
 from tui.status.state.assessment import Assessment
+from tui.status.state.liveness import has_exited
 from tui.status.state.sides import links_cut_both_ways, links_cut_one_way
 from tui.status.text.event_log import fault_text
 from tui.view.format import duration, join_spaced, joined, with_verb
@@ -78,9 +79,8 @@ def _loss_and_delay_findings(assessment: Assessment) -> Iterator[Finding]:
 def _running_nodes_with_fault(assessment: Assessment, kind: str) -> tuple[NodeId, ...]:
     view = assessment.view
     subjects = {fault.subject for fault in view.casebook.lives.faults if fault.kind == kind}
-    return sorted_nodes(
-        name for name, node in view.nodes.items() if name in subjects and node.process != "gone"
-    )
+    known = subjects.intersection(view.nodes)
+    return sorted_nodes(name for name in known if not has_exited(view, name, assessment.now))
 
 
 def _undetected_fault_findings(assessment: Assessment) -> Iterator[Finding]:

@@ -21,7 +21,7 @@ from tui.status.health.statements import info_finding
 from tui.status.state.agreement import is_live, is_node_monitored
 from tui.status.state.assessment import Assessment
 from tui.status.state.connection import is_disconnected
-from tui.status.state.liveness import is_cluster_stopped
+from tui.status.state.liveness import has_exited
 from tui.status.state.observed import is_adapter_detached
 from tui.status.state.system import LINKS_MISSING, is_inspected, nodes_reported_by_adapter
 from tui.view.format import counted, duration, joined, singular_or_plural, with_verb
@@ -46,11 +46,7 @@ def check_reports(assessment: Assessment) -> Iterator[Finding]:
         age = duration(assessment.now - newest)
         text = f"No node is reporting; the last report is {age} old"
         short = f"No node has reported for {age}"
-        if (
-            is_cluster_stopped(view, assessment.now)
-            and not assessment.is_external
-            and not alarm.cause
-        ):
+        if view.is_stopped and not assessment.is_external and not alarm.cause:
             alarm = replace(alarm, impact="All reads and writes fail", cause="no node is running")
             text = short = f"{alarm.impact}: {alarm.cause}"
             yield info_finding("nobody-reports", text, subcode="none-running")
@@ -128,7 +124,7 @@ def _expected_nodes(assessment: Assessment) -> list[NodeView]:
         )
     expected: list[NodeView] = []
     for node in view.nodes.values():
-        if node.departed or node.process == "gone" or node.name in left:
+        if node.departed or has_exited(view, node.name, assessment.now) or node.name in left:
             continue
         if assessment.is_external and not is_live(node, assessment.now):
             continue
