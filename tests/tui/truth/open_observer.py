@@ -37,6 +37,7 @@ class OpenObserver(LateObserver):
         self._rules = {name: TransportFaults(Random(0)) for name in self.world.hosts}
         self._delivery, self._delivered = Delivery(self.world), len(self._facts)
         self.view = ClusterView()
+        self.received: list[Fact] = []
         self.follow([1, *schedule.steps])
 
     def follow(self, steps: Sequence[Step]) -> None:
@@ -63,8 +64,9 @@ class OpenObserver(LateObserver):
 
     def _fold_arrived_facts(self) -> None:
         facts, self._delivered = self._facts[self._delivered :], len(self._facts)
-        arrived = self._delivery.deliver(facts)
-        self.view = fold(self.view, [fact for fact in arrived if fact.node != LAB])
+        arrived = [fact for fact in self._delivery.deliver(facts) if fact.node != LAB]
+        self.received += arrived
+        self.view = fold(self.view, arrived)
 
     # --- processes -------------------------------------------------------------------------------
 

@@ -7,7 +7,7 @@ import pytest
 from cluster.facts import Fact, WindowClosed
 from cluster.values.members import NodeId
 from tests.tui.truth.late_checks import screen_text
-from tests.tui.truth.late_observer import Schedule
+from tests.tui.truth.late_observer import Schedule, Step
 from tests.tui.truth.open_observer import OpenObserver, draw_overlapping_faults
 from tui.fold.fold import fold
 from tui.status.health.findings import assess_health
@@ -72,3 +72,15 @@ def test_snapshot_ends_a_cut_whose_heal_was_missed() -> None:
     before_heal = observer.view
     observer.follow([("heal",), 1])
     assert not fold(before_heal, observer.snapshots()).casebook.lives.faults
+
+
+@pytest.mark.parametrize(
+    "fault",
+    [("split", "n1", "n4"), ("split", "n2"), ("cut", "n1", "n2"), ("lose", "n2")],
+    ids=" ".join,
+)
+def test_heal_is_no_return_of_a_node_that_has_exited(fault: Step) -> None:
+    observer = OpenObserver(Schedule([fault, 3, ("kill", "n2"), 3, ("heal",), SETTLED_S]))
+    *_, incident = (each for each in observer.view.incidents if each.is_failure_of(NodeId("n2")))
+    assert (incident.fault, incident.stage("back").began) == ("", 0)
+    assert incident.removed
