@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from bisect import bisect_left, insort
+from bisect import bisect_left
 from collections.abc import Iterator, Sequence
 from typing import Final
 
@@ -15,6 +15,7 @@ from tui.recording.rec_format import (
     RecordedMark,
     compress_view,
     encode_view,
+    insert_mark,
 )
 from tui.recording.timeline import FactTimeline, read_view
 from tui.view.model import ClusterView
@@ -165,7 +166,7 @@ class LiveBuffer(FactTimeline):
         self._pending_view = view
 
     def mark(self, mark: RecordedMark) -> None:
-        insort(self.marks, mark, key=lambda each: each.t)
+        insert_mark(self.marks, mark)
 
     def read_chunk(self, chunk: int) -> ChunkFacts:
         return unpack_facts(self._chunks[chunk].blob)

@@ -215,6 +215,8 @@ class Incident(Struct, frozen=True):
     """The name, the epoch and the last reported number of hints of each holder that was wiped."""
     held_stages: tuple[StageName, ...] = ()
     """The stages that had to wait because a demo held their timers."""
+    seen_again_at: int = 0
+    """Time at which a peer first reported the failed member as alive again, or 0 if none has."""
 
     @property
     def subjects(self) -> tuple[NodeId, ...]:
@@ -286,6 +288,11 @@ class Incident(Struct, frozen=True):
         """Whether the failure lasts until an operator undoes the fault."""
         back = self.stage("back")
         return not back.began and not back.skipped and back.wait_code in OPERATOR_WAITS
+
+    @property
+    def returned_at(self) -> int:
+        """Time of the member's return, or 0. It doesn't wait for a peer that is cut off."""
+        return self.seen_again_at or (self.stage("back").ended if self.returned else 0)
 
     @property
     def returned(self) -> bool:

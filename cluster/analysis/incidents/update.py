@@ -67,6 +67,7 @@ class IncidentUpdate:
         self.views = cluster.status_by_observer(incident.subject)
         self.ended = incident.ended
         self.false_alarm = incident.false_alarm
+        self.seen_again_at = incident.seen_again_at
         self.accusing = {n: o for n, o in self.views.items() if SUSPECT <= o.state <= REMOVED}
         """Opinions that consider the subject suspect, dead or removed, in any epoch."""
         accusers = len(self.accusing)
@@ -233,6 +234,8 @@ class IncidentUpdate:
         old = self.incident
         if not old.returned_empty and self._reports_new_disk():
             old = replace(old, returned_empty=True)
+        if self.seen_again_at != old.seen_again_at:
+            old = replace(old, seen_again_at=self.seen_again_at)
         if (stages, self.ended, self.confirmed) == (old.stages, old.ended, old.confirmed):
             return old
         return replace(

@@ -51,7 +51,7 @@ def _visible_faults(scene: Scene, axis: TimeAxis) -> list[TimelineMark]:
     for incident in incident_accounts(scene.view, scene.now):
         if incident.fault:
             explained.add(("dead", incident.stage("dead").began))
-            explained.add(("back", incident.stage("back").ended))
+            explained.add(("back", incident.returned_at))
     marks = (m for m in scene.view.marks if m.kind in _KINDS and (m.kind, m.at) not in explained)
     return sorted((m for m in marks if axis.began <= m.at <= scene.now), key=lambda mark: mark.at)
 
