@@ -20,7 +20,7 @@ from tui.explain.ring_state import short_node_labels
 from tui.scene import Scene
 from tui.screens.panels.sliced_ring import REPLICA_ROLES, replica_symbol
 from tui.screens.panels.wrapping import wrap
-from tui.screens.ring.join_panel import BAR_ROWS, MODULO_DEFINITION, paint_share_bars
+from tui.screens.ring.join_panel import BAR_ROWS, modulo_texts, paint_share_bars
 from tui.status.state.placement import RingDiff, locate_partition
 from tui.status.stories.last_join import JoinResult
 from tui.view.format import capitalized, counted, joined
@@ -91,8 +91,10 @@ def paint_join_reasons(frame: Frame, scene: Scene, box: Box, result: JoinResult)
         [text(_FIXED)],
         [text(_rule_text(partition, rankings)), example],
         [text(_moves_text(scene, result))],
-        [bars, text(_modulo_text(result), "muted")],
     ]
+    rows_left = inner.height - BAR_ROWS - sum(part.height for each in paragraphs for part in each)
+    notes = [text(variant, "muted") for variant in modulo_texts(result)]
+    paragraphs.append([bars, next((n for n in notes if n.height <= rows_left), notes[-1])])
     heights = [sum(part.height for part in paragraph) for paragraph in paragraphs]
     spare_rows = inner.height - sum(heights)
     gap = max(0, min(2, spare_rows // (len(paragraphs) - 1)))
@@ -108,13 +110,6 @@ def paint_join_reasons(frame: Frame, scene: Scene, box: Box, result: JoinResult)
 
 def _paint_lines(frame: Frame, lines: list[str], role: ColourRole, box: Box) -> None:
     frame.write_lines(box.x, box.y, lines, role)
-
-
-def _modulo_text(result: JoinResult) -> str:
-    """Define modulo placement. It does well if nearly every node is a replica of every key."""
-    if result.modulo_share > result.moved_share:
-        return MODULO_DEFINITION
-    return f"{MODULO_DEFINITION} It moves more in a larger cluster."
 
 
 def _rule_text(partition: int, rankings: tuple[_Ranking, _Ranking]) -> str:

@@ -41,6 +41,11 @@ class JoinResult(NamedTuple):
     """The fraction of all replicas that moved."""
     modulo_share: float
 
+    @property
+    def was_fully_replicated(self) -> bool:
+        """Whether each old node had every key, so that no rule could move a replica to an old node."""
+        return len(self.move.before.members) == self.move.before.replicas
+
 
 _RESULTS: Final = IdentityCache[JoinResult | None](2)
 

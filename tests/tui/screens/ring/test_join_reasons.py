@@ -99,3 +99,15 @@ def test_long_names_leave_room_for_the_whole_explanation(size: tuple[int, int]) 
 
 def test_join_is_painted_at_any_size() -> None:
     assert_paints_at_any_size("ring", join_of(5, 8).scene)
+
+
+@pytest.mark.parametrize("size", [LARGE, SMALL])
+@pytest.mark.parametrize("shape", [*SHAPES, (3, 64)], ids=str)
+def test_tab_says_why_modulo_placement_does_well_in_a_small_cluster(shape, size) -> None:
+    join = join_of(*shape)
+    cluster = SimulatedCluster(shape[0], partitions=shape[1], background_writes=False)
+    had_every_key = all(len(owners) == shape[0] for owners in join.before.owners)
+    for scene in (join.scene, cluster.run("add", 10).scene):
+        text = " ".join(" ".join(ring_and_reasons(scene, size)).split())
+        if "modulo placement" in text:
+            assert ("had every key" in text) == had_every_key
