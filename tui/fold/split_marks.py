@@ -29,9 +29,10 @@ def split_mark(fact: Fact, before: ObservedCluster, after: ObservedCluster) -> T
     sides_before, sides_after = _count_sides(before, fact.node), _count_sides(after, fact.node)
     if isinstance(fact.payload, FaultInjected) and sides_after > sides_before:
         label = fault_fact_text(FaultInjected("partition", fact.node))
-        return TimelineMark(fact.at, label, "fault")
+        return TimelineMark(fact.at, label, "fault", short_label="split")
     if isinstance(fact.payload, FaultHealed) and sides_before > sides_after == 1:
-        return TimelineMark(fact.at, fault_fact_text(FaultHealed("partition", fact.node)), "heal")
+        label = fault_fact_text(FaultHealed("partition", fact.node))
+        return TimelineMark(fact.at, label, "heal", short_label="healed")
     return None
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from cluster.config import SECOND
+from tests.tui.truth.late_checks import screen_text
 from tests.tui.truth.late_observer import Schedule
 from tests.tui.truth.open_observer import OpenObserver
 from tui.fold.fold import fold
@@ -54,3 +55,11 @@ def test_return_is_marked_although_an_isolated_node_cannot_see_it() -> None:
     assert started_at <= mark.at < started_at + SECOND
     observer.follow([8, ("heal",), 4])
     assert [each for each in observer.view.marks if each.label == mark.label] == [mark]
+
+
+@pytest.mark.wording
+def test_narrow_chart_names_the_start_of_a_split() -> None:
+    observer = OpenObserver(
+        Schedule([10, ("split", "n1", "n4"), 8, ("kill", "n2"), 3, ("heal",), 18])
+    )
+    assert "split" in screen_text(observer.view, observer.now, "plots", (80, 24))

@@ -75,16 +75,18 @@ def paint_fault_labels(frame: Frame, scene: Scene, axis: TimeAxis, *, y: int, ri
     for x, mark in reversed(marks.items()):
         symbol, role = event_symbol_and_colour(glyphs, mark.kind)
         frame.text(x, y, symbol, role)
-        label = f" {mark.label} "
-        width = text_width(label)
-        # The further cell keeps a label apart from the next mark.
-        if free.issuperset(cells := range(x + 1, x + width + 2)):
-            frame.text(x + 1, y, label, role)
-        elif free.issuperset(cells := range(x - width - 1, x)):
-            frame.text(x - width, y, label, role)
-        else:
-            continue
-        free.difference_update(cells)
+        for text in filter(None, (mark.label, mark.short_label)):
+            label = f" {text} "
+            width = text_width(label)
+            # The further cell keeps a label apart from the next mark.
+            if free.issuperset(cells := range(x + 1, x + width + 2)):
+                frame.text(x + 1, y, label, role)
+            elif free.issuperset(cells := range(x - width - 1, x)):
+                frame.text(x - width, y, label, role)
+            else:
+                continue
+            free.difference_update(cells)
+            break
 
 
 # --- empty periods --------------------------------------------------------------------------------
