@@ -4,6 +4,8 @@ Invariants
 ----------
 
 - `sides.find_split` alone decides the sides of a network split.
+- A fault that a node has reported counts only while the same process reports. No fact can end the
+  fault after that process has exited.
 - If a node's history is missing, an incident doesn't change silently. The other nodes' reports
   supply its start and its sides, or the record marks them as unknown.
 - The times that the nodes report date a recovery (`return_times`, `stage_ends`), not the times at
