@@ -4,6 +4,9 @@ A node timestamps its facts with its own clock. Without a correction, a healthy 
 behind would appear to have stopped reporting. A node sends each fact immediately, so the fact with
 the shortest delay gives a good estimate of the offset. Small offsets aren't corrected, and nodes on
 the same machine have no offset.
+
+A lasting delay is corrected like an offset, so the estimate is no evidence of a wrong clock.
+`clock_offsets` decides what is reported.
 """
 
 from __future__ import annotations

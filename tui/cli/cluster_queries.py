@@ -13,6 +13,9 @@ from contextvars import copy_context
 from time import sleep
 from typing import Any, Final, NamedTuple, TypeVar
 
+from msgspec.structs import replace
+
+from cluster.analysis.clock_offsets import OffsetRange, proven_offsets
 from cluster.analysis.node_clocks import clock_skew_or_zero_us, to_local_time
 from cluster.api.http_client import HANGS, OVERLOADED, REFUSES, is_tls_enabled
 from cluster.client.connection_log import ConnectionLog, log_connections
@@ -87,16 +90,12 @@ def fetch_cluster_view(
         failing = {c.http_address: WindowTried(c.name, error) for c, error in errors if error}
         # The earlier snapshots are stale after the retries.
         snapshots, _ = _fetch_snapshots_and_unreachable(send, address, error_type, failing)
-    clock_offsets = [
-        ClockCompared(snapshot.fact.node, snapshot.ahead_us)
-        for snapshot in snapshots
-        if snapshot.ahead_us
-    ]
     first = snapshots[0].fact.payload if snapshots else None
     certificates = _read_certificates(address, first, logs)
     route = _diagnose_route(address, snapshots, failing.values(), certificates)
     tls = [CertificatesObserved(certificates)] if certificates else []
     at = now()
+    clock_offsets = _compare_clocks(send, snapshots, error_type)
     facts = [snapshot.fact for snapshot in snapshots] + [
         Fact(OBSERVER, 1, number, at, at, payload, (), "inferred")
         for number, payload in enumerate(
@@ -107,6 +106,26 @@ def fetch_cluster_view(
         address, first.http_address
     )
     return with_access(fold(ClusterView(), facts), is_forwarded=is_forwarded), at
+
+
+def _compare_clocks(
+    send: RequestSender, snapshots: Sequence[_NodeSnapshot], error_type: type[Exception]
+) -> list[ClockCompared]:
+    """Return the wrong clocks. If a late message could hide an offset, query its node once more."""
+    ranges = {snapshot.fact.node: snapshot.offset for snapshot in snapshots}
+    addresses = {snapshot.fact.node: snapshot.address for snapshot in snapshots}
+    first = snapshots[0].fact.payload if snapshots else None
+    members = first.members if isinstance(first, SnapshotTaken) else ()
+    undecided = [
+        replace(claim, http_address=addresses[claim.name])
+        for claim in (member.claim for member in members)
+        if claim.name in ranges and not ranges[claim.name].is_conclusive
+    ]
+    for _, repeated in _query_members(_fetch_snapshot, send, undecided, error_type):
+        if repeated is not None:
+            ranges[repeated.fact.node] = repeated.offset
+    offsets = proven_offsets(ranges)
+    return [ClockCompared(node, ahead_us) for node, ahead_us in offsets.items() if ahead_us]
 
 
 def _with_logs(send: RequestSender, logs: dict[str, ConnectionLog]) -> RequestSender:
@@ -335,25 +354,28 @@ def _fetch_node_failure_history(send: RequestSender, address: str) -> list[Fact]
     except UNDECODABLE:
         return None
     last = _fetch_snapshot(send, address)
-    return [*to_local_time(facts, last.ahead_us), last.fact] if last is not None else None
+    return [*to_local_time(facts, last.offset.proven_us), last.fact] if last is not None else None
 
 
 class _NodeSnapshot(NamedTuple):
     fact: Fact
-    """The snapshot event, with its timestamp converted to the local clock."""
-    ahead_us: int
-    """Microseconds by which the node's clock is ahead of the local clock, or 0 if the difference is
-    negligible.
-    """
+    """The snapshot event, dated at its arrival, so that neither a clock nor a delay makes it stale."""
+    address: Address
+    offset: OffsetRange
 
 
 def _fetch_snapshot(send: RequestSender, address: str) -> _NodeSnapshot | None:
+    requested_at = now()
     try:
         fact = decode_fact(send(address, "GET", "/snapshot", b"", MESSAGE_PACK)[2])
     except UNDECODABLE:
         return None
-    ahead_us = clock_skew_or_zero_us(fact.at, now())
-    return _NodeSnapshot(to_local_time([fact], ahead_us)[0], ahead_us)
+    received_at = now()
+    offset = OffsetRange.of_response(
+        requested_at=requested_at, stamped_at=fact.at, received_at=received_at
+    )
+    (arrived,) = to_local_time([fact], clock_skew_or_zero_us(fact.at, received_at))
+    return _NodeSnapshot(arrived, Address(address), offset)
 
 
 def _fetch_snapshot_payload(send: RequestSender, address: str) -> SnapshotTaken | None:
