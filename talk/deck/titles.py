@@ -39,11 +39,12 @@ def with_heading_as_title(slide: Slide) -> Slide:
 
 
 def with_speaker(deck: Deck, *, speaker: str, event: str) -> Deck:
-    """Add a speaker and an event to the first slide, as plain text. Either can be empty.
+    """Add a speaker and an event to the first presented slide, as plain text. Either can be empty.
 
     They precede the authors on a generated title slide, and follow the text of any other slide.
     """
-    first, *others = deck.slides
+    index = deck.first_presented_index(0)
+    first = deck.slides[index]
     runs: tuple[StyledRun, ...] = ((speaker, "strong"), (event, ""))
     added: list[Block] = []
     for text, style in runs:
@@ -51,4 +52,6 @@ def with_speaker(deck: Deck, *, speaker: str, event: str) -> Deck:
             added.append(Block("text", (((plain, style),),), line=first.line))
     position = 0 if first.is_generated_title else sum(not block.footnote for block in first.blocks)
     blocks = (*first.blocks[:position], *added, *first.blocks[position:])
-    return replace(deck, slides=(replace(first, blocks=blocks), *others))
+    slides = list(deck.slides)
+    slides[index] = replace(first, blocks=blocks)
+    return replace(deck, slides=tuple(slides))

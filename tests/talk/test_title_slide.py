@@ -69,6 +69,17 @@ def test_deck_without_a_generated_title_slide_keeps_its_numbers() -> None:
     assert (len(named.slides), first_slide_lines(named)) == (1, ["Ovens", "Ada"])
 
 
+@pytest.mark.parametrize(("options", "warns"), [([], False), (["--slide", "3"], True)])
+def test_speaker_is_on_the_first_slide_that_is_shown_or_causes_a_warning(
+    deck: str, options: list[str], warns: bool, capsys: pytest.CaptureFixture[str]
+) -> None:
+    slides = ["<!-- skip_slide -->\nOld\n===\n", "Welcome\n===\n", "Ovens\n===\n"]
+    Path(deck).write_text("<!-- end_slide -->\n".join(slides))
+    assert masterless.main(["talk", deck, "--speaker", "Ada", *options]) == 0
+    output, errors = capsys.readouterr()
+    assert ("Ada" in output.partition("Ovens")[0], "--speaker" in errors) == (not warns, warns)
+
+
 def test_long_and_wide_name_wraps() -> None:
     slide = with_speaker(read(DECK), speaker="語" * 150, event="").slides[0]
     frame = paint_slide(SlideScene(slide, 0, 2, Scene(ClusterView(), 0)), 80, 24)
