@@ -77,13 +77,13 @@ def test_cards_keep_their_columns_in_all_three_experiments(size: Size) -> None:
 
 
 @BOTH_SIZES
-@pytest.mark.parametrize(("title", "replies"), [(LOST, 0), (REFUSED, 1), (KEPT, 2)])
+@pytest.mark.parametrize(("title", "replies"), [(LOST, 0), (REFUSED, 1), (KEPT, 1)])
 def test_got_it_follows_the_replies_that_it_waited_for(
     title: str, replies: int, size: Size
 ) -> None:
     lines = body_text(stories(title)[-2], *size).splitlines()
-    response = next(y for y, line in enumerate(lines) if "Got it" in line)
-    assert "".join(lines[:response]).count("stored") == replies
+    responses = [y for y, line in enumerate(lines) if "█" in line and "Got it" in line]
+    assert "".join(lines[: responses[-1]]).count("stored") == replies
 
 
 @BOTH_SIZES
@@ -163,3 +163,12 @@ C is kept: copies other-choice = 3 at end
 ```"""
     failed, _ = await run_changed_slide(KEPT, r"(?s)write other-choice.*", script)
     assert failed == []
+
+
+@BOTH_SIZES
+def test_write_of_another_key_has_only_its_answer_and_its_reply(size: Size) -> None:
+    lines = body_text(stories(KEPT)[-2], *size).splitlines()
+    wall = next(line for line in lines if "n3" in line).index("█")
+    first = next(y for y, line in enumerate(lines) if "answer C" in line)
+    other_side = " ".join(line[:wall] for line in lines[first:] if line[wall:].startswith("█"))
+    assert re.findall(r"\w+", other_side) == ["answer", "C", "Got", "it"]
