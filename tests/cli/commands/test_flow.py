@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import re
 from typing import Any
+from unittest.mock import Mock
 
 import msgspec
 import pytest
@@ -12,7 +14,9 @@ from cluster.config import DEMO
 from cluster.streams.pipeline import spec_error_message
 from cluster.values.pipelines import FlowSpec
 from tests.cli.scenarios import called, quiz, stage_reply
+from tui.cli.commands import flow as flow_command
 from tui.cli.commands.flow import build_pipeline_request
+from tui.cli.errors import CommandError
 from tui.cli.text.flow import (
     PipelineMonitor,
     count_queued_items,
@@ -113,6 +117,54 @@ def test_two_polls_give_a_rate_and_the_queue_length() -> None:
     )
     assert {"1,600", "200,000"} <= set(lines[2].split())
     assert "200/s" in lines[2]
+
+
+def run_watch(monkeypatch: pytest.MonkeyPatch, *, size: tuple[int, int], is_terminal: bool) -> None:
+    """Run `flow --watch` for three polls of a busy pipeline, and one poll that fails."""
+    spec = quiz("--way", "unbounded")
+    report = merge_pipeline_reports({
+        "n1": stage_reply(spec, "n1", 0, waiting=11_234, waited_us=11_500_000, refused=12_345),
+        "n2": stage_reply(spec, "n2", 1, queue=123_456, limit=200_000, p99_us=440_000),
+        "n3": stage_reply(spec, "n3", 2, queue=1),
+    })  # fmt: skip
+    polls = iter([report, report, CommandError("no node responds " * 9, 1)])
+    monkeypatch.setattr(flow_command, "_fetch_pipelines", Mock(return_value=report))
+    monkeypatch.setattr(
+        flow_command.FailoverAddresses, "query_with_failover", lambda *_: next(polls)
+    )
+    monkeypatch.setattr(
+        flow_command, "wait_a_second", Mock(side_effect=[0, 0, 0, KeyboardInterrupt])
+    )
+    monkeypatch.setattr("sys.stdout.isatty", lambda: is_terminal)
+    monkeypatch.setenv("TERM", "xterm")
+    monkeypatch.setenv("COLUMNS", str(size[0]))
+    monkeypatch.setenv("LINES", str(size[1]))
+    with pytest.raises(KeyboardInterrupt):
+        flow_command.flow_command(called("--watch"))
+
+
+@pytest.mark.parametrize("size", [(120, 36), (80, 24), (40, 24), (80, 4)])
+def test_watch_redraws_in_place_and_fits_the_terminal(
+    size: tuple[int, int], monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    run_watch(monkeypatch, size=size, is_terminal=True)
+    output, errors = capsys.readouterr()
+    _, *frames = (re.sub(r"\x1b\[.", "", each).split("\n") for each in output.split("\x1b[H"))
+    assert (len(frames), errors) == (4, "")
+    assert all(len(frame) <= size[1] for frame in frames)
+    assert all(len(line) < size[0] for frame in frames for line in frame)
+    assert "no node responds" in frames[-1][0]
+
+
+def test_watch_appends_to_a_pipe_and_aligns_the_sparklines(
+    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    run_watch(monkeypatch, size=(80, 24), is_terminal=False)
+    output, errors = capsys.readouterr()
+    assert "\x1b" not in output
+    assert "no node responds" in errors
+    sparklines = list(filter(None, map(re.compile("[▁-█]+").search, output.splitlines())))
+    assert (len(sparklines), len({each.start() for each in sparklines})) == (6, 1)
 
 
 def test_a_stopped_pipeline_is_not_shown_as_running() -> None:

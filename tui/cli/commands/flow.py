@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import shlex
+from collections.abc import Iterator
 from typing import Any, Final
 
 from cluster.errors import ExitStatus
@@ -15,6 +16,7 @@ from tui.cli.http_requests import FailoverAddresses, make_request_sender, send_c
 from tui.cli.options import JSON_HELP
 from tui.cli.output import print_result, print_streaming_line, warn
 from tui.cli.parser import Commands, wait_a_second
+from tui.terminal import is_ansi_terminal
 
 MODES: Final = ("unbounded", "shed", "demand")
 _START_OPTIONS: Final = ("--mode", "--on", "--rate", "--cost-ms", "--limit", "--for", "--worker")
@@ -108,26 +110,47 @@ def flow_command(args: argparse.Namespace) -> ExitStatus:
     from cluster.runtime.clock import now
     from tui.cli.text.flow import PipelineMonitor, stalled_pipelines
     from tui.cli.text.json_text import to_json
+    from tui.cli.text.layout import output_width
 
+    if args.watch and not args.json and is_ansi_terminal():
+        return _watch_in_place(args.address)
     history = PipelineMonitor()
-    addresses = FailoverAddresses(args.address)
-    pipelines = _fetch_pipelines(args.address)
-    while True:
+    for number, pipelines in enumerate(_poll_every_second(args.address)):
+        if number and not args.json:
+            print_streaming_line("")
         if isinstance(pipelines, CommandError):
             warn(str(pipelines))
+            continue
+        lines = history.record_and_format(pipelines, now(), output_width())
+        print_result(to_json(pipelines) if args.json else lines, streaming=args.watch)
+        if not args.watch:
+            return EXIT_FAILURE if stalled_pipelines(pipelines) else EXIT_OK
+    return EXIT_OK
+
+
+def _watch_in_place(address: str) -> ExitStatus:
+    from cluster.runtime.clock import now
+    from tui.cli.redrawn_screen import RedrawnScreen
+    from tui.cli.text.flow import PipelineMonitor
+
+    history, screen = PipelineMonitor(), RedrawnScreen()
+    for pipelines in _poll_every_second(address):
+        if isinstance(pipelines, CommandError):
+            screen.draw(str(pipelines).splitlines())
         else:
-            print_result(
-                to_json(pipelines) if args.json else history.record_and_format(pipelines, now()),
-                streaming=args.watch,
-            )
-            if not args.watch:
-                return EXIT_FAILURE if stalled_pipelines(pipelines) else EXIT_OK
+            screen.draw(history.record_and_format(pipelines, now(), screen.width))
+    return EXIT_OK
+
+
+def _poll_every_second(address: str) -> Iterator[dict[str, Any] | CommandError]:
+    """Yield the pipelines or the error of each poll. Only the first poll raises its error."""
+    addresses = FailoverAddresses(address)
+    yield _fetch_pipelines(address)
+    while True:
         wait_a_second()
-        pipelines = addresses.query_with_failover(
+        yield addresses.query_with_failover(
             lambda at: _fetch_pipelines_and_learn_peers(addresses, at)
         )
-        if not args.json:
-            print_streaming_line("")
 
 
 def _start_or_stop_pipeline(args: argparse.Namespace) -> ExitStatus:

@@ -6,15 +6,22 @@ calculated from two consecutive polls.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from itertools import pairwise
 from typing import Any, Final
 
+from tui.cli.text.layout import wrap_lines
 from tui.draw.sparkline import sparkline_text
 from tui.status.text.event_log import WAYS
 from tui.view.format import counted, duration, with_verb
+from tui.view.text_width import pad_to_width, text_width
 
 HISTORY_MAX: Final = 30
 """Number of polls that a queue's sparkline shows."""
+HISTORY_MIN: Final = 5
+"""Number of polls that a sparkline shows on a narrow terminal."""
+_FIGURES_WIDTH: Final = 49
+"""Columns of a stage's queue length, throughput and latency, with the gaps around its sparkline."""
 
 STAGE_METRICS: Final = (
     "queue", "longest", "limit", "entered", "left", "refused", "lost", "waiting", "waited_us",
@@ -139,45 +146,73 @@ class PipelineMonitor:
         self._left: dict[tuple[str, str], int] = {}
         self._at = 0
 
-    def record_and_format(self, report: dict[str, Any], now: int) -> list[str]:
-        """Record a poll taken at `now` (in microseconds), and format it as lines of text."""
+    def record_and_format(
+        self, report: dict[str, Any], now: int, width: int | None = None
+    ) -> list[str]:
+        """Record a poll taken at `now` (in microseconds), and format it in at most `width` columns."""
         elapsed_us, self._at = (now - self._at if self._at else 0), now
         running = [flow for flow in report["flows"] if not flow["stopped"]]
         lines = [f"{node} is not responding." for node in report["silent"]]
         if not running:
             advice = "To start one, use `flow ADDRESS start NAME --on NODE NODE...`."
             lines.append(f"No pipelines are running. {advice}")
+        stages = [stage for flow in running for stage in flow["stages"]]
+        name_width = max((text_width(stage["name"]) for stage in stages), default=0)
+        node_width = max((text_width(stage["node"]) for stage in stages), default=0)
         for flow in running:
             lines.append(f"{flow['name']}  {flow['way']}: {WAYS[flow['way']]}{_format_state(flow)}")
-            lines += [self._format_stage(flow, stage, elapsed_us) for stage in flow["stages"]]
-        return lines
+            for stage in flow["stages"]:
+                name = pad_to_width(stage["name"], name_width)
+                head = f"  {name}  {stage['kind']:<8}  {pad_to_width(stage['node'], node_width)}"
+                parts = self._record_stage(flow, stage, elapsed_us, _history_length(head, width))
+                lines += _fill_lines(head, parts, width)
+        return wrap_lines(lines, width)
 
-    def _format_stage(self, flow: dict[str, Any], stage: dict[str, Any], elapsed_us: int) -> str:
+    def _record_stage(
+        self, flow: dict[str, Any], stage: dict[str, Any], elapsed_us: int, history_length: int
+    ) -> list[str]:
+        """Record a stage's figures, and return their texts. The sparkline follows the queue's length."""
         row, key = stage["now"], (flow["name"], stage["name"])
         queues = self._queues.setdefault(key, [])
         queues.append(None if row is None else row["queue"])
         del queues[:-HISTORY_MAX]
-        head = f"  {stage['name']:<12} {stage['kind']:<8} {stage['node']:<6}"
         if row is None:
             self._left.pop(key, None)
             unreachable = stage["node"] in flow["stalled_at"] and not flow.get("broken_links")
-            return f"{head} {'not responding' if unreachable else 'pipeline definition not received yet'}"
-        limit = f"of {row['limit']:,}"
-        parts = [f"{head} queue {row['queue']:>7,} {limit:<10}"]
+            return ["not responding" if unreachable else "pipeline definition not received yet"]
+        parts = [f"queue {row['queue']:>7,} of {row['limit']:<7,}"]
+        if len(queues) > 1:
+            shown = queues[-history_length:]
+            top = max([queue for queue in shown if queue is not None], default=0.0)
+            parts.append(sparkline_text(shown, top or 1.0, "block").ljust(history_length))
         before = self._left.get(key)
         if before is not None and elapsed_us > 0 and row["left"] >= before:
-            parts.append(f"{(row['left'] - before) * 1e6 / elapsed_us:,.0f}/s")
+            parts.append(f"{(row['left'] - before) * 1e6 / elapsed_us:>5,.0f}/s")
         self._left[key] = row["left"]
+        if row["p99_us"]:
+            parts.append(f"p99 {duration(row['p99_us'])}")
         if row["waiting"]:
             waited = duration(row["waited_us"])
             parts.append(f"{counted(row['waiting'], 'item')} waiting at the source for {waited}")
-        parts += _format_dropped_items(row)
-        if row["p99_us"]:
-            parts.append(f"p99 {duration(row['p99_us'])}")
-        if len(queues) > 1:
-            top = max([queue for queue in queues if queue is not None], default=0.0)
-            parts.append(sparkline_text(queues, top or 1.0, "block"))
-        return "  ".join(parts)
+        return parts + _format_dropped_items(row)
+
+
+def _history_length(head: str, width: int | None) -> int:
+    """Return the number of polls whose sparkline leaves room for a stage's usual figures."""
+    if width is None:
+        return HISTORY_MAX
+    return max(HISTORY_MIN, min(HISTORY_MAX, width - text_width(head) - _FIGURES_WIDTH))
+
+
+def _fill_lines(head: str, parts: Sequence[str], width: int | None) -> list[str]:
+    """Append the parts to `head`. A part that doesn't fit begins an indented line."""
+    lines = [head]
+    for part in parts:
+        if width is None or text_width(f"{lines[-1]}  {part}") <= width:
+            lines[-1] += f"  {part}"
+        else:
+            lines.append(f"    {part}")
+    return [line.rstrip() for line in lines]
 
 
 def _format_state(flow: dict[str, Any]) -> str:
