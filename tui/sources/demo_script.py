@@ -7,10 +7,11 @@ slow command such as `leave` delays the next one. A failed fault doesn't stop th
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Collection, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from cluster.analysis.incidents.model import StageName
 from cluster.config import PROFILES, SECOND
 from cluster.errors import ExitStatus
 from cluster.lab.lab_facts import LabError
@@ -23,6 +24,7 @@ from tui.status.health.cluster_state import cluster_state
 from tui.status.health.verdict import verdict
 from tui.status.state.assessment import assess
 from tui.status.state.incident_accounts import incident_accounts, unresolved_incidents
+from tui.view.episodes.model import EpisodeId
 from tui.view.format import counted
 from tui.view.model import ClusterView
 
@@ -67,6 +69,8 @@ class DemoScript:
     """The result of the final audit, if it has finished."""
     final_view: ClusterView | None = None
     """The cluster as `run_to_end` last saw it."""
+    unobserved_stages: Collection[tuple[EpisodeId, StageName]] = ()
+    """The stages that a tour has printed as not observed."""
     _began_s: float = 0.0
     _master: MasterAlias = field(default_factory=MasterAlias)
 

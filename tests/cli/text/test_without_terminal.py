@@ -16,12 +16,16 @@ from cluster.sim.interactive.commands import Setup
 from cluster.sim.interactive.session import InteractiveSim
 from cluster.values.fault_actions import parse_fault
 from tests.tui.truth.late_observer import LateObserver, Schedule
+from tui.cli.commands.demo_script import print_script_result
 from tui.cli.plain_log import PlainLog, PlainStream
 from tui.cli.text.incident_report import _code_block, incident_report
 from tui.cli.text.incidents import history_of_running_nodes
 from tui.cli.text.present import earlier_incident_lines, member_lines
 from tui.cli.text.tour import TourText
+from tui.explain import pictures
+from tui.explain.pictures.parts import unobserved
 from tui.fold.fold import fold
+from tui.sources.tour_script import TourScript
 from tui.status.health.verdict import verdict
 from tui.view.model import ClusterView
 
@@ -86,6 +90,28 @@ def test_tour_prints_each_fault_where_it_happened(faults: dict[str, int], outlin
         ","
     )
     assert text.isascii()
+
+
+@pytest.mark.wording
+def test_tour_gives_no_duration_for_a_stage_that_it_did_not_observe(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    lines: list[str] = []
+    tour = TourText(lines.append, "ascii")
+    demo = Demo(tour.update)
+    demo.run(FORMED_S)
+    tour.print_cluster()
+    with monkeypatch.context() as late:  # The comparisons are reported only after the stage's text.
+        late.setitem(pictures._PICTURES, "trees clean", lambda _: unobserved("comparison", "any"))
+        demo.run(4, "kill n4")
+        demo.run(4, "start n4")
+        tour.print_end()
+    script = TourScript((), final_view=demo.view)
+    script.unobserved_stages = tour.unobserved_stages
+    print_script_result(script, lines.append, "ascii")
+    text = "\n".join(lines)
+    assert text.count("wasn't observed") == 1
+    assert re.findall(r"(?m)^ +(\S+) +\+[\d.]+ s +not measured", text) == ["Anti-entropy"]
 
 
 @pytest.mark.parametrize(

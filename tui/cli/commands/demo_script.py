@@ -65,7 +65,8 @@ def print_script_result(
     lines: list[str] = []
     if (view := script.final_view) is not None:
         history = RecordedHistory(view, view.at, list(view.incidents), has_alarms=False)
-        document = document_for_text(recorded_incidents_document(history, ""), history)
+        document = recorded_incidents_document(history, "")
+        document = document_for_text(document, history, script.unobserved_stages)
         lines += ["", *incidents_text(document, is_brief=is_tour)]
     if script.audit_text:
         lines.append(f"Audit: {script.audit_text}.")

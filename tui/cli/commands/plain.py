@@ -307,6 +307,7 @@ async def _run_tour(
     try:
         await script.run_to_end(narrated)
     finally:
+        script.unobserved_stages = tour.unobserved_stages
         await cancel_and_wait(writing)
 
 

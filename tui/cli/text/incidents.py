@@ -11,7 +11,7 @@ received from that peer. A dashboard that injected the fault shows the exact tim
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from functools import partial
 from typing import Literal
 
@@ -71,6 +71,7 @@ from tui.status.text.stage_text import (
     needs_its_replicas,
     stage_title,
 )
+from tui.view.episodes.model import EpisodeId, episode_id_of
 from tui.view.format import counted, duration, joined, with_verb
 from tui.view.model import ClusterView
 
@@ -407,17 +408,25 @@ def _stage_state(stage: IncidentStage) -> State:
 # --- Text output ---------------------------------------------------------------------------------
 
 
-def document_for_text(document: IncidentsDocument, history: RecordedHistory) -> IncidentsDocument:
+def document_for_text(
+    document: IncidentsDocument,
+    history: RecordedHistory,
+    unobserved: Collection[tuple[EpisodeId, StageName]] = (),
+) -> IncidentsDocument:
     """Return the document with the stages and the problems that the dashboard shows. The JSON output
     has the same `stages` for every architecture, because scripts look them up by name.
+
+    The `unobserved` stages get no duration.
     """
     incidents = _listed_accounts(history)
     documents: list[IncidentDocument] = []
     for each, incident in zip(document.incidents, incidents, strict=True):
         stages: list[RecoveryStageDocument] = []
         for stage in displayed_stages(history, incident):
-            waiting_on = describe_stage_blocker(stage, incident)
-            stages.append(_stage_document(replace(stage, waiting_on=waiting_on), history.end_us))
+            shown = replace(stage, waiting_on=describe_stage_blocker(stage, incident))
+            if (episode_id_of(incident), stage.name) in unobserved:
+                shown = replace(stage, waiting_on=NOT_MEASURED, skipped=True)
+            stages.append(_stage_document(shown, history.end_us))
         documents.append(replace(each, open=not incident.ended, stages=stages))
     still_open = sum(each.open for each in documents)
     return replace(document, open=still_open, incidents=documents, impacts=history.problems)

@@ -67,6 +67,8 @@ class TourText:
     """Prints the cluster, one write, and then each fault and each stage of its recovery."""
 
     def __init__(self, print_line: Callable[[str], None], glyphs: GlyphSet) -> None:
+        self.unobserved_stages: set[tuple[EpisodeId, StageName]] = set()
+        """The stages that were printed as not observed. A later report doesn't change that text."""
         self._print_line = print_line
         self._scene = text_scene(ClusterView(), 0, glyphs)
         self._began = 0
@@ -173,6 +175,8 @@ class TourText:
             if len(self._incidents()) > 1:
                 title += f" ({joined(incident.subjects) or 'all nodes'}: {fault_label(incident)})"
             picture = stage_picture(view, incident, incident.stage(name), key)
+            if not picture.is_observed:
+                self.unobserved_stages.add((episode, name))
         text = stage_as_text(self._scene, picture, episode, is_running=not section.ended)
         self._print_picture(title, text, name)
 
