@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import asyncio
 from collections import Counter
-from collections.abc import Coroutine, Sequence
+from collections.abc import Coroutine, Generator, Sequence
+from contextlib import contextmanager
 from itertools import zip_longest
 from typing import Final
 
@@ -39,6 +40,7 @@ from masterless_addons.mix.result import (
     result_to_json,
     with_failures,
 )
+from masterless_addons.mix.returns import present_nodes
 from masterless_addons.mix.session import MixSession, print_mix_output, run_alongside
 from masterless_addons.mix.summary import summary_lines
 from masterless_addons.mix.timeline import (
@@ -91,6 +93,8 @@ class FaultTest:
         self._skipped_steps = 0
         self.failed_faults: list[InjectedFault] = []
         """The steps of the first fault that failed the check."""
+        self.injected_steps: list[InjectedFault] = []
+        """The steps of all faults that have ended."""
         self._current_fault: list[InjectedFault] = []
         self._has_paused = False
         """Whether a node was paused since the cluster last settled."""
@@ -270,10 +274,11 @@ class FaultTest:
         self.timeline.record_expected_processes(clock.now())
         self.timeline.emit_event("fault", f"Fault: {command}", clock.now())
         try:
-            if step.alone:
-                await lab.restart_alone(fault.nodes[0])
-            else:
-                await lab.apply_fault(toggle_if_repeated(fault))
+            with self._recording_returns(command):
+                if step.alone:
+                    await lab.restart_alone(fault.nodes[0])
+                else:
+                    await lab.apply_fault(toggle_if_repeated(fault))
         except LabError as error:
             if isinstance(error, StartError):
                 self.has_failed_start = True
@@ -282,6 +287,22 @@ class FaultTest:
         self._schedule.record(step, began_s=began_s, ended_s=self._second())
         self._has_paused |= any(map(lab.is_paused, lab.nodes.names()))
         return ""
+
+    @contextmanager
+    def _recording_returns(self, command: str) -> Generator[None]:
+        """Record the nodes that the block's step brings back, and the writes until that step."""
+        if self._data is None:
+            yield
+            return
+        lab, workload = self._session.lab, self._data.workload
+        began, members = clock.now(), set(workload.outcomes)
+        before = present_nodes(workload.target_nodes(), lab.network.is_link_up)
+        others = [each for each in workload.totals() if each.node in before]
+        yield
+        after = present_nodes(workload.target_nodes(), lab.network.is_link_up)
+        if after >= before:  # Otherwise, the step has only changed which side is larger.
+            returned = (after - before) & members
+            self._data.returns.record_step(command, began, returned=returned, others=others)
 
     def _is_gap_between_faults(self, step: FaultStep, following: FaultStep | None) -> bool:
         """Return whether to audit between two steps of `--inject`. A rolling restart is one fault."""
@@ -371,6 +392,7 @@ class FaultTest:
             self.failed_faults = [*steps, last._replace(checked_at=clock.now())]
         self._failures += [replace(failure, direction=self._direction) for failure in failures]
         self._injected.append(fault)
+        self.injected_steps += self._current_fault
         self._current_fault = []
 
     def _report_audit(self, result: FaultResult) -> None:

@@ -17,9 +17,9 @@ from cluster.runtime import clock
 from cluster.values.members import NodeId
 from cluster.values.writes import FaultAudit, NodeAudit, WriteState
 from masterless_addons.mix.failures import Failure
+from masterless_addons.mix.returns import OutageUntilReturn, ReturnLog
 from masterless_addons.mix.serving import (
     BASELINE_SIZE,
-    OVERLOAD_DELAY_S,
     BaselineSampler,
     RecoverySampler,
     Sample,
@@ -81,6 +81,7 @@ class FaultResult(Struct, frozen=True):
     serving: Serving = Serving()
     """The writes after the recovery. Without a fault, they are the baseline itself."""
     violations: list[Violation] = []
+    outages_until_return: list[OutageUntilReturn] = []
 
     @property
     def occasion(self) -> str:
@@ -105,11 +106,6 @@ class FaultResult(Struct, frozen=True):
         serving = {each.node for each in self.serving.nodes if not each.after.has_only_failures}
         if self.serving.outage:
             text = self.describe_serving(self.serving.outage)
-            if self.serving.delay_s >= OVERLOAD_DELAY_S:
-                text += (
-                    f" The machine was overloaded, which delayed messages by {self.serving.delay_s:g} s "
-                    "and might be the cause."
-                )
             failures.append(Failure("lasting-outage", text, self.fault))
         elif not self.fault and not serving:
             text = "The application stopped acknowledging writes before any fault."
@@ -182,12 +178,25 @@ class WorkloadResult(Struct, frozen=True):
                     f"{joined(refusing)} acknowledged no write before the faults, so an outage "
                     "there can't be detected."
                 )
+            if fault.serving.has_weak_baseline and not fault.fault:
+                baseline = fault.serving.baseline
+                doubts.append(
+                    f"{baseline.failed:,} of {baseline.sent:,} writes failed before any fault, which "
+                    "can hide a partial outage. Unless that is intended, lower --rate or repair the "
+                    "application."
+                )
             if fault.serving.undecided:
                 doubts.append(
                     f"{fault.describe_serving(fault.serving.undecided)} Chance could explain "
                     "that. Raise --rate to decide."
                 )
                 break
+        doubts.extend(
+            f"The machine was overloaded {fault.occasion}, which delayed messages by "
+            f"{fault.serving.delay_s:g} s and might have made writes fail."
+            for fault in self.faults
+            if fault.serving.might_be_overload
+        )
         return doubts
 
 
@@ -238,6 +247,7 @@ class DataCheck:
 
     def __init__(self, workload: Workload, timeout_s: float, max_outage_s: float | None) -> None:
         self.workload = workload
+        self.returns = ReturnLog()
         self._timeout_s = timeout_s
         self._serving_timeout_s = max(timeout_s, (max_outage_s or 0) + 1)
         self._baseline: Sample = {}
@@ -316,5 +326,8 @@ class DataCheck:
         ):
             violations = await find_violations(self.workload, self._timeout_s)
         result = fault_result(audit, self._began, ends)
-        self._faults.append(replace(result, serving=serving, violations=violations))
+        outages = self.returns.take(has_recovered=not serving.outage)
+        self._faults.append(
+            replace(result, serving=serving, violations=violations, outages_until_return=outages)
+        )
         return self._faults[-1]

@@ -50,6 +50,11 @@ class LoggedException(Struct):
     count: int = 0
     """Number of log entries that differ from `text` only in numbers, such as times and PIDs."""
 
+    @property
+    def heading(self) -> str:
+        times = f" ({self.count:,} times)" if self.count > 1 else ""
+        return f"Logged on {', '.join(self.nodes)}{times}:"
+
 
 class FailureEvidence(Struct, frozen=True):
     exceptions: list[LoggedException]
@@ -72,10 +77,7 @@ def collect_evidence(
     lab: BeamLab, args: argparse.Namespace, faults: Sequence[InjectedFault], recording: Path | None
 ) -> FailureEvidence:
     """Save the evidence from a lab that hasn't been stopped. `faults` led to the failure."""
-    exceptions = _distinct_exceptions(lab, faults)
-    if hides_values(args):
-        for exception in exceptions:
-            exception.text = outline_error(exception.text)
+    exceptions, omitted = collect_exceptions(lab, args, faults)
     logs = None
     kept_recording = args.record
     try:
@@ -85,12 +87,23 @@ def collect_evidence(
     except OSError as error:
         warn(f"Cannot save the evidence: {error}. Set TMPDIR to a directory with free space.")
     return FailureEvidence(
-        exceptions=exceptions[:EXCEPTIONS_MAX],
-        omitted_exceptions=len(exceptions[EXCEPTIONS_MAX:]),
+        exceptions=exceptions,
+        omitted_exceptions=omitted,
         logs=logs,
         recording=str(kept_recording) if kept_recording and kept_recording.exists() else None,
         repeat=repeat_command(args, faults),
     )
+
+
+def collect_exceptions(
+    lab: BeamLab, args: argparse.Namespace, faults: Sequence[InjectedFault]
+) -> tuple[list[LoggedException], int]:
+    """Return the first distinct errors during the faults, and the number of the other ones."""
+    exceptions = _distinct_exceptions(lab, faults)
+    if hides_values(args):
+        for exception in exceptions:
+            exception.text = outline_error(exception.text)
+    return exceptions[:EXCEPTIONS_MAX], len(exceptions[EXCEPTIONS_MAX:])
 
 
 def _save_logs(lab: BeamLab) -> str:
@@ -171,8 +184,7 @@ def _option_words(option: str, value: object) -> list[str]:
 def exception_lines(evidence: FailureEvidence) -> list[str]:
     lines: list[str] = []
     for exception in evidence.exceptions:
-        times = f" ({exception.count:,} times)" if exception.count > 1 else ""
-        lines += ["", f"Logged on {', '.join(exception.nodes)}{times}:"]
+        lines += ["", exception.heading]
         lines += [f"  {line}" for line in exception.text.splitlines()]
     if evidence.omitted_exceptions:
         lines += ["", f"The logs have {counted(evidence.omitted_exceptions, 'other error')}."]

@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from cluster.lab.beam.connections import Link
+from cluster.values.members import NodeId
 from masterless_addons.mix.children import MultipliedChildren
 from masterless_addons.mix.data import STATE_TEXTS, FaultResult
 from masterless_addons.mix.deploy_report import deploy_lines, excerpt_lines, problems_by_failure
@@ -18,10 +19,13 @@ from masterless_addons.mix.result import (
     all_faults,
     data_gaps,
 )
+from masterless_addons.mix.returns import OutageUntilReturn
 from masterless_addons.mix.timeline import NAMES_SHOWN
-from tui.view.format import capitalized, counted
+from tui.view.format import capitalized, counted, joined
 
 SPANS_SHOWN: Final = 3
+ROUNDING_S: Final = 0.1
+"""The precision of the seconds of an outage."""
 OTP_CAUSES: Final = {
     "global-after-pause": (
         "in any application, :global can fail to merge its names when a paused node resumes. To "
@@ -129,6 +133,27 @@ def detail_lines(result: CheckResult) -> Iterator[str]:
         )
     if (omitted := len(result.not_taken_over) - NAMES_SHOWN) > 0:
         yield f"--json lists {counted(omitted, 'more name')} without a takeover."
+    yield from _return_lines(all_faults(result))
+
+
+def _return_lines(faults: Sequence[FaultResult]) -> Iterator[str]:
+    """Describe the longest outage that lasted until each node's return."""
+    longest: dict[tuple[NodeId, ...], OutageUntilReturn] = {}
+    measured_s: list[float] = []
+    for fault in faults:
+        for outage in fault.outages_until_return:
+            known = longest.get(outage.nodes, outage)
+            longest[outage.nodes] = max(known, outage, key=lambda each: each.seconds)
+            worst = fault.longest_outage()
+            if worst is not None and worst.longest_outage_s >= outage.seconds - ROUNDING_S:
+                measured_s.append(worst.longest_outage_s)
+    for outage in longest.values():
+        yield (
+            f"The other nodes acknowledged no write for {outage.seconds:g} s, until "
+            f"`{outage.step}` brought {joined(outage.nodes)} back."
+        )
+    if measured_s:  # --max-outage exempts the nodes that always refuse writes.
+        yield f"Such an outage fails the check with a --max-outage below {max(measured_s):g} s."
 
 
 def unverified_lines(result: CheckResult) -> Iterator[str]:

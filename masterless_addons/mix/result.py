@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from masterless_addons.mix.children import MultipliedChildren
 from masterless_addons.mix.data import FaultResult, WorkloadResult
 from masterless_addons.mix.deploy_comparison import DeployResult
-from masterless_addons.mix.evidence import FailureEvidence
+from masterless_addons.mix.evidence import FailureEvidence, LoggedException
 from masterless_addons.mix.failures import Failure, first_of_each_code
 from masterless_addons.mix.rollback import RollbackResult
 from masterless_addons.mix.shared_files import SharedFiles
@@ -78,6 +78,9 @@ class CheckResult(Struct, frozen=True):
     """Of the other fields, only `passed`, `error`, `failures` and `evidence` include the rollback."""
     retired_names: list[MissingProcess] = []
     """The `missing_processes` that only the old version had, and that didn't fail the check."""
+    logged_errors: list[LoggedException] = []
+    """The errors since the first fault of a check that passed. A failed check has `evidence`."""
+    omitted_errors: int = 0
 
 
 def result_to_json(result: CheckResult) -> str:

@@ -21,9 +21,10 @@ from cluster.lab.lab_facts import LabError
 from cluster.runtime import clock
 from masterless_addons.mix.check import FaultTest, print_check_result
 from masterless_addons.mix.deploy import Deploy
-from masterless_addons.mix.deploy_report import NO_CONTROL
+from masterless_addons.mix.deploy_report import NO_CONTROL, describe_error_gap
 from masterless_addons.mix.evidence import (
     collect_evidence,
+    collect_exceptions,
     hides_values,
     location_lines,
     save_report,
@@ -144,7 +145,10 @@ async def _run_check(
         result = replace(
             result, shared_files=files, unverified=[*result.unverified, files.describe()]
         )
-    if not result.passed:
+    if result.passed:
+        errors, omitted = collect_exceptions(session.lab, args, test.injected_steps)
+        result = replace(result, logged_errors=errors, omitted_errors=omitted)
+    else:
         evidence = collect_evidence(session.lab, args, test.failed_faults, recording)
         evidence = save_report(evidence, report_lines(replace(result, evidence=evidence)))
         result = replace(result, evidence=evidence)
@@ -156,11 +160,12 @@ async def _run_series(
 ) -> CheckResult:
     """Run the steps. With `--from`, a deploy replaces the standard series."""
     old = session.lab.old
-    if old is None:
-        return await test.check(steps)
-    if args.inject:
+    if old is None or args.inject:
         result = await test.check(steps)
-        return replace(result, unverified=[*result.unverified, NO_CONTROL])
+        unverified = [*result.unverified, *map(describe_error_gap, session.lab.errors.gaps())]
+        if old is not None:
+            unverified.append(NO_CONTROL)
+        return replace(result, unverified=unverified)
     deploy = Deploy(session, test, old, hides_values=hides_values(args), strict=args.strict)
     return await deploy.check()
 

@@ -20,6 +20,7 @@ from typing import Final, NamedTuple
 from msgspec import Struct
 from msgspec.structs import replace
 
+from cluster.lab.beam.driver import CALL_TIMEOUT_S
 from cluster.lab.beam.workload.outcomes import WriteTally
 from cluster.values.members import NodeId
 
@@ -35,6 +36,10 @@ nodes passes through masterless, so it has the same delay.
 """
 OVERLOADED_SAMPLES_MAX: Final = 3
 """Number of samples after the timeout that are discarded because of an overload."""
+HARMFUL_DELAY_S: Final = CALL_TIMEOUT_S / 5
+"""The mean delay from which a write that takes a few messages can reach its timeout."""
+WEAK_BASELINE_SHARE: Final = 0.1
+"""The share of failed writes from which a baseline causes a warning."""
 
 Sample = Mapping[NodeId, WriteTally]
 
@@ -79,6 +84,19 @@ class Serving(Struct, frozen=True):
     @property
     def is_as_before(self) -> bool:
         return not self.outage and not self.undecided
+
+    @property
+    def might_be_overload(self) -> bool:
+        return bool(self.outage) and self.delay_s >= HARMFUL_DELAY_S
+
+    @property
+    def baseline(self) -> WriteTally:
+        """The writes before the faults, except through the nodes that always refuse them."""
+        return total(each.before for each in self.nodes if not each.before.has_only_failures)
+
+    @property
+    def has_weak_baseline(self) -> bool:
+        return self.baseline.failed_share >= WEAK_BASELINE_SHARE
 
     def totals(self, nodes: Iterable[NodeId]) -> tuple[WriteTally, WriteTally]:
         """Return the writes through some nodes before the faults, and after this fault."""

@@ -14,7 +14,7 @@ from masterless_addons.mix.deploy_report import (
     excerpt_lines,
     problems_by_failure,
 )
-from masterless_addons.mix.evidence import FailureEvidence, location_lines
+from masterless_addons.mix.evidence import FailureEvidence, LoggedException, location_lines
 from masterless_addons.mix.failures import Failure, first_of_each_code
 from masterless_addons.mix.report import closing_lines, detail_lines, span_lines, unverified_lines
 from masterless_addons.mix.result import CheckCode, CheckResult, all_faults
@@ -60,10 +60,12 @@ def summary_lines(result: CheckResult) -> list[str]:
         lines += _failure_lines(result, result.failures)
         lines += _first_lines(detail_lines(result))
     lines += [f"  {line}" for line in unverified_lines(result)]
-    if result.evidence is not None:
-        # After a deploy, the first error in the logs can be a harmless one from the control.
-        if not problems_by_failure(result.deploy, result.rollback):
+    # After a deploy, the first error in the logs can be a harmless one from the control.
+    if not problems_by_failure(result.deploy, result.rollback):
+        lines += _logged_error_lines(result)
+        if result.evidence is not None:
             lines += _exception_lines(result.evidence)
+    if result.evidence is not None:
         lines += location_lines(result.evidence)
     return [*lines, "", *closing_lines(result)]
 
@@ -118,7 +120,10 @@ def _baseline_rows(result: CheckResult) -> list[list[str]]:
     if result.workload is None or len(result.workload.faults) < 2:
         return []
     baseline = result.workload.faults[0]
-    return [["(before the faults)", *_write_cells(baseline), baseline.describe_failures() or "ok"]]
+    outcome = "many writes failed" if baseline.serving.has_weak_baseline else "ok"
+    return [
+        ["(before the faults)", *_write_cells(baseline), baseline.describe_failures() or outcome]
+    ]
 
 
 def _write_cells(audit: FaultResult) -> list[str]:
@@ -178,11 +183,31 @@ def _exception_lines(evidence: FailureEvidence) -> list[str]:
         return []
     first = evidence.exceptions[0]
     errors = counted(len(evidence.exceptions) + evidence.omitted_exceptions, "distinct error")
-    lines = error_excerpt(first.text, EXCEPTION_LINES)
     return [
         f"The nodes logged {errors}, beginning with this one on {first.nodes[0]}:",
-        *(f"  {_shortened(line, ERROR_WIDTH)}" for line in lines),
+        *_excerpt_lines(first),
     ]
+
+
+def _logged_error_lines(result: CheckResult) -> list[str]:
+    """Return the beginnings of the errors that a check saw although it passed."""
+    if not result.logged_errors:
+        return []
+    count = len(result.logged_errors) + result.omitted_errors
+    errors = counted(count, "distinct error")
+    heading = f"Warning: the nodes logged {errors} during the faults and their recovery."
+    if count > LINES_SHOWN:
+        heading += f" These are the first {LINES_SHOWN}."
+    lines = ["", heading]
+    for error in result.logged_errors[:LINES_SHOWN]:
+        lines += [error.heading, *_excerpt_lines(error)]
+    advice = "To check its effect, define masterless_invariant/0 in a workload."
+    return [*lines, f"No option makes such an error fail the check. {advice}"]
+
+
+def _excerpt_lines(error: LoggedException) -> list[str]:
+    lines = error_excerpt(error.text, EXCEPTION_LINES)
+    return [f"  {_shortened(line, ERROR_WIDTH)}" for line in lines]
 
 
 def _first_lines(lines: Iterable[str]) -> list[str]:

@@ -107,6 +107,33 @@ def test_process_that_never_comes_back_fails_the_check(tmp_path: Path) -> None:
     assert missing in json.loads(ran.stdout)["missing_processes"]
 
 
+def test_pass_reports_a_logged_error_and_a_single_point_of_failure(tmp_path: Path) -> None:
+    workload = tmp_path / "workload.exs"
+    workload.write_text("""
+    defmodule Workload do
+      require Logger
+
+      def write(_id) do
+        if :"n2@127.0.0.1" in [node() | Node.list()], do: :ok, else: raise_alarm()
+      end
+
+      defp raise_alarm do
+        Logger.error("the secret store is down")
+        :error
+      end
+    end
+    """)
+    faults = f"--inject 0 kill n2 --inject 3 start n2 --timeout {WITHIN_S}"
+    options = f"--nodes 2 --check --json --workload {workload} {faults}"
+    ran = run(write_project(tmp_path / "app"), options)
+    assert ran.returncode == 0, ran.stdout + ran.stderr
+    result = json.loads(ran.stdout)
+    assert ["n1@127.0.0.1"] in [error["nodes"] for error in result["logged_errors"]]
+    assert "secret" not in ran.stdout
+    (outage,) = result["workload"]["faults"][-1]["outages_until_return"]
+    assert outage["nodes"] == ["n2@127.0.0.1"]
+
+
 def test_split_that_is_never_healed_fails_the_check(tmp_path: Path) -> None:
     project = write_project(tmp_path / "app")
     options = "--nodes 2 --check --json --inject 0 partition n2 --timeout 1"
