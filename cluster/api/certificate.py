@@ -17,8 +17,9 @@ from collections.abc import Callable
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, Literal, NamedTuple
 
+from cluster.client.tls import WEAK_KEY_REASONS
 from cluster.errors import ErrorText
 from cluster.input_limits import PEM_FILE_BYTES_MAX, check_regular_file, read_file
 from cluster.text_files import SecretError, SecretFile
@@ -32,6 +33,43 @@ EXPIRY_WARNING_PERIOD: Final = timedelta(days=7)
 """Remaining validity at which expiry warnings begin, unless the certificate is short-lived."""
 WARNING_INTERVAL: Final = timedelta(days=1)
 _ENCRYPTED_KEY_HEADERS: Final = (b"BEGIN ENCRYPTED PRIVATE KEY", b"Proc-Type: 4,ENCRYPTED")
+
+
+_Problem = Literal["not-yet-valid", "expires", "expired"]
+
+
+class _Validity(NamedTuple):
+    """The period of validity of one certificate in a chain."""
+
+    name: str
+    """The words for the certificate in a warning."""
+    starts: datetime
+    ends: datetime
+
+    def problem_at(self, now: datetime) -> _Problem | None:
+        if now < self.starts:
+            return "not-yet-valid"
+        if now >= self.ends:
+            return "expired"
+        warning_period = min(EXPIRY_WARNING_PERIOD, WARNING_SHARE * (self.ends - self.starts))
+        return "expires" if now >= self.ends - warning_period else None
+
+
+def _load_failure_reason(error: ssl.SSLError, *, has_pass_phrase: bool) -> str:
+    """Return why OpenSSL rejected a certificate and its key. An unlisted reason is quoted."""
+    reason = getattr(error, "reason", None)
+    if reason in WEAK_KEY_REASONS:
+        return (
+            f"a key or a signature is too weak: {reason}; use SHA-256 and an EC key, or an RSA key of "
+            "at least 2048 bits"
+        )
+    if reason in ("KEY_VALUES_MISMATCH", "NO_CERTIFICATE_ASSIGNED"):
+        return "they must be a matching certificate and key in PEM format"
+    if reason not in (None, "PEM_LIB"):
+        return f"OpenSSL reports {reason}"
+    if has_pass_phrase:
+        return "the pass phrase is wrong, or a file is not in PEM format"
+    return "they must be a matching certificate and key in PEM format"
 
 
 class _ReloadableSslContext(ssl.SSLContext):
@@ -73,7 +111,7 @@ class Certificate:
         self._files = SecretFile(chain), SecretFile(key)
         self._failures = 0
         """Number of consecutive reloads that failed."""
-        self._warned_at = datetime.min.replace(tzinfo=UTC)
+        self._warned_at: dict[tuple[_Validity, _Problem], datetime] = {}
         self.context = _ReloadableSslContext(ssl.PROTOCOL_TLS_SERVER)
         self._load(may_prompt=True)
 
@@ -96,17 +134,22 @@ class Certificate:
                         " Start the node in a terminal, or decrypt the key with `openssl pkey`.",
                     )
             context.load_cert_chain(chain, key, pass_phrase)
-            loaded = x509.load_pem_x509_certificate(read_file(chain, PEM_FILE_BYTES_MAX))
+            loaded = x509.load_pem_x509_certificates(read_file(chain, PEM_FILE_BYTES_MAX))
         except SecretError:
             raise
         except (OSError, ValueError) as error:
             reason = (isinstance(error, OSError) and error.strerror) or "not in PEM format"
             if isinstance(error, ssl.SSLError):
-                reason = "they must be a matching certificate and key in PEM format"
-                if pass_phrase and error.reason != "KEY_VALUES_MISMATCH":
-                    reason = "the pass phrase is wrong, or a file is not in PEM format"
+                reason = _load_failure_reason(error, has_pass_phrase=bool(pass_phrase))
             raise self._load_error(reason) from None
-        self._starts, self.ends = loaded.not_valid_before_utc, loaded.not_valid_after_utc
+        self._validities: list[_Validity] = []
+        for each in loaded:
+            name = "certificate"
+            if each is not loaded[0]:
+                name = f"CA certificate {each.subject.rfc4514_string()}"
+            validity = _Validity(name, each.not_valid_before_utc, each.not_valid_after_utc)
+            self._validities.append(validity)
+        self.ends = self._validities[0].ends
         self.context.current = context
 
     def _load_error(self, reason: str, advice: str = "") -> SecretError:
@@ -132,21 +175,28 @@ class Certificate:
                     else ""
                 )
             self._failures = 0
-            self._warned_at = datetime.min.replace(tzinfo=UTC)
-        warning_period = min(EXPIRY_WARNING_PERIOD, WARNING_SHARE * (self.ends - self._starts))
-        is_valid_for_long = self._starts <= now < self.ends - warning_period
-        if is_valid_for_long or now - self._warned_at < WARNING_INTERVAL:
-            return ""
-        self._warned_at = now
-        if now < self._starts:
+            self._warned_at.clear()
+        warnings: list[str] = []
+        for validity in self._validities:
+            problem = validity.problem_at(now)
+            if problem is None:
+                continue
+            warned_at = self._warned_at.get((validity, problem))
+            if warned_at is None or now - warned_at >= WARNING_INTERVAL:
+                self._warned_at[validity, problem] = now
+                warnings.append(self._warning(validity, problem))
+        return " Also, ".join(warnings)
+
+    def _warning(self, validity: _Validity, problem: _Problem) -> ErrorText:
+        subject = f"the {validity.name} in {self._files[0].path}"
+        if problem == "not-yet-valid":
             return (
-                f"the certificate in {self._files[0].path} is not valid until "
-                f"{self._starts:%Y-%m-%d at %H:%M} UTC, so clients reject it. Check this host's "
-                "clock, or replace the certificate and key files."
+                f"{subject} is not valid until {validity.starts:%Y-%m-%d at %H:%M} UTC, so clients "
+                "reject it. Check this host's clock, or replace the certificate and key files."
             )
-        verb = "expired" if self.ends <= now else "expires"
+        verb = "expired" if problem == "expired" else "expires"
         return (
-            f"the certificate in {self._files[0].path} {verb} on {self.ends:%Y-%m-%d at %H:%M} UTC. "
+            f"{subject} {verb} on {validity.ends:%Y-%m-%d at %H:%M} UTC. "
             "Replace the certificate and key files. The node reloads them automatically."
         )
 

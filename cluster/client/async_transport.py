@@ -10,15 +10,21 @@ from typing import Final
 import aiohttp
 from yarl import URL
 
+from cluster.client.aiohttp_failures import failure_of_aiohttp_error
 from cluster.client.connector import RoutedConnector, verify_member_names
 from cluster.client.forking import disable_after_fork
 from cluster.client.gossip_port import is_gossip_port, is_plaintext_response
 from cluster.client.heartbeat import LAST_CHANCE_S, StreamIdleTimer
-from cluster.client.protocol import HttpReply, Request, TransportError, TransportErrorKind
+from cluster.client.protocol import (
+    HttpReply,
+    Request,
+    ResponseTooLongError,
+    TransportError,
+    TransportErrorKind,
+)
 from cluster.client.routing import current_route
 from cluster.client.tls import client_context
-from cluster.client.tls_errors import describe_tls_error
-from cluster.client.transport import ANSWER_BYTES_MAX, ResponseTooLongError, client_closed_error
+from cluster.client.transport import ANSWER_BYTES_MAX, client_closed_error, gossip_port_error
 
 FAILURES: Final = (aiohttp.ClientError, TimeoutError, OSError)
 LINE_BYTES_MAX: Final = 1_048_576
@@ -212,14 +218,14 @@ async def _to_transport_error(address: str, error: Exception) -> TransportError:
     kind: TransportErrorKind = "closed"
     if isinstance(error, aiohttp.ClientSSLError):
         cause = error.__cause__ or error  # aiohttp wraps the error of the ssl module.
-        if not (is_plaintext_response(cause) and await asyncio.to_thread(is_gossip_port, address)):
-            problem = describe_tls_error(cause)
-            return TransportError(address, "tls", error, sent=sent, tls_problem=problem)
-        kind = "gossip-port"
+        if is_plaintext_response(cause) and await asyncio.to_thread(is_gossip_port, address):
+            return gossip_port_error(address, error)
+        kind = "tls"
     elif isinstance(error, aiohttp.ClientConnectorError):
         kind = "refused" if isinstance(error.os_error, ConnectionRefusedError) else "unreachable"
     elif isinstance(error, TimeoutError):
         kind = "timeout"
     elif isinstance(error, aiohttp.ClientResponseError):
         kind = "protocol"
-    return TransportError(address, kind, error, sent=sent)
+    failure = failure_of_aiohttp_error(address, error, "request" if sent else "connect")
+    return TransportError(address, kind, error, sent=sent, failure=failure)

@@ -26,6 +26,7 @@ import msgspec
 
 from cluster.client.errors import RequestError
 from cluster.client.failover import Operation, read_from_node
+from cluster.client.failure_causes import failure_of_client_error
 from cluster.client.hostnames import learn_hostname
 from cluster.client.list_evidence import (
     Census,
@@ -42,10 +43,13 @@ from cluster.client.results import KeyList, ListGap
 from cluster.undecodable import UNDECODABLE
 from cluster.values.key_pages import KeyCoverage, KeyCursor, KeyEntry, KeyPage
 from cluster.values.members import natural_sort_key
+from cluster.values.request_failures import RequestFailure
 from cluster.values.versions import Versions, has_value, merge
 
 PASSES_MAX: Final = 4
 _CHANGED: Final = ListGap("changed", "keys kept moving between the nodes during the scan")
+_NO_SUCH_PATH: Final = "no such path"
+"""The error code of a node that runs an earlier release, which can't list keys."""
 
 _Response = TypeVar("_Response", KeyCoverage, KeyPage)
 _decode_versions = msgspec.msgpack.Decoder(Versions).decode
@@ -58,7 +62,7 @@ def _fetch(address: str, path: str, response_type: type[_Response]) -> Operation
     except UNDECODABLE:
         raise RequestError(f"{address} is not a masterless node", "protocol") from None
     except RequestError as error:
-        if error.code != "no such path":
+        if error.code != _NO_SUCH_PATH:
             raise
         detail = "the node runs an earlier release, which can't list keys"
         raise RequestError(
@@ -82,6 +86,8 @@ class _Members:
         """The error of each address that has failed."""
         self._failures: list[RequestError] = []
         self._unread: dict[str, str] = {}
+        self.causes: dict[str, RequestFailure] = {}
+        """The cause for each member that is unread because a request to it has failed."""
 
     def take_census(self) -> Operation[Census]:
         """Ask every member for its coverage. Raise RequestError if no node responds."""
@@ -168,6 +174,8 @@ class _Members:
             if len(addresses) == 1:
                 self._failures.append(error)
                 self._unread[name] = str(error)
+                if error.code != _NO_SUCH_PATH:
+                    self.causes[name] = failure_of_client_error(address, error)
                 return None
             del addresses[0]
 
@@ -279,7 +287,10 @@ class KeyScan:
 
     def _result(self, gap: ListGap | None, census: Census) -> KeyList:
         keys = sorted(unquote_to_bytes(key) for keys in self._keys.values() for key in keys)
-        return KeyList(keys, gap, census.unread)
+        causes = {
+            name: each for name, each in self._members.causes.items() if name in census.unread
+        }
+        return KeyList(keys, gap, census.unread, causes)
 
 
 def _live_keys(entries: list[KeyEntry]) -> set[str]:

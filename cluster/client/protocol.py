@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import re
-from typing import TYPE_CHECKING, Any, Final, Literal, NamedTuple
+from typing import Any, Final, Literal, NamedTuple
 
-if TYPE_CHECKING:
-    from cluster.values.certificates import TlsFailure
+from cluster.client.failure_table import describe_failure
+from cluster.values.request_failures import RequestFailure
 
 GOSSIP_PORT: Final = "gossip port"
 """The error code for a request that was sent to a node's gossip address instead of its HTTP address."""
@@ -52,34 +52,24 @@ TransportErrorKind = Literal[
 ]
 
 
-def describe_tls_failure(failure: TlsFailure, detail: str) -> str:
-    """Return a clause about a failed handshake. `detail` is OpenSSL's description."""
-    match failure:
-        case "expired":
-            return "the TLS certificate has expired"
-        case "not-yet-valid":
-            return "the TLS certificate is not valid yet"
-        case "wrong-name":
-            return "the TLS certificate is not valid for this address"
-        case "untrusted":
-            return f"the TLS certificate is not trusted ({detail})"
-        case "no-tls":
-            return "the HTTP address responds without TLS"
-        case "unfinished":
-            return "the connection was accepted, but the TLS handshake did not finish"
-        case "other":
-            return f"the TLS handshake failed ({detail})"
-        case "":
-            return ""
-
-
 _SSL_SOURCE_LOCATION: Final = r" \(_ssl\.c:\d+\)|_ssl\.c:\d+: "
+_REASON_CHARS_MAX: Final = 200
+"""Maximum length of a library's reason, which can quote whatever a server has sent."""
+
+
+def error_reason(error: BaseException, default: str = "") -> str:
+    """Return a library's description of an error, on one line."""
+    reason = (error.strerror if isinstance(error, OSError) else "") or str(error)
+    reason = re.sub(_SSL_SOURCE_LOCATION, "", " ".join(reason.split()))
+    return reason[:_REASON_CHARS_MAX] or default or type(error).__name__
+
+
+class ResponseTooLongError(OSError):
+    """An error for a response that exceeds the size or duration of any valid response from a node."""
 
 
 class TransportError(Exception):
-    """An error that is raised when a request to one node receives no response. After a failed TLS
-    handshake, `tls_problem` describes the cause.
-    """
+    """An error that is raised when a request to one node receives no usable HTTP response."""
 
     def __init__(
         self,
@@ -88,14 +78,16 @@ class TransportError(Exception):
         cause: BaseException,
         *,
         sent: bool,
-        tls_problem: str = "",
+        failure: RequestFailure | None = None,
     ) -> None:
-        reason = (cause.strerror if isinstance(cause, OSError) else "") or str(cause) or kind
-        self.reason = tls_problem or re.sub(_SSL_SOURCE_LOCATION, "", " ".join(reason.split()))
+        self.reason = error_reason(cause, kind)
         """The description of `cause`, on one line."""
+        self.failure = failure or RequestFailure("unlisted", address, self.reason)
         message = f"no response from {address} ({self.reason})"
-        if tls_problem:
-            message = f"cannot connect to {address}: {tls_problem}"
+        if kind == "tls":
+            message = f"cannot connect to {address}: {describe_failure(self.failure)}"
+        elif self.failure.kind == "unreadable":
+            message = f"request to {address} failed: {describe_failure(self.failure)}"
         super().__init__(message)
         self.address = address
         self.kind: TransportErrorKind = kind

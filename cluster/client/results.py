@@ -10,6 +10,7 @@ from typing import Any, Final, Literal, NamedTuple
 from cluster.client.errors import ConflictError
 from cluster.client.protocol import HttpReply
 from cluster.input_limits import parse_json
+from cluster.values.request_failures import RequestFailure
 
 CONTEXT_HEADER: Final = "X-Masterless-Context"
 PROOF_HEADER: Final = "X-Masterless-Proof"
@@ -123,7 +124,13 @@ class ListGap(NamedTuple):
 class KeyList(list[str | bytes]):
     """Keys in the order of their bytes. A key is `bytes` only if it isn't valid UTF-8."""
 
-    def __init__(self, keys: Iterable[bytes], gap: ListGap | None, unread: dict[str, str]) -> None:
+    def __init__(
+        self,
+        keys: Iterable[bytes],
+        gap: ListGap | None,
+        unread: dict[str, str],
+        failures: dict[str, RequestFailure] | None = None,
+    ) -> None:
         super().__init__(map(_to_text_if_valid, keys))
         self.complete = gap is None
         """Whether the list is exact for the keys that were written with the default quorum and didn't
@@ -135,6 +142,8 @@ class KeyList(list[str | bytes]):
         """The cause of an incomplete list in words."""
         self.unread = unread
         """The members that weren't read, with the reason for each. A complete list can have some."""
+        self.failures = failures or {}
+        """For each of those members to which a request failed, the cause. Its `kind` is a stable code."""
 
 
 def _to_text_if_valid(key: bytes) -> str | bytes:

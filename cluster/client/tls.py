@@ -18,6 +18,24 @@ from cluster.text_files import SecretFile
 CERTIFICATE_IS_NOT_YET_VALID: Final = 9
 CERTIFICATE_HAS_EXPIRED: Final = 10
 """OpenSSL's verification code for a complete chain in which a certificate has expired."""
+UNKNOWN_CA_CODES: Final = (2, 18, 19, 20, 21, 27)
+"""OpenSSL's verification codes for a chain that leads to no trusted CA."""
+WEAK_KEY_REASONS: Final = ("EE_KEY_TOO_SMALL", "CA_KEY_TOO_SMALL", "CA_MD_TOO_WEAK")
+"""OpenSSL's reasons for refusing to load a certificate that is below its security level."""
+
+
+class MissingCaFileError(ssl.SSLCertVerificationError):
+    """A certificate leads to no trusted CA, and the file in `$SSL_CERT_FILE` doesn't exist.
+
+    OpenSSL ignores such a file. The system's CAs can suffice, so only a failed verification reports it.
+    """
+
+    ca_file: str
+
+
+class _ClientContext(ssl.SSLContext):
+    missing_ca_file = ""
+    """The value of `$SSL_CERT_FILE`, if the context should have loaded it and it didn't exist."""
 
 
 class _LoggingSslObject(ssl.SSLObject):
@@ -48,10 +66,23 @@ def _log_certificate(log: ConnectionLog, connection: Any) -> Generator[None]:
         record_expiry(log, _read_chain(tls, is_verified=has_chain))
         if isinstance(error, ssl.SSLCertVerificationError):
             log.certificate_rejection = "" if has_chain else error.verify_message
+            _raise_if_ca_file_is_missing(error, connection.context)
         raise
     log.was_verified, log.certificate_rejection = True, ""
     is_verified = connection.context.verify_mode != ssl.CERT_NONE
     record_expiry(log, _read_chain(tls, is_verified=is_verified))
+
+
+def _raise_if_ca_file_is_missing(
+    error: ssl.SSLCertVerificationError, context: ssl.SSLContext
+) -> None:
+    if not isinstance(context, _ClientContext) or not context.missing_ca_file:
+        return
+    if error.verify_code in UNKNOWN_CA_CODES:
+        missing = MissingCaFileError(*error.args)
+        vars(missing).update(vars(error))
+        missing.ca_file = context.missing_ca_file
+        raise missing from None
 
 
 def _read_chain(tls: Any, *, is_verified: bool) -> list[Mapping[str, Any]]:
@@ -88,7 +119,7 @@ def certificate_reading_context() -> ssl.SSLContext:
     return context
 
 
-class _RenewingContext(ssl.SSLContext):
+class _RenewingContext(_ClientContext):
     """A client context that uses the current content of its files for each new connection.
 
     OpenSSL can't remove a CA or a certificate from a context, so changed files are loaded into a new
@@ -108,7 +139,7 @@ class _RenewingContext(ssl.SSLContext):
         """Return the context of the latest valid files, or None if they haven't changed."""
         changes = [file.poll_for_change() for file in self._files]
         if any(changes):
-            context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+            context = _ClientContext(ssl.PROTOCOL_TLS_CLIENT)
             context.check_hostname = self.check_hostname
             context.verify_mode = self.verify_mode
             with suppress(OSError):
@@ -136,14 +167,16 @@ def client_context(ca_file: str = "", cert_file: str = "", key_file: str = "") -
 
 
 def _load_files(
-    context: ssl.SSLContext,
+    context: _ClientContext,
     ca_file: str,
     cert_file: str,
     key_file: str,
     pass_phrase: str | None = None,
 ) -> None:
     default_ca_file = "" if ca_file else os.environ.get("SSL_CERT_FILE", "")
-    if not os.path.exists(default_ca_file) or default_ca_file == os.devnull:
+    if not os.path.exists(default_ca_file):
+        context.missing_ca_file = default_ca_file
+    if default_ca_file in (context.missing_ca_file, os.devnull):
         default_ca_file = ""  # OpenSSL finds no CAs there, and continues.
     for file in (ca_file, default_ca_file, cert_file, key_file):
         if file:
@@ -177,6 +210,9 @@ def _load_client_certificate(
         if error.reason == "KEY_VALUES_MISMATCH":
             reason = "the key doesn't belong to the certificate"
             raise ssl.SSLError(error.errno, reason, key_file) from None
+        if error.reason in WEAK_KEY_REASONS:
+            reason = f"the certificate is too weak ({error.reason})"
+            raise ssl.SSLError(error.errno, reason, cert_file) from None
         try:
             ssl.create_default_context(cafile=cert_file)
         except ssl.SSLError:

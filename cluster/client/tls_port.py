@@ -8,6 +8,16 @@ from __future__ import annotations
 from cluster.client.gossip_port import PROBE_TIMEOUT_S
 from cluster.client.routing import open_blocking_socket
 from cluster.client.tls import certificate_reading_context
+from cluster.values.request_failures import RequestFailure
+
+
+def with_tls_check(failure: RequestFailure) -> RequestFailure:
+    """Return the cause of a failed unencrypted request. If the server closed the connection, this
+    function opens another one to check for TLS.
+    """
+    if failure.kind == "closed" and is_tls_port(failure.address):
+        return RequestFailure("requires-tls", failure.address)
+    return failure
 
 
 def is_tls_port(address: str) -> bool:

@@ -19,14 +19,21 @@ from time import monotonic, sleep
 from typing import Any, Final
 
 from cluster.client.connection_log import current_connection_log, log_handshake
+from cluster.client.failure_causes import Stage, failure_of_exception
 from cluster.client.forking import disable_after_fork
 from cluster.client.gossip_port import is_gossip_port, is_plaintext_response
 from cluster.client.heartbeat import LAST_CHANCE_S, StreamIdleTimer
 from cluster.client.hostnames import is_name_mismatch, names_to_verify, prefer_name
-from cluster.client.protocol import HttpReply, Request, TransportError, TransportErrorKind
+from cluster.client.protocol import (
+    HttpReply,
+    Request,
+    ResponseTooLongError,
+    TransportError,
+    TransportErrorKind,
+)
 from cluster.client.routing import open_blocking_socket
 from cluster.client.tls import client_context, record_expiry
-from cluster.client.tls_errors import describe_tls_error
+from cluster.values.request_failures import RequestFailure
 
 SLOWEST_BYTES_PER_S: Final = 10_000
 """Minimum transfer rate in bytes per second. A slower response times out."""
@@ -37,10 +44,6 @@ than `ANSWER_WITHIN_S`.
 """
 IDLE_CONNECTIONS_MAX: Final = 8
 """Maximum number of idle connections per node that stay open for reuse."""
-
-
-class ResponseTooLongError(OSError):
-    """An error for a response that exceeds the size or duration of any valid response from a node."""
 
 
 class DeadlineReader(RawIOBase):
@@ -217,7 +220,7 @@ class Transport:
                 reply = _read_reply(response)
             reusable = connection.sock is not None
         except (OSError, HTTPException) as error:
-            raise _to_transport_error(address, error, sent=True) from error
+            raise _to_transport_error(address, error, "request") from error
         finally:
             self._busy.discard(connection)
             idle = self._idle.setdefault((getpid(), address), [])
@@ -245,7 +248,7 @@ class Transport:
             with response:
                 return HttpReply(response.status, headers, response.read(ANSWER_BYTES_MAX)), None
         except (OSError, HTTPException) as error:
-            raise _to_transport_error(address, error, sent=True) from error
+            raise _to_transport_error(address, error, "request") from error
         finally:
             if stream is None:
                 connection.close()
@@ -281,10 +284,11 @@ class Transport:
             else:
                 self._open_tls_socket(connection, self._tls)
         except OSError as error:
+            stage: Stage = "connect" if connection.sock is None else "handshake"
             connection.close()
             if is_plaintext_response(error) and is_gossip_port(address):
-                raise TransportError(address, "gossip-port", error, sent=False) from error
-            raise _to_transport_error(address, error, sent=False) from error
+                raise gossip_port_error(address, error) from error
+            raise _to_transport_error(address, error, stage) from error
         disable_after_fork(connection.sock)
         return connection
 
@@ -334,6 +338,12 @@ def client_closed_error(address: str) -> TransportError:
     return TransportError(address, "closed", cause, sent=False)
 
 
+def gossip_port_error(address: str, cause: BaseException) -> TransportError:
+    """Return the error for a TLS handshake that failed because the address is a gossip port."""
+    failure = RequestFailure("gossip-port", address)
+    return TransportError(address, "gossip-port", cause, sent=False, failure=failure)
+
+
 def _is_readable(sock: socket.socket, timeout_s: float | None) -> bool:
     """Wait until the socket has data or is closed."""
     poller = select.poll()
@@ -341,15 +351,16 @@ def _is_readable(sock: socket.socket, timeout_s: float | None) -> bool:
     return bool(poller.poll(None if timeout_s is None else timeout_s * 1_000))
 
 
-def _to_transport_error(address: str, error: Exception, *, sent: bool) -> TransportError:
+def _to_transport_error(address: str, error: Exception, stage: Stage) -> TransportError:
+    sent = stage == "request"
     kind: TransportErrorKind = "closed" if sent else "unreachable"
     if isinstance(error, ConnectionRefusedError):
         kind = "refused"
     elif isinstance(error, TimeoutError):
         kind = "timeout"
     elif isinstance(error, ssl.SSLError) and not sent:
-        problem = describe_tls_error(error)
-        return TransportError(address, "tls", error, sent=False, tls_problem=problem)
+        kind = "tls"
     elif isinstance(error, ResponseTooLongError | HTTPException):
         kind = "closed" if isinstance(error, ConnectionError) else "protocol"
-    return TransportError(address, kind, error, sent=sent)
+    failure = failure_of_exception(address, error, stage)
+    return TransportError(address, kind, error, sent=sent, failure=failure)

@@ -10,19 +10,15 @@ from typing import Final, Literal
 from msgspec import Struct
 
 from cluster.values.members import NodeId
+from cluster.values.request_failures import HandshakeFailure
 
 WARNING_SHARE: Final = 0.2
 """The last part of its lifetime, before which the certificate of a masterless node causes no warning.
 Automatic renewal commonly happens when a third or a half remains.
 """
 
-TlsFailure = Literal[
-    "", "expired", "not-yet-valid", "wrong-name", "untrusted", "no-tls", "unfinished", "other"
-]
-"""The reason why a handshake failed. OpenSSL checks the dates last, so an expired certificate is
-otherwise valid. A handshake is "unfinished" if the node accepted the connection, and then closed it
-or stayed silent.
-"""
+TlsFailure = Literal["", HandshakeFailure]
+"""The reason why a handshake failed, or an empty string if it succeeded."""
 
 
 class ObservedCertificate(Struct, frozen=True, array_like=True):
@@ -31,7 +27,7 @@ class ObservedCertificate(Struct, frozen=True, array_like=True):
     node: NodeId
     failure: TlsFailure = ""
     detail: str = ""
-    """OpenSSL's description of the failure."""
+    """The detail of the failure, as in `RequestFailure`."""
     hostname: str = ""
     """The node's advertised host name, if the handshake used it instead of the IP address."""
     expires_s: int = 0

@@ -1,17 +1,19 @@
-"""Tests of a node's own certificate: its start date, and an encrypted key."""
+"""Tests of a node's own certificate: its dates, and an encrypted or weak key."""
 
 from __future__ import annotations
 
 import subprocess
 import sys
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import pytest
 from cryptography.hazmat.primitives import serialization
 
 from cluster.api.certificate import FAILURES_BEFORE_WARNING, Certificate
-from tests.api.certificates import certificate
+from cluster.runtime.clock import now as now_us
+from cluster.text_files import SecretError
+from tests.api.certificates import Authority, certificate
 from tests.compat.support import ROOT
 
 LOAD = """
@@ -55,6 +57,30 @@ def test_certificate_that_is_not_valid_yet_causes_one_warning_a_day(tmp_path) ->
     assert "2020-01-01" in loaded.reload_and_check_expiry(datetime(2019, 12, 1, tzinfo=UTC))
     assert not loaded.reload_and_check_expiry(datetime(2019, 12, 1, 23, tzinfo=UTC))
     assert not loaded.reload_and_check_expiry(datetime(2020, 1, 1, tzinfo=UTC))
+
+
+def test_node_warns_about_every_certificate_in_its_chain(tmp_path) -> None:
+    upper = Authority("upper", (-400, 5), parent=Authority("root"))
+    lower = Authority("lower", (-400, 3), parent=upper)
+    chain = tmp_path / "chain.pem"
+    chain.write_bytes(lower.issue() + lower.pem + upper.pem)
+    today = datetime.fromtimestamp(now_us() / 1e6, UTC)
+    warning = Certificate(chain, chain).reload_and_check_expiry(today)
+    assert ("CN=lower" in warning, "CN=upper" in warning) == (True, True)
+
+
+def test_expiry_is_logged_even_shortly_after_a_warning(tmp_path) -> None:
+    ends, minute = datetime(2030, 1, 1, tzinfo=UTC), timedelta(minutes=1)
+    loaded = Certificate(*certificate(tmp_path, ends))
+    warned = [bool(loaded.reload_and_check_expiry(ends + n * minute)) for n in (-2, -1, 0, 1)]
+    assert warned == [True, False, True, False]
+
+
+def test_weak_key_is_rejected_with_the_reason_of_openssl(tmp_path) -> None:
+    pem = tmp_path / "weak.pem"
+    pem.write_bytes(Authority("root").issue(is_weak=True))
+    with pytest.raises(SecretError, match="EE_KEY_TOO_SMALL"):
+        Certificate(pem, pem)
 
 
 @pytest.mark.real

@@ -6,16 +6,17 @@ import asyncio
 import json
 from pathlib import Path
 
+import aiohttp
 import pytest
 
 from cluster.api import server
 from cluster.api.access import AccessTokens
-from cluster.api.http_client import OVERLOADED
+from cluster.values.request_failures import RequestFailure
 from tests.api.fake_node import FakeNode, exchange, http, parse, window
 from tests.world import World
-from tui.cli.cluster_queries import _health_check_error
+from tui.cli.errors import CommandError
 from tui.cli.http_requests import send_request
-from tui.sources.live import LiveSource
+from tui.sources.http_probe import probe_http_api
 
 TOKEN = "reads-and-no-more"
 
@@ -77,14 +78,14 @@ async def test_status_and_the_dashboard_recognize_the_overload(
     node: FakeNode, monkeypatch: pytest.MonkeyPatch, reserve: int
 ) -> None:
     monkeypatch.setattr(server, "RESERVED_REQUESTS_MAX", reserve)
-    source = LiveSource()
-    async with window(node) as address:
-        assert await asyncio.to_thread(_health_check_error, send_request, address) == OVERLOADED
-        assert await source._probe_http_failure(address, 30) == OVERLOADED
+    async with window(node) as address, aiohttp.ClientSession() as session:
+        with pytest.raises(CommandError) as raised:
+            await asyncio.to_thread(send_request, address, "GET", "/healthz?ready=1")
+        assert raised.value.failure == RequestFailure("overloaded", address)
+        assert await probe_http_api(session, address, 30) == raised.value.failure
         monkeypatch.setattr(server, "CONNECTIONS_MAX", 512)
         node.answer = lambda _: None  # The node isn't ready for another reason.
-        assert await source._probe_http_failure(address, 30) == ""
-        await source.close()
+        assert await probe_http_api(session, address, 30) is None
 
 
 async def test_poll_of_a_replica_is_not_a_failed_request(node: FakeNode) -> None:

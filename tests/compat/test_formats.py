@@ -45,6 +45,10 @@ def _lines(place: str, shape: inspect.Type, seen: set[type]) -> Iterator[str]:
     for part in _inner(shape):
         if isinstance(part, inspect.LiteralType):
             yield f"{place} is one of: {' | '.join(map(str, part.values))}"
+        elif isinstance(part, inspect.NamedTupleType) and part.cls not in seen:
+            seen.add(part.cls)
+            fields = [f.encode_name + ("" if f.required else "?") for f in part.fields]
+            yield f"{place} in order: {' '.join(fields)}"
         elif isinstance(part, inspect.StructType) and part.cls not in seen:
             seen.add(part.cls)
             name = str(part.tag) if part.tag is not None else place

@@ -6,23 +6,19 @@ import asyncio
 import json
 import ssl
 from collections.abc import Generator
-from datetime import UTC, datetime
-from ipaddress import ip_address
 from pathlib import Path
 
 import pytest
 from cryptography import x509
-from cryptography.hazmat.primitives import hashes, serialization
-from cryptography.hazmat.primitives.asymmetric import ec
-from cryptography.x509.oid import NameOID
 
 from cluster.api.http_client import TLS, HttpApiClient
+from cluster.client.failure_table import FAILURE_TABLE
 from cluster.client.hostnames import private_hostnames
 from cluster.client.protocol import REQUIRES_TLS
 from cluster.runtime.clock import now
 from cluster.runtime.tasks import cancel_and_wait
-from cluster.values.certificates import ObservedCertificate
 from masterless import AsyncClient, Client, RequestError, inspect
+from tests.api.certificates import HOSTNAME, IP, Authority
 from tests.compat.release_nodes import Nodes, nodes_in, source
 from tests.compat.support import ROOT, masterless, wait_until
 from tui.cli.http_requests import query_failure_history
@@ -34,39 +30,11 @@ from tui.status.details.advice import operator_advice
 from tui.status.details.next_steps import required_action_texts
 from tui.status.health.findings import assess_health
 from tui.status.text.commands import address_of
-from tui.view.certificates import tls_failure_text
 from tui.view.model import ClusterView
 
 pytestmark = [pytest.mark.slow, pytest.mark.real]
 
 NAMES = ("n1", "n2", "n3")
-HOSTNAME = x509.DNSName("localhost")
-IP = x509.IPAddress(ip_address("127.0.0.1"))
-PEM = serialization.Encoding.PEM
-
-
-class Authority:
-    def __init__(self, name: str, days=(-400, 400)) -> None:
-        self._key = ec.generate_private_key(ec.SECP256R1())
-        self._name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, name)])
-        self.pem = self._sign(self._name, self._key, x509.BasicConstraints(True, None), days)
-
-    def _sign(self, subject, key, extension, days) -> bytes:
-        starts, ends = (datetime.fromtimestamp(now() / 1e6 + each * 86_400, UTC) for each in days)
-        builder = x509.CertificateBuilder(
-            self._name, subject, key.public_key(), x509.random_serial_number(), starts, ends
-        )
-        builder = builder.add_extension(extension, critical=False)
-        return builder.sign(self._key, hashes.SHA256()).public_bytes(PEM)
-
-    def issue(self, name=HOSTNAME, days=(-1, 90)) -> bytes:
-        """Return a certificate and its key. `days` has the start and the end, counted from now."""
-        key = ec.generate_private_key(ec.SECP256R1())
-        subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, "a node")])
-        private = key.private_bytes(
-            PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
-        )
-        return self._sign(subject, key, x509.SubjectAlternativeName([name]), days) + private
 
 
 class TlsCluster:
@@ -192,7 +160,7 @@ def test_incidents_names_the_cause_of_a_missing_history(cluster, monkeypatch, ca
     with private_hostnames():
         history, _ = query_failure_history(f"localhost:{cluster.port('n1')}")
     assert history.silent == ["n2"]
-    assert tls_failure_text(ObservedCertificate("n2", "expired")) in capsys.readouterr().err
+    assert FAILURE_TABLE["expired"].text in capsys.readouterr().err
 
 
 def test_expired_ca_is_distinguished_from_the_certificate(cluster: TlsCluster, monkeypatch) -> None:
@@ -295,9 +263,7 @@ def test_key_list_names_a_failed_handshake(cluster: TlsCluster) -> None:
     with Client(cluster.url("n1"), tls=cluster.context()) as client:
         unread = client.keys(partial=True).unread
     assert asyncio.run(list_unread()) == unread
-    view, _ = cluster.health()
-    (cause,) = (tls_failure_text(each) for each in view.observed.certificates if each.failure)
-    assert unread["n2"].endswith(cause)
+    assert unread["n2"].endswith(FAILURE_TABLE["expired"].text)
 
 
 @pytest.mark.wording

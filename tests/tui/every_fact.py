@@ -13,6 +13,7 @@ from cluster.facts import (
     DrainProgressed,
     EvidenceObserved,
     FactsLost,
+    FailuresObserved,
     FaultHealed,
     FaultInjected,
     FlowLost,
@@ -122,6 +123,7 @@ from cluster.values.process_messages import (
     ProcessMessage,
     ProcessRef,
 )
+from cluster.values.request_failures import RequestFailure
 from cluster.values.rooms import Token
 from cluster.values.snapshot import DrainRow, HintCount, OperationRates
 from cluster.values.versions import ReplicaJson, SiblingJson
@@ -222,6 +224,7 @@ EVERY: list[Payload] = [
     RecoveryObserved(NodeRecovery(N2, START, (RecoveryStage(N2, "Repair", "manual"),))),
     ChecksSkipped((SkippedCheck("the alarms", "permission denied", (N2,)),)),
     EvidenceObserved(Evidence((N2,), (Requirement("quorum", "the quorum", (N2,)),))),
+    FailuresObserved({N2: RequestFailure("token-rejected", "127.0.0.1:7502")}),
     CertificatesObserved((ObservedCertificate(N2, "expired", "", "n2.example", 1_700_000_000, 86_400),)),
     MessagesObserved(
         (ProcessMessage(1, START, "call", ProcessRef(N2), ProcessRef(N1, "<0.9.0>", ":cart", ":global"), ":add", "{:add, _}", 80, held=True),),

@@ -14,11 +14,12 @@ from time import sleep
 from typing import Any, Final, NamedTuple, TypeVar
 
 from cluster.analysis.node_clocks import clock_skew_or_zero_us, to_local_time
-from cluster.api.http_client import HANGS, OVERLOADED, REFUSES, is_tls_enabled
+from cluster.api.http_client import HANGS, REFUSES, api_failure, is_tls_enabled
 from cluster.client.connection_log import ConnectionLog, log_connections
+from cluster.client.failure_causes import NOT_A_NODE
+from cluster.client.failure_table import has_responded
 from cluster.client.hostnames import learn_hostname
-from cluster.client.protocol import REQUIRES_TLS
-from cluster.client.tls_port import is_tls_port
+from cluster.client.tls_port import with_tls_check
 from cluster.errors import ErrorText
 from cluster.facts import (
     CertificatesObserved,
@@ -26,6 +27,7 @@ from cluster.facts import (
     EvidenceObserved,
     Fact,
     FactsLost,
+    FailuresObserved,
     Payload,
     ServiceObserved,
     SnapshotTaken,
@@ -37,7 +39,8 @@ from cluster.runtime.clock import now
 from cluster.undecodable import UNDECODABLE
 from cluster.values.certificates import ObservedCertificate
 from cluster.values.members import Address, Claim, MemberState, NodeId
-from tui.cli.errors import NoAnswerError, OverloadError
+from cluster.values.request_failures import RequestFailure
+from tui.cli.errors import CommandError
 from tui.fold.fold import fold
 from tui.routes.opening import current_tunnel
 from tui.sources.live import has_usable_http_address, is_port_forwarded, with_access
@@ -74,19 +77,26 @@ def fetch_cluster_view(
     """
     logs: dict[str, ConnectionLog] = {}
     send, retry = _with_logs(send, logs), retry and _with_logs(retry, logs)
-    snapshots, silent = _fetch_snapshots_and_unreachable(send, address, error_type)
+    snapshots, silent, causes = _fetch_snapshots(send, address, error_type)
     failing: dict[Address, WindowTried] = {}
     silent = [claim for claim in silent if has_usable_http_address(claim)]
     missing = [claim for claim in silent if claim.state is MemberState.ALIVE]
     down = [c for c in silent if c.state in (MemberState.DEAD, MemberState.REMOVED)]
-    errors = _query_members(_health_check_error, send, down, error_type)
-    lost = [WindowTried(claim.name, error) for claim, error in errors if error in (HANGS, REFUSES)]
+    _, errors = _query_members(_check_health, send, down, error_type)
+    lost = [WindowTried(name, api_failure(failure)) for name, failure in errors.items()]
+    lost = [tried for tried in lost if tried.why in (HANGS, REFUSES)]
     if retry is not None and missing:
         sleep(RETRY_DELAY_S)
-        errors = _query_members(_health_check_error, retry, missing, error_type)
-        failing = {c.http_address: WindowTried(c.name, error) for c, error in errors if error}
+        _, errors = _query_members(_check_health, retry, missing, error_type)
+        errors = {name: failure for name, failure in errors.items() if api_failure(failure)}
+        for claim in missing:
+            if claim.name in errors:
+                failing[claim.http_address] = WindowTried(
+                    claim.name, api_failure(errors[claim.name])
+                )
         # The earlier snapshots are stale after the retries.
-        snapshots, _ = _fetch_snapshots_and_unreachable(send, address, error_type, failing)
+        snapshots, _, causes = _fetch_snapshots(send, address, error_type, failing)
+        causes |= errors
     clock_offsets = [
         ClockCompared(snapshot.fact.node, snapshot.ahead_us)
         for snapshot in snapshots
@@ -94,13 +104,14 @@ def fetch_cluster_view(
     ]
     first = snapshots[0].fact.payload if snapshots else None
     certificates = _read_certificates(address, first, logs)
-    route = _diagnose_route(address, snapshots, failing.values(), certificates)
+    route = _diagnose_route(address, snapshots, failing.values(), certificates, causes)
     tls = [CertificatesObserved(certificates)] if certificates else []
+    failures = [FailuresObserved(causes)] if causes else []
     at = now()
     facts = [snapshot.fact for snapshot in snapshots] + [
         Fact(OBSERVER, 1, number, at, at, payload, (), "inferred")
         for number, payload in enumerate(
-            [*clock_offsets, *failing.values(), *lost, *route, *tls], start=1
+            [*clock_offsets, *failing.values(), *lost, *route, *tls, *failures], start=1
         )
     ]
     is_forwarded = isinstance(first, SnapshotTaken) and is_port_forwarded(
@@ -143,6 +154,7 @@ def _diagnose_route(
     snapshots: Sequence[_NodeSnapshot],
     failed_probes: Iterable[WindowTried],
     certificates: Iterable[ObservedCertificate],
+    causes: Mapping[NodeId, RequestFailure],
 ) -> list[ServiceObserved | EvidenceObserved]:
     """Return the findings about the route to the cluster, or about the need for one."""
     reports = [s.fact.payload for s in snapshots if isinstance(s.fact.payload, SnapshotTaken)]
@@ -153,6 +165,7 @@ def _diagnose_route(
     if tunnel is None:  # A node that refuses connections or hangs doesn't need a route.
         read |= {tried.subject for tried in failed_probes}
     read |= {certificate.node for certificate in certificates}
+    read |= {name for name, failure in causes.items() if has_responded(failure)}
     read_directly = [report.http_address for report in reports]
     if address != read_directly[0]:  # The first node might be behind a forwarded port.
         del read_directly[0]
@@ -165,41 +178,43 @@ def _diagnose_route(
     return payloads
 
 
-def _fetch_snapshots_and_unreachable(
+def _fetch_snapshots(
     send: RequestSender,
     address: str,
     error_type: type[Exception],
     excluded: Collection[Address] = (),
-) -> tuple[list[_NodeSnapshot], list[Claim]]:
+) -> tuple[list[_NodeSnapshot], list[Claim], dict[NodeId, RequestFailure]]:
     """Fetch a snapshot from every node except those at the addresses in `excluded`. Return the
-    snapshots and the members that did not respond.
+    snapshots, the unread members whose own addresses might work from here, and the cause for each
+    unread member.
     """
     first = _fetch_snapshot(send, address)
     if first is None or not isinstance(first.fact.payload, SnapshotTaken):
-        return [first] if first is not None else [], []
+        return [first] if first is not None else [], [], {}
     forwarded = is_port_forwarded(address, first.fact.payload.http_address)
     claims = [
         claim for claim in _other_members(first.fact.payload) if claim.http_address not in excluded
     ]
-    snapshots = _query_members(_fetch_snapshot, send, claims, error_type)
-    missing = [claim for claim, snapshot in snapshots if snapshot is None and not forwarded]
-    return [first, *(snapshot for _, snapshot in snapshots if snapshot is not None)], missing
+    snapshots, failures = _query_members(_fetch_snapshot, send, claims, error_type)
+    missing = [claim for claim in claims if claim.name in failures and not forwarded]
+    failures |= _wrong_nodes(claims, {name: each.fact.node for name, each in snapshots.items()})
+    return [first, *snapshots.values()], missing, failures
 
 
-def _health_check_error(send: RequestSender, address: str) -> ErrorText:
-    """Send a health check to a node, and return how the check failed, such as a refused connection.
+def _wrong_nodes(
+    members: Iterable[Claim], responders: Mapping[NodeId, NodeId]
+) -> dict[NodeId, RequestFailure]:
+    """Return a failure for each member at whose address another node has responded."""
+    return {
+        member.name: RequestFailure("wrong-node", member.http_address)
+        for member in members
+        if responders.get(member.name, member.name) != member.name
+    }
 
-    The result is empty if the node is ready, or if this machine has no route to the node.
-    """
-    try:
-        send(address, "GET", "/healthz?ready=1", b"", {})
-    except OverloadError:
-        return OVERLOADED
-    except NoAnswerError as error:
-        if error.how == HANGS and error.kind != "hangs" and not is_tls_enabled():
-            return REQUIRES_TLS if is_tls_port(address) else HANGS
-        return error.how
-    return ""
+
+def _check_health(send: RequestSender, address: str) -> int:
+    """Ask a node whether it is ready for clients, and return the HTTP status."""
+    return send(address, "GET", "/healthz?ready=1", b"", {})[0]
 
 
 class FailureHistory(NamedTuple):
@@ -209,11 +224,12 @@ class FailureHistory(NamedTuple):
     """The events in causal order, sorted by hybrid logical clock."""
     reporting: list[NodeId]
     silent: list[NodeId]
-    """Members that did not respond, excluding those that have left the cluster."""
+    """Members that could not be read, excluding those that have left the cluster."""
     forgotten: dict[NodeId, int]
     """Number of old events that each node has discarded. The history of such a node is incomplete.
     """
-    certificates: tuple[ObservedCertificate, ...] = ()
+    failures: Mapping[NodeId, RequestFailure] = {}
+    """The cause for each member in `silent`."""
 
 
 def fetch_failure_history(
@@ -224,24 +240,22 @@ def fetch_failure_history(
     Return None if the server at `address` is not a node. `error_type` is the exception that `send`
     raises if there is no response.
     """
-    logs: dict[str, ConnectionLog] = {}
-    send = _with_logs(send, logs)
     first = _fetch_snapshot_payload(send, address)
     if first is None:
         return None
     own_history = _fetch_node_failure_history(send, address)
-    peers = _query_members(_fetch_node_failure_history, send, _other_members(first), error_type)
+    members = _other_members(first)
+    peers, failures = _query_members(_fetch_node_failure_history, send, members, error_type)
+    failures |= _wrong_nodes(members, {name: facts[-1].node for name, facts in peers.items()})
     histories = {first.name: own_history} if own_history else {}
-    histories |= {claim.name: facts for claim, facts in peers if facts}
+    histories |= {name: facts for name, facts in peers.items() if name not in failures}
     forgotten = {
         name: lost.count for name, facts in histories.items()
         if isinstance(lost := facts[0].payload, FactsLost)
     }  # fmt: skip
     facts = [fact for history in histories.values() for fact in history]
     facts.sort(key=lambda fact: (fact.hlc, fact.node, fact.seq))
-    silent = [claim.name for claim, history in peers if not history]
-    certificates = _read_certificates(address, first, logs)
-    return FailureHistory(facts, list(histories), silent, forgotten, certificates)
+    return FailureHistory(facts, list(histories), list(failures), forgotten, failures)
 
 
 def query_each_node(
@@ -249,17 +263,23 @@ def query_each_node(
     send: RequestSender,
     address: str,
     error_type: type[Exception],
+    on_failure: Callable[[NodeId, RequestFailure], None] | None = None,
 ) -> dict[NodeId, Answer | None]:
     """Call `query` with the HTTP address of every member, and return the results by node name.
 
-    The result is None for a member that doesn't respond. The mapping is empty if the server at
-    `address` is not a node. `error_type` is the exception that `send` raises if there is no response.
+    The result is None for a member that can't be read, and `on_failure` receives the cause. The
+    mapping is empty if the server at `address` is not a node. `error_type` is the exception that
+    `send` raises if there is no response.
     """
     first = _fetch_snapshot_payload(send, address)
     if first is None:
         return {}
-    peers = _query_members(query, send, _other_members(first), error_type)
-    return {first.name: query(send, address)} | {claim.name: result for claim, result in peers}
+    members = _other_members(first)
+    peers, failures = _query_members(query, send, members, error_type)
+    if on_failure is not None:
+        for name, failure in failures.items():
+            on_failure(name, failure)
+    return {first.name: query(send, address)} | {m.name: peers.get(m.name) for m in members}
 
 
 def fetch_peer_addresses(send: RequestSender, address: str) -> list[Address]:
@@ -310,20 +330,39 @@ def _query_members(
     send: RequestSender,
     members: Sequence[Claim],
     error_type: type[Exception],
-) -> list[tuple[Claim, Answer | None]]:
-    """Call `fetch` with each member's HTTP address concurrently, and pair each member with its
-    result. The result is None for a member that doesn't respond.
+) -> tuple[dict[NodeId, Answer], dict[NodeId, RequestFailure]]:
+    """Call `fetch` with each member's HTTP address concurrently. Return the results, and the cause
+    for each member that has none. `fetch` returns None for a response that it can't decode.
     """
+    answers: dict[NodeId, Answer] = {}
+    failures: dict[NodeId, RequestFailure] = {}
 
-    def try_fetch(address: Address) -> Answer | None:
+    def try_fetch(address: Address) -> Answer | RequestFailure:
         try:
-            return fetch(send, address)
-        except error_type:
-            return None
+            answer = fetch(send, address)
+        except error_type as error:
+            return _failure_of(address, error)
+        return RequestFailure("unreadable", address, NOT_A_NODE) if answer is None else answer
 
     with ThreadPoolExecutor(CONCURRENT_REQUESTS) as pool:  # The context has the route.
         futures = [(m, pool.submit(copy_context().run, try_fetch, m.http_address)) for m in members]
-        return [(member, future.result()) for member, future in futures]
+        for member, future in futures:
+            result = future.result()
+            if isinstance(result, RequestFailure):
+                failures[member.name] = result
+            else:
+                answers[member.name] = result
+    return answers, failures
+
+
+def _failure_of(address: Address, error: Exception) -> RequestFailure:
+    if not isinstance(error, CommandError):
+        return RequestFailure("unlisted", address, str(error))
+    if error.failure is not None:
+        return error.failure if is_tls_enabled() else with_tls_check(error.failure)
+    if error.kind == "no-node":
+        return RequestFailure("unreadable", address, NOT_A_NODE)
+    return RequestFailure("unlisted", address, str(error))
 
 
 def _fetch_node_failure_history(send: RequestSender, address: str) -> list[Fact] | None:

@@ -4,9 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Generator
 from contextlib import contextmanager
-from typing import Final, Literal
+from typing import TYPE_CHECKING, Final, Literal
 
 from cluster.errors import ExitStatus
+
+if TYPE_CHECKING:
+    from cluster.values.request_failures import RequestFailure
 
 EXIT_OK: Final = 0
 EXIT_FAILURE: Final = 1
@@ -57,6 +60,8 @@ class CommandError(Exception):
         self.kind: CommandErrorKind = kind or _KIND_OF_STATUS.get(code, "failed")
         self.by_address: dict[str, CommandError] = {}
         """The error of each address that was tried, if no node could be read."""
+        self.failure: RequestFailure | None = None
+        """The cause, if a request to a masterless node has failed."""
 
     @property
     def is_node_unavailable(self) -> bool:
@@ -116,20 +121,15 @@ class NoAnswerError(CommandError):
         self.how = failure_type
 
 
-class ExpiredCertificateError(NoAnswerError):
-    """Raised when the TLS certificate at an address has expired."""
-
-    def __init__(self, message: str) -> None:
-        super().__init__(message, kind="tls")
-
-
 class NotANodeError(CommandError):
     """Raised when the server at an address is not a masterless node."""
 
-    def __init__(self, address: str) -> None:
+    def __init__(self, address: str, status: int = 200) -> None:
+        """Create the error. `status` is the HTTP status with which the server has responded."""
         advice = (
             "Use a node's HTTP address, which `up` and `node` print at startup. For another "
             f"system, add its scheme, as in couchdb://{address} or etcd://{address}."
         )
-        message = f"the server at {address} is not a masterless node. {advice}"
+        evidence = "" if status in (0, 200) else f" (HTTP status {status})"
+        message = f"the server at {address} is not a masterless node{evidence}. {advice}"
         super().__init__(message, EXIT_UNREACHABLE, "no-node")

@@ -4,11 +4,10 @@ from __future__ import annotations
 
 import shlex
 import sys
-from collections.abc import Callable, Generator, Iterable
+from collections.abc import Callable, Generator, Iterable, Mapping
 from contextlib import contextmanager, nullcontext
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
-from cluster.client.routing import silence_causes
 from cluster.errors import ExitStatus
 from cluster.input_limits import parse_json
 from tui.cli.argument_types import address_to_type
@@ -19,7 +18,6 @@ from tui.cli.errors import (
     EXIT_USAGE,
     CommandError,
     CommandErrorKind,
-    ExpiredCertificateError,
     NoAnswerError,
     NotANodeError,
     OverloadError,
@@ -31,11 +29,11 @@ from tui.cli.routes import add_route_diagnosis, tunnel_advice
 from tui.terminal import is_ansi_terminal
 
 if TYPE_CHECKING:
-    from ssl import SSLCertVerificationError
-
     from cluster.client.errors import ClientError
     from cluster.client.protocol import TransportError
     from cluster.client.sync_client import Client
+    from cluster.values.members import NodeId
+    from cluster.values.request_failures import RequestFailure
     from tui.cli.cluster_queries import FailureHistory, RequestSender, ViewAndTime
     from tui.sources.polled import PollResult
     from tui.view.model import ClusterView
@@ -56,6 +54,10 @@ FAILOVER_ADDRESSES_MAX: Final = 16
 """Maximum number of node addresses that a `--watch` command tries before it reports a failure."""
 _QUORUM_ERRORS: Final = ("no quorum", "quorum not reached", "no master")
 """Error codes that mean that the node can't reach enough of its peers."""
+_ERROR_KIND_OF_FAILURE: Final[dict[str, CommandErrorKind]] = {
+    "refused": "connection-refused",
+    "timeout": "hangs",
+}
 _announced: Final[list[str]] = []
 """The address for which a "still waiting" notice is already scheduled, if any."""
 
@@ -109,21 +111,33 @@ def send_request(
 
 
 def to_command_error(address: str, error: ClientError) -> CommandError:
-    """Convert a client error into a `CommandError` with a message and an exit status."""
-    from cluster.client.errors import OutcomeUnknownError
-    from cluster.client.protocol import GOSSIP_PORT, TransportError
+    """Convert a client error into a `CommandError` with a message, an exit status and the cause."""
+    from cluster.client.failure_causes import failure_of_client_error
 
-    if error.code == GOSSIP_PORT:
+    failure = failure_of_client_error(address, error)
+    result = _describe_client_error(address, error, failure)
+    result.failure = failure
+    return result
+
+
+def _describe_client_error(
+    address: str, error: ClientError, failure: RequestFailure
+) -> CommandError:
+    from cluster.client.errors import OutcomeUnknownError
+    from cluster.client.failure_table import direct_step
+    from cluster.client.protocol import TransportError
+
+    if failure.kind == "gossip-port":
         return CommandError(str(error), EXIT_UNREACHABLE, "gossip-port")
     if isinstance(error.__cause__, TransportError):
         return _no_response_error(
             address, error.__cause__, outcome_unknown=isinstance(error, OutcomeUnknownError)
         )
     if error.kind == "protocol":
-        return NotANodeError(address)
+        return NotANodeError(address, error.status)
     message = f"request to {address} failed ({error.code}): {error.detail}"
-    if error.code == "overload":
-        return OverloadError(f"{message.rstrip('.')}. Another node might respond.")
+    if failure.kind == "overloaded":
+        return OverloadError(f"{message.rstrip('.')}. {direct_step(failure)}")
     if error.code in _QUORUM_ERRORS:
         from tui.keys import PROGRAM
 
@@ -139,72 +153,23 @@ def _no_response_error(
     """Build the error for a request that got no response. If `outcome_unknown` is true, the request might
     still be applied.
     """
-    from http.client import HTTPException
     from ssl import SSLCertVerificationError
 
-    from cluster.api.http_client import HANGS, REFUSES
-    from cluster.client.transport import ResponseTooLongError
+    from cluster.api.http_client import api_failure
+    from cluster.client.failure_table import describe_failure, direct_step
 
-    cause, reason = error.cause, error.reason
-    failure = REFUSES if error.kind == "refused" else ""
-    if error.sent and isinstance(cause, TimeoutError | ConnectionResetError):
-        failure = HANGS
-    kind: CommandErrorKind = "connection-refused" if error.kind == "refused" else "no-answer"
-    if isinstance(cause, SSLCertVerificationError):
-        return _certificate_error(address, cause)
+    failure = error.failure
     if outcome_unknown:
-        kind = "outcome-unknown"
-        message = f"no response from {address} ({reason}). The request was sent and might still take effect."
-    elif isinstance(cause, ResponseTooLongError):
-        message = (
-            f"the response from {address} is too long or never ends. Check that this is the HTTP "
-            "address of a masterless node."
-        )
-    elif error.sent and error.kind == "timeout":
-        kind = "hangs"
-        advice = f"The process might be {silence_causes()}. Try the HTTP address of another node."
-        message = f"{address} accepted the connection but did not respond. {advice}"
-    elif isinstance(cause, HTTPException):
-        ways = (
-            f"For a Redis server, use redis://{address}, and for Cassandra, cassandra://{address}. "
-            f"For a node with TLS, use https://{address}"
-        )
-        message = f"{address} did not send a valid HTTP response ({reason}). {ways}"
-    elif getattr(cause, "reason", "") in ("WRONG_VERSION_NUMBER", "RECORD_LAYER_FAILURE"):
-        message = (
-            f"the TLS handshake with {address} failed. If the node doesn't use TLS, use http://."
-        )
-    else:
-        message = (
-            f"cannot connect to {address}: {reason}. Check that the node is running and that this is "
-            "its HTTP address."
-        )
-        hint = tunnel_advice("unreachable" if error.kind == "timeout" else error.kind, address)
-        message = f"{message[:-1]}{hint}."
-    return NoAnswerError(message, failure, kind)
-
-
-def _certificate_error(address: str, cause: SSLCertVerificationError) -> NoAnswerError:
-    from cluster.client.hostnames import is_name_mismatch
-    from cluster.client.tls import CERTIFICATE_HAS_EXPIRED, CERTIFICATE_IS_NOT_YET_VALID
-
-    subject = f"the TLS certificate of {address}"
-    if cause.verify_code == CERTIFICATE_HAS_EXPIRED:
-        return ExpiredCertificateError(
-            f"{subject} has expired. Renew it, and replace the node's files of --tls-cert and "
-            "--tls-key; no restart is needed. If its CA has expired, renew the CA first, and "
-            "update this computer's SSL_CERT_FILE."
-        )
-    if cause.verify_code == CERTIFICATE_IS_NOT_YET_VALID:
-        problem = "is not valid yet. Check this computer's clock, and the certificate's start date"
-    elif is_name_mismatch(cause):
-        problem = (
-            "is not valid for this address. Connect with a host name or IP address that the "
-            "certificate lists"
-        )
-    else:
-        problem = "is not trusted. Set SSL_CERT_FILE to the certificate or its CA"
-    return NoAnswerError(f"{subject} {problem}.", kind="tls")
+        message = f"no response from {address} ({error.reason}). The request was sent and might still take effect."
+        return NoAnswerError(message, api_failure(failure), "outcome-unknown")
+    kind = _ERROR_KIND_OF_FAILURE.get(failure.kind, "no-answer")
+    if isinstance(error.cause, SSLCertVerificationError):
+        kind = "tls"
+    problem = f"request to {address} failed" if error.sent else f"cannot connect to {address}"
+    message = f"{problem}: {describe_failure(failure)}. {direct_step(failure)}".rstrip(". ")
+    needs_route = failure.kind in ("unreachable", "unresolved")
+    hint = tunnel_advice("unreachable", address) if needs_route else ""
+    return NoAnswerError(f"{message}{hint}.", api_failure(failure), kind)
 
 
 def send_command(
@@ -300,6 +265,22 @@ def cluster_view(address: str) -> ViewAndTime:
     return with_launcher(view), now
 
 
+def warn_about_failures(failures: Mapping[NodeId, RequestFailure]) -> None:
+    """Print the cause and the advice for each member that a command couldn't read."""
+    from cluster.client.failure_table import explain_member_failure
+
+    for name, failure in failures.items():
+        warn(f"warning: cannot read {name}: {explain_member_failure(name, failure)}")
+
+
+def warn_about_unread_members(view: ClusterView, now: int) -> None:
+    """Print a warning for each running member that is missing from the result of `cluster_view`."""
+    from tui.status.state.agreement import member_agreement
+    from tui.status.state.request_failures import member_failures
+
+    warn_about_failures(member_failures(view, member_agreement(view, now)))
+
+
 def query_external_view(address: str, *, wait_if_transient: bool = True) -> ViewAndTime:
     """Poll an external system, and return the cluster view and the time of the poll.
 
@@ -365,14 +346,11 @@ def query_failure_history(address: str) -> HistoryAndTime:
     """Fetch the incident history of every node, and return it with the current time."""
     from cluster.runtime.clock import now
     from tui.cli.cluster_queries import fetch_failure_history
-    from tui.view.certificates import tls_failure_text
 
     result = fetch_failure_history(make_request_sender(address), address, CommandError)
     if result is None:
         raise NotANodeError(address)
-    for each in result.certificates:
-        if each.failure:
-            warn(f"warning: cannot read {each.node}: {tls_failure_text(each)}")
+    warn_about_failures(result.failures)
     return result, now()
 
 

@@ -19,6 +19,7 @@ import msgspec
 from msgspec.structs import replace
 
 from cluster.api.http_client import HttpApiClient, HttpApiError, key_url_path
+from cluster.client.failure_table import FAILURE_TABLE
 from cluster.config import SECOND
 from cluster.demo_key.writer import CONTENT_TYPE
 from cluster.runtime import clock
@@ -60,7 +61,7 @@ CHOOSING_US: Final = 5 * SECOND
 UNTRACED: Final = {"X-Masterless-Trace": "0"}
 """Keeps the polling reads out of the trace, where they would look like the user's own."""
 NOT_SHARED: Final = "This page shows values only for the key that the operator follows."
-UNREACHABLE: Final = "HTTP unreachable"
+UNREACHABLE: Final = "not read"
 
 ReadReplicas = Callable[[str, tuple[NodeId, ...]], Awaitable[tuple[KeyCopy, ...]]]
 """Returns what some nodes store under a key, without using their HTTP API."""
@@ -375,8 +376,11 @@ async def read_replica(name: NodeId, address: Address, key: str) -> KeyCopy:
             if reply.status != 200:
                 return KeyCopy(name, 0, error=f"HTTP status {reply.status}")
             return KeyCopy(name, clock.now(), _replica_decoder.decode(reply.body))
-    except (HttpApiError, *UNDECODABLE):
-        return KeyCopy(name, 0, error=UNREACHABLE)
+    except HttpApiError as error:
+        kind = error.failure.kind if error.failure else "unlisted"
+        return KeyCopy(name, 0, error=FAILURE_TABLE[kind].label)
+    except UNDECODABLE:
+        return KeyCopy(name, 0, error=FAILURE_TABLE["unreadable"].label)
 
 
 async def _quorum_read(node: NodeId, address: Address, key: str, read_quorum: int) -> KeyReadResult:

@@ -1,31 +1,32 @@
 """Folds the facts about an external system's groups, rings, traffic and named processes, and about
-the certificates of masterless nodes.
+the certificates and the failed requests of masterless nodes.
 """
 
 from __future__ import annotations
 
 from msgspec.structs import replace
 
+from cluster.api.http_client import api_failure
 from cluster.facts import (
     CertificatesObserved,
     ChecksSkipped,
     EvidenceObserved,
+    FailuresObserved,
     GroupsObserved,
     NamesObserved,
     RecoveryObserved,
     RingsObserved,
     TrafficObserved,
 )
-from cluster.values.certificates import ObservedCertificate
 from cluster.values.evidence import Evidence
 from cluster.values.members import NodeId
 from cluster.values.observed import NodeRecovery, ObservedGroup, ObservedRing
 from tui.status.state.observed import ring_title, skipped_text, stage_progress_text
 from tui.status.state.requirements import replicas_in_state
-from tui.view.certificates import tls_failure_text
 from tui.view.format import Phrase, counted, duration, joined
 from tui.view.leader_history import with_observed_leaders
 from tui.view.model import ObservedState
+from tui.view.request_failures import nodes_by_cause, observed_failures
 from tui.view.rooms import RECOVERIES_MAX
 
 Observation = (
@@ -37,6 +38,7 @@ Observation = (
     | ChecksSkipped
     | EvidenceObserved
     | CertificatesObserved
+    | FailuresObserved
 )
 
 
@@ -67,6 +69,8 @@ def apply_observation(state: ObservedState, payload: Observation, at: int = 0) -
             return replace(state, evidence=payload.evidence, leaders=leaders)
         case CertificatesObserved():
             return replace(state, certificates=payload.certificates)
+        case FailuresObserved():
+            return replace(state, failures=payload.failures)
 
 
 def describe_observed_change(before: ObservedState, payload: Observation) -> Phrase | None:
@@ -90,23 +94,37 @@ def describe_observed_change(before: ObservedState, payload: Observation) -> Phr
             return Phrase(skipped_text(new[0]), "warn") if new else None
         case EvidenceObserved():
             return _describe_replica_change(before.evidence, payload.evidence)
-        case CertificatesObserved():
-            return _describe_certificate_change(before.certificates, payload.certificates)
+        case CertificatesObserved() | FailuresObserved():
+            return _describe_failure_change(before, apply_observation(before, payload))
         case TrafficObserved() | NamesObserved():
             return None
 
 
-def _describe_certificate_change(
-    old: tuple[ObservedCertificate, ...], new: tuple[ObservedCertificate, ...]
-) -> Phrase | None:
-    failures = {each.node: each.failure for each in old}
-    if failed := [each for each in new if each.failure not in ("", failures.get(each.node))]:
-        reason = tls_failure_text(failed[0])
-        names = [each.node for each in failed if tls_failure_text(each) == reason]
-        return Phrase(f"On {joined(names)}, {reason}", "warn")
-    if names := [each.node for each in new if failures.get(each.node) and not each.failure]:
-        return Phrase(f"TLS works again on {joined(names)}", "good")
-    return None
+def _describe_failure_change(before: ObservedState, after: ObservedState) -> Phrase | None:
+    """Return a log line with every node whose requests fail for a new reason, or work again.
+
+    `WindowTried` has the lines about an HTTP API that fails for all clients.
+    """
+    old, new = observed_failures(before), observed_failures(after)
+    changed = {
+        name: failure
+        for name, failure in new.items()
+        if not api_failure(failure) and (name not in old or old[name].kind != failure.kind)
+    }
+    sentences = [
+        f"On {joined(names, len(names))}, {cause}"
+        for cause, names in nodes_by_cause(changed).items()
+    ]
+    # A certificate is also missing from a report if its node has stopped.
+    missing = {each.node for each in before.certificates} - {
+        each.node for each in after.certificates
+    }
+    ended = [name for name in old if name not in (*new, *missing) and not api_failure(old[name])]
+    if ended:
+        sentences.append(f"Requests to {joined(ended)} work again")
+    if not sentences:
+        return None
+    return Phrase(". ".join(sentences), "warn" if changed else "good")
 
 
 def _describe_replica_change(old: Evidence | None, new: Evidence | None) -> Phrase | None:

@@ -6,8 +6,6 @@ from collections.abc import Mapping
 from datetime import UTC, datetime
 from typing import Final
 
-from cluster.client.protocol import describe_tls_failure
-from cluster.values.certificates import ObservedCertificate
 from cluster.values.evidence import Caveat
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
@@ -37,12 +35,3 @@ def expiring_caveat(expiries_s: Mapping[NodeId, float], kind: str = "TLS") -> Ca
 
 def format_expiry(time_s: float) -> str:
     return f"{datetime.fromtimestamp(time_s, UTC):%Y-%m-%d %H:%M} UTC"
-
-
-def tls_failure_text(certificate: ObservedCertificate) -> str:
-    """Return a clause about a failed handshake. It names no node, so several nodes can share it."""
-    if certificate.failure != "wrong-name":
-        return describe_tls_failure(certificate.failure, certificate.detail)
-    if certificate.hostname:
-        return "the advertised address presents a TLS certificate for another name"
-    return "the TLS certificate doesn't list the IP address, and no hostname is known"

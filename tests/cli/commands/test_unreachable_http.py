@@ -10,6 +10,7 @@ from cluster.api.http_client import HANGS, OVERLOADED, REFUSES
 from cluster.facts import Fact, SnapshotTaken
 from cluster.runtime.clock import now
 from cluster.values.members import Address, Claim, MemberState, NodeId
+from cluster.values.request_failures import RequestFailure
 from cluster.values.snapshot import KnownMember
 from tests.tui.story import DEAD, QUIET, table, view_at
 from tui.cli import cluster_queries
@@ -65,7 +66,9 @@ def test_failing_http_api_is_retried_before_it_is_reported(
     def answer(at: str, patient: bool) -> tuple[int, dict[str, str], bytes]:
         asked.append((at, patient))
         if at == "127.0.0.1:3" or (at == "127.0.0.1:2" and not asked.count((at, True))):
-            raise NoAnswerError("no answer", HANGS)
+            error = NoAnswerError("no answer")
+            error.failure = RequestFailure("timeout", at)
+            raise error
         known = tuple(
             KnownMember(Claim(NodeId(f"n{n}"), 1, 0, MemberState.ALIVE, *places(n)), now(), now())
             for n in (1, 2, 3)

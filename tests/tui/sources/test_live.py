@@ -29,6 +29,7 @@ from cluster.facts import (
     WindowTried,
 )
 from cluster.values.members import Address, Claim, MemberState, NodeId
+from cluster.values.request_failures import RequestFailure
 from cluster.values.snapshot import KnownMember, OperationRates
 from tests.tui.story import table
 from tui.compat.sources import take_cluster_snapshot
@@ -288,12 +289,12 @@ async def test_two_addresses_of_one_node_are_followed_once() -> None:
             assert not any(isinstance(f.payload, WindowClosed) for f in facts)
 
 
-async def test_invalid_fact_stream_is_a_wrong_protocol_failure() -> None:
+async def test_invalid_fact_stream_is_an_unreadable_response() -> None:
     async with windows(N1) as (window,):
         window.junk = b"\xc1 nonsense"
         async with following(window.address) as source:
             await soon(lambda: bool(source.connections()[0].refused))
-            assert source.connections()[0].failure_kind == "wrong-protocol"
+            assert source.connections()[0].failure.kind == "unreadable"
             assert source.drain() == []
 
 
@@ -305,7 +306,7 @@ async def test_temporarily_missing_token_file_is_read_again(
     monkeypatch.setenv(TOKEN_FILE, str(token))
     async with windows(N1) as (one,), following(one.address) as source:
         (line,) = source.connections()
-        await soon(lambda: line.failure_kind == "auth")
+        await soon(lambda: line.failure is not None)
         token.write_text("a-token-of-somebody")
         await soon(lambda: line.open)
 
@@ -329,17 +330,20 @@ async def test_failure_and_recovery_of_new_connections_are_reported(
             await source.close()
 
 
+CAUSES = {HANGS: RequestFailure("timeout"), REFUSES: RequestFailure("refused")}
+
+
 async def test_exit_of_a_hung_node_is_reported_after_it_was_declared_dead(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     failures: dict[Address, str] = {}
 
-    async def probe(_: LiveSource, address: Address, _timeout_s: float) -> str:
-        return failures.get(address, "")
+    async def probe(_session: object, address: Address, _timeout_s: float) -> RequestFailure | None:
+        return CAUSES.get(failures.get(address, ""))
 
     monkeypatch.setattr(live, "PROBE_INTERVAL_S", 0.01)
     monkeypatch.setattr(live, "PROBE_RETRY_S", 0.01)
-    monkeypatch.setattr(LiveSource, "_probe_http_failure", probe)
+    monkeypatch.setattr(live, "probe_http_api", probe)
     async with windows(N1, N2) as (one, two):
         one.known, failures[two.address] = [(N2, two.address)], HANGS
         two.silent = True
@@ -363,10 +367,10 @@ async def test_a_node_that_is_dead_before_its_first_probe_is_reported_as_hung(
 ) -> None:
     failures: dict[Address, str] = {}
 
-    async def probe(_: LiveSource, address: Address, _timeout_s: float) -> str:
-        return failures.get(address, "")
+    async def probe(_session: object, address: Address, _timeout_s: float) -> RequestFailure | None:
+        return CAUSES.get(failures.get(address, ""))
 
-    monkeypatch.setattr(LiveSource, "_probe_http_failure", probe)
+    monkeypatch.setattr(live, "probe_http_api", probe)
     async with windows(N1, N2) as (one, two):
         failures[two.address], two.silent = HANGS, True
         source = LiveSource([one.address], probe_http=True)

@@ -11,7 +11,12 @@ from cluster.errors import ExitStatus
 from cluster.values.faults import supported_faults
 from tui.cli.argument_types import address_to_type, parse_fraction, parse_milliseconds
 from tui.cli.errors import EXIT_OK, EXIT_USAGE, CommandError, OptionError
-from tui.cli.http_requests import cluster_view, send_command, send_request
+from tui.cli.http_requests import (
+    cluster_view,
+    send_command,
+    send_request,
+    warn_about_unread_members,
+)
 from tui.cli.options import add_node_address_option
 from tui.cli.output import print_result, say, warn
 from tui.cli.parser import Commands, Parser, run_async
@@ -159,7 +164,8 @@ def _inject_prompt_fault(args: argparse.Namespace, text: str) -> ExitStatus:
             return _run_fault_action(
                 args, lambda faults, view: faults.apply_fault(resolve_nodes(fault, view.nodes))
             )
-        view, _ = cluster_view(args.at)
+        view, now = cluster_view(args.at)
+        warn_about_unread_members(view, now)
         return _set_loss_or_delay(resolve_nodes(fault, view.nodes), view)
     except InvalidFaultError as error:
         raise OptionError(str(error)) from None
@@ -184,7 +190,7 @@ def _set_loss_or_delay(fault: FaultAction, view: ClusterView) -> ExitStatus:
             active = send_command(node.window, "POST", "/fault", body, result_field="in_force")
             say(f"{node.name}: {'; '.join(active) or 'no faults are active'}")
         else:
-            say(f"{node.name}: skipped, because it is unreachable or runs without --allow-faults")
+            say(f"{node.name}: skipped, because it can't be read or runs without --allow-faults")
     return EXIT_OK
 
 
@@ -198,7 +204,8 @@ def _run_fault_action(
     from tui.dashboard import link_faults
 
     at, prog = shlex.quote(address_to_type(args.at)), args.prog
-    view, _ = cluster_view(args.at)
+    view, now = cluster_view(args.at)
+    warn_about_unread_members(view, now)
 
     async def apply_fault() -> int:
         heal = f"to undo it, run: {prog} fault heal --everywhere --at {at}"

@@ -8,6 +8,7 @@ from typing import Any, Final
 
 from cluster.errors import ExitStatus
 from cluster.input_limits import parse_json
+from cluster.values.request_failures import RequestFailure
 from tui.cli.argument_types import address_to_type
 from tui.cli.default_address import add_optional_address
 from tui.cli.errors import EXIT_FAILURE, EXIT_OK, CommandError, NotANodeError, OptionError
@@ -189,6 +190,7 @@ def _fetch_pipelines_and_learn_peers(failover: FailoverAddresses, address: str) 
 
 
 def _fetch_pipelines(address: str) -> dict[str, Any]:
+    from cluster.client.failure_table import explain_member_failure
     from tui.cli.cluster_queries import query_each_node
     from tui.cli.text.flow import merge_pipeline_reports
 
@@ -198,7 +200,13 @@ def _fetch_pipelines(address: str) -> dict[str, Any]:
         except ValueError:
             raise NotANodeError(node_address) from None
 
-    responses = query_each_node(fetch, make_request_sender(address), address, CommandError)
+    unread: dict[str, str] = {}
+
+    def explain(name: str, failure: RequestFailure) -> None:
+        unread[name] = explain_member_failure(name, failure)
+
+    responses = query_each_node(fetch, make_request_sender(address), address, CommandError, explain)
     if not responses:
         raise NotANodeError(address)
-    return merge_pipeline_reports({str(name): response for name, response in responses.items()})
+    report = merge_pipeline_reports({str(name): response for name, response in responses.items()})
+    return report | {"unread": unread}

@@ -33,6 +33,7 @@ from tui.cli.http_requests import (
     cluster_view,
     query_failure_history,
     require_reachable_addresses,
+    warn_about_unread_members,
     watch_external_cluster,
 )
 from tui.cli.options import (
@@ -385,6 +386,7 @@ def members_command(args: argparse.Namespace) -> ExitStatus:
     from tui.cli.text.observed_report import group_status
 
     view, now = cluster_view(args.address)
+    warn_about_unread_members(view, now)
     if args.groups and args.json:
         return print_result(to_json(list(map(group_status, view.observed.groups))))
     if args.groups:
@@ -404,6 +406,7 @@ def ring_command(args: argparse.Namespace) -> ExitStatus:
     from tui.status.text.external_systems import unavailable_reason
 
     view, now = cluster_view(args.address)
+    warn_about_unread_members(view, now)
     result, none = ring_document(view, now), unavailable_reason(view, "ring")
     if view.observed.rings and args.json:
         return print_result(to_json(result | rings_json(view, now, args.name, args.key)))

@@ -21,7 +21,7 @@ from tui.cli.errors import (
     OptionError,
     exit_on_error,
 )
-from tui.cli.http_requests import cluster_view, send_command
+from tui.cli.http_requests import cluster_view, send_command, warn_about_unread_members
 from tui.cli.options import add_address_alias, add_address_argument, add_node_address_option
 from tui.cli.output import print_result, redirect_to_devnull, say, warn
 from tui.cli.parser import Commands
@@ -109,6 +109,7 @@ def transfers_command(args: argparse.Namespace) -> ExitStatus:
         say(f"{done} the transfer of partition {args.partition}.")
         return EXIT_OK
     view, now = cluster_view(args.address)
+    warn_about_unread_members(view, now)
     result = transfer_rows(view, now)
     warn(unread_transfers_warning(view, now))
     return print_result(to_json(result) if args.json else transfers_text(result))
@@ -126,6 +127,7 @@ def plan_command(args: argparse.Namespace) -> ExitStatus:
     if not args.join and not args.drain:
         raise OptionError("plan requires --join NODE or --drain NODE")
     view, now = cluster_view(args.address)
+    warn_about_unread_members(view, now)
     with exit_on_error(EXIT_USAGE, PlanError):
         joins, drains = (tuple(map(NodeId, dict.fromkeys(n))) for n in (args.join, args.drain))
         result = plan_rebalance(view, now, joins, drains)
@@ -161,6 +163,7 @@ def _drain_warnings(node_address: str) -> list[str]:
     try:
         name = send_command(node_address, "GET", "/snapshot", result_field="node")
         view, now = cluster_view(node_address)
+        warn_about_unread_members(view, now)
         plan = plan_rebalance(view, now, joins=(), drains=(name,))
         return [*plan_warnings(plan), *receiver_warnings(view, now, plan)]
     except CommandError:
@@ -183,6 +186,7 @@ def forget_command(args: argparse.Namespace) -> ExitStatus:
         return _accept_loss(args)
     names = tuple(map(NodeId, dict.fromkeys(args.nodes)))
     view, now = cluster_view(args.at)
+    warn_about_unread_members(view, now)
     with exit_on_error(EXIT_USAGE, PlanError):
         result = node_removal_preview(view, now, names)
     if args.json and not args.yes:
@@ -206,6 +210,7 @@ def _accept_loss(args: argparse.Namespace) -> ExitStatus:
     from tui.view.format import joined
 
     view, now = cluster_view(args.at)
+    warn_about_unread_members(view, now)
     result = loss_preview(view, now)
     kinds = (
         "partitions",

@@ -143,7 +143,10 @@ class PipelineMonitor:
         """Record a poll taken at `now` (in microseconds), and format it as lines of text."""
         elapsed_us, self._at = (now - self._at if self._at else 0), now
         running = [flow for flow in report["flows"] if not flow["stopped"]]
-        lines = [f"{node} is not responding." for node in report["silent"]]
+        causes = report.get("unread", {})
+        lines = [
+            f"{node} was not read: {causes.get(node, 'no response.')}" for node in report["silent"]
+        ]
         if not running:
             advice = "To start one, use `flow ADDRESS start NAME --on NODE NODE...`."
             lines.append(f"No pipelines are running. {advice}")
@@ -161,7 +164,7 @@ class PipelineMonitor:
         if row is None:
             self._left.pop(key, None)
             unreachable = stage["node"] in flow["stalled_at"] and not flow.get("broken_links")
-            return f"{head} {'not responding' if unreachable else 'pipeline definition not received yet'}"
+            return f"{head} {'not read' if unreachable else 'pipeline definition not received yet'}"
         limit = f"of {row['limit']:,}"
         parts = [f"{head} queue {row['queue']:>7,} {limit:<10}"]
         before = self._left.get(key)
@@ -187,7 +190,7 @@ def _format_state(flow: dict[str, Any]) -> str:
         return f"  STALLED: the pipeline is blocked because {causes}"
     if flow["stalled_at"]:
         subject = with_verb(flow["stalled_at"], "is", "are")
-        return f"  STALLED: the pipeline is blocked because {subject} not responding"
+        return f"  STALLED: {subject} not reporting, so the pipeline might be blocked"
     if ended is None:
         return ""
     done = f"{ended['done']:,} of {counted(ended['arrived'], 'item')} processed"

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from base64 import b64encode
 
+from cluster.client.failure_table import explain_member_failure, has_responded
 from cluster.client.results import KeyList
 from cluster.values.key_names import escape_stored_key
 from tui.view.format import counted
@@ -30,12 +31,15 @@ def key_list_json(keys: KeyList) -> str:
 
 def key_list_notes(keys: KeyList, status_command: str, *, here: bool, in_words: bool) -> list[str]:
     """Return the lines for standard error. Without `in_words`, a list without problems has none."""
-    notes = [f"{name} was not read: {why.rstrip('.')}." for name, why in keys.unread.items()]
+    notes = [f"{name} was not read: {_explain_unread(keys, name)}" for name in keys.unread]
     count = counted(len(keys), "key")
     if not keys.complete:
+        # Waiting doesn't repair a node that responds with an error.
+        needs_repair = any(map(has_responded, keys.failures.values()))
+        condition = "after the repair" if needs_repair else "when the cluster has recovered"
         notes.append(
             f"The list of {count} is INCOMPLETE, because {keys.detail}. It might lack keys, or "
-            "include deleted keys. Try again when the cluster has recovered. To see its state, run:"
+            f"include deleted keys. Try again {condition}. To see the cluster's state, run:"
         )
         notes.append(status_command)
     elif keys.unread:
@@ -45,3 +49,9 @@ def key_list_notes(keys: KeyList, status_command: str, *, here: bool, in_words: 
             f"{count} on this node, whose records might be stale." if here else f"{count}."
         )
     return notes
+
+
+def _explain_unread(keys: KeyList, name: str) -> str:
+    if name in keys.failures:
+        return explain_member_failure(name, keys.failures[name])
+    return f"{keys.unread[name].rstrip('.')}."

@@ -10,20 +10,19 @@ from typing import Final
 
 from cluster.api.http_client import REFUSES
 from cluster.client.routing import silence_causes
-from cluster.config import SECOND
 from cluster.membership.founders import permanent_member_error
 from cluster.values.findings import Finding
-from cluster.values.members import MemberState, NodeId
+from cluster.values.members import NodeId
 from tui.status.details.advice_step import AdviceStep
 from tui.status.details.certificate_advice import certificate_advice
 from tui.status.details.discards import discard_advice
+from tui.status.details.request_advice import request_advice
 from tui.status.health.checks.members import member_state_text
 from tui.status.health.checks.slow_nodes import STALL_CAUSES, reports_stalls
 from tui.status.health.findings import assess_health
 from tui.status.health.statements import sorted_nodes
 from tui.status.state.agreement import member_agreement
 from tui.status.state.assessment import Assessment, assess
-from tui.status.state.certificates import failed_handshakes
 from tui.status.state.coverage import has_left
 from tui.status.state.diagnoses import ABSENT
 from tui.status.state.forgotten import ForgetConflict, find_forget_conflict
@@ -31,7 +30,6 @@ from tui.status.state.keepers import former_members
 from tui.status.state.legacy_findings import disk_error_cause
 from tui.status.state.masters import architecture_of
 from tui.status.state.node_states import node_states
-from tui.status.state.stability import has_unstable_link
 from tui.status.state.system import engine_info, is_inspected
 from tui.status.text.commands import (
     PLACEHOLDER,
@@ -45,8 +43,6 @@ from tui.status.text.commands import (
 from tui.view.format import capitalized, duration, format_ring_share, joined, singular_or_plural
 from tui.view.model import DEMO_LAUNCHERS, ClusterView, Launcher, NodeView
 
-_DETECTION_US: Final = 10 * SECOND
-"""Microseconds within which the peers suspect a node that has stopped."""
 _HOW_TO_RESTART: Final = "with the same data directory, and read its log if it doesn't return"
 _IF_MISTAKEN: Final = 'If `forget` was a mistake, see "Recover a forgotten majority" in the manual.'
 
@@ -77,7 +73,7 @@ def advice_steps(view: ClusterView, now: int) -> list[AdviceStep]:
     if not is_other_cluster and not has_own_step:
         advice += _recovery_advice(view, now, alarms, has_master=has_master)
     advice += certificate_advice(assess(view, now))
-    advice += _unread_advice(assess(view, now))
+    advice += request_advice(assess(view, now))
     if len(view.nodes) == 1 and alarms and view.forgotten:
         step = "The other members were forgotten, so start a new node with --join."
         advice.append(AdviceStep(f"{step} {_IF_MISTAKEN}", (step,)))
@@ -146,44 +142,6 @@ def _storage_advice(assessment: Assessment) -> Iterator[AdviceStep]:
             command = own_command("drain", "--undo", address_of(assessment.view, name))
             text = f"{name} is drained, and stores no writes. To use it again, run {command}."
             yield AdviceStep(text, action="undo-drain", nodes=[name])
-
-
-def _unread_advice(assessment: Assessment) -> Iterator[AdviceStep]:
-    view = assessment.view
-    names = [name for name in assessment.nodes_with("unread") if not view.nodes[name].window_fails]
-    names = [name for name in names if name not in failed_handshakes(view, assessment.membership)]
-    names = [name for name in names if not has_unstable_link(view, assessment.now, (name,))]
-    # A node that has just stopped reporting had a route. Its peers will soon show whether it has failed.
-    names = [
-        name for name in names if view.nodes[name].reported_at < assessment.now - _DETECTION_US
-    ]
-    if names and is_inspected(view) and not view.launcher:
-        addresses = ", ".join(view.nodes[name].window or name for name in names)
-        check = f"Check that no firewall blocks the client port of {joined(names)}"
-        if retry := _other_address_step(assessment, names):
-            check = f"{retry} If that fails too, check that no firewall blocks the client port"
-        tunnel = "If only this computer lacks a route, add --via or --map."
-        yield AdviceStep(f"{check} ({addresses}). {tunnel}", action="open-route", nodes=names)
-
-
-def _other_address_step(assessment: Assessment, unread: Sequence[NodeId]) -> str:
-    """Return the step for members that `status` might not have contacted, or an empty string.
-
-    `status` contacts only the members that the node at the given address lists.
-    """
-    view, observers = assessment.view, assessment.membership.observers
-    for name in unread:
-        listing = [each for each in observers if _lists(view.nodes[each], name)]
-        if 0 < len(listing) < len(observers):
-            names = joined([each for each in unread if _lists(view.nodes[listing[0]], each)])
-            command = own_command("status", address_of(view, listing[0]))
-            return f"Not every node lists {name} as a member. To read {names}, run {command}."
-    return ""
-
-
-def _lists(observer: NodeView, name: NodeId) -> bool:
-    belief = observer.beliefs.get(name)
-    return belief is not None and belief.state is not MemberState.LEFT
 
 
 def describe_disk_failure(node: NodeView) -> str:

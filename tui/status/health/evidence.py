@@ -10,11 +10,11 @@ from collections.abc import Sequence
 from typing import Final
 
 from cluster.analysis.percentages import format_percent
+from cluster.client.failure_table import has_responded
 from cluster.values.evidence import Evidence, Replica
 from cluster.values.findings import OUT_OF_REACH, Finding
 from cluster.values.members import MemberState, NodeId
 from cluster.values.observed import SkippedCheck
-from tui.status.health.checks.certificates import unverified_certificates
 from tui.status.health.statements import drop_none, info_finding
 from tui.status.state.agreement import MemberViews, is_node_monitored
 from tui.status.state.assessment import JOIN_US, Assessment
@@ -22,6 +22,7 @@ from tui.status.state.client_writes import read_back_result
 from tui.status.state.hosts import host_risks, node_locations
 from tui.status.state.masters import architecture_of
 from tui.status.state.observed import format_count, skipped_text
+from tui.status.state.request_failures import member_failures
 from tui.status.state.requirements import (
     UnmetRequirement,
     fault_tolerance,
@@ -32,6 +33,7 @@ from tui.status.state.system import engine_info, traits_of
 from tui.status.text.finding_text import uncapitalize
 from tui.view.format import counted, joined, singular_or_plural, with_verb
 from tui.view.model import ClusterView, NodeView
+from tui.view.request_failures import nodes_by_cause
 
 NAMES_MAX: Final = 2
 """The most single points of failure that the first sentence names."""
@@ -50,7 +52,7 @@ def conclusions(
     if membership.observers:
         unread = members_without_reports(view, membership, evidence, alarms)
         unread = [name for name in unread if not _is_reconnecting(assessment, name)]
-        rejected = unverified_certificates(assessment)
+        rejected = _failed_request_checks(assessment, unread)
         unread = [name for name in unread if not any(name in each.nodes for each in rejected)]
         unverified = (*rejected, *unverified_checks(view, evidence, unread))
         if not alarms and not unverified:
@@ -71,6 +73,23 @@ def conclusions(
     if not alarms:
         findings += drop_none(shared_host_finding(view, evidence))
     return findings, unverified
+
+
+def _failed_request_checks(assessment: Assessment, unread: Sequence[NodeId]) -> list[SkippedCheck]:
+    """Return one skipped check for each cause of failed requests that has no alarm of its own."""
+    view, observers = assessment.view, set(assessment.membership.observers)
+    failures = {
+        name: failure
+        for name, failure in member_failures(view, assessment.membership).items()
+        if failure.kind != "expired"
+        and not view.nodes[name].window_fails
+        and (name in unread or name in observers or has_responded(failure))
+    }
+    checks: list[SkippedCheck] = []
+    for cause, names in nodes_by_cause(failures).items():
+        subject = "new connections" if observers.issuperset(names) else "health"
+        checks.append(SkippedCheck(subject, cause, tuple(names)))
+    return checks
 
 
 def _is_reconnecting(assessment: Assessment, name: NodeId) -> bool:

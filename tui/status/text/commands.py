@@ -17,6 +17,7 @@ from tui.status.state.assessment import Assessment
 from tui.status.state.coverage import has_left
 from tui.status.state.stability import unstable_nodes
 from tui.view.model import ClusterView
+from tui.view.request_failures import observed_failures
 from tui.view.shell_words import shell_command
 
 PLACEHOLDER: Final = "ADDRESS"
@@ -81,7 +82,7 @@ def resume_command(view: ClusterView, names: Sequence[NodeId]) -> str:
 def _steadiest_address(view: ClusterView, now: int, names: Sequence[NodeId]) -> str:
     if not names:
         return PLACEHOLDER
-    unsteady = {each.node for each in view.observed.certificates if each.failure}
+    unsteady = set(observed_failures(view.observed))
     unsteady.update(unstable_nodes(view, now))
     name = min(names, key=lambda each: each in unsteady or bool(view.nodes[each].window_fails))
     return address_of(view, name)

@@ -12,16 +12,10 @@ from msgspec.structs import replace
 
 from cluster.values.certificates import ObservedCertificate
 from cluster.values.findings import Finding
-from cluster.values.members import NodeId
-from cluster.values.observed import SkippedCheck
 from tui.status.health.statements import info_finding
 from tui.status.state.assessment import Assessment
-from tui.status.state.certificates import (
-    expired_certificates,
-    expiring_certificates,
-    failed_handshakes,
-)
-from tui.view.certificates import expired_finding, expiring_caveat, tls_failure_text
+from tui.status.state.certificates import expired_certificates, expiring_certificates
+from tui.view.certificates import expired_finding, expiring_caveat
 from tui.view.format import joined
 
 
@@ -39,17 +33,3 @@ def check_certificates(assessment: Assessment) -> Iterator[Finding]:
 
 def _kind(certificates: Sequence[ObservedCertificate]) -> str:
     return "CA" if all(each.is_ca_expiring_first for each in certificates) else "TLS"
-
-
-def unverified_certificates(assessment: Assessment) -> list[SkippedCheck]:
-    """Return one skipped check for each reason, other than expiry, for which handshakes fail."""
-    nodes: dict[str, list[NodeId]] = {}
-    for name, each in failed_handshakes(assessment.view, assessment.membership).items():
-        if each.failure != "expired":
-            nodes.setdefault(tls_failure_text(each), []).append(name)
-    observers = set(assessment.membership.observers)
-    checks: list[SkippedCheck] = []
-    for reason, names in nodes.items():
-        subject = "new connections" if observers.issuperset(names) else "health"
-        checks.append(SkippedCheck(subject, reason, tuple(names)))
-    return checks

@@ -25,9 +25,9 @@ from tui.status.health.refusals import (
 )
 from tui.status.health.statements import SHORT_NAMES_MAX, info_finding
 from tui.status.state.assessment import Assessment, Side
-from tui.status.state.certificates import failed_handshakes
 from tui.status.state.diagnoses import ABSENT, FAILED_DISK, has_failing_api
 from tui.status.state.legacy_findings import has_full_disk
+from tui.status.state.request_failures import member_failures
 from tui.status.state.ring_options import nodes_by_ring_options
 from tui.status.state.system import is_inspected
 from tui.view.format import counted, joined, singular_or_plural
@@ -120,7 +120,7 @@ def _decide_effect(assessment: Assessment) -> ClientEffect:
     view, total = assessment.view, len(assessment.replicas)
     unread = set(assessment.nodes_with("unread", *ABSENT) if is_inspected(view) else ())
     unread.update(name for name in view.nodes if has_failing_api(view, name))
-    unread.update(failed_handshakes(view, assessment.membership))
+    unread.update(member_failures(view, assessment.membership))
     unread.difference_update(assessment.nodes_with("stopped"))
     failures = _current_failures(assessment)
     # A node that has found no peer serves requests only if it has made itself master.

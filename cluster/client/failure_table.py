@@ -1,0 +1,252 @@
+"""The table that gives the message and the advice for each cause of a failed request to a node.
+
+Every command and screen that reports such a failure reads this table. A row states only what its
+kind proves. The rows "other", "http-status" and "unlisted" quote the reason, and suggest no cause.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Final, Literal, NamedTuple
+
+from cluster.client.routing import silence_causes
+from cluster.values.request_failures import FailureKind, RequestFailure
+
+Contact = Literal["none", "accepted", "responded"]
+"""How far a request got. Only a response proves that a server is running, because a forwarded port
+accepts connections even if its target is down. A failed TLS verification counts as a response.
+"""
+
+
+class FailureRow(NamedTuple):
+    """The texts for one kind of failure."""
+
+    contact: Contact
+    label: str
+    """A few words for a narrow column."""
+    text: str
+    """A clause that names no node, so that several nodes can share it. It can contain {detail}."""
+    step: str
+    """The advice for members. It can contain {nodes} and {addresses}."""
+    direct_step: str = ""
+    """The advice for an address that the user gave, if it differs from `step`."""
+
+
+REPLACE_FILES: Final = "replace the files of --tls-cert and --tls-key on {nodes}"
+ADD_ROUTE: Final = "If only this computer lacks a route, add --via or --map."
+_CHECK_GIVEN_ADDRESS: Final = "Check that the node is running and that this is its HTTP address."
+_CHECK_LOG: Final = "Check the process and the log of {nodes}, and any proxy at {addresses}."
+_CHECK_ADVERTISED: Final = (
+    "Check which server listens at {addresses}, and --advertise-http on {nodes}."
+)
+_CHECK_MOVED: Final = (
+    "If the IP address of {nodes} has changed, correct DNS or --advertise, because another host "
+    "might be responding. Otherwise,"
+)
+_USE_LISTED_NAME: Final = "Connect with a host name or IP address that the certificate lists."
+
+FAILURE_TABLE: Final[Mapping[FailureKind, FailureRow]] = {
+    "refused": FailureRow(
+        "none",
+        "connection refused",
+        "the connection was refused",
+        "Check the process and the --http option of {nodes}, and that no firewall rejects "
+        "connections to {addresses}.",
+        _CHECK_GIVEN_ADDRESS,
+    ),
+    "unreachable": FailureRow(
+        "none",
+        "HTTP unreachable",
+        "the address is unreachable ({detail})",
+        "Check that no firewall blocks the client port of {nodes} ({addresses}).",
+        _CHECK_GIVEN_ADDRESS,
+    ),
+    "unresolved": FailureRow(
+        "none",
+        "unknown host",
+        "the host name can't be resolved ({detail})",
+        "Check this computer's DNS for {addresses}, and --advertise-http on {nodes}.",
+        "Check the spelling of the host name, and this computer's DNS.",
+    ),
+    "timeout": FailureRow(
+        "accepted",
+        "no response",
+        "the connection was accepted, but no response arrived in time",
+        _CHECK_LOG,
+        "The process might be {silence_causes}. Try the HTTP address of another node.",
+    ),
+    "closed": FailureRow(
+        "accepted",
+        "connection closed",
+        "the connection was closed without a response",
+        _CHECK_LOG,
+        "Check the node's log. For a node with TLS, use https://{addresses}. For a Redis server, use "
+        "redis://{addresses}, and for Cassandra, cassandra://{addresses}.",
+    ),
+    "unfinished": FailureRow(
+        "accepted",
+        "TLS unfinished",
+        "the connection was accepted, but the TLS handshake did not finish",
+        "Check the process, the log and the number of open connections of {nodes}, and any proxy at "
+        "{addresses}.",
+    ),
+    "expired": FailureRow(
+        "responded",
+        "certificate expired",
+        "the TLS certificate has expired",
+        f"Renew the certificate, and {REPLACE_FILES}; no restart is needed. If its CA has expired, "
+        "renew the CA first, and update this computer's SSL_CERT_FILE.",
+    ),
+    "not-yet-valid": FailureRow(
+        "responded",
+        "certificate not yet valid",
+        "the TLS certificate is not valid yet",
+        "Check this computer's clock, and the start date of the certificate on {nodes}.",
+    ),
+    "wrong-name": FailureRow(
+        "responded",
+        "wrong certificate name",
+        "the TLS certificate is for another name",
+        f"{_CHECK_MOVED} replace the certificate with one for the advertised hostname, or set "
+        "--advertise-http to a name that the certificate lists.",
+        _USE_LISTED_NAME,
+    ),
+    "wrong-ip": FailureRow(
+        "responded",
+        "wrong certificate name",
+        "the TLS certificate doesn't list the IP address, and no hostname is known",
+        f"{_CHECK_MOVED} add the IP address to the certificate, or set --advertise-http to a name "
+        "that the certificate lists. Earlier releases drop that name, so finish any upgrade.",
+        _USE_LISTED_NAME,
+    ),
+    "untrusted": FailureRow(
+        "responded",
+        "certificate not trusted",
+        "the TLS certificate is not trusted ({detail})",
+        "If the certificate on {nodes} is genuine, add its CA to this computer's SSL_CERT_FILE, and "
+        "any intermediate CA to the node's --tls-cert.",
+    ),
+    "no-ca-file": FailureRow(
+        "responded",
+        "CA file missing",
+        "the TLS certificate can't be verified, because SSL_CERT_FILE ({detail}) doesn't exist",
+        "Set SSL_CERT_FILE to the absolute path of the CA file.",
+    ),
+    "wrong-purpose": FailureRow(
+        "responded",
+        "not a server certificate",
+        "the TLS certificate is not valid for a server ({detail})",
+        f"Issue a certificate whose chain allows the key usage serverAuth, and {REPLACE_FILES}.",
+    ),
+    "weak-key": FailureRow(
+        "responded",
+        "weak certificate",
+        "the TLS certificate or its CA is too weak ({detail})",
+        "Issue that certificate again with SHA-256 and an EC key, or an RSA key of at least 2048 "
+        f"bits, and {REPLACE_FILES}. If the CA changes, update this computer's SSL_CERT_FILE.",
+    ),
+    "no-tls": FailureRow(
+        "responded",
+        "no TLS",
+        "the HTTP address responds without TLS",
+        "Restart {nodes} with --tls-cert and --tls-key, because all nodes must use TLS.",
+        "If the node doesn't use TLS, use http://.",
+    ),
+    "other": FailureRow(
+        "responded",
+        "TLS handshake failed",
+        "the TLS handshake failed ({detail})",
+        "To see the whole handshake with {nodes}, run `openssl s_client -connect {address}`.",
+    ),
+    "requires-tls": FailureRow(
+        "responded",
+        "TLS required",
+        "the HTTP API requires TLS",
+        "Restart each node that lacks TLS with --tls-cert and --tls-key, and use https://.",
+    ),
+    "gossip-port": FailureRow(
+        "responded",
+        "gossip port",
+        "the address is a gossip port",
+        "Set --advertise-http on {nodes} to the address of the HTTP API.",
+        "Use the node's HTTP address.",
+    ),
+    "token-rejected": FailureRow(
+        "responded",
+        "token rejected",
+        "the access token is missing or was rejected (HTTP status 401)",
+        "Add your token to the --token-file of {nodes}; no restart is needed. If you have set no "
+        "token, set MASTERLESS_TOKEN_FILE.",
+    ),
+    "token-scope": FailureRow(
+        "responded",
+        "token not allowed",
+        "the access token doesn't allow the request (HTTP status 403)",
+        "Give your token the required scope in the --token-file of {nodes}; no restart is needed.",
+    ),
+    "overloaded": FailureRow(
+        "responded",
+        "overloaded",
+        "the HTTP API is overloaded with connections",
+        "Close the clients' idle connections, or make their connection pools smaller.",
+        "Another node might respond.",
+    ),
+    "http-status": FailureRow(
+        "responded",
+        "HTTP error",
+        "the response has the HTTP status {detail}",
+        "Check the log of {nodes}, and of any proxy at {addresses}.",
+    ),
+    "unreadable": FailureRow(
+        "responded",
+        "unreadable response",
+        "the response can't be read ({detail})",
+        _CHECK_ADVERTISED,
+        "Check that this is the HTTP address of a masterless node. For a Redis server, use "
+        "redis://{addresses}, and for Cassandra, cassandra://{addresses}.",
+    ),
+    "wrong-node": FailureRow(
+        "responded",
+        "another node responds",
+        "another node responds at the advertised address",
+        _CHECK_ADVERTISED,
+    ),
+    "unlisted": FailureRow(
+        "none",
+        "request failed",
+        "the request failed ({detail})",
+        "",
+    ),
+}
+
+
+def has_responded(failure: RequestFailure) -> bool:
+    """Return whether the failure proves that a server at the address is reachable."""
+    return FAILURE_TABLE[failure.kind].contact == "responded"
+
+
+def describe_failure(failure: RequestFailure) -> str:
+    """Return a clause with the cause of a failure. The clause names no node."""
+    return FAILURE_TABLE[failure.kind].text.format(detail=failure.detail)
+
+
+def member_step(kind: FailureKind, nodes: str, addresses: list[str]) -> str:
+    """Return the advice for members whose requests fail in the same way, or an empty string if
+    there is none. `nodes` has their names, as in "n1 and n2".
+    """
+    step = FAILURE_TABLE[kind].step
+    return step.format(nodes=nodes, addresses=", ".join(addresses), address=addresses[0])
+
+
+def direct_step(failure: RequestFailure) -> str:
+    """Return the advice for a failure at an address that the user gave, or an empty string."""
+    row, address = FAILURE_TABLE[failure.kind], failure.address
+    return (row.direct_step or row.step).format(
+        nodes="the node", addresses=address, address=address, silence_causes=silence_causes()
+    )
+
+
+def explain_member_failure(name: str, failure: RequestFailure) -> str:
+    """Return the cause of a member's failure as a clause, followed by the advice as sentences."""
+    step = member_step(failure.kind, name, [failure.address])
+    return f"{describe_failure(failure)}. {step}".rstrip()

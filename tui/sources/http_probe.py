@@ -1,0 +1,54 @@
+"""Probes the HTTP API of a masterless node with a new connection, as a client would."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import TYPE_CHECKING, Final
+
+import msgspec
+
+from cluster.api.http_client import base_url, is_tls_enabled
+from cluster.client.connection_log import ConnectionLog, log_connections
+from cluster.client.tls_port import with_tls_check
+from cluster.undecodable import UNDECODABLE
+from cluster.values.members import Address
+from cluster.values.request_failures import RequestFailure
+
+if TYPE_CHECKING:
+    from aiohttp import ClientResponse, ClientSession
+
+_ERROR_BYTES_MAX: Final = 65_536
+
+
+async def probe_http_api(
+    session: ClientSession, address: Address, timeout_s: float
+) -> RequestFailure | None:
+    """Send a health check without a token, and return the cause if new clients can't be served. A
+    node that responds counts as serving, even if it isn't ready, unless it is overloaded.
+    """
+    from aiohttp import ClientError, ClientTimeout
+
+    from cluster.client.aiohttp_failures import failure_of_aiohttp_error, logged_stage
+
+    timeout = ClientTimeout(total=timeout_s, sock_connect=timeout_s / 2)
+    log = ConnectionLog()
+    try:
+        with log_connections(log):
+            async with session.get(
+                f"{base_url(address)}/healthz?ready=1", timeout=timeout
+            ) as reply:
+                is_overloaded = await _is_overload_error(reply)
+    except (ClientError, OSError) as error:
+        failure = failure_of_aiohttp_error(address, error, logged_stage(log))
+        return failure if is_tls_enabled() else await asyncio.to_thread(with_tls_check, failure)
+    return RequestFailure("overloaded", address) if is_overloaded else None
+
+
+async def _is_overload_error(response: ClientResponse) -> bool:
+    if response.status != 503 or not 0 < (response.content_length or 0) <= _ERROR_BYTES_MAX:
+        return False
+    try:
+        body = msgspec.json.decode(await response.read(), type=dict)
+    except UNDECODABLE:
+        return False
+    return body.get("error") == "overload"
