@@ -50,8 +50,8 @@ FAILURE_TABLE: Final[Mapping[FailureKind, FailureRow]] = {
         "none",
         "connection refused",
         "the connection was refused",
-        "Check the process and the --http option of {nodes}, and that no firewall rejects "
-        "connections to {addresses}.",
+        "Check the process of {nodes}, the options --http and --advertise-http, and that no firewall "
+        "rejects connections to {addresses}.",
         _CHECK_GIVEN_ADDRESS,
     ),
     "unreachable": FailureRow(
@@ -71,7 +71,7 @@ FAILURE_TABLE: Final[Mapping[FailureKind, FailureRow]] = {
     "timeout": FailureRow(
         "accepted",
         "no response",
-        "the connection was accepted, but no response arrived in time",
+        "the server accepted the connection but did not respond",
         _CHECK_LOG,
         "The process might be {silence_causes}. Try the HTTP address of another node.",
     ),
@@ -86,7 +86,7 @@ FAILURE_TABLE: Final[Mapping[FailureKind, FailureRow]] = {
     "unfinished": FailureRow(
         "accepted",
         "TLS unfinished",
-        "the connection was accepted, but the TLS handshake did not finish",
+        "the TLS handshake did not finish on an accepted connection",
         "Check the process, the log and the number of open connections of {nodes}, and any proxy at "
         "{addresses}.",
     ),

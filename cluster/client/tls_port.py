@@ -5,18 +5,20 @@ A server with TLS closes the connection of such a request without a response, as
 
 from __future__ import annotations
 
-from cluster.client.gossip_port import PROBE_TIMEOUT_S
+from cluster.client.gossip_port import PROBE_TIMEOUT_S, is_gossip_port
 from cluster.client.routing import open_blocking_socket
 from cluster.client.tls import certificate_reading_context
 from cluster.values.request_failures import RequestFailure
 
 
-def with_tls_check(failure: RequestFailure) -> RequestFailure:
-    """Return the cause of a failed unencrypted request. If the server closed the connection, this
-    function opens another one to check for TLS.
+def with_port_check(failure: RequestFailure, *, uses_tls: bool) -> RequestFailure:
+    """Return the cause of a failed request. If the server might speak another protocol than the
+    request, this function opens another connection to find out.
     """
-    if failure.kind == "closed" and is_tls_port(failure.address):
+    if failure.kind == "closed" and not uses_tls and is_tls_port(failure.address):
         return RequestFailure("requires-tls", failure.address)
+    if failure.kind == "no-tls" and is_gossip_port(failure.address):
+        return RequestFailure("gossip-port", failure.address)
     return failure
 
 

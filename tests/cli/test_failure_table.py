@@ -10,6 +10,7 @@ import pytest
 
 from cluster.api.http_client import HttpApiClient, HttpApiError
 from cluster.client.failure_table import FAILURE_TABLE, describe_failure, direct_step, member_step
+from cluster.client.results import KeyList, ListGap
 from cluster.facts import CertificatesObserved
 from cluster.values.certificates import ObservedCertificate
 from cluster.values.request_failures import FailureKind, RequestFailure
@@ -17,6 +18,7 @@ from tests.cli.failing_members import MEMBERS, cluster_with, node_that_stops_acc
 from tui.cli import cluster_queries, http_requests
 from tui.cli.commands.flow import _fetch_pipelines
 from tui.cli.errors import CommandError
+from tui.cli.text.key_list import key_list_notes
 from tui.cli.text.status import status_text
 from tui.cli.text.status_report import build_status
 from tui.fold.fold import fold
@@ -100,7 +102,7 @@ async def test_incidents_and_flow_give_the_advice_for_the_cause(
         assert member_step(kind, "n2", [addresses["n2"]]) in text
 
 
-@pytest.mark.parametrize("kind", [kind for kind in MEMBERS if kind != "gossip-port"])
+@pytest.mark.parametrize("kind", MEMBERS)
 async def test_dashboard_gives_the_advice_for_the_cause(kind, tmp_path, monkeypatch) -> None:
     def has_cause(view: ClusterView) -> bool:
         needs_alarm = kind in ("refused", "timeout", "closed", "requires-tls", "overloaded")
@@ -164,8 +166,24 @@ async def test_dashboard_reports_failing_new_connections_beside_an_open_stream(
     assert any(cause in line.text for line in view.events)
 
 
+async def test_gossip_port_is_not_mistaken_for_a_node_without_tls(tmp_path, monkeypatch) -> None:
+    gossip_port = MEMBERS["gossip-port"]._replace(uses_https=True)
+    monkeypatch.setitem(MEMBERS, "gossip-port", gossip_port)
+    async with cluster_with("gossip-port", tmp_path, monkeypatch) as addresses:
+        view, _ = await asyncio.to_thread(http_requests.cluster_view, addresses["n1"])
+    assert kind_at(view, "n2") == "gossip-port"
+
+
+def test_key_list_gives_the_advice_instead_of_waiting() -> None:
+    failure = RequestFailure("token-rejected", "127.0.0.1:7502")
+    keys = KeyList([], ListGap("nodes-unread", "-"), {"n2": "-"}, {"n2": failure})
+    text = " ".join(key_list_notes(keys, "status", here=False, in_words=False))
+    assert member_step(failure.kind, "n2", [failure.address]) in text
+    assert "recovered" not in text
+
+
 def test_event_log_names_the_failure_of_each_node() -> None:
     failures = (ObservedCertificate("n2", "no-tls"), ObservedCertificate("n3", "expired"))
     line = describe_observed_change(ObservedState(), CertificatesObserved(failures))
     for each in failures:
-        assert f"{each.node}, {FAILURE_TABLE[each.failure].text}" in line.text
+        assert f"{each.node}: {FAILURE_TABLE[each.failure].label}" in line.text

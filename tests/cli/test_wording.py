@@ -196,8 +196,8 @@ WORDING: dict[str, tuple[Callable[[], list[str]], list[str]]] = {
     "flow-stalled": (
         lambda: flow_text(None),
         [
-            "n3 is not responding.",
-            "quiz  demand: backpressure  STALLED: the pipeline is blocked because n3 is not responding",
+            "n3 was not read: ",
+            "quiz  demand: backpressure  STALLED: n3 is not reporting, so the pipeline might be blocked",
             "1,234 items waiting at the source for 2.0 s",
             "queue      57 of 100",
         ],

@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 from cryptography import x509
+from cryptography.x509.oid import ExtendedKeyUsageOID
 
 from cluster.api.http_client import TLS, HttpApiClient
 from cluster.client.failure_table import FAILURE_TABLE
@@ -175,12 +176,13 @@ def test_expired_ca_is_distinguished_from_the_certificate(cluster: TlsCluster, m
         assert n2.expires_s == pytest.approx(now() / 1e6 - 86_400, abs=3_600)
 
 
-@pytest.mark.parametrize("failure", ["wrong-name", "untrusted", "not-yet-valid"])
+@pytest.mark.parametrize("failure", ["wrong-name", "untrusted", "not-yet-valid", "wrong-purpose"])
 def test_other_failure_is_unverified_and_blocks_no_upgrade(cluster: TlsCluster, failure) -> None:
     pems = {
         "wrong-name": cluster.ca.issue(x509.DNSName("other.example")),
         "untrusted": Authority("another CA").issue(),
         "not-yet-valid": cluster.ca.issue(days=(1, 90)),
+        "wrong-purpose": cluster.ca.issue(usage=ExtendedKeyUsageOID.CLIENT_AUTH),
     }
     cluster.install("n2", pems[failure])
     view, report = cluster.health()
@@ -190,7 +192,8 @@ def test_other_failure_is_unverified_and_blocks_no_upgrade(cluster: TlsCluster, 
     assert "route-needed" not in [finding.code for finding in report.findings]
     assert "firewall" not in cluster.run("status", cluster.url("n1"), "--wait", "60")
     with Client(cluster.url("n1"), tls=cluster.context()) as client:
-        assert list(client.keys(partial=True).unread) == ["n2"]
+        keys = client.keys(partial=True)
+    assert (list(keys.unread), keys.failures["n2"].kind) == (["n2"], failure)
 
 
 @pytest.mark.parametrize(

@@ -19,7 +19,7 @@ from cluster.client.connection_log import ConnectionLog, log_connections
 from cluster.client.failure_causes import NOT_A_NODE
 from cluster.client.failure_table import has_responded
 from cluster.client.hostnames import learn_hostname
-from cluster.client.tls_port import with_tls_check
+from cluster.client.tls_port import with_port_check
 from cluster.errors import ErrorText
 from cluster.facts import (
     CertificatesObserved,
@@ -359,7 +359,7 @@ def _failure_of(address: Address, error: Exception) -> RequestFailure:
     if not isinstance(error, CommandError):
         return RequestFailure("unlisted", address, str(error))
     if error.failure is not None:
-        return error.failure if is_tls_enabled() else with_tls_check(error.failure)
+        return with_port_check(error.failure, uses_tls=is_tls_enabled())
     if error.kind == "no-node":
         return RequestFailure("unreadable", address, NOT_A_NODE)
     return RequestFailure("unlisted", address, str(error))

@@ -138,6 +138,8 @@ def _describe_client_error(
     message = f"request to {address} failed ({error.code}): {error.detail}"
     if failure.kind == "overloaded":
         return OverloadError(f"{message.rstrip('.')}. {direct_step(failure)}")
+    if failure.kind in ("token-rejected", "token-scope"):
+        message = f"{message.rstrip('.')}. {direct_step(failure)}"
     if error.code in _QUORUM_ERRORS:
         from tui.keys import PROGRAM
 

@@ -7,6 +7,7 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from cluster.api.http_client import api_failure
+from cluster.client.failure_table import FAILURE_TABLE
 from cluster.facts import (
     CertificatesObserved,
     ChecksSkipped,
@@ -111,10 +112,13 @@ def _describe_failure_change(before: ObservedState, after: ObservedState) -> Phr
         for name, failure in new.items()
         if not api_failure(failure) and (name not in old or old[name].kind != failure.kind)
     }
-    sentences = [
-        f"On {joined(names, len(names))}, {cause}"
-        for cause, names in nodes_by_cause(changed).items()
-    ]
+    sentences: list[str] = []
+    causes = nodes_by_cause(changed)
+    if len(causes) > 1:  # The labels are short enough for one line.
+        labels = [f"{name}: {FAILURE_TABLE[each.kind].label}" for name, each in changed.items()]
+        sentences.append(f"Requests fail on {'; on '.join(labels)}")
+    else:
+        sentences += [f"On {joined(names, len(names))}, {cause}" for cause, names in causes.items()]
     # A certificate is also missing from a report if its node has stopped.
     missing = {each.node for each in before.certificates} - {
         each.node for each in after.certificates

@@ -9,7 +9,8 @@ import msgspec
 
 from cluster.api.http_client import base_url, is_tls_enabled
 from cluster.client.connection_log import ConnectionLog, log_connections
-from cluster.client.tls_port import with_tls_check
+from cluster.client.failure_causes import failure_of_status
+from cluster.client.tls_port import with_port_check
 from cluster.undecodable import UNDECODABLE
 from cluster.values.members import Address
 from cluster.values.request_failures import RequestFailure
@@ -37,18 +38,20 @@ async def probe_http_api(
             async with session.get(
                 f"{base_url(address)}/healthz?ready=1", timeout=timeout
             ) as reply:
-                is_overloaded = await _is_overload_error(reply)
+                code = await _read_error_code(reply)
     except (ClientError, OSError) as error:
         failure = failure_of_aiohttp_error(address, error, logged_stage(log))
-        return failure if is_tls_enabled() else await asyncio.to_thread(with_tls_check, failure)
-    return RequestFailure("overloaded", address) if is_overloaded else None
+        return await asyncio.to_thread(with_port_check, failure, uses_tls=is_tls_enabled())
+    failure = failure_of_status(address, reply.status, is_node=True, code=code)
+    return failure if failure.kind in ("overloaded", "gossip-port") else None
 
 
-async def _is_overload_error(response: ClientResponse) -> bool:
-    if response.status != 503 or not 0 < (response.content_length or 0) <= _ERROR_BYTES_MAX:
-        return False
+async def _read_error_code(response: ClientResponse) -> str:
+    """Return the code in a node's error response, or an empty string for any other response."""
+    if response.ok or not 0 < (response.content_length or 0) <= _ERROR_BYTES_MAX:
+        return ""
     try:
         body = msgspec.json.decode(await response.read(), type=dict)
     except UNDECODABLE:
-        return False
-    return body.get("error") == "overload"
+        return ""
+    return str(body.get("error", ""))

@@ -23,8 +23,9 @@ def observed_failures(observed: ObservedState) -> dict[NodeId, RequestFailure]:
         kind: FailureKind = each.failure
         if kind == "wrong-name" and not each.hostname:
             kind = "wrong-ip"
-        address = failures[each.node].address if each.node in failures else ""
-        failures[each.node] = RequestFailure(kind, address, each.detail)
+        known = failures.get(each.node, RequestFailure(kind))
+        if known.kind != "gossip-port":  # A handshake shows only that this port has no TLS.
+            failures[each.node] = RequestFailure(kind, known.address, each.detail)
     return {name: failures[name] for name in sorted(failures, key=natural_sort_key)}
 
 

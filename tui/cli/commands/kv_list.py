@@ -50,7 +50,7 @@ def _words_before_address(args: argparse.Namespace) -> list[str]:
 
 def kv_list_command(args: argparse.Namespace) -> ExitStatus:
     from cluster.api.http_client import is_tls_enabled
-    from cluster.client.tls_port import with_tls_check
+    from cluster.client.tls_port import with_port_check
     from tui.cli.text.key_list import key_lines, key_list_json, key_list_notes
 
     bar = ProgressBar("partitions")
@@ -70,8 +70,8 @@ def kv_list_command(args: argparse.Namespace) -> ExitStatus:
     else:
         if keys:
             print_result(key_lines(keys))
-        if not is_tls_enabled():
-            keys.failures = {name: with_tls_check(each) for name, each in keys.failures.items()}
+        for name, failure in keys.failures.items():
+            keys.failures[name] = with_port_check(failure, uses_tls=is_tls_enabled())
         status_command = shell_command(args.prog, ["status", address_to_type(args.at)])
         notes = key_list_notes(keys, status_command, here=args.here, in_words=sys.stderr.isatty())
         if not keys and re.fullmatch(r"[\w.-]+:[0-9]{4,5}", args.prefix):

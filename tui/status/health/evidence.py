@@ -37,6 +37,8 @@ from tui.view.request_failures import nodes_by_cause
 
 NAMES_MAX: Final = 2
 """The most single points of failure that the first sentence names."""
+_NEW_CONNECTIONS: Final = "new connections"
+"""The subject of the skipped check for nodes that report only over an older connection."""
 
 
 def conclusions(
@@ -49,6 +51,7 @@ def conclusions(
     view, membership = assessment.view, assessment.membership
     findings: list[Finding] = []
     unverified: tuple[SkippedCheck, ...] = ()
+    rejected: list[SkippedCheck] = []
     if membership.observers:
         unread = members_without_reports(view, membership, evidence, alarms)
         unread = [name for name in unread if not _is_reconnecting(assessment, name)]
@@ -62,7 +65,7 @@ def conclusions(
     read_back = read_back_result(view)
     is_calm = is_stable and not assessment.down
     if alarms or findings:
-        findings += map(_skipped_check_finding, view.observed.skipped_checks)
+        findings += map(_skipped_check_finding, (*rejected, *view.observed.skipped_checks))
     elif unverified:
         findings += map(_skipped_check_finding, unverified)
     elif is_calm and read_back is not None and read_back.state == "unverified":
@@ -87,7 +90,7 @@ def _failed_request_checks(assessment: Assessment, unread: Sequence[NodeId]) -> 
     }
     checks: list[SkippedCheck] = []
     for cause, names in nodes_by_cause(failures).items():
-        subject = "new connections" if observers.issuperset(names) else "health"
+        subject = _NEW_CONNECTIONS if observers.issuperset(names) else "health"
         checks.append(SkippedCheck(subject, cause, tuple(names)))
     return checks
 
@@ -108,6 +111,9 @@ def unknown_replica_checks(replicas: Sequence[Replica]) -> tuple[SkippedCheck, .
 
 
 def _skipped_check_finding(check: SkippedCheck) -> Finding:
+    if check.subject == _NEW_CONNECTIONS:
+        short = f"New connections to {joined(check.nodes)} fail"
+        return info_finding("check-skipped", f"{short}: {check.reason}", short, nodes=check.nodes)
     short = skipped_text(check, brief=True)
     return info_finding("check-skipped", skipped_text(check), short, nodes=check.nodes)
 
