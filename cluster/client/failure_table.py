@@ -225,6 +225,11 @@ def has_responded(failure: RequestFailure) -> bool:
     return FAILURE_TABLE[failure.kind].contact == "responded"
 
 
+def might_need_route(failure: RequestFailure) -> bool:
+    """Return whether a direct request has failed in a way that a tunnel could avoid."""
+    return failure.kind in ("unreachable", "unresolved")
+
+
 def describe_failure(failure: RequestFailure) -> str:
     """Return a clause with the cause of a failure. The clause names no node."""
     return FAILURE_TABLE[failure.kind].text.format(detail=failure.detail)

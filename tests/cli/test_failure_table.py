@@ -68,10 +68,8 @@ def assert_advice(view: ClusterView, at: int, kind: FailureKind, address: str) -
     text = " ".join(text.split()).lower()
     step = member_step(kind, "n2", [address]).removesuffix(".").lower()
     assert ("--tls-cert" if kind == "expired" else step) in text
-    if FAILURE_TABLE[kind].contact == "responded" or kind == "unlisted":
-        assert [
-            word for word in NETWORK_WORDS[: 2 if kind == "unlisted" else 3] if word in text
-        ] == []
+    if FAILURE_TABLE[kind].contact != "none" or kind == "unlisted":
+        assert [word for word in NETWORK_WORDS if word in text] == []
 
 
 def test_every_kind_has_a_row_and_a_server() -> None:

@@ -17,7 +17,7 @@ from cluster.analysis.node_clocks import clock_skew_or_zero_us, to_local_time
 from cluster.api.http_client import HANGS, REFUSES, api_failure, is_tls_enabled
 from cluster.client.connection_log import ConnectionLog, log_connections
 from cluster.client.failure_causes import NOT_A_NODE
-from cluster.client.failure_table import has_responded
+from cluster.client.failure_table import has_responded, might_need_route
 from cluster.client.hostnames import learn_hostname
 from cluster.client.tls_port import with_port_check
 from cluster.errors import ErrorText
@@ -164,6 +164,9 @@ def _diagnose_route(
     tunnel, read = current_tunnel(), {report.name for report in reports}
     if tunnel is None:  # A node that refuses connections or hangs doesn't need a route.
         read |= {tried.subject for tried in failed_probes}
+        # Any other refusal comes from an address that might be valid only on another host.
+        causes = {name: each for name, each in causes.items() if each.kind != "refused"}
+        read |= {name for name, failure in causes.items() if not might_need_route(failure)}
     read |= {certificate.node for certificate in certificates}
     read |= {name for name, failure in causes.items() if has_responded(failure)}
     read_directly = [report.http_address for report in reports]

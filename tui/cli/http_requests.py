@@ -158,7 +158,7 @@ def _no_response_error(
     from ssl import SSLCertVerificationError
 
     from cluster.api.http_client import api_failure
-    from cluster.client.failure_table import describe_failure, direct_step
+    from cluster.client.failure_table import describe_failure, direct_step, might_need_route
 
     failure = error.failure
     if outcome_unknown:
@@ -169,8 +169,7 @@ def _no_response_error(
         kind = "tls"
     problem = f"request to {address} failed" if error.sent else f"cannot connect to {address}"
     message = f"{problem}: {describe_failure(failure)}. {direct_step(failure)}".rstrip(". ")
-    needs_route = failure.kind in ("unreachable", "unresolved")
-    hint = tunnel_advice("unreachable", address) if needs_route else ""
+    hint = tunnel_advice("unreachable", address) if might_need_route(failure) else ""
     return NoAnswerError(f"{message}{hint}.", api_failure(failure), kind)
 
 

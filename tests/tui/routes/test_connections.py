@@ -43,6 +43,8 @@ def test_adapters_and_sources_have_no_other_way_to_connect() -> None:
 class RefusingRoute:
     """A fake tunnel that records the requested addresses, and refuses every connection."""
 
+    maps_addresses = False
+
     def __init__(self) -> None:
         self.requests: set[tuple[str, int]] = set()
 
