@@ -114,9 +114,9 @@ def _describe_failure_change(before: ObservedState, after: ObservedState) -> Phr
     }
     sentences: list[str] = []
     causes = nodes_by_cause(changed)
-    if len(causes) > 1:  # The labels are short enough for one line.
+    if len(causes) > 1:  # A narrow screen drops the end of a line, so all names come first.
         labels = [f"{name}: {FAILURE_TABLE[each.kind].label}" for name, each in changed.items()]
-        sentences.append(f"Requests fail on {'; on '.join(labels)}")
+        sentences.append(f"Requests to {joined(list(changed))} fail; {'; '.join(labels)}")
     else:
         sentences += [f"On {joined(names, len(names))}, {cause}" for cause, names in causes.items()]
     # A certificate is also missing from a report if its node has stopped.
