@@ -16,6 +16,7 @@ import pytest
 import masterless
 from cluster.api import routes_admin
 from cluster.client import sync_client
+from cluster.client.failure_causes import failure_of_exception
 from cluster.client.protocol import HttpReply, Request, TransportError
 from cluster.client.transport import Transport
 from cluster.config import DEMO, SECOND
@@ -66,7 +67,9 @@ class _Transport(Transport):
     def send(self, address: str, request: Request) -> HttpReply:
         (host,) = (each for each in self._world.hosts.values() if each.http_address == address)
         if host.node is None:
-            raise TransportError(address, "refused", ConnectionRefusedError(), sent=False)
+            error = ConnectionRefusedError()
+            failure = failure_of_exception(address, error, "connect")
+            raise TransportError(address, "refused", error, sent=False, failure=failure)
         with pytest.MonkeyPatch.context() as patch, pytest.raises(StopIteration) as end:  # noqa: PT012
             patch.setattr(http_routes, "ROUTES", ROUTES)
             http_routes.serve(_ServedNode(self._world, host), request).send(None)
