@@ -84,7 +84,7 @@ def _by_importance(steps: Sequence[Step], scene: Scene) -> list[Step]:
 
     repairs = of_kinds(_REPAIRS)
     if scene.walk is not None:
-        return [*repairs, *(step for step in steps if not step.is_reply)]
+        return repairs or [step for step in steps if not step.is_reply]
     messages = [step for step in of_kinds(_MESSAGES) if not step.is_reply]
     if scene.narration is not None and scene.narration.read is not None:
         return [*filter(_carries_values, messages), *filter(is_counted_copy, steps)]
