@@ -18,8 +18,9 @@ from tui.explain.followed import followed_copies, highlighted_key, message_arrow
 from tui.explain.meaning import MarkKind
 from tui.explain.pictured_story import pictured_story
 from tui.explain.pictures import stage_picture
+from tui.explain.pictures.parts import GOSSIP
 from tui.explain.stages import scene_incident
-from tui.explain.write_steps import Step, is_counted_copy
+from tui.explain.write_steps import Link, Step, is_counted_copy
 from tui.scene import Scene
 from tui.status.stories.sequence import CLIENT
 
@@ -73,7 +74,16 @@ def _story_steps(scene: Scene) -> Sequence[Step]:
         return ()  # The wall shows the split more clearly than the gossip on each side.
     key = highlighted_key(scene)
     pictures = (stage_picture(scene.view, incident, incident.stage(name), key) for name in stages)
-    return [step for picture in pictures for step in picture.steps]
+    return [_with_noted_pings(step) for picture in pictures for step in picture.steps]
+
+
+def _with_noted_pings(step: Step) -> Step:
+    """Turn the note about the other nodes' unanswered pings into arrows."""
+    meaning = step.meaning
+    if step.links or meaning is None or meaning.kind != "unanswered ping":
+        return step
+    links = tuple(Link(name, meaning.about, "lost") for name in meaning.nodes)
+    return step._replace(links=links, role=GOSSIP)
 
 
 def _by_importance(steps: Sequence[Step], scene: Scene) -> list[Step]:

@@ -113,9 +113,9 @@ def highlight_data(card: Card, copies: KeyCopies, term: str = "") -> Card:
 
     texts = ["".join(text for text, _ in paragraph.text) for paragraph in card.paragraphs]
     paragraphs = [CardParagraph(coloured(text)) for text in texts]
-    if term and texts and term in texts[-1]:
-        before, _, after = texts[-1].partition(term)
-        paragraphs[-1] = CardParagraph([*coloured(before), (term, "title"), *coloured(after)])
+    if term and texts and (found := re.search(re.escape(term), texts[-1], re.IGNORECASE)):
+        before, after = texts[-1][: found.start()], texts[-1][found.end() :]
+        paragraphs[-1] = CardParagraph([*coloured(before), (found[0], "title"), *coloured(after)])
     return replace(card, paragraphs=tuple(paragraphs))
 
 

@@ -70,6 +70,7 @@ class ExperimentPlayer:
         self._app, self._source, self._arrivals = app, source, arrivals
         self._runner, self._progress = app.experiments, app.experiments.progress
         self._runner.attach_writer(source, may_wipe=True, may_hold=True)
+        self._progress.has_recovery_view = False
         self._pages: list[StepPage] = []
         self._index = 0
         """The position of the displayed page. It is past the last page while the time runs."""

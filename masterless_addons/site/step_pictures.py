@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Final
 
 from msgspec.structs import replace
 
@@ -18,19 +17,10 @@ from tui.draw.node_box import NodeBox, StoredValue
 from tui.explain.followed import followed_copies
 from tui.explain.fork_picture import ForkPicture, VersionCard, fork_picture
 from tui.explain.guided_rows import lost_hint_rows
-from tui.explain.stages import StageState, scene_incident, stage_state, stage_titles
 from tui.guided import COMPARED_SCHEDULE
 from tui.scene import Scene
 from tui.screens.panels.cluster_picture.client import with_stale_result
-from tui.status.state.incident_accounts import IncidentAccount
-from tui.status.text.stage_text import stage_headline
 from tui.view.format import capitalized
-
-_STAGE_ROLES: Final[dict[StageState, str]] = {
-    "finished": "good",
-    "running": "warn",
-    "failed": "bad",
-}
 
 
 def cluster_picture(scene: Scene) -> ClusterDiagram:
@@ -89,8 +79,6 @@ def step_figure(scene: Scene) -> Markup | None:
     if scene.narration is not None and (lessons := scene.narration.summary):
         rows = [Row(capitalized(technique), problem, "accent") for problem, technique in lessons]
         return table_figure("Each technique, and the problem that it solves", rows)
-    if wanted.names_stages and (incident := scene_incident(scene)) is not None:
-        return _stages_figure(scene, incident)
     if wanted.designs and (comparison := scene.compare.found.get(COMPARED_SCHEDULE)) is not None:
         return designs_figure(comparison, wanted.designs)
     if wanted.explains_siblings and Situation(scene.view, scene.now).has_siblings():
@@ -100,20 +88,13 @@ def step_figure(scene: Scene) -> Markup | None:
     return None
 
 
-def _stages_figure(scene: Scene, incident: IncidentAccount) -> Markup:
-    """Return the stages that a returning node goes through, which doesn't include its removal."""
-    stages = [stage for stage in incident.stages if stage.name != "rebuilt"]
-    rows: list[Row] = []
-    for stage, title in zip(stages, stage_titles(scene, stages, incident), strict=True):
-        role = _STAGE_ROLES.get(stage_state(stage), "")
-        rows.append(Row(title, stage_headline(stage.name, incident), role))
-    return table_figure("The stages of the recovery", rows)
-
-
 def _versions_figure(fork: ForkPicture) -> Markup:
     def row(card: VersionCard, role: str) -> Row:
         context = card.context or {}
-        counts = (f"{name}:{context.get(actor, 0)}" for actor, name in fork.counters.items())
+        counts = (
+            f"{name}:{context.get(actor, 0)}{'▲' if actor in card.ahead else ''}"
+            for actor, name in fork.counters.items()
+        )
         return Row(f"{card.title}: {' '.join(card.values)}", "  ".join(counts), role)
 
     rows = [row(fork.ancestor, ""), *(row(card, "gossip") for card in fork.branches)]

@@ -288,7 +288,7 @@ async def test_enter_is_enough_for_an_experiment_its_stages_and_a_lesson(host: H
     page = await host.browser.open(host.url)
     await wait_for(page, LIVE)
     for first, following, positions in (
-        ("kill", "continue", ("step 1 of 6", "step 2 of 6", "step 3 of 6")),
+        ("kill", "continue", ("step 1 of 5", "step 2 of 5", "step 3 of 5")),
         ("skip", "replay", ()),
         ("replay", "next stage", ("Stage 1 of", "Stage 2 of")),
         ("live", "tutorial", ()),

@@ -71,10 +71,10 @@ def held_timers(visit: Visit) -> tuple[str, ...]:
 async def test_the_introduction_leads_through_all_experiments_to_the_summary(monkeypatch) -> None:
     monkeypatch.setattr(arrivals, "TRAVEL_S", 0)
     async with visiting() as visit:
-        steps = await read_steps(visit, "introduction", 31)
+        steps = await read_steps(visit, "introduction", 30)
         positions = [step.card.caption for step in steps]
         lengths = {"Introduction": 3}
-        lengths |= {f"Experiment {n} of 6": count for n, count in enumerate((6, 8, 4, 3, 2, 4), 1)}
+        lengths |= {f"Experiment {n} of 6": count for n, count in enumerate((5, 8, 4, 3, 2, 4), 1)}
         expected = [
             f"{name} · step {n + 1} of {count}"
             for name, count in lengths.items()
@@ -91,14 +91,13 @@ async def test_the_introduction_leads_through_all_experiments_to_the_summary(mon
 
 async def test_the_kill_shows_an_old_value_a_hint_and_its_arrival() -> None:
     async with visiting() as visit:
-        down, noticed, hinted, stages, restarted, arrived = await read_steps(visit, "kill", 6)
+        down, noticed, hinted, restarted, arrived = await read_steps(visit, "kill", 5)
         assert "n1 killed" in down.picture
         assert 'class="arrow gossip lost"' in noticed.picture
         assert "No master" in str(noticed.card)
         assert hinted.card.title == outcomes.HINT_KEPT.headline
         with_hint = {"n1": "milk", "n2": "tea", "n4": "tea", "n5": "tea"}
         assert drawn_values(hinted.picture) == drawn_values(restarted.picture) == with_hint
-        assert "Keep hints" in stages.picture
         assert drawn_values(arrived.picture) == dict.fromkeys(REPLICAS, "tea")
         for node in ("n4", "n1"):
             assert_hint_precedes_value(visit.diagrams, node, "tea")
@@ -159,7 +158,7 @@ async def test_leaving_an_experiment_releases_the_time_and_the_timers(button: st
 
 async def test_an_experiment_is_followed_by_the_offer_of_its_stages() -> None:
     async with visiting() as visit:
-        await read_steps(visit, "kill", 6)
+        await read_steps(visit, "kill", 5)
         await visit.press("skip")
         await visit.press("replay")
         await visit.until(lambda: visit.offers("next stage"))

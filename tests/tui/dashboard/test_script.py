@@ -112,4 +112,5 @@ def test_check_of_the_fields_rejects_a_mistake(field) -> None:
 
 def test_every_wording_of_a_rule_has_its_term() -> None:
     assert [rule for each in all_outcomes() for rule in each.rules if each.term not in rule] == []
-    assert [each for each in all_outcomes() if each.term not in (each.site_rule or each.term)] == []
+    on_site = [each for each in all_outcomes() if each.site_rule]
+    assert [each for each in on_site if each.term.lower() not in each.site_rule.lower()] == []
