@@ -1,12 +1,14 @@
 """Measures the site in Chromium, over loopback.
 
-    python -m tests.bench.site DIR [--rounds 3] [--only start,speed,memory] [--minutes 40]
+    python -m tests.bench.site DIR [--rounds 3] [--only start,speed,caption,memory] [--minutes 40]
 
 DIR is a folder that `masterless site` built. Prints one JSON line per figure.
 
 - `start`: The bytes that the page requests until its first live frame, after gzip, and the time to
   that frame divided by the time to start unmodified Pyodide in a worker. Each load has a new browser.
 - `speed`: The simulated seconds per second that five nodes reach after a kill, at `:speed 100`.
+- `caption`: The CPU time of all the browser's processes while a caption waits, divided by their CPU
+  time on the running front page.
 - `memory`: Python's allocated memory, while the simulation runs for `--minutes` simulated minutes
   as fast as it can. The last quarter of the run must add at most 2%. The simulation gets long turns,
   because it would hardly advance between the frames on a busy machine.
@@ -34,9 +36,12 @@ from tests.addons.site.hosting import (
     serve,
     wait_for,
 )
+from tests.addons.site.phone import enabled_button
 from tests.bench.figures import figure
 from tests.chromium import Browser, Page, chromium
 
+ANIMATIONS_S = 10
+"""Seconds after which the dots on the arrows of a picture have stopped."""
 ALLOCATED_MB = """(() => {
     pyodide.runPython("import gc; gc.collect()");
     const module = pyodide._module, info = module._malloc(40);
@@ -124,6 +129,31 @@ async def measure_speed(site: Path, rounds: int) -> bool:
     return min(speeds) >= 2
 
 
+async def share_of_a_core(browser: Browser) -> float:
+    async def cpu_s() -> float:
+        processes = (await browser.send("SystemInfo.getProcessInfo"))["processInfo"]
+        return sum(each["cpuTime"] for each in processes)
+
+    await asyncio.sleep(ANIMATIONS_S)
+    began, before = monotonic(), await cpu_s()
+    await asyncio.sleep(5)
+    return (await cpu_s() - before) / (monotonic() - began)
+
+
+async def measure_caption(site: Path, rounds: int) -> bool:
+    running, waiting = list[float](), list[float]()
+    for _ in range(rounds):
+        async with visit(site, []) as (browser, page):
+            running.append(await share_of_a_core(browser))
+            await click(page, "#dock [data-button=split]")
+            await wait_for(page, enabled_button("continue"))
+            waiting.append(await share_of_a_core(browser))
+    figure("running front page", [100 * each for each in running], "% of a core")
+    figure("waiting caption", [100 * each for each in waiting], "% of a core")
+    ratios = [a / b for a, b in zip(waiting, running, strict=True)]
+    return figure("waiting caption / running front page", ratios, "ratio")
+
+
 async def measure_memory(site: Path, minutes: int) -> bool:
     heap: list[float] = []
     async with visit(site, [], "#tab=overview") as (browser, page):
@@ -143,11 +173,12 @@ def main() -> int:
     parser.add_argument("site", type=Path)
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--minutes", type=int, default=40)
-    parser.add_argument("--only", default="start,speed,memory")
+    parser.add_argument("--only", default="start,speed,caption,memory")
     args = parser.parse_args()
     parts = {
         "start": lambda: measure_start(args.site, args.rounds),
         "speed": lambda: measure_speed(args.site, args.rounds),
+        "caption": lambda: measure_caption(args.site, args.rounds),
         "memory": lambda: measure_memory(args.site, args.minutes),
     }
     kept = [asyncio.run(parts[name]()) for name in args.only.split(",")]
