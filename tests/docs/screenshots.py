@@ -42,8 +42,8 @@ from tests.docs.printed_commands import command_above, option_value, text_above,
 from tests.docs.talk_screenshots import talk_frames
 from tests.tui.export.readme_animation import (
     PICTURE,
+    presented_steps,
     readme_animation,
-    readme_steps,
     stale_read_frame,
     use_keys_of_real_demo,
 )
@@ -341,7 +341,7 @@ def screenshots() -> dict[str, Frame]:
         name: paint_screen(screen, scene, *SIZES.get(name, (WIDTH, HEIGHT)))
         for name, screen, scene in scenes()
     }
-    first_screen, *_, missed_write, _stages, _delivery = readme_steps()
+    first_screen, *_, missed_write, _stages, _delivery = presented_steps("c")
     frames |= {"start": first_screen.result, "hint": missed_write.result}
     frames["stale-read"] = stale_read_frame()
     return frames | asyncio.run(talk_frames())

@@ -31,7 +31,7 @@ from tui.draw.frame import Frame
 from tui.scene import Scene
 
 SLIDES: Final = Path(__file__).parents[2] / "talk" / "slides"
-SLIDE_TITLE: Final = "Without a master, both sides play, and your answer is kept"
+SLIDE_TITLE: Final = "Suspect a silent node before you declare it dead"
 SLIDE_STEP: Final = 2
 SLIDE_SIZE: Final = (120, 36)
 LESSON_NUMBER: Final = 6

@@ -37,7 +37,7 @@ def test_picture_of_mix_runs_the_project_and_workload_that_are_printed_above_it(
         ("messages", "2nd ack.*quorum: 2 of 3.*saved.*late reply"),
         ("write", "put greeting = hello.*2nd ack.*saved.*quorum: 2 of 3"),
         ("members", "n4 is dead.*gossip from"),
-        ("slide", "HEALED.*hint B.*your B is on n1, n2 and n5"),
+        ("slide", "n4 is silent.*n4 is suspect.*alive!"),
         ("inspect", "n4 is stopped or cut off.*Messages.*hint.*SIMULATED"),
         ("start", "Guided demo.*to kill n4.*demo/cart.*quorum: 2 of 3"),
         ("hint", "n2 keeps a hint.*hint for n4.*outdated"),

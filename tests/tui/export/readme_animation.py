@@ -56,7 +56,7 @@ class _Presenter(ReaderRun):
     def scene(self) -> Scene:
         return replace(super().scene, simulated_nodes=True, motion=False)
 
-    async def present(self) -> tuple[ShownStep, ...]:
+    async def present(self, first_key: str) -> tuple[ShownStep, ...]:
         await self.wait(2)
         began, steps = self.now, list[ShownStep]()
 
@@ -69,7 +69,7 @@ class _Presenter(ReaderRun):
         while "for experiment 2" not in self.line:
             assert len(steps) < _STEPS_MAX, self.text
             steps.append(ShownStep([]))
-            await self.click("c")
+            await self.click("c" if len(steps) > 2 else first_key)
             await self._let_audience_read()
         return tuple(steps)
 
@@ -81,9 +81,11 @@ class _Presenter(ReaderRun):
 
 
 @cache
-def readme_steps() -> tuple[ShownStep, ...]:
+def presented_steps(first_key: str) -> tuple[ShownStep, ...]:
+    """Return the steps after `c`, which starts the introduction, or after `k`, which skips it."""
+
     async def present() -> tuple[ShownStep, ...]:
-        return await _Presenter().present()
+        return await _Presenter().present(first_key)
 
     with pytest.MonkeyPatch.context() as monkeypatch:
         speed_up(monkeypatch)
@@ -105,7 +107,7 @@ def stale_read_frame() -> Frame:
 
 
 def readme_frames() -> list[tuple[float, Frame]]:
-    return [timed for step in readme_steps() for timed in step.timed_frames]
+    return [timed for step in presented_steps("k") for timed in step.timed_frames]
 
 
 def readme_animation() -> str:

@@ -17,7 +17,7 @@ import pytest
 
 import masterless
 from tests.chromium import NEEDS_CHROMIUM, chromium
-from tests.tui.export.readme_animation import PICTURE, readme_animation
+from tests.tui.export.readme_animation import PICTURE, readme_animation, readme_frames
 from tui.draw.svg import QUARTERS
 from tui.export.files import (
     ExportOptions,
@@ -39,10 +39,17 @@ def test_the_readme_shows_the_current_overview() -> None:
     assert f"]({PICTURE.relative_to(ROOT)})" in (ROOT / "README.md").read_text()
 
 
+@pytest.mark.slow
+@pytest.mark.wording
+def test_readme_animation_shows_the_hint_within_30_seconds() -> None:
+    times = (now_s for now_s, frame in readme_frames() if "keeps a hint" in " ".join(frame.lines()))
+    assert next(times) <= 30
+
+
 @pytest.mark.wording
 def test_readme_animation_leads_from_the_first_screen_to_the_hint_and_its_delivery() -> None:
     text = " ".join(" ".join(ElementTree.parse(PICTURE).getroot().itertext()).split())
-    for label in ("Guided demo", "Introduction: how a key is stored", "suspects n4", "SIMULATED"):
+    for label in ("Guided demo", "Experiment 1 of 6", "suspects n4", "SIMULATED"):
         assert label in text
     assert re.search(
         r"n4 missed the write of (\w+), so the fallback node n2 keeps a hint.*received \1 from n2",
