@@ -272,6 +272,18 @@ def test_commands_use_the_only_cluster_without_reading_the_token(
 
 @pytest.mark.slow
 @pytest.mark.real
+def test_kv_get_finds_the_cluster_without_importing_the_dashboard() -> None:
+    command = [sys.executable, "-X", "importtime", ROOT / "masterless.py", "kv", "get", "a"]
+    with run_up() as (_, address):
+        ran = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
+    assert address in ran.stderr
+    imported = set(re.findall(r"(?m)^import time:.*\| +(\S+)$", ran.stderr))
+    assert "tui.sources.own_clusters" in imported
+    assert not imported & {"tui.view.model", "tui.fold", "tui.dashboard", "textual"}
+
+
+@pytest.mark.slow
+@pytest.mark.real
 def test_several_clusters_are_listed_and_a_reused_port_is_not_followed(
     listing: ClusterListing, capsys: pytest.CaptureFixture[str]
 ) -> None:
