@@ -235,7 +235,7 @@ class Incident(Struct, frozen=True):
         """Return whether the incident interrupts the traffic between two nodes."""
         if not self.sides:
             return (one == self.subject) != (other == self.subject)
-        return any((one in side) != (other in side) for side in self.sides)
+        return sides_separate(self.sides, one, other)
 
     def stage(self, name: StageName) -> IncidentStage:
         """Return the named stage. A stage that doesn't apply to this cluster is returned as
@@ -292,6 +292,11 @@ class Incident(Struct, frozen=True):
         """Whether the failed member has returned and every live node considers it alive."""
         back = self.stage("back")
         return bool(back.ended) and not back.overtaken
+
+
+def sides_separate(sides: SplitSides, one: NodeId, other: NodeId) -> bool:
+    """Return whether a side of a split has exactly one of two nodes."""
+    return any((one in side) != (other in side) for side in sides)
 
 
 def open_network_incident(incidents: Iterable[Incident]) -> Incident | None:

@@ -15,6 +15,7 @@ from msgspec.structs import replace
 from cluster.analysis.incidents.member_views import (
     CUTTING,
     ObservedCluster,
+    ObservedNode,
 )
 from cluster.analysis.incidents.model import (
     NETWORK_STAGES,
@@ -42,7 +43,7 @@ from cluster.facts import (
     SnapshotTaken,
 )
 from cluster.values.link_evidence import CONTACT_US
-from cluster.values.members import NOBODY, MemberState
+from cluster.values.members import ALIVE, NOBODY, MemberState, NodeId
 
 # --- a fault of every link -----------------------------------------------------------------------
 
@@ -181,14 +182,21 @@ def _is_merging(split: Incident, cluster: ObservedCluster, now: TimeUs) -> bool:
     """Return whether a node has just regained contact with another side of a split. The nodes of a
     healed split reunite one by one, so their groups in between aren't sides.
     """
+    since = max(split.stage("dead").began, now - UNNOTICED_US)
+    members = frozenset().union(*split.sides)
+    others: dict[NodeId, frozenset[NodeId]] = {}
+    for side in split.sides:
+        others |= dict.fromkeys(side, members.difference(side))
     return any(
-        observer not in side
-        and opinion.state is MemberState.ALIVE
-        and opinion.since > max(split.stage("dead").began, now - UNNOTICED_US)
-        for side in split.sides
-        for name in side
-        for observer, opinion in cluster.status_by_observer(name).items()
+        cluster.summarize(name, _last_return_among, others.get(name, members)) > since
+        for name in cluster.live_nodes
     )
+
+
+def _last_return_among(node: ObservedNode, peers: frozenset[NodeId]) -> TimeUs:
+    """Return the latest time at which a node marked one of the peers as alive, or 0."""
+    opinions = (each for name, each in node.opinions.items() if name in peers)
+    return max((each.since for each in opinions if each.state is ALIVE), default=0)
 
 
 def _is_undetected_isolation(cluster: ObservedCluster) -> bool:

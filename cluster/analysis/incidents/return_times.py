@@ -6,13 +6,15 @@ retains for a later observer. The time is therefore corrected once the nodes hav
 
 from __future__ import annotations
 
+from typing import NamedTuple
+
 from msgspec.structs import replace
 
-from cluster.analysis.incidents.member_views import CUTTING
-from cluster.analysis.incidents.model import STAGES
+from cluster.analysis.incidents.member_views import CUTTING, ObservedNode
+from cluster.analysis.incidents.model import STAGES, SplitSides, sides_separate
 from cluster.analysis.incidents.update import UNNOTICED_US, IncidentUpdate
 from cluster.config import TimeUs
-from cluster.values.members import ALIVE
+from cluster.values.members import ALIVE, NodeId
 
 
 def correct_return_time(update: IncidentUpdate, rejoined_at: TimeUs) -> None:
@@ -58,18 +60,36 @@ def _heal_time(update: IncidentUpdate) -> TimeUs:
     return min((at for at in times if _is_near_return(update, at)), default=0)
 
 
+class _Reunion(NamedTuple):
+    """The end of a split, from the position of the node `observer`."""
+
+    observer: NodeId
+    sides: SplitSides
+    split_at: TimeUs
+    returned_at: TimeUs
+
+
 def _first_contact_time(update: IncidentUpdate) -> TimeUs:
     """Return the time at which a node first reached another side of a split that nothing announced."""
     incident, cluster = update.incident, update.cluster
     if incident.fault or not incident.sides:
         return 0
-    first = update["back"].began
+    first = returned_at = update["back"].began
     for observer in cluster.live_nodes:
-        for name, opinion in cluster.node(observer).opinions.items():
-            at = opinion.rejoined_at(incident.began)
-            is_recent = at > incident.began and _is_near_return(update, at)
-            if is_recent and opinion.state is ALIVE and incident.separates(observer, name):
-                first = min(first, at)
+        reunion = _Reunion(observer, incident.sides, incident.began, returned_at)
+        first = min(first, cluster.summarize(observer, _first_contact_of, reunion))
+    return first
+
+
+def _first_contact_of(node: ObservedNode, reunion: _Reunion) -> TimeUs:
+    """Return the time of the return, or that of a node's contact with another side just before it."""
+    first = reunion.returned_at
+    earliest = max(reunion.split_at, reunion.returned_at - UNNOTICED_US)
+    for name, opinion in node.opinions.items():
+        at = opinion.rejoined_at(reunion.split_at)
+        is_earlier = earliest < at < first and opinion.state is ALIVE
+        if is_earlier and sides_separate(reunion.sides, reunion.observer, name):
+            first = at
     return first
 
 

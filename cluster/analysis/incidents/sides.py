@@ -19,10 +19,12 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from collections.abc import Set as AbstractSet
-from functools import lru_cache
+from functools import cached_property, lru_cache
 from typing import Final, NamedTuple
 
-from cluster.analysis.incidents.member_views import ActiveFault, ObservedCluster, PeerStatus
+from msgspec import Struct
+
+from cluster.analysis.incidents.member_views import ActiveFault, ObservedCluster, ObservedNode
 from cluster.analysis.incidents.model import (
     Incident,
     SplitSides,
@@ -30,7 +32,7 @@ from cluster.analysis.incidents.model import (
     unhealed_split_incident,
 )
 from cluster.config import TimeUs
-from cluster.values.members import MemberState, NodeId, natural_sort_key
+from cluster.values.members import DEAD, MemberState, NodeId, natural_sort_key
 
 HEAL_GRACE_US: Final = 3_000_000
 """Microseconds after a network fault is healed during which the suspicions that it caused are
@@ -45,7 +47,7 @@ SILENCE_US: Final = 4_000_000
 _Group = frozenset[NodeId]
 
 
-class Split(NamedTuple):
+class Split(Struct, frozen=True, dict=True):
     """The division of a cluster. All fields are empty if the network isn't split."""
 
     sides: SplitSides = ()
@@ -56,8 +58,15 @@ class Split(NamedTuple):
     """
     is_injected: bool = False
     """Whether the injected cuts alone divide the live nodes."""
-    declared_at: TimeUs = 0
-    """The latest time at which two nodes on different sides had declared each other dead, or 0."""
+    cluster: ObservedCluster = ObservedCluster()
+    """The state in which the split was found."""
+
+    @cached_property
+    def declared_at(self) -> TimeUs:
+        """The latest time at which two nodes on different sides had declared each other dead, or 0.
+        It is computed on first use, because most facts of an injected split don't need it.
+        """
+        return _last_mutual_declaration(self.cluster, self.sides) if self.sides else 0
 
 
 NO_SPLIT: Final = Split()
@@ -67,7 +76,7 @@ def find_split(cluster: ObservedCluster, incidents: Sequence[Incident] = ()) -> 
     """Return the current split. `incidents` tell which faults of the network are already known."""
     connected = groups_after_cuts(cluster.cuts, cluster.live_nodes)
     is_injected = len(connected) > 1
-    accusations = _accusations(cluster)
+    accusations = _accusations(cluster, connected)
     if not is_injected and not accusations:
         return NO_SPLIT
     is_lossy = _is_network_unreliable(cluster, incidents)
@@ -84,7 +93,7 @@ def find_split(cluster: ObservedCluster, incidents: Sequence[Incident] = ()) -> 
     if len(groups) < 2:
         return NO_SPLIT
     sides, placement = _with_stopped_nodes(cluster, groups)
-    return Split(sides, placement, is_injected, _last_mutual_declaration(groups, accusations))
+    return Split(sides, placement, is_injected, cluster)
 
 
 # --- injected cuts -------------------------------------------------------------------------------
@@ -123,24 +132,39 @@ def _severed_peers(cuts: tuple[ActiveFault, ...], names: _Group) -> Mapping[Node
 
 # --- the nodes' views of each other --------------------------------------------------------------
 
-_Accusations = dict[tuple[NodeId, NodeId], PeerStatus]
-"""The opinions that mark a live node as suspect, dead or removed, by observer and accused node."""
+_Accusations = dict[NodeId, _Group]
+"""The live nodes that each observer marks as suspect, dead or removed."""
 
 
-def _accusations(cluster: ObservedCluster) -> _Accusations:
-    """Return the accusations between live nodes, or nothing if no two nodes accuse each other."""
-    live = {name for name in cluster.live_nodes if not _has_just_resumed(cluster, name)}
-    accused = {name: cluster.nodes[name].accused_members() & live for name in live}
-    if not any(name in accused[peer] for name, peers in accused.items() for peer in peers):
+def _accusations(cluster: ObservedCluster, groups: Iterable[_Group]) -> _Accusations:
+    """Return the accusations within each group of live nodes, or nothing if no two nodes of a group
+    accuse each other.
+    """
+    accused: _Accusations = {}
+    for group in groups:
+        settled = {name for name in group if not _has_just_resumed(cluster, name)}
+        for name in settled:
+            accused[name] = cluster.nodes[name].accused_members() & settled
+    if not _has_mutual_accusation(accused):
         return {}
-    found: _Accusations = {}
-    for name, peers in accused.items():
-        for peer in peers:
-            opinion = cluster.nodes[name].opinions[peer]
+    epochs = {name: cluster.nodes[name].epoch for name in accused}
+    for name in accused:
+        for peer in accused[name] & cluster.summarize(name, _restarted_peers, epochs):
+            state = cluster.nodes[name].opinions[peer].state
             is_current = _concerns_current_process(cluster, name, peer)
-            if is_current or _has_accused_since_its_start(cluster, peer, name, opinion.state):
-                found[name, peer] = opinion
-    return found
+            if not is_current and not _has_accused_since_its_start(cluster, peer, name, state):
+                accused[name] -= {peer}
+    return accused
+
+
+def _has_mutual_accusation(accused: _Accusations) -> bool:
+    return any(name in accused.get(peer, ()) for name, peers in accused.items() for peer in peers)
+
+
+def _restarted_peers(node: ObservedNode, epochs: Mapping[NodeId, int]) -> set[NodeId]:
+    """Return the accused peers that have a newer process than the one that a node accuses."""
+    accused = node.accused_members()
+    return {peer for peer in accused if node.opinions[peer].epoch < epochs.get(peer, 0)}
 
 
 def _has_just_resumed(cluster: ObservedCluster, name: NodeId) -> bool:
@@ -191,15 +215,32 @@ def _current_accusations(
     """
     is_just_healed = cluster.at < cluster.healed_at + HEAL_GRACE_US
     stale_until = cluster.healed_at + STALE_GOSSIP_US if is_just_healed else 0
-    recent = {link: each for link, each in accusations.items() if each.since >= stale_until}
-    declared = {link: each for link, each in recent.items() if each.state >= MemberState.DEAD}
+    recent = {name: cluster.summarize(name, _failing_links, stale_until) for name in accusations}
+    declared = {name: peers & recent[name].declared for name, peers in accusations.items()}
     if is_injected or len(_divide_by_accusations(cluster, cluster.live_nodes, declared)) > 1:
         return declared
-    for (name, peer), opinion in recent.items():
-        node = cluster.nodes[name]
-        if not node.external and node.last_heard.get(peer, 0) <= opinion.since:
-            declared[name, peer] = opinion
-    return declared
+    return {name: declared[name] | (accusations[name] & recent[name].silent) for name in declared}
+
+
+class _FailingLinks(NamedTuple):
+    declared: set[NodeId]
+    """The peers that a node has marked as dead or removed."""
+    silent: set[NodeId]
+    """The suspect peers from which the node has received no packet since the suspicion."""
+
+
+def _failing_links(node: ObservedNode, since: TimeUs) -> _FailingLinks:
+    """Classify the accusations that a node has made at the time `since` or later."""
+    links = _FailingLinks(set(), set())
+    for peer in node.accused_members():
+        opinion = node.opinions[peer]
+        if opinion.since < since:
+            continue
+        if opinion.state >= DEAD:
+            links.declared.add(peer)
+        elif not node.external and node.last_heard.get(peer, 0) <= opinion.since:
+            links.silent.add(peer)
+    return links
 
 
 def _divide_by_accusations(
@@ -208,28 +249,39 @@ def _divide_by_accusations(
     """Divide nodes that the injected cuts leave connected. A node that knows no member yet, or has
     just resumed, would connect all parts, so it belongs to none.
     """
-    inside = [link for link in evidence if group.issuperset(link)]
-    if not any((peer, name) in evidence for name, peer in inside):
+    inside = {name: peers & group for name, peers in evidence.items() if name in group}
+    if not _has_mutual_accusation(inside):
         return [group]
     severed = _severed_peers(cluster.cuts, cluster.live_nodes)
     informed = sorted(name for name in group if cluster.nodes[name].opinions)
-    unreachable = {n: set(severed[n]) for n in informed if not _has_just_resumed(cluster, n)}
-    for name, peer in inside:
-        unreachable[name].add(peer)
+    unreachable = {n: severed[n] for n in informed if not _has_just_resumed(cluster, n)}
+    for name in unreachable.keys() & inside.keys():
+        unreachable[name] |= inside[name]
     parts = connected_components(unreachable)
     return list(map(frozenset, parts)) if len(parts) > 1 else [group]
 
 
-def _last_mutual_declaration(groups: list[_Group], accusations: _Accusations) -> TimeUs:
-    side_of = {name: group for group in groups for name in group}
+def _last_mutual_declaration(cluster: ObservedCluster, sides: SplitSides) -> TimeUs:
+    """Return `Split.declared_at`. A pair counts from the earlier of its two declarations."""
+    accusations = _accusations(cluster, [cluster.live_nodes])
+    side_of = {name: side for side in sides for name in side}
     latest = 0
-    for (name, peer), opinion in accusations.items():
-        reverse = accusations.get((peer, name))
-        if reverse is None or side_of.get(name) is side_of.get(peer):
-            continue
-        if min(opinion.state, reverse.state) >= MemberState.DEAD:
-            latest = max(latest, min(opinion.since, reverse.since), 1)
+    for name, accused in accusations.items():
+        for since, peer in cluster.summarize(name, _declarations, side_of.get(name, ())):
+            if latest and since <= latest:
+                break
+            if peer in accused and name in accusations[peer]:
+                reverse = cluster.nodes[peer].opinions[name]
+                if reverse.state >= DEAD:
+                    latest = max(latest, min(since, reverse.since), 1)
     return latest
+
+
+def _declarations(node: ObservedNode, side: Iterable[NodeId]) -> list[tuple[TimeUs, NodeId]]:
+    """Return when a node marked each peer outside its side as dead or removed, latest first."""
+    opinions = ((peer, node.opinions[peer]) for peer in node.accused_members().difference(side))
+    declared = [(each.since, peer) for peer, each in opinions if each.state >= DEAD]
+    return sorted(declared, reverse=True)
 
 
 # --- splits during a fault of every link ---------------------------------------------------------
@@ -253,7 +305,10 @@ def _sides_of_open_split(incidents: Sequence[Incident]) -> _SideIndexes:
 
 
 def _across(known: _SideIndexes, evidence: _Accusations) -> _Accusations:
-    return {(a, b): each for (a, b), each in evidence.items() if known.get(a) != known.get(b)}
+    return {
+        name: frozenset(peer for peer in peers if known.get(name) != known.get(peer))
+        for name, peers in evidence.items()
+    }
 
 
 def _unexplained_by_loss(
@@ -261,10 +316,10 @@ def _unexplained_by_loss(
 ) -> _Accusations:
     """Return the accusations across a known split, and the declarations over silent links."""
     kept = _across(known, evidence)
-    for (name, peer), opinion in evidence.items():
-        is_silent = cluster.nodes[name].last_heard.get(peer, 0) + SILENCE_US <= cluster.at
-        if is_silent and opinion.state >= MemberState.DEAD:
-            kept[name, peer] = opinion
+    for name, peers in evidence.items():
+        node = cluster.nodes[name]
+        silent = (peer for peer in peers if node.last_heard.get(peer, 0) + SILENCE_US <= cluster.at)
+        kept[name] |= {peer for peer in silent if node.opinions[peer].state >= DEAD}
     return kept
 
 
@@ -273,7 +328,7 @@ def _is_clear_despite_loss(parts: list[_Group], accusations: _Accusations) -> bo
     trusted = 0
     for part in parts:
         if len(part) > 1:
-            trusted += len(part - {peer for name, peer in accusations if name in part})
+            trusted += len(part.difference(*(accusations.get(name, ()) for name in part)))
     return 2 * trusted >= sum(map(len, parts))
 
 
@@ -358,10 +413,6 @@ def connected_components(
     """Group the nodes into connected components. `unreachable_peers` maps each node to the peers that it can't
     reach. A peer without its own entry is ignored, such as a restarted node that knows no members.
     """
-    cut_off_by: dict[NodeId, set[NodeId]] = {name: set() for name in unreachable_peers}
-    for name, others in unreachable_peers.items():
-        for other in others & cut_off_by.keys():
-            cut_off_by[other].add(name)
     groups: list[set[NodeId]] = []
     remaining = dict.fromkeys(unreachable_peers)
     while remaining:
@@ -370,7 +421,8 @@ def connected_components(
         group, frontier = {first}, [first]
         while frontier:
             name = frontier.pop()
-            reachable = remaining.keys() - unreachable_peers[name] - cut_off_by[name]
+            candidates = remaining.keys() - unreachable_peers[name]
+            reachable = {other for other in candidates if name not in unreachable_peers[other]}
             for other in reachable:
                 del remaining[other]
             group |= reachable

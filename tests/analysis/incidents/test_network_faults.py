@@ -11,23 +11,11 @@ from cluster.facts import Fact, FaultHealed, FaultInjected, ProcessObserved
 from cluster.inputs import FaultChanged, SnapshotQuery
 from cluster.sim.interactive.commands import Setup
 from cluster.sim.interactive.session import InteractiveSim
-from cluster.values.fault_actions import parse_fault
 from cluster.values.members import NOBODY
+from tests.analysis.incidents.simulated import facts_of
 from tui.view.model import LAB
 
 ALL_SLOW = [f"slow n{number} 2s" for number in (1, 2, 3)]
-
-
-def facts_of(*steps: str | int, nodes: int = 5, seed: int = 1) -> list[Fact]:
-    simulation = InteractiveSim(Setup(seed, nodes, rooms=0, answers_per_s=0, partitions=16))
-    facts: list[Fact] = []
-    for step in (3, *steps):
-        if isinstance(step, str):
-            simulation.apply_action(parse_fault(step))
-        else:
-            simulation.world.run(simulation.world.now + step * SECOND)
-        facts += simulation.take_facts()
-    return facts
 
 
 def incidents_of(facts: list[Fact]) -> tuple[Incident, ...]:
