@@ -133,11 +133,15 @@ def _last_detection_at(view: ClusterView, name: NodeId) -> int:
 
 def currently_failing_nodes(view: ClusterView, now: int, service: RequestService) -> list[NodeView]:
     """Return the nodes that fail many requests, unless those began before the last recovery."""
+    candidates = nodes_failing_operations(view.nodes, now, of_rooms=service == "rooms")
+    if not candidates:
+        return []
+    leftover_at = _last_leftover_at(view, service)
     failing: list[NodeView] = []
-    for node in nodes_failing_operations(view.nodes, now, of_rooms=service == "rooms"):
+    for node in candidates:
         errors = (e for e in node.recent.errors if e.service == service and not e.is_invalid)
         failed_at = max((error.last_at - node.clock_ahead_us for error in errors), default=None)
-        if failed_at is None or failed_at > _last_leftover_at(view, service):
+        if failed_at is None or failed_at > leftover_at:
             failing.append(node)
     return failing
 
