@@ -11,9 +11,10 @@ from msgspec.structs import replace
 
 from cluster.config import SECOND
 from cluster.experiments.pairs.model import PAIRS
+from cluster.facts import Fact, NodeStopped
 from talk.cli import BUNDLED_DECK, TITLE_KEY_HINT
 from talk.deck.parser import open_deck
-from talk.stage.app import StageApp, StageOptions
+from talk.stage.app import CALM_S, StageApp, StageOptions
 from talk.stage.measures import MEASURES
 from talk.stage.performance import RunningTalk
 from talk.stage.recorded import open_recording
@@ -111,3 +112,20 @@ async def test_question_mark_opens_the_question_list_and_back_closes_it() -> Non
         await pilot.press("question_mark", "2", "enter")
         assert app.performance.director.slide.question == 2
         await app.performance.stop()
+
+
+@pytest.mark.parametrize(("body", "repaints"), [("Only text.", 0), ("```live\nnodes\n```", 1)])
+def test_facts_repaint_only_a_slide_that_can_show_them(
+    body: str, repaints: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    seconds = [0.0]
+    talk = RunningTalk(read(f"Title\n===\n{body}\n"), SimulatedBackend(1))
+    app = StageApp(talk, StageOptions(), {}, lambda: seconds[0])
+    app.repaint(0)
+    painted: list[float] = []
+    monkeypatch.setattr(app, "repaint", painted.append)
+    monkeypatch.setattr(talk, "tick", lambda: None)
+    talk.new_facts = [Fact("n1", 1, 1, 1, 1, NodeStopped("leave"))]
+    seconds[0] = CALM_S
+    app.tick()
+    assert len(painted) == repaints
