@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from itertools import product
+from random import Random
+
 import pytest
 from msgspec.structs import replace
 
@@ -63,6 +66,16 @@ def test_a_stopped_peer_leaves_the_summaries_of_the_other_side() -> None:
     assert current_crossings(cluster, SIDES)[N1].declared == (20, 20)
 
 
-def test_a_split_is_declared_when_the_latest_pair_had_begun_to_declare_each_other_dead() -> None:
-    split = find_split(split_cluster())
-    assert (split.sides, split.declared_at) == (SIDES, 40)
+@pytest.mark.parametrize("seed", range(10))
+def test_declared_at_is_the_latest_of_all_pairs(seed: int) -> None:
+    random, names = Random(seed), [NodeId(f"n{number}") for number in range(1, 9)]
+    left, right = tuple(names[:4]), tuple(names[4:])
+    links = [*product(left, right), *product(right, left)]
+    since = {link: random.randrange(1, NOW) for link in links}
+    nodes = {
+        name: node_with({peer: (DEAD, since[one, peer]) for one, peer in links if one == name})
+        for name in names
+    }
+    split = find_split(ObservedCluster(NOW, nodes, live_nodes=frozenset(nodes)))
+    assert split.sides == (left, right)
+    assert split.declared_at == max(min(since[a, b], since[b, a]) for a, b in links)
