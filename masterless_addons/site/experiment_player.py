@@ -143,6 +143,7 @@ class ExperimentPlayer:
         self.is_playing = self._awaits_onset = self._source.paused = False
         self._pages, self._index, self._result_at = [], 0, 0
         self._source.turn(1)
+        self._arrivals.reset()
         self._app.state.selection = open_screen(self._app.state.selection, "home")
         self._app.state.request_repaint()
 
@@ -183,6 +184,7 @@ class ExperimentPlayer:
             at = self._situation(scene)
             if onset is not None and onset.outcome.has_happened(at):
                 card = self._card(onset.outcome, scene, is_onset=True)
+                self._arrivals.reset()  # The preparation's write might still be on its way.
                 picture = self._cluster(scene)._replace(arrows=())
                 self._pages.append(StepPage(card, picture, _next_label(onset.offers, at)))
             else:
@@ -250,7 +252,11 @@ class ExperimentPlayer:
         position = self._position(is_onset=is_onset)
         if outcome is None:
             return plain_card(self._run.wait.texts[0], caption=position, story=position)
-        texts = outcome.headline, outcome.site_events or outcome.events[0], outcome.rules[0]
+        texts = (
+            outcome.headline,
+            outcome.site_events or outcome.events[0],
+            outcome.site_rule or outcome.rules[0],
+        )
         card = plain_card(*filled(texts, self._situation(scene)), caption=position, story=position)
         return highlight_data(card, followed_copies(scene), term=outcome.term)
 

@@ -51,7 +51,7 @@ def _visible_faults(scene: Scene, axis: TimeAxis) -> list[TimelineMark]:
     for incident in incident_accounts(scene.view, scene.now):
         if incident.fault:
             explained.add(("dead", incident.stage("dead").began))
-            explained.add(("back", incident.stage("back").ended))
+            explained.add(("back", incident.returned_at))
     marks = (m for m in scene.view.marks if m.kind in _KINDS and (m.kind, m.at) not in explained)
     return sorted((m for m in marks if axis.began <= m.at <= scene.now), key=lambda mark: mark.at)
 
@@ -75,16 +75,18 @@ def paint_fault_labels(frame: Frame, scene: Scene, axis: TimeAxis, *, y: int, ri
     for x, mark in reversed(marks.items()):
         symbol, role = event_symbol_and_colour(glyphs, mark.kind)
         frame.text(x, y, symbol, role)
-        label = f" {mark.label} "
-        width = text_width(label)
-        # The further cell keeps a label apart from the next mark.
-        if free.issuperset(cells := range(x + 1, x + width + 2)):
-            frame.text(x + 1, y, label, role)
-        elif free.issuperset(cells := range(x - width - 1, x)):
-            frame.text(x - width, y, label, role)
-        else:
-            continue
-        free.difference_update(cells)
+        for text in filter(None, (mark.label, mark.short_label)):
+            label = f" {text} "
+            width = text_width(label)
+            # The further cell keeps a label apart from the next mark.
+            if free.issuperset(cells := range(x + 1, x + width + 2)):
+                frame.text(x + 1, y, label, role)
+            elif free.issuperset(cells := range(x - width - 1, x)):
+                frame.text(x - width, y, label, role)
+            else:
+                continue
+            free.difference_update(cells)
+            break
 
 
 # --- empty periods --------------------------------------------------------------------------------
