@@ -150,11 +150,14 @@ async def _start_member(kind: str, folder: Path, stack: AsyncExitStack) -> str:
     return server.address
 
 
-def _snapshot(name: str, addresses: dict[str, str], hostname: str) -> Fact:
+def _snapshot(
+    name: str, addresses: dict[str, str], hostname: str, state: MemberState = MemberState.ALIVE
+) -> Fact:
     members = []
     for each, address in addresses.items():
         claim = Claim(each, 1, 0, MemberState.ALIVE, "127.0.0.1:1", address)
-        claim = msgspec.structs.replace(claim, http_hostname=hostname if each == "n2" else "")
+        if each == "n2":
+            claim = msgspec.structs.replace(claim, http_hostname=hostname, state=state)
         members.append(KnownMember(claim, now(), now()))
     ring = table(tuple(addresses))
     identity = (name, 0, "demo", 1, "127.0.0.1:1", addresses[name], 1, 2, 2)
@@ -190,7 +193,7 @@ async def start_node(
 
 @asynccontextmanager
 async def cluster_with(
-    kind: str, folder: Path, monkeypatch: pytest.MonkeyPatch
+    kind: str, folder: Path, monkeypatch: pytest.MonkeyPatch, state: MemberState = MemberState.ALIVE
 ) -> AsyncGenerator[dict[str, str]]:
     """Yield the addresses of n1, which works, and of n2, to which requests fail with `kind`."""
     member, tls = MEMBERS[kind], None
@@ -205,7 +208,9 @@ async def cluster_with(
             addresses["n2"] = _fail_resolver(_RESOLVER_ERRORS[kind], monkeypatch)
         elif kind != "wrong-node":
             addresses["n2"] = await _start_member(kind, folder, stack)
-        await start_node(lambda: _snapshot("n1", addresses, member.hostname), sock, tls, stack)
+        await start_node(
+            lambda: _snapshot("n1", addresses, member.hostname, state), sock, tls, stack
+        )
         yield addresses
 
 

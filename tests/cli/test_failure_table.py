@@ -13,6 +13,7 @@ from cluster.client.failure_table import FAILURE_TABLE, describe_failure, direct
 from cluster.client.results import KeyList, ListGap
 from cluster.facts import CertificatesObserved
 from cluster.values.certificates import ObservedCertificate
+from cluster.values.members import MemberState
 from cluster.values.request_failures import FailureKind, RequestFailure
 from tests.cli.failing_members import MEMBERS, cluster_with, node_that_stops_accepting
 from tui.cli import cluster_queries, http_requests
@@ -26,6 +27,7 @@ from tui.fold.observed import describe_observed_change
 from tui.sources import live
 from tui.status.details.advice import operator_advice
 from tui.status.health.findings import assess_health
+from tui.status.state.diagnoses import diagnose_nodes
 from tui.view.model import ClusterView, ObservedState
 from tui.view.request_failures import observed_failures
 
@@ -118,6 +120,23 @@ async def test_dashboard_gives_the_advice_for_the_cause(kind, tmp_path, monkeypa
         finally:
             await source.close()
     assert_advice(view, view.nodes["n1"].reported_at, kind, addresses["n2"])
+
+
+@pytest.mark.parametrize("kind", ["timeout", "unfinished"])
+async def test_dead_member_that_accepts_connections_is_hung(kind, tmp_path, monkeypatch) -> None:
+    def is_hung(view: ClusterView) -> bool:
+        return diagnose_nodes(view, view.at).get("n2") == "no-reply"
+
+    monkeypatch.setattr(live, "DEAD_PROBE_TIMEOUT_S", 0.4)
+    async with cluster_with(kind, tmp_path, monkeypatch, MemberState.DEAD) as addresses:
+        view, _ = await asyncio.to_thread(http_requests.cluster_view, addresses["n1"])
+        assert is_hung(view)
+        source = live.LiveSource([addresses["n1"]], probe_http=True)
+        source.start()
+        try:
+            await watch_until(source, ClusterView(), is_hung)
+        finally:
+            await source.close()
 
 
 @pytest.mark.parametrize("kind", ["wrong-purpose", "weak-key", "no-ca-file", "other", "unresolved"])

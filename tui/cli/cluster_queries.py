@@ -86,7 +86,9 @@ def fetch_cluster_view(
     missing = [claim for claim in silent if claim.state is MemberState.ALIVE]
     down = [c for c in silent if c.state in (MemberState.DEAD, MemberState.REMOVED)]
     _, errors = _query_members(_check_health, send, down, error_type)
-    lost = [WindowTried(name, api_failure(failure)) for name, failure in errors.items()]
+    lost = [
+        WindowTried(name, api_failure(failure, is_dead=True)) for name, failure in errors.items()
+    ]
     lost = [tried for tried in lost if tried.why in (HANGS, REFUSES)]
     if retry is not None and missing:
         sleep(RETRY_DELAY_S)
