@@ -41,8 +41,10 @@ def test_the_readme_shows_the_current_overview() -> None:
 
 @pytest.mark.slow
 @pytest.mark.wording
-def test_readme_animation_shows_the_hint_within_30_seconds() -> None:
-    times = (now_s for now_s, frame in readme_frames() if "keeps a hint" in " ".join(frame.lines()))
+def test_readme_animation_shows_its_first_result_within_30_seconds() -> None:
+    times = (
+        now_s for now_s, frame in readme_frames() if "declared it dead" in " ".join(frame.lines())
+    )
     assert next(times) <= 30
 
 
