@@ -32,7 +32,7 @@ describes the environment variables. [Testing](../contributing/testing.md) descr
 ## Shared arguments
 
 The following arguments have the same meaning in every command that lists them as shared. Unless a command describes or
-lists its `ADDRESS`, that is the HTTP address of any node as HOST:PORT, or a cluster name from config.toml.
+lists its `ADDRESS`, that is the HTTP address of any node, as HOST:PORT or as the URL that `up` prints, or a cluster name from config.toml.
 Some commands let you [omit it](../operations/local-cluster.md#omit-the-address).
 """
 
