@@ -419,7 +419,7 @@ class EngineInfo(Struct, frozen=True, array_like=True):
     hint_delay_us: int = 0
     """Microseconds after a node's return during which its peers might not list its hints yet."""
     traits: SystemTraits | None = None
-    """How the system behaves. Recordings of release 0.2 and earlier don't have this field."""
+    """How the system behaves, or None if a recording doesn't have this field (since 0.3)."""
 
 
 class ProcessRow(Struct, frozen=True, array_like=True, gc=False):

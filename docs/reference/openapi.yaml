@@ -2191,7 +2191,7 @@ x-error-codes:
   message too long: The message exceeds the size limit for a room or a topic.
   method not allowed: The path doesn't support this method. The `Allow` header lists the supported methods.
   no answer: The node forwarded the request, but received no response in time.
-  no conditions: The path, the architecture or the master's release doesn't support this conditional write.
+  no conditions: The path, the architecture or the master doesn't support this conditional write.
   no home: No node is currently available to run the room.
   no master: The cluster currently has no master, or the master can't reach a majority.
   no quorum: Too few replicas are available. A write was not applied, and a key that was read might exist.

@@ -46,7 +46,7 @@ ERRORS: dict[str, tuple[int, str]] = {
     "message too long": (413, "The message exceeds the size limit for a room or a topic."),
     "method not allowed": (405, "The path doesn't support this method. The `Allow` header lists the supported methods."),
     "no answer": (503, "The node forwarded the request, but received no response in time."),
-    "no conditions": (501, "The path, the architecture or the master's release doesn't support this conditional write."),
+    "no conditions": (501, "The path, the architecture or the master doesn't support this conditional write."),
     "no home": (503, "No node is currently available to run the room."),
     "no master": (503, "The cluster currently has no master, or the master can't reach a majority."),
     "no quorum": (503, "Too few replicas are available. A write was not applied, and a key that was read might exist."),

@@ -54,7 +54,7 @@ not on the reference page.
 INTRODUCTION = """
 This page lists the values that scripts can rely on: exit statuses, reason codes and the fields of
 `./demo.sh status --json`. These values stay the same between releases, although a release can add new ones.
-Don't parse messages or tables: use `--json` for `ring` and `members`, whose tables changed in 0.11. For repairs, read
+Don't parse messages or tables, because their wording and layout can change. Use `--json` instead, which `ring` and `members` also accept. For repairs, read
 [Troubleshooting](../operations/troubleshooting.md).
 
 ## Exit statuses
