@@ -104,10 +104,10 @@ A profile is a complete set of node parameters. Select one with `--profile`.
 - The `lesson` profile is the `demo` profile for the nodes of [the tutorial](../guide/tutorial.md). Its suspicion timeout is
   6 to 7 seconds, and it keeps dead nodes on the ring and hints on disk for a year.
 
-The following table lists the main parameters, and `cluster/config.py` documents every parameter. On a real node,
+The following table lists the main parameters. On a real node,
 you can change only the parameters that have an [option of the `node` command](cli.md#node). In a simulation, you can change
 any parameter by passing a [`Config`](../applications/python.md#simulate-a-cluster). A parameter whose name ends in `_us`
-is stored in microseconds.
+is stored in microseconds. To list every parameter with its value, print `masterless.Simulation.DEFAULT_CONFIG`.
 """
 
 

@@ -28,8 +28,8 @@ DESCRIBED_IN = {
     "Incident": "[The incident object](status.md#incident-object) describes the stored fields.",
     "IncidentStage": "[The stage object](status.md#stage-object) describes the stored fields.",
     "Milestone": "[The milestone object](status.md#milestone-object) describes the stored fields.",
-    "ClusterView": "`tui/view/model.py` describes the other attributes.",
-    "NodeView": "`tui/view/model.py` describes the other attributes.",
+    "ClusterView": "The other attributes are mostly the dashboard's own bookkeeping.",
+    "NodeView": "The other attributes are mostly the dashboard's own bookkeeping.",
     "Config": "[Configuration](configuration.md#profiles) describes the main parameters.",
 }
 DESCRIBED_IN_STATUS = ("Incident", "IncidentStage", "Milestone")
