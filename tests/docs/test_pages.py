@@ -132,3 +132,9 @@ def test_released_addresses_still_work() -> None:
 
 def test_manual_has_no_hidden_anchors() -> None:
     assert [name for name, page in page_files().items() if "<a id" in page.read_text("utf-8")] == []
+
+
+def test_examples_add_no_scheme_to_an_address() -> None:
+    """`up` prints URLs, so `http://$AT` would become `http://http://`."""
+    pages = page_files().items()
+    assert [name for name, page in pages if "http://$" in page.read_text("utf-8")] == []
