@@ -18,7 +18,7 @@ This page lists every name that `import masterless` provides. For examples, read
 
 These names, and the objects that their methods return, are the public API. All other names are
 internal, including everything in the packages `cluster`, `tui` and `talk`. An internal name can change
-in any release. [Compatibility](../contributing/compatibility.md) lists the names of earlier releases that still work.
+in any release. [Compatibility](../contributing/compatibility.md) describes what happens to a name that is moved or renamed.
 """
 ASYNC_CLIENT = """
 The constructor has no `transport` argument. Every method except `subscribe` is a coroutine, and `subscribe`
@@ -28,8 +28,8 @@ DESCRIBED_IN = {
     "Incident": "[The incident object](status.md#incident-object) describes the stored fields.",
     "IncidentStage": "[The stage object](status.md#stage-object) describes the stored fields.",
     "Milestone": "[The milestone object](status.md#milestone-object) describes the stored fields.",
-    "ClusterView": "`tui/view/model.py` describes the other attributes.",
-    "NodeView": "`tui/view/model.py` describes the other attributes.",
+    "ClusterView": "The other attributes are mostly the dashboard's own bookkeeping.",
+    "NodeView": "The other attributes are mostly the dashboard's own bookkeeping.",
     "Config": "[Configuration](configuration.md#profiles) describes the main parameters.",
 }
 DESCRIBED_IN_STATUS = ("Incident", "IncidentStage", "Milestone")
