@@ -72,6 +72,7 @@ from tui.status.text.event_log import (
     describe_slot_change,
     fault_sentence,
     transport_fault_text,
+    transport_heal_text,
 )
 from tui.status.text.finding_text import describe_finding, uncapitalize
 from tui.view.format import Phrase, counted, duration, joined
@@ -193,7 +194,7 @@ def describe_fault_healed(payload: FaultHealed, fact: Fact, _: ViewDraft) -> Phr
     if payload.kind == "wipe":
         return None  # The restart has its own line, and doesn't restore the data.
     if payload.subject == fact.node:
-        return Phrase(f"can reach {joined(payload.peers) or 'all nodes'} again", "good")
+        return Phrase(transport_heal_text(payload), "good")
     return Phrase(fault_sentence(payload), "good")
 
 

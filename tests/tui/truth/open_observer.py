@@ -110,6 +110,10 @@ class OpenObserver(LateObserver):
         for name in names or self.world.hosts:
             self.send_rule(name, TransportFault("loss", fraction=_LOSS))
 
+    def end_losses(self) -> None:
+        for name in self.world.hosts:
+            self.send_rule(name, TransportFault("loss", fraction=0))
+
     def slow(self, name: NodeId) -> None:
         self.send_rule(name, TransportFault("delay", delay_ms=_DELAY_MS))
 
@@ -124,7 +128,7 @@ class OpenObserver(LateObserver):
             return
         for kind, peers in rules.apply(request):
             active, amounts = rules.describe_active(), rules.loss_or_delay_by_peer(kind)
-            is_heal = request.kind == "heal"
+            is_heal = request.kind == "heal" or request.ends_default_rule
             event = FaultChanged(kind, peers, "", is_heal, active, amounts, request.direction)
             self.world._deliver_input(host, event)
 

@@ -84,3 +84,18 @@ def test_heal_is_no_return_of_a_node_that_has_exited(fault: Step) -> None:
     *_, incident = (each for each in observer.view.incidents if each.is_failure_of(NodeId("n2")))
     assert (incident.fault, incident.stage("back").began) == ("", 0)
     assert incident.removed
+
+
+def test_heal_of_a_cut_does_not_claim_that_a_stopped_peer_is_reachable() -> None:
+    observer = OpenObserver(Schedule([("kill", "n5"), ("split", "n4", "n5"), 3, ("heal",), 1]))
+    events = screen_text(observer.view, observer.now, "events")
+    assert "n1 no longer blocks n4 and n5" in events
+    assert "can reach" not in events
+
+
+def test_end_of_packet_loss_during_a_split_is_no_heal_of_the_network() -> None:
+    observer = OpenObserver(Schedule([("lose",), 2, ("split", "n1"), 1, ("end_losses",)]))
+    for _ in range(8):
+        observer.follow([1])
+        findings = assess_health(observer.view, observer.now).findings
+        assert "node-returning" not in [each.code for each in findings]

@@ -114,6 +114,18 @@ def transport_fault_text(payload: FaultInjected) -> str:
             return f"{verbs[payload.direction]} {peers}"
 
 
+def transport_heal_text(payload: FaultHealed) -> str:
+    """Describe the end of such a fault. That end doesn't prove that the peers are running."""
+    peers = joined(payload.peers) or "any node"
+    match payload.kind:
+        case "loss":
+            return f"no longer drops packets of {peers}"
+        case "delay":
+            return f"no longer delays packets to {peers}"
+        case _:
+            return f"no longer blocks {peers}"
+
+
 # --- membership disagreements and changes ----------------------------------------------------------
 
 CUT_OFF: Final = " cut off"
