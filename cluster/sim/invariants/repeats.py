@@ -1,6 +1,6 @@
 """The invariant for repeated updates of typed values and repeated room messages.
 
-It checks the guarantees in docs/concepts/replication.md against the values that the cluster finally
+It checks the guarantees in docs/reference/guarantees.md against the values that the cluster finally
 returns. It never reads a receipt. `NoDuplicateWriteInvariant` covers plain values and deletes.
 """
 
