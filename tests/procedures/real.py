@@ -85,7 +85,7 @@ class RealDeployment(Deployment):
         shutil.copytree(self._path / "backup" / host, self.data(host))
 
     def commit_count(self, host: str) -> int:
-        page = (MANUAL / "maintenance.md").read_text("utf-8")
+        page = (MANUAL / "rescue.md").read_text("utf-8")
         (arguments,) = re.findall(r"\.venv/bin/python (-c .*) DIR", page)
         return int(run_python(*shlex.split(arguments), self.data(host)))
 

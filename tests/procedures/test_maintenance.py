@@ -1,4 +1,4 @@
-"""The procedures of `docs/operations/maintenance.md`, in the order of that page."""
+"""The procedures of `docs/operations/maintenance.md`, and the related ones of `rescue.md`."""
 
 from __future__ import annotations
 

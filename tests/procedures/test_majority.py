@@ -1,4 +1,6 @@
-"""The procedures of `docs/operations/majority.md`. `test_maintenance` adds nodes and replaces disks."""
+"""The procedures of `docs/operations/majority.md`, and those of `rescue.md` for that architecture.
+`test_maintenance` adds nodes and replaces disks.
+"""
 
 from __future__ import annotations
 

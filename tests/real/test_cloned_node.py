@@ -89,7 +89,7 @@ def test_manual_keeps_the_data_of_a_wrongly_marked_directory(cluster: Cluster) -
     assert cluster.error_of("n2") == "older-copy"
     assert marker.exists()
 
-    page = (ROOT / "docs/operations/maintenance.md").read_text("utf-8")
+    page = (ROOT / "docs/operations/rescue.md").read_text("utf-8")
     (arguments,) = re.findall(r"\.venv/bin/python (-c .*) DIR", page)
     marked, other = (
         int(run_python(*shlex.split(arguments), cluster.path / name)) for name in ("n2", "older")

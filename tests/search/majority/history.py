@@ -144,9 +144,9 @@ class MajorityHistory(KeyHistory):
 
     def awaits_operator(self) -> bool:
         """Return whether too few voters are intact, because one has lost data while another had never
-        copied it. docs/operations/majority.md has the repairs, under "Corrupt records" and "Recover
-        after a majority of the disks is lost". Founders that crash before they have all met can also
-        form two empty clusters, which they report until the operator joins them.
+        copied it. docs/operations/rescue.md has the repairs, under "No master can be elected".
+        Founders that crash before they have all met can also form two empty clusters, which they
+        report until the operator joins them.
         """
         nodes = [host.node for host in self.world.hosts.values() if host.node is not None]
         if any(node.members.other_clusters.status_rows() for node in nodes):

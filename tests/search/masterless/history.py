@@ -97,7 +97,7 @@ class MasterlessHistory(KeyHistory):
     def awaits_operator(self) -> bool:
         """Return whether `status` reports two clusters, of which one is empty, began on lost disks, or
         consists of joiners that reached only each other. "n4 is in a different cluster" in
-        docs/operations/troubleshooting.md has the repairs.
+        docs/operations/rescue.md has the repairs.
         """
         nodes = [host.node for host in self.world.hosts.values() if host.node is not None]
         clusters = {node._out.identity for node in nodes if node.identity.has_data}
