@@ -132,3 +132,15 @@ def test_released_addresses_still_work() -> None:
 
 def test_manual_has_no_hidden_anchors() -> None:
     assert [name for name, page in page_files().items() if "<a id" in page.read_text("utf-8")] == []
+
+
+def test_sections_that_the_advice_names_exist() -> None:
+    headings = {address.partition("#")[2] for address in current_addresses()}
+    sources = (path for package in ("cluster", "tui") for path in (ROOT / package).rglob("*.py"))
+    named = {
+        title
+        for path in sources
+        for title in re.findall(r'["`]([A-Z][^"`\n]+)["`] in the manual', path.read_text("utf-8"))
+    }
+    assert named
+    assert {title for title in named if heading_anchor(title) not in headings} == set()

@@ -211,7 +211,7 @@ def _voter_data_loss_alarm(names: tuple[NodeId, ...], *, is_damaged: bool) -> Fi
     )
     short_step = "restart with the old disks, or see --restored"
     if is_damaged:  # A damaged directory would lose its vote again after `--restored`.
-        next_step = 'keep the data directories, and follow "Corrupt records" in the manual'
+        next_step = 'keep the data directories, and follow "Replace damaged voters" in the manual'
         short_step = "keep the data directories"
     return build_alarm(
         "no-master",
