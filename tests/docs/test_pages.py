@@ -138,3 +138,15 @@ def test_examples_add_no_scheme_to_an_address() -> None:
     """`up` prints URLs, so `http://$AT` would become `http://http://`."""
     pages = page_files().items()
     assert [name for name, page in pages if "http://$" in page.read_text("utf-8")] == []
+
+
+def test_sections_that_the_advice_names_exist() -> None:
+    headings = {address.partition("#")[2] for address in current_addresses()}
+    sources = (path for package in ("cluster", "tui") for path in (ROOT / package).rglob("*.py"))
+    named = {
+        title
+        for path in sources
+        for title in re.findall(r'["`]([A-Z][^"`\n]+)["`] in the manual', path.read_text("utf-8"))
+    }
+    assert named
+    assert {title for title in named if heading_anchor(title) not in headings} == set()
