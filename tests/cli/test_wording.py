@@ -204,7 +204,7 @@ WORDING: dict[str, tuple[Callable[[], list[str]], list[str]]] = {
     ),
     "flow-untold": (
         lambda: flow_text({"node": "n3", "flows": [], "stages": []}),
-        ["n3     pipeline definition not received yet"],
+        ["n3  pipeline definition not received yet"],
     ),
     "flow-ended": (
         ended_flow,
