@@ -505,10 +505,11 @@ class RoomRunner:
         """Stop serving a room because another process holds the higher fencing token `higher_token`. The room
         stays paused until the conflict is resolved.
         """
+        # A process that is already reading its record must not resume with its old token either.
+        process.token_floor = max(process.token_floor, higher_token.number)
         if process.status == "serving":
             process.status, process.since = "starting", self._out.now
             self._out.emit(NameFenced(process.name, process.token, higher_token))
-            process.token_floor = max(process.token_floor, higher_token.number)
 
     def _delete_room_record(self, process: RoomProcess) -> None:
         """Delete the room's record. Do nothing while a checkpoint is in progress, because that

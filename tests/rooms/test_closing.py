@@ -19,6 +19,7 @@ from cluster.values.receipts import derive_write_id
 from cluster.values.rooms import (
     CONTENT_TYPE,
     Durability,
+    Token,
     room_key,
 )
 from cluster.values.versions import Record, Versions, has_value
@@ -155,6 +156,17 @@ def test_memory_room_serves_after_a_pause_without_a_quorum() -> None:
     world.run(3)
     world.resume(home)
     assert show.answer(home, ROOM, "bob") == 10
+
+
+def test_room_that_must_verify_itself_still_obeys_the_callers_higher_token() -> None:
+    show = with_open_room(keep="memory")
+    world = show.world
+    home, caller, _ = world.owners(KEY)
+    # A split has just ended, in which the caller saw another instance of the room.
+    seen = Token(7, caller, 1)
+    world.node(caller).rooms.router._record_fencing_token(ROOM, seen)
+    world.node(home).rooms.running_processes[ROOM].verification = "due"
+    assert world.call(caller, request(ROOM, JOIN)).token > seen
 
 
 def test_room_that_was_created_without_knowing_of_a_close_survives_it() -> None:
