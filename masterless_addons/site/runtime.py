@@ -35,7 +35,8 @@ UNUSED: Final = re.compile(
     |cluster/(encryption|experiments/compare/real))\.py
     | (cluster/sim/(trial|http_routes|clients/(public|repeats))|talk/learn/(live|recorder)|tui/sources/demo
     |tui/recording/(reader|repair|scan))\.py
-    | (tui/sources/(copy_poller|demo_script|followed_demo|history|live|pod_evidence|polled|routed)
+    | (tui/sources/(clock_watcher|copy_poller|demo_script|followed_demo|history|http_probe|live
+    |pod_evidence|polled|routed)
     |tui/engines/(addresses|base|certificates|checks|mesh|passwords|poller)
     |talk/stage/(dashboard|number_input|painting|reload|text_pager))\.py
     | (textual/(_binary_encode|_doc|_markup_playground|_text_area_theme|_win_sleep)
