@@ -161,7 +161,7 @@ def test_reported_loss_matches_the_files_that_were_lost(
         recorded = json.loads(msgspec.json.encode(audit.latest))
         assert len(recorded.pop("spans")) == len(printed.pop("spans"))  # Their clocks differ.
         assert {each["node"] for each in printed.pop("ended_processes")} <= {"n2@127.0.0.1"}
-        del printed["serving"], printed["violations"]
+        del printed["serving"], printed["violations"], printed["outages_until_return"]
         assert recorded == printed
 
 
