@@ -57,6 +57,11 @@ class Reserve:
     def close(self) -> None:
         os.close(self._descriptor)
 
+    @property
+    def file_bytes(self) -> int:
+        """The size of the data file at the latest commit."""
+        return self._file_bytes
+
     def reusable_bytes(self) -> int:
         """Return the space in the file that new values can use, which excludes the reserve."""
         return max(0, self._file_bytes - self._used_bytes - RESERVE_BYTES)

@@ -23,17 +23,29 @@ class UsageMeter:
         self._file = path / DATA_FILE
         self._reusable_bytes = reusable_bytes
         self._stopped = threading.Event()
+        self._is_due = threading.Event()
 
     def start(self) -> None:
         threading.Thread(target=self._measure_until_stopped, name="usage", daemon=True).start()
 
     def stop(self) -> None:
         self._stopped.set()
+        self._is_due.set()
+
+    def measure_if_outgrown(self, file_bytes: int) -> None:
+        """Measure without waiting for the interval if the file has more than doubled.
+
+        The first commit adds the reserve, which makes a new file many times larger.
+        """
+        latest = self.latest
+        if latest is None or file_bytes > 2 * latest.data_bytes:
+            self._is_due.set()
 
     def _measure_until_stopped(self) -> None:
         while not self._stopped.is_set():
             self.latest = self._measure()
-            self._stopped.wait(INTERVAL_S)
+            self._is_due.wait(INTERVAL_S)
+            self._is_due.clear()
 
     def _measure(self) -> DiskUsage | None:
         try:

@@ -20,6 +20,7 @@ from cluster.effects import DiskWrite, DropAll, DropHint, DropRecord, PutHint, P
 from cluster.runtime import clock
 from cluster.runtime.storage.datadir import StoreError, can_file_grow, describe_lock_conflict
 from cluster.runtime.storage.health import FILE_DAMAGED, DiskHealth
+from cluster.runtime.storage.reserve import RESERVE_BYTES
 from cluster.runtime.storage.store import CallLater, Store, WriteBatch
 from cluster.store.ring import partition_of
 from cluster.values.members import NodeId
@@ -103,6 +104,18 @@ async def test_write_is_readable_immediately_and_durable_later(disk: Disk) -> No
     assert disk.store.load(3, b"k") == record(b"v")
     assert disk.store.meta("memory") == b"blob"
     assert disk.store.keys(3) == 1
+
+
+async def test_the_reported_size_includes_the_reserve_after_the_first_commit(
+    disk: Disk, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("cluster.runtime.storage.usage.INTERVAL_S", 3600)
+    disk.start()
+    meter = disk.store.usage
+    await soon(lambda: meter.latest is not None)
+    assert meter.latest.data_bytes < RESERVE_BYTES
+    disk.store.persist(1, (put(b"k"),))
+    await soon(lambda: meter.latest.data_bytes > RESERVE_BYTES)
 
 
 async def test_writes_queued_during_a_commit_share_the_next_commit(disk: Disk) -> None:
