@@ -114,6 +114,8 @@ def _search_phrase(sections: list[Section], phrase: str) -> list[SearchResult]:
         score = _HEADING_WEIGHT * len(pattern.findall(heading)) + len(pattern.findall(text))
         if score:
             score += _HEADING_WEIGHT * bool(pattern.search(page.replace("-", " ")))
+            # The pattern for a code such as `same-name` also matches the ordinary words.
+            score += _HEADING_WEIGHT * ("-" in phrase and phrase in text)
             excerpt = _excerpt_around_match(text, pattern)
             results.append(SearchResult(page, heading, excerpt, score * page_factor(page)))
     return _best_first(results)
