@@ -10,6 +10,7 @@ from tests.real.hosts import needs_hosts
 MASTERLESS, FAILOVER, MAJORITY = THREE_NODES = tuple(
     map(Setup, ("masterless", "failover", "majority"))
 )
+FIXED_MASTER = (Setup("primary"), Setup("single"))
 ONE_NODE = tuple(setup._replace(size=1) for setup in THREE_NODES)
 ONE_VOTER = MAJORITY._replace(size=1)
 ONE_REPLICA = Setup(replicas=1)

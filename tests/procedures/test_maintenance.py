@@ -7,6 +7,7 @@ import pytest
 from cluster.config import PROFILES, SECOND
 from tests.procedures.cases import (
     FAILOVER,
+    FIXED_MASTER,
     MAJORITY,
     MASTERLESS,
     ONE_NODE,
@@ -39,6 +40,28 @@ def test_stop_a_node_in_each_way(nodes: Deployment) -> None:
 @runs_on(*THREE_NODES)
 def test_all_nodes_leave_and_start_again(nodes: Deployment) -> None:
     for name in nodes.names:
+        nodes.leave(name)
+    nodes.start(*nodes.names)
+    nodes.wait("n3")
+    nodes.check()
+
+
+@runs_on(*FIXED_MASTER)
+def test_stop_each_node_under_a_fixed_master(nodes: Deployment) -> None:
+    for name in nodes.names:
+        for stop in (nodes.leave, nodes.stop, nodes.kill):
+            stop(name)
+            nodes.start(name)
+            nodes.wait(name)
+            nodes.write(name)
+            nodes.check()
+
+
+@pytest.mark.parametrize("order", ["n1 n2 n3", "n2 n1 n3", "n3 n2 n1"])
+@runs_on(*FIXED_MASTER)
+def test_all_nodes_leave_under_a_fixed_master(nodes: Deployment, order: str) -> None:
+    """The order matters, because the master n1 assigns the partitions of a worker that leaves."""
+    for name in order.split():
         nodes.leave(name)
     nodes.start(*nodes.names)
     nodes.wait("n3")
