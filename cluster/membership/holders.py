@@ -11,6 +11,7 @@ holders to distinguish a partition that has lost its data from one that never ha
 
 from __future__ import annotations
 
+from cluster.membership.absences import possible_holders
 from cluster.membership.membership import Membership
 from cluster.values.losses import DiskId, DiskIds
 from cluster.values.members import Claim, NodeId
@@ -46,6 +47,15 @@ class PartitionHolders:
         """Discard all knowledge, because the cluster has continued without this node."""
         self._held.clear()
         self._filled.clear()
+
+    def add_members_as_holders(self, partitions: int) -> None:
+        """Add every other member that might store keys as a holder of all partitions.
+
+        A node that has left knows only who remained. Those members might have passed its data on
+        among themselves, so the ring at the time of its leave doesn't show where the data is now.
+        """
+        for name in possible_holders(self._members):
+            self._add(name, list(range(partitions)))
 
     def set_owners(self, owners: Owners) -> None:
         """Add the owners of a new ring as holders, except for dead ones, which receive no data."""

@@ -103,6 +103,7 @@ class Losses:
 
     def record_empty_start(self, partition: int, unavailable: set[DiskId]) -> None:
         """Record a loss if the unavailable holders might have had every replica of a write."""
+        unavailable = {disk for disk in unavailable if not self._was_drained_earlier(disk)}
         needed = len(unavailable) - self._placement.ring.replicas + 1
         if needed >= 1:
             self._record(partition, tuple(sorted(unavailable)), needed)
@@ -191,6 +192,7 @@ class Losses:
             elif all(self._is_forgotten(name) for name, _ in outstanding):
                 changes.append(replace(loss, accepted=True))
         self._publish(changes)
+        self._remember_awaited_disks()
         if self._must_save:
             self.save()
         if self._must_announce:
@@ -198,6 +200,14 @@ class Losses:
         self._must_save = self._must_announce = self._tick_scheduled = False
         if self._open_losses():
             self._schedule_tick()
+
+    def _remember_awaited_disks(self) -> None:
+        """Keep the replaced disks of the open losses acceptable after a restart of all nodes."""
+        awaited = {disk for loss in self._open_losses() for disk in loss.outstanding}
+        for name, disk in sorted(awaited):
+            claim = self._members.claims.get(name)
+            if claim is not None and name != self._out.name:
+                self._must_save |= self._members.replaced.remember_awaited_disk(claim, disk)
 
     def _schedule_tick(self) -> None:
         if not self._tick_scheduled:
@@ -214,10 +224,23 @@ class Losses:
         name, disk = holder
         claim = self._members.claims.get(name)
         if claim is None or claim.disk != disk:
-            return False
+            return self._was_drained_earlier(holder)
         if name == self._out.name:
             return self._owners_have_own_data(loss)
         return claim.has_left_drained
+
+    def _was_drained_earlier(self, holder: DiskId) -> bool:
+        """Return whether a member handed over the data of this disk, left, and has returned since.
+
+        With one replica, the member itself then reports the disks that might have received the data
+        (`PartitionHolders.add_members_as_holders`). With more replicas it doesn't, so the disk has
+        to stand for its unknown successor.
+        """
+        name, disk = holder
+        claim = self._members.claims.get(name)
+        if claim is None or self._out.config.ring.replicas > 1:
+            return False
+        return claim.directory_epoch <= disk < claim.disk
 
     def _owners_have_own_data(self, loss: Loss) -> bool:
         # A node that has just returned still uses the ring from before its absence.

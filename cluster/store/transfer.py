@@ -191,13 +191,16 @@ class Transfers:
         names = (_progress_meta_key(p) for p in partitions if p not in self._stored)
         return tuple(PutMeta(name, b"") for name in names if self._records.meta(name))
 
-    def restart_all(self) -> None:
+    def restart_all(self, *, has_left: bool = False) -> None:
         """Restart the transfer of every owned partition, because this node is joining or was
-        removed from the ring.
+        removed from the ring. `has_left` means that the node is returning after a leave.
         """
         self._alone = self._placement.is_only_member()
         self.source.mark_all_incomplete()
         self.holders.clear()
+        if has_left and self._out.config.ring.replicas == 1:
+            # This node can own a partition again before it has met the disk with the only replica.
+            self.holders.add_members_as_holders(self._placement.ring.partitions)
         for partition in list(self._transfers):
             self._remove_transfer(partition)
         self.reconcile_with_ring()
