@@ -72,7 +72,7 @@ missing, the nodes disagree about membership, or a member is suspect, dead or re
 `reasons` field lists the problems. If no problem was found but something couldn't be checked, the first
 line starts with "Unverified", and the exit status is 0 unless you specify --strict. In addition, --strict fails for
 writes that a `failover` cluster has discarded, for a --join option that names a node of another cluster,
-and for RabbitMQ quotas that admit only unused localhost users.
+for a founder that has left a `majority` cluster, and for RabbitMQ quotas that admit only unused localhost users.
 """
 
 

@@ -19,6 +19,7 @@ from tui.status.details.discards import discard_advice
 from tui.status.details.request_advice import request_advice
 from tui.status.health.checks.members import member_state_text
 from tui.status.health.checks.slow_nodes import STALL_CAUSES, reports_stalls
+from tui.status.health.checks.voters import departed_voters
 from tui.status.health.findings import assess_health
 from tui.status.health.statements import sorted_nodes
 from tui.status.state.agreement import member_agreement
@@ -203,6 +204,7 @@ def _recovery_advice(
     lost = [name for name in down if name not in (*cut_off, *hung)]
     can_restart = not emptied.issuperset(lost)
     to_restart = set(silent + exited + (lost if can_restart else [])).difference(keepers)
+    to_restart.update(departed_voters(view, member_agreement(view, now)))
     yield from _restart_advice(assess(view, now), sorted_nodes(to_restart))
     lost += [name for name in keepers if name in states and states[name].word == "left"]
     if emptied and not has_master:

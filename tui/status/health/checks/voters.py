@@ -17,11 +17,12 @@ from tui.status.health.statements import (
     SHORT_NAMES_MAX,
     build_alarm,
     drop_none,
+    info_finding,
     sorted_nodes,
 )
 from tui.status.state.agreement import MemberViews
 from tui.status.state.assessment import Assessment
-from tui.status.state.coverage import is_serving
+from tui.status.state.coverage import has_left, is_serving
 from tui.status.state.masters import leaders
 from tui.status.text.commands import accept_loss_command, any_address, own_command
 from tui.view.format import counted, joined, singular_or_plural, with_verb
@@ -39,6 +40,8 @@ class _Electorate(NamedTuple):
     founders: tuple[NodeId, ...]
     absent: tuple[NodeId, ...]
     """Founders that neither report nor are reached by their peers."""
+    departed: tuple[NodeId, ...]
+    """The absent founders that have left. They remain voters, because the founders can't change."""
     voteless: tuple[NodeId, ...]
     """Live founders that must copy a master before they vote."""
 
@@ -73,7 +76,8 @@ def _classify_voters(view: ClusterView, membership: MemberViews) -> _Electorate 
         n for n in unread if n not in view.nodes or not is_serving(view.nodes[n], membership)
     )
     voteless = sorted_nodes(n for n in founders if n in reports and not reports[n].can_vote)
-    return _Electorate(reports, founders, absent, voteless)
+    departed = tuple(n for n in absent if n in view.nodes and has_left(view.nodes[n], membership))
+    return _Electorate(reports, founders, absent, departed, voteless)
 
 
 def _is_starting(view: ClusterView, names: tuple[NodeId, ...], now: int) -> bool:
@@ -94,6 +98,22 @@ def check_voters(assessment: Assessment) -> list[Finding]:
             _missing_voter_alarm(view, electorate), _cannot_vote_alarm(view, electorate, now)
         )
     return alarms
+
+
+def check_departed_voters(assessment: Assessment) -> Iterator[Finding]:
+    """Report the founders that have left. That raises no alarm, because a founder also leaves
+    during a rolling restart with SIGTERM.
+    """
+    electorate = _classify_voters(assessment.view, assessment.membership)
+    if electorate is None or not electorate.departed or not assessment.masters:
+        return
+    names = electorate.departed
+    yield info_finding(
+        "founder-left",
+        f"{_founders_with_verb(names, 'has', 'have')} left",
+        nodes=names,
+        detail=f"so only {electorate.voter_count} of {len(electorate.founders)} founders can vote",
+    )
 
 
 def check_corrupt_records(assessment: Assessment) -> Iterator[Finding]:
@@ -133,15 +153,25 @@ def _corrupt_failover_master_alarm(assessment: Assessment, master: NodeId, keys:
     )
 
 
-def voters_blocking_restart(view: ClusterView, membership: MemberViews) -> tuple[NodeId, ...]:
-    """Return the founding members that a rolling restart must wait for. They must be able to vote
-    again before another node is stopped.
+def departed_voters(view: ClusterView, membership: MemberViews) -> tuple[NodeId, ...]:
+    """Return the founders of a `majority` cluster that have left."""
+    electorate = _classify_voters(view, membership)
+    return () if electorate is None else electorate.departed
+
+
+def reason_to_wait_for_voters(view: ClusterView, membership: MemberViews) -> str:
+    """Describe the founding members that a rolling restart must wait for, or return an empty
+    string. They must be able to vote again before another node is stopped.
     """
     electorate = _classify_voters(view, membership)
     if electorate is None:
-        return ()
+        return ""
     has_spare = electorate.voter_count > electorate.majority_size
-    return sorted_nodes((*electorate.voteless, *(() if has_spare else electorate.absent)))
+    if electorate.absent and not has_spare:
+        return f"{_founders_with_verb(electorate.absent, 'is', 'are')} not in the cluster."
+    if electorate.voteless:
+        return f"{with_verb(electorate.voteless, 'has', 'have')} no vote yet."
+    return ""
 
 
 def blocked_election_finding(
@@ -262,8 +292,7 @@ def _missing_voter_alarm(view: ClusterView, electorate: _Electorate) -> Finding 
         impact=_voter_count_text(electorate),
         cause=f"{with_verb(names, 'is', 'are')} listed in --founders but not in the cluster",
         next_step=f"start {joined(names)}, or check --join and the network if already started",
-        short_text=f"{singular_or_plural(names, 'Founder', 'Founders')} "
-        f"{with_verb(names, 'has', 'have', SHORT_NAMES_MAX)} not joined",
+        short_text=f"{_founders_with_verb(names, 'has', 'have')} not joined",
         short_step=f"start {singular_or_plural(names, 'it', 'them')} before you stop another node",
         link_screen="matrix",
         must_start=names,
@@ -290,6 +319,12 @@ def _cannot_vote_alarm(view: ClusterView, electorate: _Electorate, now: int) -> 
         short_step="don't stop another node until the copy is complete",
         link_screen="matrix",
     )
+
+
+def _founders_with_verb(names: tuple[NodeId, ...], singular: str, plural: str) -> str:
+    """Return the start of a sentence, such as "Founder n3 has"."""
+    noun = singular_or_plural(names, "Founder", "Founders")
+    return f"{noun} {with_verb(names, singular, plural, SHORT_NAMES_MAX)}"
 
 
 def _voter_count_text(electorate: _Electorate) -> str:

@@ -1,0 +1,66 @@
+"""The verdict and the advice of `status` for nodes that have left or haven't returned."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.procedures.deployment import Setup
+from tests.procedures.simulated import SimulatedDeployment, commands_in, run_with_json
+from tests.tui.status.diagnoses import figures, shown
+from tui.cli.cluster_queries import ViewAndTime
+from tui.cli.http_requests import cluster_view
+from tui.status.details.advice import advice_steps
+from tui.status.details.advice_step import applicable_steps
+from tui.status.health.restarts import reason_to_delay_restart
+from tui.status.health.verdict import verdict
+
+
+def serving(architecture: str, size: int = 3, profile: str = "lan") -> SimulatedDeployment:
+    nodes = SimulatedDeployment(Setup(architecture, size, profile=profile, partitions=8))
+    nodes.start(*nodes.names)
+    nodes.sleep(8)
+    nodes.write()
+    return nodes
+
+
+def view_of(nodes: SimulatedDeployment) -> ViewAndTime:
+    with commands_in(nodes.world):
+        return cluster_view(nodes.address(nodes.running()[0]))
+
+
+@pytest.mark.parametrize("size", [3, 5])
+def test_founder_that_has_left_counts_as_a_failed_voter(size: int) -> None:
+    nodes = serving("majority", size)
+    nodes.leave("n3")
+    for seconds in (3, 30):
+        nodes.sleep(seconds)
+        exit_status, report = run_with_json(nodes.world, "status", nodes.address("n1"))
+        assert (exit_status, nodes.status("n1", "--strict")) == (0, 1)
+        assert figures(report["verdict"])[:3] == ["n3", str(size - 1), str(size)]
+        view, now = view_of(nodes)
+        codes = shown(verdict(view, now))
+        assert codes[:2] == ["founder-left", "client-effect/served"]
+        assert {"nodes-agree/node-left", "replica-layout/majority"}.isdisjoint(codes)
+        assert bool(reason_to_delay_restart(view, now)) == (size == 3)
+        (step,) = applicable_steps(advice_steps(view, now))
+        assert (step.action, list(step.nodes)) == ("restart", ["n3"])
+    nodes.start("n3")
+    nodes.wait()
+    nodes.check()
+
+
+def test_node_without_a_vote_can_leave_a_majority_cluster() -> None:
+    nodes = serving("majority")
+    nodes.start("n4")
+    nodes.wait("n4")
+    nodes.leave("n4")
+    nodes.sleep(3)
+    assert nodes.status("n1", "--strict") == 0
+
+
+@pytest.mark.wording
+def test_wait_does_not_take_an_absent_founder_for_one_without_a_vote() -> None:
+    nodes = SimulatedDeployment(Setup("majority", profile="demo", partitions=8))
+    nodes.start("n1", "n2")
+    nodes.sleep(3)
+    assert reason_to_delay_restart(*view_of(nodes)) == "Founder n3 is not in the cluster."
