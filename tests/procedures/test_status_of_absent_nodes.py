@@ -64,3 +64,18 @@ def test_wait_does_not_take_an_absent_founder_for_one_without_a_vote() -> None:
     nodes.start("n1", "n2")
     nodes.sleep(3)
     assert reason_to_delay_restart(*view_of(nodes)) == "Founder n3 is not in the cluster."
+
+
+@pytest.mark.parametrize("architecture", ["primary", "single"])
+def test_fixed_master_that_has_left_is_named_once_and_must_start(architecture: str) -> None:
+    nodes = serving(architecture)
+    nodes.leave("n1")
+    nodes.sleep(3)
+    view, now = view_of(nodes)
+    line = verdict(view, now)
+    assert shown(line) == ["master-missing/irreplaceable", "client-effect/none-served"]
+    (step,) = applicable_steps(advice_steps(view, now))
+    assert (step.action, list(step.nodes)) == ("restart", ["n1"])
+    nodes.start(*step.nodes)
+    nodes.wait()
+    nodes.check()

@@ -28,7 +28,7 @@ from tui.status.state.coverage import has_left
 from tui.status.state.diagnoses import ABSENT
 from tui.status.state.forgotten import ForgetConflict, find_forget_conflict
 from tui.status.state.legacy_findings import disk_error_cause
-from tui.status.state.masters import architecture_of
+from tui.status.state.masters import architecture_of, fixed_master
 from tui.status.state.node_states import node_states
 from tui.status.state.system import engine_info, is_inspected
 from tui.status.text.commands import (
@@ -204,7 +204,7 @@ def _recovery_advice(
     lost = [name for name in down if name not in (*cut_off, *hung)]
     can_restart = not emptied.issuperset(lost)
     to_restart = set(silent + exited + (lost if can_restart else [])).difference(keepers)
-    to_restart.update(departed_voters(view, member_agreement(view, now)))
+    to_restart.update(_irremovable_leavers(assess(view, now)))
     yield from _restart_advice(assess(view, now), sorted_nodes(to_restart))
     lost += [name for name in keepers if name in states and states[name].word == "left"]
     if emptied and not has_master:
@@ -220,6 +220,17 @@ def _recovery_advice(
         yield from _replacement_advice(assess(view, now), lost, can_restart=can_restart)
     else:
         yield from _replacement_advice_with_master(assess(view, now), lost)
+
+
+def _irremovable_leavers(assessment: Assessment) -> Sequence[NodeId]:
+    """Return the nodes that have left, although no other node can take over their role."""
+    view, membership = assessment.view, assessment.membership
+    if not assessment.has_fixed_master:
+        return departed_voters(view, membership)
+    master = view.nodes.get(fixed_master(view))
+    if master is not None and has_left(master, membership):
+        return [master.name]
+    return []
 
 
 def _killed_in_demo(view: ClusterView, now: int) -> list[NodeId]:
