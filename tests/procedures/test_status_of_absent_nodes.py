@@ -4,15 +4,20 @@ from __future__ import annotations
 
 import pytest
 
+from cluster.config import LAN
+from cluster.values.members import NodeId
 from tests.procedures.deployment import Setup
 from tests.procedures.simulated import SimulatedDeployment, commands_in, run_with_json
 from tests.tui.status.diagnoses import figures, shown
+from tests.tui.truth.drill.cluster import DrillCluster, Vantage
+from tests.tui.truth.late_observer import Schedule
 from tui.cli.cluster_queries import ViewAndTime
 from tui.cli.http_requests import cluster_view
 from tui.status.details.advice import advice_steps
 from tui.status.details.advice_step import applicable_steps
 from tui.status.health.restarts import reason_to_delay_restart
-from tui.status.health.verdict import verdict
+from tui.status.health.verdict import SHORT_MAX, TEXT_MAX, brief_verdict, verdict
+from tui.view.model import ClusterView
 
 
 def serving(architecture: str, size: int = 3, profile: str = "lan") -> SimulatedDeployment:
@@ -79,3 +84,34 @@ def test_fixed_master_that_has_left_is_named_once_and_must_start(architecture: s
     nodes.start(*step.nodes)
     nodes.wait()
     nodes.check()
+
+
+def check_that_no_sentence_repeats(view: ClusterView, now: int) -> None:
+    brief = [brief_verdict(view, now, width) for width in (40, 62, SHORT_MAX, TEXT_MAX)]
+    for line in (verdict(view, now), *brief):
+        sentences = [line.full_text[span.start : span.end] for span in line.spans]
+        assert len(set(sentences)) == len(sentences), line.full_text
+
+
+def test_worker_that_has_not_returned_is_reported_once() -> None:
+    nodes = serving("primary", profile="demo")
+    nodes.kill(*nodes.names)
+    nodes.start("n1", "n2")
+    reminders: list[int] = []
+    for _ in range(8):
+        nodes.sleep(0.5)
+        view, now = view_of(nodes)
+        check_that_no_sentence_repeats(view, now)
+        reminders.append(shown(verdict(view, now)).count("still-gone"))
+    assert max(reminders) == 1
+
+
+def test_findings_that_shorten_to_the_same_sentence_are_shown_once() -> None:
+    cluster = DrillCluster(Schedule((), 4, config=LAN, seed=147))
+    cluster.do("fill", "n4")
+    cluster.probe()
+    cluster.do("split", "n1", "n3")
+    for _ in range(16):
+        cluster.simulation.run(0.5)
+        view = cluster.view_from(Vantage("all but one", frozenset([NodeId("n2")])))
+        check_that_no_sentence_repeats(view, cluster.now)

@@ -53,3 +53,11 @@ def is_said(entry: Entry, sentences: Iterable[Sentence]) -> bool:
 def repeats(sentence: Sentence, earlier: Iterable[Sentence]) -> bool:
     """Return whether a line has this sentence already. Several findings shorten to their effect."""
     return any(each.text.endswith(sentence.text) for each in earlier)
+
+
+def without_repeats(sentences: Iterable[Sentence]) -> list[Sentence]:
+    """Omit each sentence that is identical to an earlier sentence."""
+    distinct: dict[str, Sentence] = {}
+    for sentence in sentences:
+        distinct.setdefault(sentence.text, sentence)
+    return list(distinct.values())
