@@ -115,3 +115,21 @@ def test_findings_that_shorten_to_the_same_sentence_are_shown_once() -> None:
         cluster.simulation.run(0.5)
         view = cluster.view_from(Vantage("all but one", frozenset([NodeId("n2")])))
         check_that_no_sentence_repeats(view, cluster.now)
+
+
+def test_node_that_has_left_is_no_longer_restarting() -> None:
+    nodes = serving("masterless", size=4)
+    for _ in range(4):
+        nodes.kill("n4")
+        nodes.sleep(4)
+        nodes.start("n4")
+        nodes.sleep(4)
+    restarting = {"contact-unstable/crashes", "unstable/restarts"}
+    assert restarting <= set(shown(verdict(*view_of(nodes))))
+    nodes.leave("n4")
+    nodes.sleep(3)
+    view, now = view_of(nodes)
+    codes = shown(verdict(view, now))
+    assert "nodes-agree/node-left" in codes
+    assert restarting.isdisjoint(codes)
+    assert not advice_steps(view, now)
