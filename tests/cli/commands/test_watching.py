@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import re
+import sys
 
 import pytest
 from msgspec.structs import replace
@@ -138,3 +139,32 @@ def test_wait_returns_once_the_restarted_node_has_its_partitions_and_data(
     code, _, meanwhile = waited(capsys, 1e-9)
     assert code == 1, "the wait times out"
     assert reasons[-1] in meanwhile
+
+
+@pytest.mark.parametrize(
+    ("is_terminal", "height", "count"), [(True, 12, 2), (True, 60, 1), (False, 12, 1)]
+)
+def test_watch_repeats_a_verdict_that_would_scroll_off_the_terminal(
+    monkeypatch: pytest.MonkeyPatch,
+    capsys: pytest.CaptureFixture[str],
+    is_terminal: bool,
+    height: int,
+    count: int,
+) -> None:
+    def interrupt() -> None:
+        raise KeyboardInterrupt
+
+    monkeypatch.setenv("COLUMNS", "60")
+    monkeypatch.setenv("LINES", str(height))
+    monkeypatch.setattr(sys.stdout, "isatty", lambda: is_terminal)
+    monkeypatch.setattr(inspection, "cluster_view", lambda _: (view_at(DEAD), DEAD))
+    monkeypatch.setattr(inspection, "wait_a_second", interrupt)
+    with pytest.raises(KeyboardInterrupt):
+        inspection.status_command(
+            argparse.Namespace(address="n1", json=False, watch=True, wait=None)
+        )
+    rows = capsys.readouterr().out.splitlines()
+    visible = rows[1 - height :] if is_terminal else rows  # The cursor needs the last row.
+    verdict = build_status(view_at(DEAD), DEAD).verdict
+    assert verdict in " ".join(map(str.strip, visible))
+    assert " ".join(map(str.strip, rows)).count(verdict) == count

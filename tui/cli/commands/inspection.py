@@ -57,7 +57,7 @@ from tui.cli.options import (
 )
 from tui.cli.output import print_result, warn
 from tui.cli.parser import Commands, run_async, wait_a_second
-from tui.cli.text.layout import output_width
+from tui.cli.text.layout import output_height, output_width
 from tui.terminal import is_ansi_terminal
 
 if TYPE_CHECKING:
@@ -266,7 +266,7 @@ def _report_status(args: argparse.Namespace) -> ExitStatus:
             print_result(
                 to_json(report)
                 if args.json
-                else watch.format_status(report, now, output_width(), summary),
+                else watch.format_status(report, now, output_width(), summary, output_height()),
                 streaming=True,
             )
 

@@ -25,6 +25,11 @@ def output_width() -> int | None:
     return shutil.get_terminal_size().columns if is_limited else None
 
 
+def output_height() -> int | None:
+    """Return the terminal's height in rows, or None for a pipe or a file."""
+    return shutil.get_terminal_size().lines if sys.stdout.isatty() else None
+
+
 def format_table(rows: Sequence[Sequence[str]]) -> list[str]:
     """Format rows as left-aligned columns that are separated by two spaces."""
     if not rows:
