@@ -1,6 +1,8 @@
-"""The verdict and the advice of `status` for nodes that have left or haven't returned."""
+"""The output of `status` and `forget` for nodes that have left or have not returned."""
 
 from __future__ import annotations
+
+import sys
 
 import pytest
 
@@ -133,3 +135,20 @@ def test_node_that_has_left_is_no_longer_restarting() -> None:
     assert "nodes-agree/node-left" in codes
     assert restarting.isdisjoint(codes)
     assert not advice_steps(view, now)
+
+
+def test_preview_of_forget_wraps_between_words(
+    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    nodes = serving("masterless", profile="demo")
+    nodes.kill("n3")
+    nodes.sleep(5)
+    monkeypatch.setattr(sys.stdin, "isatty", lambda: False)
+    previews: dict[int, str] = {}
+    for width in (60, 1000):
+        monkeypatch.setenv("COLUMNS", str(width))
+        nodes.command("forget", "n3", "--at", nodes.address("n1"))
+        previews[width] = capsys.readouterr().out
+    widest = {width: max(map(len, text.splitlines())) for width, text in previews.items()}
+    assert widest[60] <= 60 < widest[1000]
+    assert previews[60].split() == previews[1000].split()

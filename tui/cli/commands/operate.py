@@ -25,6 +25,7 @@ from tui.cli.http_requests import cluster_view, send_command, warn_about_unread_
 from tui.cli.options import add_address_alias, add_address_argument, add_node_address_option
 from tui.cli.output import print_result, redirect_to_devnull, say, warn
 from tui.cli.parser import Commands
+from tui.cli.text.layout import output_width, wrap_lines
 
 if TYPE_CHECKING:
     pass
@@ -246,7 +247,7 @@ def _confirm_forget(args: argparse.Namespace, arguments: str, preview: list[str]
     command_line = f"{args.prog} forget {arguments} --at {at} --yes"
     try:
         if not args.json:
-            print_result(preview, streaming=not args.yes)
+            print_result(wrap_lines(preview, output_width()), streaming=not args.yes)
         agreed = args.yes or _ask_confirmation(command_line)
     except BrokenPipeError:
         redirect_to_devnull(sys.stdout)
