@@ -330,6 +330,8 @@ def test_stored_hostnames_and_long_values_survive_a_restart_of_all_nodes(
         for name in ("n2", "n3"):
             start_saved_node(stack, data, name, *options, "--join", first.gossip)
         masterless("status", first.http, "--wait", 60)
+        # An incident stays open during anti-entropy, for which `status --wait` doesn't wait.
+        wait_until(lambda: masterless_succeeds("incidents", first.http))
         restart = json.loads(masterless("incidents", first.http, "--json"))["cluster_restart"]
         assert restart["nodes"] == ["n1", "n2", "n3"]
         assert not missing_keys(release, "cluster_restart", json_keys(restart))
