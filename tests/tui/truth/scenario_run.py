@@ -139,6 +139,7 @@ class ScenarioRun(Run):
         """End the remaining faults, wait for a healthy badge, and return the last verdict."""
         for fault in self.active_faults():
             self.simulation.faults.try_heal_fault(fault.number)
+        self._start_departed_founders()
         verdict = ""
         for _ in range(HEALING_S):
             self._advance(SECOND)
@@ -146,6 +147,14 @@ class ScenarioRun(Run):
             if "HEALTHY" in verdict:
                 break
         return verdict
+
+    def _start_departed_founders(self) -> None:
+        """Start each founder that has left, because it counts as a failed voter until it returns."""
+        if self.scenario.architecture != "majority":
+            return
+        for name in self.world.config.architecture.founders:
+            if f"leave {name}" in self.scenario.steps and not self.world.host(name).running:
+                self.simulation.apply_action(parse_fault(f"start {name}"))
 
     def can_have_lost_data(self) -> bool:
         """Return whether a write quorum of disks was erased, or a master discarded writes."""
