@@ -1,1 +1,0 @@
-"""Old interfaces of `cluster`, built on the current ones. Only `restored_names.tsv` refers to them."""

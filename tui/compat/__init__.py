@@ -1,1 +1,0 @@
-"""Old interfaces of `tui`, built on the current ones. Only the tables of `cluster.compat` refer to them."""
