@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from cluster import effects, inputs
 from cluster.config import DEMO, RingConfig
 from cluster.membership.option_votes import CONFIRMED
-from cluster.messages import Gossip, Message, Packet, ReplicaWrite
+from cluster.messages import PROTOCOL, Gossip, Message, Packet, ReplicaWrite
 from cluster.node import Node
 from cluster.sim.disk import Disk
 from cluster.sim.simulator import START
@@ -119,7 +119,9 @@ class ScriptedNode:
     def receive(self, sender: NodeId, body: Message, **envelope: Any) -> None:
         """Deliver a message. `envelope` has fields of `Packet`."""
         known = self.members.claims.get(sender) or claim(sender)
-        packet = Packet(self.config.cluster, sender, known.epoch, 1, 0, False, body)
+        packet = Packet(
+            self.config.cluster, sender, known.epoch, 1, 0, False, body, protocol=PROTOCOL
+        )
         envelope.setdefault("identity", self.core.identity.cluster_id)
         self.handle(inputs.PacketReceived(replace(packet, **envelope), known.gossip, 100))
 

@@ -76,7 +76,7 @@ def test_msgpack_decodes_every_packet_and_encodes_it_again(packets: list[Packet]
 
 def test_msgpack_decodes_the_frames_of_a_connection(packets: list[Packet]) -> None:
     sent = [packet for packet in packets if packet.sender == "n1"]
-    stream = SentByteCounters().encode_and_count(list(sent), allow_batching=True)
+    stream = SentByteCounters().encode_and_count(list(sent))
     bodies = [unpack(frame)[6] for frame in split_frames(stream)]
     assert len(bodies) < len(sent), "no frame has several messages"
     messages = []

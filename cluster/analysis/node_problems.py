@@ -42,6 +42,7 @@ def problems_by_code(state: SnapshotTaken) -> dict[str, bool]:
         "disk-low": state.disk_usage is not None and is_disk_low(state.disk_usage),
         "disk-hung": is_disk_hung(state.recent),
         "founders-differ": bool(voting and voting.conflicts),
+        "old-version": bool(state.refused_nodes),
         "ring-options-differ": state.options_differ,
         "founder-without-vote": bool(
             voting and state.name in voting.founders and not voting.can_vote

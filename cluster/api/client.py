@@ -58,8 +58,8 @@ class _Connection(asyncio.Protocol):
         self._cluster = cluster
         self._keyring = keyring
         self._cipher: StreamCipher | None = None
-        self._compound = False
-        """Whether the node has announced that it accepts `Compound` messages."""
+        self._has_responded = False
+        """Whether calls may share a frame. The node recognizes a client by a first, single call."""
         self.open: dict[int, asyncio.Future[CallResponse | None]] = {}
         """Pending calls by number. A result of None means that the connection broke or the call
         timed out.
@@ -80,7 +80,7 @@ class _Connection(asyncio.Protocol):
     def call(
         self, call_id: int, request: KeyRequest | RoomRequest
     ) -> asyncio.Future[CallResponse | None]:
-        call = encode_call(ClientCall(call_id, request, compound=True))
+        call = encode_call(ClientCall(call_id, request))
         response: asyncio.Future[CallResponse | None] = self._loop.create_future()
         self.open[call_id] = response
         self._last_number = call_id
@@ -96,7 +96,7 @@ class _Connection(asyncio.Protocol):
 
     def _flush(self) -> None:
         if self._transport is not None and not self.closed:
-            calls = frame_client_calls(self._cluster, self._outbox, batch=self._compound)
+            calls = frame_client_calls(self._cluster, self._outbox, batch=self._has_responded)
             self._transport.write(calls if self._cipher is None else self._cipher.encrypt(calls))
             self._deadlines.append((self._loop.time() + self._timeout_s, self._last_number))
             if self._timer is None:
@@ -139,7 +139,7 @@ class _Connection(asyncio.Protocol):
                 body = decode(frame).body
                 for response in body.messages if type(body) is Compound else (body,):
                     if type(response) is ClientAnswer:
-                        self._compound = response.compound
+                        self._has_responded = True
                         future = self.open.pop(response.number, None)
                         if future is not None and not future.done():
                             future.set_result(response.response)

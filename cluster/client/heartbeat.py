@@ -1,8 +1,8 @@
 """Distinguishes a quiet topic from a node that hangs.
 
-A subscriber sends `HEARTBEAT_HEADER`. A node that supports it returns the header, and adds an empty
-line to the stream every `HEARTBEAT_S` seconds. Nodes of earlier releases ignore the header, so their
-silence proves nothing.
+A subscriber sends `HEARTBEAT_HEADER`. The node returns the header, and adds an empty line to the
+stream every `HEARTBEAT_S` seconds. A proxy can drop the request's header, so the silence of a
+response without the header proves nothing.
 """
 
 from __future__ import annotations

@@ -5,8 +5,8 @@ therefore compared as a set, in three places:
 
 - Every push/pull carries the list. A node rejects a view with another list, so the sender never becomes a member.
 - The disk stores the list once a master with the same list has served. A restart with another list fails.
-- Election messages and heartbeats carry a checksum of the list. This covers a node that became a member through
-  a node of an earlier release, which doesn't compare lists.
+- Election messages and heartbeats carry a checksum of the list. This covers a member that has restarted
+  with another list, and whose push/pull hasn't arrived yet.
 
 The other architectures have no voters. Their list is empty, so they can't mix with `majority` either.
 """
@@ -63,9 +63,7 @@ class FoundingVoters:
         self.names = tuple(map(NodeId, ordered))
         self._blob = ",".join(self.names).encode()
         self.checksum = crc32(self._blob) + 1
-        """Checksum of the founder list. It is never 0, because 0 stands for a node of an earlier
-        release.
-        """
+        """Checksum of the founder list. Its formula is part of the protocol."""
         self.established = False
         """Whether this node's disk has belonged to a `majority` cluster that served."""
         self.origin = 0
@@ -112,7 +110,7 @@ class FoundingVoters:
         """Return whether the sender's list of voters is compatible with this node's list, by
         comparing checksums. If the lists differ, record the conflict.
         """
-        if checksum in (0, self.checksum):
+        if checksum == self.checksum:
             return True
         self.record_voter_mismatch(sender)
         return False

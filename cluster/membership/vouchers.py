@@ -13,7 +13,7 @@ the accepting peers was never lost. Such a peer is a *voucher*. There are two ki
 - The list has the peer as forgotten, with the boot epoch of the process that is still running.
 
 A wrongly forgotten majority that restarts as a whole has no voucher, so it exits too. So does a node
-that is rejected before its peers have responded, or by a release before 0.14, which attaches no list.
+that is rejected before its peers have responded.
 Epochs are compared only for equality, so the rule depends on no clock.
 """
 

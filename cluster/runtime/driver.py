@@ -59,6 +59,7 @@ from cluster.inputs import (
     TransferCommand,
 )
 from cluster.messages import (
+    PROTOCOL,
     DeleteRequest,
     Hello,
     Packet,
@@ -196,8 +197,17 @@ class Driver:
         """Attach the state machine and its bound sockets, and start delivering inputs."""
         loop = asyncio.get_running_loop()
         self._machine = machine
-        body = Hello(gossip, answers=True, compound=True)
-        hello = Packet(self.config.cluster, self.name, self.epoch, 0, 0, traced=False, body=body)
+        body = Hello(gossip)
+        hello = Packet(
+            self.config.cluster,
+            self.name,
+            self.epoch,
+            0,
+            0,
+            traced=False,
+            body=body,
+            protocol=PROTOCOL,
+        )
         links = PeerLinks(gossip, hello, self, self._faults, self._keyring, self._reachability)
         links.http_address = http_address
         self._links = links

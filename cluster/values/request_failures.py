@@ -23,7 +23,7 @@ silent. "other" is any reason that isn't listed.
 FailureKind = Literal[
     "refused", "unreachable", "unresolved", "timeout", "closed", HandshakeFailure, "wrong-ip",
     "requires-tls", "gossip-port", "token-rejected", "token-scope", "overloaded", "http-status",
-    "unreadable", "wrong-node", "unlisted",
+    "unreadable", "wrong-node", "old-version", "unlisted",
 ]  # fmt: skip
 
 

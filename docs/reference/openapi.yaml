@@ -1220,7 +1220,8 @@ paths:
       - {}
       responses:
         '200':
-          description: The body is one fact that describes the node's members, ring, transfers and rooms.
+          description: The body is one fact that describes the node's members, ring, transfers and rooms. Its `payload.version`
+            is the node's version of masterless, which version 0.15 omits.
           content:
             application/json:
               schema:

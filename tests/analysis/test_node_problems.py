@@ -47,6 +47,7 @@ REPORTS = {
     "disk-low": {"disk_usage": DiskUsage(data_bytes=1_000, free_bytes=1_000)},
     "disk-hung": {"recent": RecentOperations(latest_commit_us=OVERDUE_US)},
     "founders-differ": {"voting": replace(VOTER, conflicts=(N9,))},
+    "old-version": {"refused_nodes": (N9,)},
     "founder-without-vote": {"voting": replace(VOTER, role="damaged")},
     "room-worker-fails": {"room_code": RoomCode(worker_error="SyntaxError")},
     "room-kind-missing": {"room_code": RoomCode(unrunnable_count=1)},

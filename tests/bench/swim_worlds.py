@@ -20,7 +20,7 @@ from msgspec.structs import replace
 from cluster.config import LAN, MS, SECOND, Config, MembershipConfig, ObserveConfig
 from cluster.facts import Fact, MemberChanged, PulseReported, SuspicionRaised
 from cluster.inputs import PacketReceived
-from cluster.messages import Gossip, Packet
+from cluster.messages import PROTOCOL, Gossip, Packet
 from cluster.node import Node
 from cluster.sim.simulator import START, World
 from cluster.values.members import Address, Claim, MemberState, NodeId
@@ -126,6 +126,7 @@ def _accuse(world: World, subject: NodeId) -> None:
         Gossip(),
         (claim,),
         accused.identity.cluster_id,
+        protocol=PROTOCOL,
     )
     accused.handle(PacketReceived(packet, Address("10.9.9.9:7000"), 100), world.now)
 

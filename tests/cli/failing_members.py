@@ -71,6 +71,7 @@ MEMBERS = {
     "unresolved": Member(),
     "unlisted": Member(),
     "wrong-node": Member(),
+    "old-version": Member(),
     "timeout": Member(),
     "closed": Member(respond_with(b"")),
     "unfinished": Member(uses_https=True),
@@ -165,8 +166,16 @@ def _snapshot(
     return Fact(name, 1, 1, now(), now(), payload)
 
 
+def _old_snapshot(addresses: dict[str, str]) -> list:
+    """Return the snapshot of n2 without the fields that version 0.14 lacks."""
+    fact = msgspec.msgpack.decode(msgspec.msgpack.encode(_snapshot("n2", addresses, "")))
+    payload = fact[Fact.__struct_fields__.index("payload")]
+    del payload[SnapshotTaken.__struct_fields__.index("awaited_members") + 1 :]
+    return fact
+
+
 async def start_node(
-    snapshot: Callable[[], Fact],
+    snapshot: Callable[[], Fact | list],
     sock: socket.socket,
     tls: ssl.SSLContext | None,
     stack: AsyncExitStack,
@@ -206,6 +215,9 @@ async def cluster_with(
         addresses = {"n1": seed, "n2": seed}
         if kind in _RESOLVER_ERRORS:
             addresses["n2"] = _fail_resolver(_RESOLVER_ERRORS[kind], monkeypatch)
+        elif kind == "old-version":
+            old_sock, addresses["n2"] = _bound_socket(stack)
+            await start_node(lambda: _old_snapshot(addresses), old_sock, None, stack)
         elif kind != "wrong-node":
             addresses["n2"] = await _start_member(kind, folder, stack)
         await start_node(

@@ -95,7 +95,8 @@ async def test_incidents_and_flow_give_the_advice_for_the_cause(
         pipelines = await asyncio.to_thread(_fetch_pipelines, addresses["n1"])
     assert (history.silent, history.failures["n2"].kind) == (["n2"], kind)
     texts = [capsys.readouterr().err]
-    if kind != "wrong-node":  # The response about pipelines doesn't name its node.
+    # The response about pipelines has neither the name nor the version of its node.
+    if kind not in ("wrong-node", "old-version"):
         texts.append(pipelines["unread"]["n2"])
     for text in texts:
         assert describe_failure(history.failures["n2"]) in text

@@ -53,8 +53,17 @@ def heartbeat(node: ScriptedNode, sender: NodeId = B, **fields: Any) -> Heartbea
     """Deliver a heartbeat of a confirmed master that serves, and return the response."""
     checksum = node.members.founders.checksum
     body = Heartbeat(1, 1, 1, serves=True, voters=checksum, origin=ORIGIN, confirmed=1)
+    if node.config.architecture.kind == "failover":
+        body = replace(body, origins=node.core.policy._origins.complete or (ORIGIN,))
     node.receive(sender, replace(body, **fields))
     return next(iter(node.messages(HeartbeatAck)), None)
+
+
+def request_vote(
+    node: ScriptedNode, candidate: NodeId, term: int, *, pre_vote: bool = False, **fields: Any
+) -> None:
+    body = VoteRequest(term, pre_vote, voters=node.members.founders.checksum)
+    node.receive(candidate, replace(body, **fields))
 
 
 def send_copy(

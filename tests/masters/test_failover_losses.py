@@ -120,7 +120,7 @@ def test_replicated_write_that_overtakes_the_copy_is_stored_and_counted(term: in
     cluster.cut("n3")
     partition = partition_of(b"k", cluster.world.config.ring.partitions)
     policy = cluster.node("n3").policy
-    policy.on_message(Heartbeat(term, 6, 1), "n1")
+    policy.on_message(Heartbeat(term, 6, 1, origins=policy._origins.complete), "n1")
     policy.on_message(Accept(1, term, 7, partition, b"k", earlier), "n1")
     cluster.wait(0.3)
     assert cluster.world.host("n3").disk.record(partition, b"k").versions == earlier

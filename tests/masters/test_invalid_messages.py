@@ -10,6 +10,7 @@ import pytest
 from cluster.config import ArchitectureName
 from cluster.inputs import PacketReceived
 from cluster.messages import (
+    PROTOCOL,
     Accept,
     Accepted,
     CopyPage,
@@ -115,7 +116,9 @@ def test_random_master_messages_never_crash_a_node(kind: ArchitectureName, seed:
             # The node stopped, because a random message said that a newer process has its name.
             cluster.start(name)
         epoch = cluster.world.host(sender).disk.epoch if sender in FOUNDERS else 5
-        packet = Packet("masterless", NodeId(sender), epoch, number, 0, False, junk.body())
+        packet = Packet(
+            "masterless", NodeId(sender), epoch, number, 0, False, junk.body(), protocol=PROTOCOL
+        )
         give(cluster.world, name, packet)
         if number % 20 == 0:
             cluster.wait(0.05)

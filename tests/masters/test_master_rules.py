@@ -304,7 +304,7 @@ def test_key_with_too_few_readable_copies_is_blocked_and_left_alone():
     node.ask(PUT)
     assert (node.reply().error, node.stored()) == ("no quorum", FIRST)
     assert write(node, replace(PUT, key=KEY2))
-    node.receive(C, CopyRequest(7, 2, 0, b"", per_key_recovery=True))
+    node.receive(C, CopyRequest(7, 2, 0, b""))
     finish_reading(node)
     assert node.expect(CopyPage, C).unreadable == (scan_position(KEY),)
 

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from cluster.config import DEMO, Config
 from cluster.effects import Effect, Emit, Send
 from cluster.inputs import Booted, PacketReceived, TimerFired
-from cluster.messages import Ack, Gossip, Nack, Packet, Ping, PingReq, PushPull
+from cluster.messages import PROTOCOL, Ack, Gossip, Nack, Packet, Ping, PingReq, PushPull
 from cluster.node import Node
 from cluster.sim.disk import Disk
 from cluster.values.members import NOBODY, Address, Claim, MemberState, NodeId
@@ -40,7 +40,7 @@ def claim(
 def packet(
     sender: str, body: Ack | Gossip | Nack | Ping | PingReq | PushPull, *claims: Claim
 ) -> Packet:
-    return Packet("masterless", NodeId(sender), EPOCH, 1, 0, False, body, claims)
+    return Packet("masterless", NodeId(sender), EPOCH, 1, 0, False, body, claims, protocol=PROTOCOL)
 
 
 class Lone:

@@ -10,6 +10,7 @@ from cluster.facts import MemberChanged, SuspicionRefuted, TransfersQueued
 from cluster.inputs import AcceptLossCommand, DnsChanged, DrainCommand, ForgetCommand, TimerFired
 from cluster.membership.disks import DiskCommitCounts
 from cluster.membership.membership import LEFT_RETENTION_US
+from cluster.membership.moves import move_token
 from cluster.messages import Gossip, Ping, PushPull
 from cluster.values.losses import Loss
 from cluster.values.members import NodeId
@@ -309,7 +310,8 @@ def test_commit_counts_are_discarded_at_the_limit(monkeypatch):
 def test_node_halts_if_a_peer_has_seen_more_commits_than_it_counts(field, commits, halts):
     node = ScriptedNode()
     node.restart(commits=commits)
-    node.receive(B, PushPull((), True, **{field: 5}))
+    concerns = move_token(node.members.own_claim)
+    node.receive(B, PushPull((), True, concerns=concerns, **{field: 5}))
     assert node.halts == halts
 
 

@@ -41,9 +41,9 @@ def test_response_names_the_process_that_its_counts_concern():
 @pytest.mark.parametrize("field", ["known_commits", "earlier_commits"])
 @pytest.mark.parametrize(
     ("process", "halts"),
-    [("own", ["older-copy"]), ("unnamed", ["older-copy"]), ("later boot", []), ("peer", [])],
+    [("own", ["older-copy"]), ("unnamed", []), ("later boot", []), ("peer", [])],
 )
-def test_node_obeys_only_its_own_rejection_and_one_from_an_earlier_release(field, process, halts):
+def test_node_obeys_only_its_own_rejection(field, process, halts):
     node = ScriptedNode()
     node.restart(commits=4)
     own = node.members.own_claim

@@ -9,7 +9,15 @@ from msgspec.structs import replace
 
 from cluster.config import DEMO
 from cluster.inputs import DrainCommand, PacketReceived
-from cluster.messages import Packet, Refusal, ReplicaWrite, RoomAnswer, RoomAsk, RoomRequest
+from cluster.messages import (
+    PROTOCOL,
+    Packet,
+    Refusal,
+    ReplicaWrite,
+    RoomAnswer,
+    RoomAsk,
+    RoomRequest,
+)
 from cluster.rooms.quiz_state import Quiz, QuizQuestion, encode_quiz, with_answer
 from cluster.values.members import NodeId
 from cluster.values.rooms import CONTENT_TYPE, Checkpoint, Token, encode_checkpoint, room_key
@@ -185,6 +193,15 @@ def bring(show: Show, room: str, token: Token, player: str) -> None:
     record = put(EMPTY, {}, "a9.1.1", value, CONTENT_TYPE, show.world.now)
     other = next(each for each in show.world.live() if each is not node)
     write = ReplicaWrite(-7, node.rooms.homes.partition_of_room(room), room_key(room), record)
-    packet = Packet("masterless", other.name, other.epoch, 10**6, show.world.now, False, write)
+    packet = Packet(
+        "masterless",
+        other.name,
+        other.epoch,
+        10**6,
+        show.world.now,
+        False,
+        write,
+        protocol=PROTOCOL,
+    )
     hosts = show.world.hosts
     show.world.give(hosts[node.name], PacketReceived(packet, hosts[other.name].address, 50))

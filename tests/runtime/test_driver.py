@@ -35,6 +35,7 @@ from cluster.inputs import (
     TimerFired,
 )
 from cluster.messages import (
+    PROTOCOL,
     ClientAnswer,
     ClientCall,
     Compound,
@@ -115,7 +116,7 @@ async def test_input_caused_by_an_effect_is_queued(tmp_path: Path) -> None:
         depth -= 1
         if isinstance(event, ProcessMeasured) and event.lag_us == 0:
             # Neither message can be sent, which the driver reports immediately.
-            nowhere = Packet("test", N1, 1, 1, 0, traced=False, body=Ping(1, N1))
+            nowhere = Packet("test", N1, 1, 1, 0, traced=False, body=Ping(1, N1), protocol=PROTOCOL)
             bad = Send(NodeId("x"), Address("nowhere"), "datagram", nowhere)
             return [bad, Emit(fact(1)), bad, Emit(fact(2))]
         return []
@@ -292,9 +293,10 @@ async def answers(reader: asyncio.StreamReader, count: int) -> dict[int, Refusal
         assert data, "the connection was closed"
         for frame in deframer.feed(data):
             body = decode(frame).body
-            assert isinstance(body, ClientAnswer)
-            assert isinstance(body.response, Refusal)
-            found[body.number] = body.response
+            for answer in body.messages if isinstance(body, Compound) else (body,):
+                assert isinstance(answer, ClientAnswer)
+                assert isinstance(answer.response, Refusal)
+                found[answer.number] = answer.response
     return found
 
 
@@ -376,7 +378,9 @@ async def test_connection_that_sends_hello_is_a_peer(tmp_path: Path) -> None:
         _, writer = await asyncio.open_connection(host, int(port))
         there = Address("127.0.0.1:9")
         hello = Packet("masterless", NodeId("n9"), 1, 0, 0, traced=False, body=Hello(there))
-        ping = Packet("masterless", NodeId("n9"), 1, 1, 0, traced=False, body=Ping(1, N1))
+        ping = Packet(
+            "masterless", NodeId("n9"), 1, 1, 0, traced=False, body=Ping(1, N1), protocol=PROTOCOL
+        )
         writer.write(encode_frame(hello) + encode_frame(ping))
         await soon(lambda: driver.machine.of(PacketReceived))
         (received,) = driver.machine.of(PacketReceived)

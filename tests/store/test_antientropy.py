@@ -12,6 +12,7 @@ from cluster.effects import DropRecord
 from cluster.facts import TreeCompared, TreeRebuilt
 from cluster.inputs import PacketReceived
 from cluster.messages import (
+    PROTOCOL,
     GetRequest,
     LeafKeys,
     LeafPush,
@@ -287,7 +288,9 @@ def test_partition_in_transfer_does_not_count_as_equal(world: World) -> None:
 def compare_under_another_ring(world: World) -> TreeLeaves:
     body = TreeRoots(5, "another", ((0, 1),))
     host = world.hosts[NodeId("n1")]
-    packet = Packet("masterless", NodeId("n2"), world.node("n2").epoch, 999, 0, False, body)
+    packet = Packet(
+        "masterless", NodeId("n2"), world.node("n2").epoch, 999, 0, False, body, protocol=PROTOCOL
+    )
     before = len(world.sent)
     world.give(host, received(world, packet))
     world.run(0.01)
@@ -306,7 +309,9 @@ def compare_a_leaf_out_of_range(world: World) -> LeafRecords:
     ring = world.node("n1").placement.ring
     partition = next(p for p, names in enumerate(ring.owners) if "n1" in names)
     body = LeafKeys(6, ring.digest, partition, DEMO.repair.tree_leaves, b"", b"", ())
-    packet = Packet("masterless", NodeId("n2"), world.node("n2").epoch, 999, 0, False, body)
+    packet = Packet(
+        "masterless", NodeId("n2"), world.node("n2").epoch, 999, 0, False, body, protocol=PROTOCOL
+    )
     before = len(world.sent)
     world.give(world.hosts[NodeId("n1")], received(world, packet))
     world.run(0.01)
@@ -332,7 +337,9 @@ def test_invalid_keys_from_peers_are_not_stored(world: World) -> None:
     versions = put(EMPTY, {}, "n2.1.1", b"v", "", 7)
     long = b"k" * (DEMO.data.key_bytes_max + 1)
     body = LeafPush(7, ring.digest, partition, tuple((k, versions) for k in (b"", b"key", long)))
-    packet = Packet("masterless", NodeId("n2"), world.node("n2").epoch, 999, 0, False, body)
+    packet = Packet(
+        "masterless", NodeId("n2"), world.node("n2").epoch, 999, 0, False, body, protocol=PROTOCOL
+    )
     host = world.hosts[NodeId("n1")]
     world.give(host, received(world, packet))
     world.run(0.01)

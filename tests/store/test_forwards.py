@@ -5,7 +5,15 @@ from __future__ import annotations
 import pytest
 
 from cluster.inputs import PacketReceived
-from cluster.messages import Forward, Forwarded, Packet, PutRequest, Refusal, WriteResponse
+from cluster.messages import (
+    PROTOCOL,
+    Forward,
+    Forwarded,
+    Packet,
+    PutRequest,
+    Refusal,
+    WriteResponse,
+)
 from cluster.store.ring import partition_of
 from cluster.values.members import NodeId
 from tests.world import World
@@ -29,7 +37,9 @@ def test_write_is_indeterminate_if_only_the_second_forward_is_rejected() -> None
     second, forward = forwards[1]
     refusal = Forwarded(forward.number, Refusal(503, "no quorum", "not written: 1 of 2"))
     epoch = world.node(second).epoch
-    packet = Packet("masterless", second, epoch, 10**6, world.now, False, refusal)
+    packet = Packet(
+        "masterless", second, epoch, 10**6, world.now, False, refusal, protocol=PROTOCOL
+    )
     world.give(world.hosts[NodeId("n1")], PacketReceived(packet, world.hosts[second].address, 50))
     assert request not in world.replies
     world.until(lambda: request in world.replies, 3)

@@ -7,6 +7,7 @@ from __future__ import annotations
 from cluster.facts import CopiesDropped
 from cluster.inputs import PacketReceived
 from cluster.messages import (
+    PROTOCOL,
     GetRequest,
     Packet,
     PutRequest,
@@ -130,7 +131,9 @@ def test_former_owner_keeps_its_replica_when_it_hands_over_its_last_hint() -> No
     # No fallback node is available, so n1 stores both its own replica and the hint for n2.
     other = world.node("n3")
     write = ReplicaWrite(7, partition, key, versions, n2)
-    packet = Packet("masterless", other.name, other.epoch, 10**6, world.now, False, write)
+    packet = Packet(
+        "masterless", other.name, other.epoch, 10**6, world.now, False, write, protocol=PROTOCOL
+    )
     world.give(world.hosts[n1], PacketReceived(packet, world.hosts[other.name].address, 50))
     assert world.node("n1").hints.count_for_target(n2) == 1
     world.start("n5", ("n1",))

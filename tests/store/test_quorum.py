@@ -20,6 +20,7 @@ from cluster.facts import (
 )
 from cluster.inputs import PacketReceived, RequestId
 from cluster.messages import (
+    PROTOCOL,
     DeleteRequest,
     GetRequest,
     Packet,
@@ -78,7 +79,9 @@ def test_replica_acknowledges_only_after_the_write_is_durable(world: World) -> N
     other = next(name for name in world.hosts if name != owner)
     versions = put(EMPTY, {}, "x.1.1", b"v", "", 0)
     body = ReplicaWrite(9, partition_of(b"key", 64), b"key", versions)
-    packet = Packet("masterless", other, world.node(other).epoch, 999, 0, False, body)
+    packet = Packet(
+        "masterless", other, world.node(other).epoch, 999, 0, False, body, protocol=PROTOCOL
+    )
     before = len(world.sent)
 
     def answers() -> list[object]:

@@ -12,6 +12,7 @@ from cluster.effects import PutRecord
 from cluster.facts import ReapingWaited, TombstonesReaped
 from cluster.inputs import LeaveCommand, PacketReceived
 from cluster.messages import (
+    PROTOCOL,
     DeleteRequest,
     GetRequest,
     Packet,
@@ -201,7 +202,7 @@ def deliver(
     world: World, sender: str, target: str, body: ReplicaWrite | ReapAsk | ReapCommit
 ) -> None:
     node = world.node(sender)
-    packet = Packet("masterless", node.name, node.epoch, 10**9, 0, False, body)
+    packet = Packet("masterless", node.name, node.epoch, 10**9, 0, False, body, protocol=PROTOCOL)
     event = PacketReceived(packet, world.hosts[node.name].address, 50)
     world.give(world.hosts[NodeId(target)], event)
 

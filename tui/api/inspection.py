@@ -122,7 +122,8 @@ def _inspect_via_seed_node(seed: str, token: str, tls: bool | SSLContext) -> Sta
             partial(send, SHORT_TIMEOUT_S), seed, CommandError, partial(send, RETRY_TIMEOUT_S)
         )
     except CommandError as error:
-        raise error.__cause__ or error from None  # The cause is the RequestError from `send`.
+        # The cause, if any, is the RequestError from `send`.
+        raise error.__cause__ or RequestError(str(error), "protocol") from None
     if not view.nodes:
         raise RequestError(f"{seed} is not a masterless node", "protocol")
     return Status(view, at)

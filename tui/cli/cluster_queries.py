@@ -20,7 +20,7 @@ from cluster.analysis.node_clocks import clock_skew_or_zero_us, to_local_time
 from cluster.api.http_client import HANGS, REFUSES, api_failure, is_tls_enabled
 from cluster.client.connection_log import ConnectionLog, log_connections
 from cluster.client.failure_causes import NOT_A_NODE
-from cluster.client.failure_table import has_responded, might_need_route
+from cluster.client.failure_table import explain_member_failure, has_responded, might_need_route
 from cluster.client.hostnames import learn_hostname
 from cluster.client.tls_port import with_port_check
 from cluster.errors import ErrorText
@@ -43,11 +43,12 @@ from cluster.undecodable import UNDECODABLE
 from cluster.values.certificates import ObservedCertificate
 from cluster.values.members import Address, Claim, MemberState, NodeId
 from cluster.values.request_failures import RequestFailure
-from tui.cli.errors import CommandError
+from tui.cli.errors import EXIT_FAILURE, CommandError
 from tui.fold.fold import fold
 from tui.routes.opening import current_tunnel
 from tui.sources.live import has_usable_http_address, is_port_forwarded, with_access
 from tui.sources.node_certificates import observed_certificate
+from tui.sources.old_nodes import is_from_old_node
 from tui.sources.routed import check_route_to_members, locate_members
 from tui.view.model import OBSERVER, ClusterView
 
@@ -410,15 +411,26 @@ class _NodeSnapshot(NamedTuple):
 def _fetch_snapshot(send: RequestSender, address: str) -> _NodeSnapshot | None:
     requested_at = now()
     try:
-        fact = decode_fact(send(address, "GET", "/snapshot", b"", MESSAGE_PACK)[2])
+        body = send(address, "GET", "/snapshot", b"", MESSAGE_PACK)[2]
+        fact = decode_fact(body)
     except UNDECODABLE:
         return None
     received_at = now()
+    if is_from_old_node(fact, body):
+        raise _old_node_error(fact.node, address)
     offset = OffsetRange.of_response(
         requested_at=requested_at, stamped_at=fact.at, received_at=received_at
     )
     (arrived,) = to_local_time([fact], clock_skew_or_zero_us(fact.at, received_at))
     return _NodeSnapshot(arrived, Address(address), offset)
+
+
+def _old_node_error(name: NodeId, address: str) -> CommandError:
+    failure = RequestFailure("old-version", address)
+    message = f"cannot read {name} at {address}: {explain_member_failure(name, failure)}"
+    error = CommandError(message, EXIT_FAILURE)
+    error.failure = failure
+    return error
 
 
 def _fetch_snapshot_payload(send: RequestSender, address: str) -> SnapshotTaken | None:

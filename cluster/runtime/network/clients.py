@@ -98,7 +98,6 @@ class ClientConnection:
                 elif len(self._open) >= CALLS_OPEN_MAX:
                     self._refuse_as_overload(call)
                 else:
-                    stream.compound = call.compound
                     request_id = self._node.next_request()
                     self._open[request_id] = call.number
                     requests.append(RequestReceived(request_id, call.request))
@@ -132,6 +131,6 @@ class ClientConnection:
     def _send(
         self, call_id: int, response: WriteResponse | ReadResponse | RoomResponse | Refusal
     ) -> None:
-        body = ClientAnswer(call_id, response, compound=True)
+        body = ClientAnswer(call_id, response)
         packet = Packet(self._cluster, self._name, self._epoch, 0, 0, False, body)
         self._stream.write(packet)

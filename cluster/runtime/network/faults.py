@@ -123,10 +123,7 @@ class TransportFaults:
         return tuple(healed)
 
     def describe_active(self) -> ActiveFaultDescriptions:
-        """Describe every active fault, in a stable order.
-
-        The descriptions are sent in facts, and earlier releases parse those of losses and delays.
-        """
+        """Describe every active fault, in a stable order."""
         suffixes = {"both": "", "in": " (incoming)", "out": " (outgoing)"}
         descriptions = [
             f"cut from {_peer_label(p)}{suffixes[d]}" for p, d in sorted(self._cut.items())

@@ -310,8 +310,6 @@ class PeerLinks:
             return
         dropped = peer.take_queued_frames()
         self._record_tcp_failure(peer, error or reason)
-        if reason == "refused":
-            peer.answers = False  # The peer may restart with an older release.
         if dropped or not is_probe:
             self._events.link_lost(peer.address, reason)
         if (error or reason) == "closed":
@@ -432,11 +430,8 @@ class PeerLinks:
         peer.name = name
         if stream.encrypted:
             stream.peer_name = name
-        peer.answers = hello.answers
-        stream.compound = hello.compound
         self._monitor.watch_connection(stream, peer)
-        if hello.answers:
-            stream.write_expecting_no_reply(self._encode_hello_frame())
+        stream.write_expecting_no_reply(self._encode_hello_frame())
         replaced = peer.replace_stream(stream, outgoing=False)
         if replaced is not None:
             self._peer_by_stream.pop(replaced, None)
@@ -462,16 +457,14 @@ class PeerLinks:
                     self._peer_by_stream.pop(replaced, None)
                     replaced.close()
                 advertised_link.name, peer = peer.name, advertised_link
-        peer.answers = hello.answers
-        stream.compound = hello.compound
         return peer
 
     def change_advertised_address(self, own_address: Address) -> None:
         """Change this node's advertised address, and announce it to the connected peers."""
         self._own_address = own_address
-        self._hello = replace(self._hello, body=Hello(own_address, answers=True, compound=True))
+        self._hello = replace(self._hello, body=Hello(own_address))
         for stream, peer in self._peer_by_stream.items():
-            if peer is not None and peer.answers:
+            if peer is not None:
                 stream.write_expecting_no_reply(self._encode_hello_frame())
 
     def _encode_hello_frame(self) -> bytes:

@@ -78,11 +78,11 @@ class LinkMonitor:
                 continue
             self._record_traffic(stream, peer, now)
             cut = self._faults.is_cut(peer.name, peer.address, "out")
-            if stream.owes_answer and peer.answers and not cut:
+            if stream.owes_answer and not cut:
                 stream.write_expecting_no_reply(self._greeting())
             if was_paused and stream.unanswered:
                 stream.unanswered = now  # The response may still be in the socket buffer.
-            elif peer.answers:
+            else:
                 stream.abort_if_unanswered(RESPONSE_TIMEOUT_US)
         self._check_due = now + int(KEEPALIVE_INTERVAL_S * SECOND)
         self._check_timer = asyncio.get_running_loop().call_later(

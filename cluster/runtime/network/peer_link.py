@@ -45,8 +45,6 @@ class PeerLink:
         self.accepted: FramedStream | None = None
         self.stream: FramedStream | None = None
         """The preferred connection for sending."""
-        self.answers = False
-        """Whether the peer acknowledges all incoming traffic (`Hello.answers`)."""
         self.dialling = False
         self.heard = False
         """Whether a frame has arrived since the last periodic check."""

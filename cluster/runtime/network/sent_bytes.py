@@ -41,12 +41,11 @@ class SentByteCounters:
         kind = type(packet.body)
         self._bytes[kind] = self._bytes.get(kind, 0) + size
 
-    def encode_and_count(self, packets: list[Packet | bytes], *, allow_batching: bool) -> bytes:
+    def encode_and_count(self, packets: list[Packet | bytes]) -> bytes:
         """Encode a batch of packets as frames and count their bytes. Pre-encoded frames are not
         counted.
 
-        If `allow_batching` is true, consecutive messages of the same type share one packet, which saves
-        work at both ends.
+        Consecutive messages of the same type share one packet, which saves work at both ends.
         """
         frames: list[bytes] = []
         group: list[Packet] = []
@@ -57,7 +56,7 @@ class SentByteCounters:
                 if type(item.body) is kind and not item.traced and not item.claims:
                     group.append(item)
                     continue
-                can_group = allow_batching and not (item.traced or item.claims)
+                can_group = not (item.traced or item.claims)
                 kind = type(item.body) if can_group and type(item.body) in COMPOUNDED else None
                 if group:
                     frames.append(self._encode_group(group))

@@ -113,8 +113,6 @@ class FramedStream(asyncio.Protocol):
         # An incoming connection can come from anyone, so its first frame has a lower size limit.
         first_frame_limit = CLIENT_FRAME_BYTES_MAX if on_accepted is not None else None
         self._deframer = Deframer(first_frame_bytes_max=first_frame_limit)
-        self.compound = False
-        """Whether the other end accepts `Compound` packets."""
         self._out: list[Packet | bytes] = []
         """Packets and encoded frames to send at the end of this event loop iteration."""
         self._waiting_bytes = 0
@@ -237,7 +235,7 @@ class FramedStream(asyncio.Protocol):
             return
         if self._seal is not None and not self._seal.can_send:
             return  # `data_received` flushes when the handshake completes.
-        data = self._sent.encode_and_count(self._out, allow_batching=self.compound)
+        data = self._sent.encode_and_count(self._out)
         self._out.clear()
         if self._seal is not None:
             data = self._seal.encrypt(data)

@@ -14,7 +14,7 @@ from typing import Final
 
 from cluster.config import MS
 from cluster.inputs import Request
-from cluster.messages import DeleteRequest, GetRequest, PutRequest
+from cluster.messages import DeleteRequest, GetRequest, Precondition, PutRequest
 from cluster.sim.clients.keys import KeyClients, KeyOperation
 from cluster.sim.simulator import RandomStreams
 
@@ -81,9 +81,10 @@ class _Race:
         op = clients.history.begin_operation(rival, kind, self._key, clients.now)
         op.expected_values = read.read_values
         key = self._key.encode()
-        request: Request = PutRequest(key, op.value.encode(), context=context, unchanged=True)
+        condition = Precondition(one_of=(context,)) if context else Precondition(absent=True)
+        request: Request = PutRequest(key, op.value.encode(), condition=condition)
         if deletes:
-            request = DeleteRequest(key, context, unchanged=True)
+            request = DeleteRequest(key, condition=condition)
         clients.send_request(node, op, request, self._on_write_finished)
 
     def _on_write_finished(self, op: KeyOperation) -> None:

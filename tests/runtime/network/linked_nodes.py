@@ -28,9 +28,7 @@ def ping(sender: NodeId, number: int, *, cluster: str = "test") -> Packet:
 class Exchange:
     """One node's sockets, with a record of every packet and connection event that they report."""
 
-    def __init__(
-        self, name: str, address: Address, keyring: Keyring | None = None, *, compound: bool = True
-    ) -> None:
+    def __init__(self, name: str, address: Address, keyring: Keyring | None = None) -> None:
         self.name = NodeId(name)
         self.address = address
         self.packets: list[tuple[int, Address]] = []
@@ -45,7 +43,7 @@ class Exchange:
         number of clients.
         """
         self.faults = TransportFaults(Random(1))
-        greeting = Hello(address, answers=True, compound=compound)
+        greeting = Hello(address)
         hello = Packet("test", self.name, 1, 0, 0, traced=False, body=greeting)
         self.links = PeerLinks(address, hello, self, self.faults, keyring)
         self.datagrams = UdpTransport(self, self.faults, keyring, name=self.name)
@@ -95,12 +93,11 @@ class Exchange:
 
 @asynccontextmanager
 async def exchanges(
-    *names: str, rings: dict[str, Keyring] | None = None, compound: bool = True
+    *names: str, rings: dict[str, Keyring] | None = None
 ) -> AsyncGenerator[list[Exchange]]:
     """Yield started transports, ordered by address.
 
-    `rings` has the keyring of each node that uses one. `compound` sets whether the nodes accept
-    packets that contain several messages.
+    `rings` has the keyring of each node that uses one.
     """
     loop = asyncio.get_running_loop()
     pairs = sorted(
@@ -110,7 +107,7 @@ async def exchanges(
     made: list[Exchange] = []
     for name, (udp, tcp) in zip(names, pairs, strict=True):
         keyring = (rings or {}).get(name)
-        each = Exchange(name, addresses.bound_address(udp), keyring, compound=compound)
+        each = Exchange(name, addresses.bound_address(udp), keyring)
         await loop.create_datagram_endpoint(lambda each=each: each.datagrams, sock=udp)
         each.server = await loop.create_server(each.links.new_incoming_stream, sock=tcp)
         made.append(each)

@@ -65,15 +65,12 @@ async def test_sends_in_one_loop_iteration_share_one_write(
         assert len(chunks) == 1
 
 
-@pytest.mark.parametrize("compound", [True, False])
-async def test_replica_messages_are_batched_only_if_the_peer_supports_it(
-    compound: bool,
-) -> None:
+async def test_replica_messages_are_batched() -> None:
     first, key = ReplicaRead(1, 5, b"k"), b"k"
     reads = [ReplicaRead(number, 5, key) for number in (2, 3, 4)]
     written = [ReplicaWritten(5), ReplicaWritten(6)]
     messages = [*reads, ReplicaValue(7, EMPTY), *written]
-    async with exchanges("n1", "n2", compound=compound) as (a, b):
+    async with exchanges("n1", "n2") as (a, b):
 
         def send(body: Message, *, traced: bool = False) -> None:
             packet = Packet("test", a.name, 1, 7, 8, traced, body)
@@ -87,7 +84,7 @@ async def test_replica_messages_are_batched_only_if_the_peer_supports_it(
             send(body)
         send(first, traced=True)
         shared = [Compound(tuple(reads)), messages[3], Compound(tuple(written))]
-        await soon(lambda: b.bodies == [first, *(shared if compound else messages), first])
+        await soon(lambda: b.bodies == [first, *shared, first])
         sent = a.links.sent_bytes.take_bytes_by_message_type()
         assert sum(sent.values()) == b.bytes_in + len(b.bodies) * LENGTH_BYTES
         assert sent.keys() == {KINDS[type(each)] for each in (first, *messages)}
@@ -338,17 +335,15 @@ def short_deadlines(monkeypatch: pytest.MonkeyPatch) -> None:
 class SilentPeer:
     """A peer on a real socket that completes the handshake and then never sends again."""
 
-    def __init__(self, *, answers: bool) -> None:
+    def __init__(self) -> None:
         self.links = 0
-        self._answers = answers
         self.address = Address("")
 
     async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         self.links += 1
         await reader.read(65_536)
-        if self._answers:
-            hello = Hello(self.address, answers=True)
-            writer.write(encode_frame(Packet("test", NodeId("n9"), 1, 0, 0, False, hello)))
+        hello = Hello(self.address)
+        writer.write(encode_frame(Packet("test", NodeId("n9"), 1, 0, 0, False, hello)))
         await never_respond(reader, writer)
 
     async def __aenter__(self) -> SilentPeer:
@@ -362,22 +357,13 @@ class SilentPeer:
 
 @pytest.mark.usefixtures("short_deadlines")
 async def test_unresponsive_link_is_closed_and_reconnected() -> None:
-    async with SilentPeer(answers=True) as peer, exchanges("n1") as (a,):
+    async with SilentPeer() as peer, exchanges("n1") as (a,):
         a.links.send(NodeId("n9"), peer.address, ping(a.name, 1))
         await soon(lambda: peer.links == 1 and a.links.stream_count == 1)
         await asyncio.sleep(0.05)
         a.links.send(NodeId("n9"), peer.address, ping(a.name, 2))
         await soon(lambda: peer.links == 2)
         assert a.lost[0] == (peer.address, "timeout")
-
-
-@pytest.mark.usefixtures("short_deadlines")
-async def test_peer_without_keepalive_support_keeps_its_link() -> None:
-    async with SilentPeer(answers=False) as peer, exchanges("n1") as (a,):
-        a.links.send(NodeId("n9"), peer.address, ping(a.name, 1))
-        await soon(lambda: peer.links == 1)
-        await asyncio.sleep(0.4)
-        assert (peer.links, a.lost) == (1, [])
 
 
 @pytest.mark.usefixtures("short_deadlines")

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from cluster.config import DEMO, MS, RingConfig
 from cluster.inputs import PacketReceived
 from cluster.messages import (
+    PROTOCOL,
     DeleteRequest,
     DrainAsk,
     GetRequest,
@@ -55,7 +56,9 @@ class GatedNodes:
         """Send a message (default: a read of `cat`), and let it arrive at the gate."""
         source, target = self.world.host(sender), self.world.host(receiver)
         body = body or ReplicaRead(1, 0, b"cat")
-        packet = Packet(DEMO.cluster, source.name, source.node.epoch, 1, 0, False, body)
+        packet = Packet(
+            DEMO.cluster, source.name, source.node.epoch, 1, 0, False, body, protocol=PROTOCOL
+        )
         event = PacketReceived(packet, source.address, 100)
         arrive = self.world.interceptor(target, target.boots, event, not tcp)
         message = self.gate.flights[-1]

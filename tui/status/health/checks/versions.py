@@ -1,0 +1,28 @@
+"""Checks whether the members refuse a node because of its version."""
+
+from __future__ import annotations
+
+from cluster.values.findings import Finding
+from cluster.version import FULL_UPGRADE_STEP, OLDEST_PEER_VERSION
+from tui.status.health.statements import SHORT_NAMES_MAX, build_alarm, sorted_nodes
+from tui.status.state.assessment import Assessment
+from tui.view.format import joined, with_verb
+
+
+def check_versions(assessment: Assessment) -> list[Finding]:
+    """Return an alarm for the nodes that any live member refuses."""
+    names = sorted_nodes({name for node in assessment.live_nodes for name in node.refused_nodes})
+    if not names:
+        return []
+    version = f"a version before {OLDEST_PEER_VERSION}"
+    alarm = build_alarm(
+        "views-differ",
+        "old-version",
+        names,
+        impact=f"{joined(names)} cannot take part in the cluster",
+        cause=f"{with_verb(names, 'runs', 'run')} {version}",
+        next_step=FULL_UPGRADE_STEP,
+        short_text=f"{with_verb(names, 'runs', 'run', SHORT_NAMES_MAX)} {version}",
+        short_step="upgrade all nodes together",
+    )
+    return [alarm]
