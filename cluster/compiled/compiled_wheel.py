@@ -6,6 +6,9 @@ The backend first builds a pure Python wheel. mypyc then compiles the modules in
 modules next to their sources, which Python imports in preference. mypyc cannot compile msgspec
 classes, so `split` moves them and their dependencies to a separate Python module. A module that
 mypyc rejects stays uncompiled, and the build prints its name.
+
+You can subclass a compiled class, but you can't add attributes to it or patch its methods. An
+argument that doesn't match its type annotation raises `TypeError`.
 """
 
 from __future__ import annotations

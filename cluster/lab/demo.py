@@ -309,7 +309,7 @@ class UpOptions(Struct, frozen=True):
     data: str = ""
     cluster: str = ""
     allow_faults: bool = False
-    stdin_guard: bool = False
+    exit_on_eof: bool = False
     json: bool = False
     seed: int | None = None
     architecture: ArchitectureName = "masterless"
@@ -331,16 +331,16 @@ class StopEvent(asyncio.Event):
 
 
 @contextmanager
-def listen_for_stop_signals(*, stdin_guard: bool = False) -> Generator[StopEvent]:
+def listen_for_stop_signals(*, exit_on_eof: bool = False) -> Generator[StopEvent]:
     """Yield an event that is set when the process should stop. A stop signal sets the event. If
-    `stdin_guard` is true, closing standard input also sets it.
+    `exit_on_eof` is true, closing standard input also sets it.
     """
     loop = asyncio.get_running_loop()
     stopping = StopEvent()
     signals = without_ignored_sighup(STOP_SIGNALS)
     for number in signals:
         loop.add_signal_handler(number, stopping.on_signal, number)
-    if stdin_guard:
+    if exit_on_eof:
 
         def wait_for_stdin_eof() -> None:
             while os.read(STANDARD_INPUT, 4_096):
@@ -403,7 +403,7 @@ class UpCommand:
         Return the exit status: 130 after Ctrl-C, 1 if all nodes exited on their own, and 0
         otherwise.
         """
-        with listen_for_stop_signals(stdin_guard=self._options.stdin_guard) as stopping:
+        with listen_for_stop_signals(exit_on_eof=self._options.exit_on_eof) as stopping:
             self._stopping = stopping
             asyncio.get_running_loop().add_signal_handler(
                 RESTART_SIGNAL, self._restart_exited_nodes
@@ -503,5 +503,5 @@ class UpCommand:
 def _format_ready_line(ready: StartedNode, *, json: bool) -> str:
     if json:
         return msgspec.json.encode(ready).decode()
-    addresses = f"http   http://{ready.window}  gossip {ready.gossip}"  # verbatim
+    addresses = f"http   http://{ready.http_address}  gossip {ready.gossip}"  # verbatim
     return f"{ready.name}  {addresses}  pid {ready.pid}"  # verbatim

@@ -53,7 +53,7 @@ def build_config(options: NodeOptions) -> Config:
         "--gossip", options.gossip, allow_public=options.public or bool(options.secret_file)
     )
     _check_bind_address(
-        "--http", options.window, allow_public=options.public or bool(options.token_file)
+        "--http", options.http, allow_public=options.public or bool(options.token_file)
     )
     _check_remote_addresses(options)
     if bool(options.tls_cert) != bool(options.tls_key):
@@ -138,7 +138,7 @@ def _check_remote_addresses(options: NodeOptions) -> None:
     addresses = [("--join", address) for address in options.join]
     addresses += [
         ("--advertise", options.advertise),
-        ("--advertise-http", options.advertise_window),
+        ("--advertise-http", options.advertise_http),
     ]
     for option, address in addresses:
         endpoint = split_host_port(address)
@@ -166,7 +166,7 @@ def warn_if_unauthenticated(options: NodeOptions) -> None:
 
     listeners = (
         ("--secret-file", options.secret_file, options.gossip),
-        ("--token-file", options.token_file, options.window),
+        ("--token-file", options.token_file, options.http),
     )
     missing = [
         (flag, address) for flag, file, address in listeners if not file and is_exposed(address)

@@ -11,7 +11,7 @@ import sys
 from collections.abc import Callable, Coroutine
 from typing import Any, Final, Protocol, TypeVar
 
-from msgspec import Struct
+from msgspec import Struct, field
 
 from cluster.errors import ExitStatus
 from cluster.values.members import Address, NodeId
@@ -39,8 +39,7 @@ class StartedNode(Struct, frozen=True):
     name: NodeId
     pid: int
     gossip: Address
-    window: Address
-    """Address of the HTTP API."""
+    http_address: Address = field(name="window")
     data: str
 
 

@@ -24,7 +24,7 @@ from talk.learn.card_text import outcome_paragraphs
 from talk.learn.lesson import Lesson, LessonStep, manual_page_name
 from talk.learn.recorder import FRAME_US, SIZES, RecordedLesson, SvgRowStore
 from talk.learn.state import StepOutcome
-from tui.cli.manual_pages import current_page, page_files
+from tui.cli.manual_pages import page_files
 from tui.draw.svg import CELL_H, CELL_W, FONT
 
 TITLE: Final = "The road to a masterless system"
@@ -171,11 +171,6 @@ def _styled_text_html(runs: tuple[StyledRun, ...]) -> str:
     return _blocks_html([Block("text", (runs,))]).strip().removeprefix("<p>").removesuffix("</p>")
 
 
-def _linked_page(url: str) -> str:
-    """Return the current name of the manual page that `url` refers to, or an empty string."""
-    return current_page(manual_page_name(url))
-
-
 def _blocks_html(blocks: Iterable[Block]) -> str:
     """Convert text blocks to HTML.
 
@@ -187,7 +182,9 @@ def _blocks_html(blocks: Iterable[Block]) -> str:
         replace(
             block,
             links=tuple(
-                f"#{_manual_page_html_id(_linked_page(url))}" if _linked_page(url) in pages else url
+                f"#{_manual_page_html_id(manual_page_name(url))}"
+                if manual_page_name(url) in pages
+                else url
                 for url in block.links
             ),
         )
@@ -202,7 +199,7 @@ def _manual_pages_html(lessons: Iterable[Lesson]) -> str:
     steps = (step for lesson in lessons for step in lesson.steps)
     urls = (url for step in steps for block in step.text + step.explanation for url in block.links)
     sections: list[str] = []
-    for page in dict.fromkeys(map(_linked_page, urls)):
+    for page in dict.fromkeys(map(manual_page_name, urls)):
         if page in pages:
             text = _IMAGE.sub("", pages[page].read_text("utf-8"))
             html = _MANUAL_LINK.sub(r"\1", markdown.render(text))

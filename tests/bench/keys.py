@@ -99,7 +99,7 @@ async def hold(keys: int, size: int) -> Held:
         node = await start_node(start, lambda _: None)
         ready = monotonic() - began
         try:
-            return Held(ready, await rebuilt(node.ready.window), memory_mb(node.pid))
+            return Held(ready, await rebuilt(node.ready.http_address), memory_mb(node.pid))
         finally:
             node.kill()
             await node.wait_for_exit_reason()

@@ -125,7 +125,7 @@ class LoopbackCluster(SupervisedCluster):
             *(sys.executable, "-m", "cluster", "--name", name, "--data", str(self._data / name)),
             *("--profile", self._profile, "--secret-file", str(self._secret_file)),
             *("--gossip", f"{self._host}:{GOSSIP_PORT + at}", "--advertise", self.address(name)),
-            *("--window", self.windows[at], "--allow-faults", "--stdin-guard"),
+            *("--http", self.windows[at], "--allow-faults", "--exit-on-eof"),
             *("--join", *(self.address(other) for other in self.names if other != name)),
         )
         with self.log(name).open("ab") as log:

@@ -80,7 +80,7 @@ async def idle(profile: ProfileName, nodes: int, seconds: float) -> bool:
         took = monotonic() - begin
         cpu = [100 * (cpu_s(node.pid) - before[node.pid]) / took for node in ready]
         resident = [resident_mb(node.pid) for node in ready]
-        sent = [await bytes_per_s(node.window, seconds) for node in ready]
+        sent = [await bytes_per_s(node.http_address, seconds) for node in ready]
     finally:
         await lab.stop()
     of = f"idle node of {nodes}, {profile} profile"

@@ -194,7 +194,7 @@ def test_room_is_reachable_from_any_node_and_listed_on_its_host(
     ask = '{"ask": {"number": 1, "question": "2+2?", "choices": ["3", "4"], "right": 1}}'
     assert json.loads(run("room", other, "friday", "call", ask).stdout) == {"question": 1}
     answer = b'{"answer": {"player": "ada", "question": 1, "choice": 1}}'
-    output = run("room", at, "friday", "call", "-", "--again", given=answer)
+    output = run("room", at, "friday", "call", "-", "--idempotent", given=answer)
     assert output.stdout == b'{"right":true,"score":10,"again":false}\n'
     crashed = run("room", at, "friday", "call", '{"crash": {}}')
     assert (crashed.returncode, crashed.stdout) == (1, b"")

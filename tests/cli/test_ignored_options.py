@@ -41,7 +41,7 @@ def test_a_list_that_takes_the_action_is_rejected(
 @pytest.mark.parametrize(
     ("line", "ignored"),
     [
-        ("flow --rate 1000 --way shed", "--mode --rate"),
+        ("flow --rate 1000 --mode shed", "--mode --rate"),
         (f"flow {AT} stop mail --on n1 n2", "--on"),
         (f"flow {AT} --on n1 n2", "--on"),
         (f"flow {AT} start mail --watch --on n1 n2", "--watch"),
@@ -49,8 +49,8 @@ def test_a_list_that_takes_the_action_is_rejected(
         (f"flow {AT} start mail --on n1 n2 --queue-max 5 --mode shed", ""),
         (f"flow --on n1 n2 --rate 5 {AT} start mail", ""),
         ("flow --watch --json", ""),
-        ("inspect --plain --faults --theme dark --glyphs ascii", "--allow-faults --theme"),
-        ("inspect --faults --theme dark", ""),
+        ("inspect --plain --allow-faults --theme dark --glyphs ascii", "--allow-faults --theme"),
+        ("inspect --allow-faults --theme dark", ""),
         (f"status {AT} --strict --without n1", "--strict"),
         (f"status {AT} --strict --wait 5", ""),
         (f"kv update a --at {AT} --type map --field f --field-type set --remove", "--field-type"),

@@ -147,8 +147,8 @@ def test_installed_command_tries_to_connect_with_every_url_scheme(
 
 ARGUMENTS = {
     "demo": "--plain --for 1",
-    "up": "1 --stdin-guard",
-    "node": "--name n1 --data n1 --gossip 127.0.0.1:0 --window 127.0.0.1:0 --stdin-guard",
+    "up": "1 --exit-on-eof",
+    "node": "--name n1 --data n1 --gossip 127.0.0.1:0 --http 127.0.0.1:0 --exit-on-eof",
     "learn": "--list",
     "talk": "--lint",
     "inspect": "HOST:PORT --plain",
@@ -156,6 +156,7 @@ ARGUMENTS = {
     "replay": "given.rec --export picture.svg",
     "plan": "HOST:PORT --join n9",
     "forget": "n1 --at HOST:PORT --yes",
+    "commits": "missing",
     "kv": "get key --at HOST:PORT",
     "room": "HOST:PORT name open",
     "fault": "heal --at HOST:PORT",
@@ -252,7 +253,7 @@ def does_what_the_readme_says(bin_: Path, empty: Path) -> None:
     done(bin_ / "python", "-c", examples()[0], cwd=empty, env=kept)
     assert "complete" in masterless("completion", "bash")
     masterless("talk", "--check", "--slide", "2")
-    up = [bin_ / "masterless", "up", "3", "--json", "--stdin-guard"]
+    up = [bin_ / "masterless", "up", "3", "--json", "--exit-on-eof"]
     with subprocess.Popen(
         up, stdin=subprocess.PIPE, stdout=subprocess.PIPE, cwd=empty, env=kept
     ) as nodes:

@@ -86,7 +86,7 @@ def flow_text(last_stage: dict[str, Any] | None) -> list[str]:
 
 
 def ended_flow() -> list[str]:
-    spec = quiz("--way", "shed", "--lasting-s", "2")
+    spec = quiz("--mode", "shed", "--for", "2")
     replies: dict[str, Any] = {
         "n1": stage_reply(spec, "n1", 0, entered=2_000, left=2_000),
         "n2": stage_reply(spec, "n2", 1, entered=900, left=800, refused=1_100),

@@ -31,7 +31,7 @@ def node(
     request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
 ) -> Iterator[Node]:
     directory = tmp_path_factory.mktemp("node")
-    command = [sys.executable, "-m", "cluster", "--name", "n1", "--stdin-guard"]
+    command = [sys.executable, "-m", "cluster", "--name", "n1", "--exit-on-eof"]
     command += ["--data", str(directory / "data")]
     if request.param:
         (directory / "secret").write_text("secret " * 6)

@@ -12,7 +12,7 @@ from tests.client.support import ROOT, run_python
 USE_PACKAGE = {
     "cluster": "from masterless import Client",
     "tui": "from masterless import ClusterView",
-    "talk": "import masterless; masterless.main(['talk', '--words'])",
+    "talk": "import masterless; masterless.main(['talk', '--keywords'])",
     "masterless_addons": "import masterless; masterless.main(['maelstrom', '--help'])",
 }
 

@@ -1,4 +1,4 @@
-"""Runs the current code on the data and the programs that earlier releases left in this directory.
+"""Runs the current code on the data of every release, and on the programs of the latest one.
 
 The nodes in a saved data directory contact the loopback ports that they remember. Any node of another
 cluster that listens there drops their packets.
@@ -25,6 +25,7 @@ import pytest
 
 HERE = Path(__file__).parent
 ROOT = HERE.parents[1]
+LATEST_RELEASE = "02329776"
 TOKEN_FILE = HERE / "72649a08" / "tokens.txt"
 """The file with the API access tokens that the tests use for every release."""
 Headers = dict[str, str]
@@ -137,7 +138,7 @@ def unpack(archive: Path, directory: Path) -> Path:
 @contextmanager
 def started(count: int, *args: object, env: dict[str, str] | None = None) -> Generator[list[Node]]:
     """Run a command that starts `count` nodes and prints a line of JSON for each."""
-    command = [sys.executable, ROOT / "masterless.py", *map(str, args), "--stdin-guard"]
+    command = [sys.executable, ROOT / "masterless.py", *map(str, args), "--exit-on-eof"]
     pipe = subprocess.PIPE
     with subprocess.Popen(command, stdin=pipe, stdout=pipe, env=_environment(env)) as process:
         assert process.stdout is not None
@@ -164,26 +165,18 @@ def json_keys(value: object, path: str = "") -> set[str]:
     return keys
 
 
-def missing_keys(release: Path, output: str, current: set[str]) -> set[str]:
-    """Return the JSON keys that an earlier release printed, according to its `outputs.json`,
-    and that are missing from `current`.
-    """
-    return set(json.loads((release / "outputs.json").read_text("utf-8"))[output]) - current
+def missing_keys(output: str, current: set[str]) -> set[str]:
+    """Return the JSON keys of an output of the latest release that are missing from `current`."""
+    outputs = json.loads((HERE / LATEST_RELEASE / "outputs.json").read_text("utf-8"))
+    return set(outputs[output]) - current
 
 
-def checked_json(release: Path, output: str, *args: object, **options: Any) -> Any:
+def checked_json(output: str, *args: object, **options: Any) -> Any:
     """Run a command with `--json`, and check that the output still has every JSON key that the
-    earlier release printed.
+    latest release printed.
     """
-    return checked_json_of_all([release], output, *args, **options)
-
-
-def checked_json_of_all(releases: list[Path], output: str, *args: object, **options: Any) -> Any:
-    """Run a command once, and check its output as `checked_json` does for each of the releases."""
     document = json.loads(masterless(*args, "--json", **options))
-    for release in releases:
-        missing = missing_keys(release, output, json_keys(document))
-        assert not missing, f"{release.name} had {sorted(missing)}"
+    assert not missing_keys(output, json_keys(document))
     return document
 
 

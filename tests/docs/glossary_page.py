@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from tests.docs.markdown import page
-from tui.cli.manual_pages import current_page
 from tui.terms import TERMS, Term
 
 INTRODUCTION = """
@@ -21,7 +20,7 @@ def render() -> str:
 
 def _entry(term: Term) -> Iterator[str]:
     yield f"## {term.name}"
-    if page_name := current_page(term.page):
+    if page_name := term.page:
         yield f"{term.definition} See [{page_name}](../{page_name}.md)."
     else:
         yield f"{term.definition} {term.application}".strip()

@@ -18,8 +18,10 @@ PAGE = (ROOT / "docs/reference/guarantees.md").read_text("utf-8")
 def checks_in(path: Path) -> set[str]:
     """Return the names of the tests, invariants and search rules in a file."""
     tree = ast.parse(path.read_text("utf-8"))
-    definitions = (ast.FunctionDef, ast.AsyncFunctionDef, ast.ClassDef)
-    return {node.name for node in tree.body if isinstance(node, definitions)} | rules_in(path)
+    definitions = (ast.FunctionDef, ast.AsyncFunctionDef)
+    tests = {node.name for node in tree.body if isinstance(node, definitions)}
+    invariants = set(re.findall(r'(?m)^    name = "(\w+)"$', path.read_text("utf-8")))
+    return tests | invariants | rules_in(path)
 
 
 def test_every_named_check_exists() -> None:

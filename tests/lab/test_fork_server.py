@@ -45,7 +45,7 @@ async def test_forked_node_is_a_child_process_and_outlives_the_server(tmp_path: 
         first, second = await start("n1"), await start("n2")
         assert registered == [first.ready.pid, second.ready.pid]
         assert os.getsid(first.pid) == first.pid
-        assert "-m cluster --stdin-guard --name n1 --data" in command_line(first.pid)
+        assert "-m cluster --exit-on-eof --name n1 --data" in command_line(first.pid)
         assert command_line(server.pid).endswith("-m cluster.lab.fork_server")
         with raises_kind(LabError, "directory-in-use", "n1", first.pid):
             await start("n1")

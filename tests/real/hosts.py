@@ -294,7 +294,7 @@ class HostedCluster(Clients):
             where or self.hosts.names[host],
             *(*self.program(host), "--name", f"n{host + 1}", "--public"),
             *("--data", str(self._data / str(host)), "--profile", self._profile),
-            *("--gossip", f"{here}:7400", "--window", f"{here}:7500"),
+            *("--gossip", f"{here}:7400", "--http", f"{here}:7500"),
             *(options or ("--join", f"{self.hosts.addresses[0]}:7400")),
             log=self._data / f"{host}.log",
         )

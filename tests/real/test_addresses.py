@@ -28,7 +28,7 @@ from tests.real.hosts import (
 
 pytestmark = [pytest.mark.slow, pytest.mark.real]
 
-ANYWHERE = ("--gossip", "0.0.0.0:7400", "--window", "0.0.0.0:7500")
+ANYWHERE = ("--gossip", "0.0.0.0:7400", "--http", "0.0.0.0:7500")
 
 
 @contextmanager
@@ -54,7 +54,7 @@ def test_node_behind_mapped_ports_is_a_normal_member(tmp_path: Path) -> None:
         cluster = HostedCluster(hosts, tmp_path, "demo")
         inner = hosts.container(2, {17_400: 7_400, 17_500: 7_500})
         outside = hosts.addresses[2]
-        advertise = ("--advertise", f"{outside}:17400", "--advertise-window", f"{outside}:17500")
+        advertise = ("--advertise", f"{outside}:17400", "--advertise-http", f"{outside}:17500")
         seed = ("--join", f"{hosts.addresses[0]}:7400")
         cluster.windows[2] = Address(f"{outside}:17500")
         with ended(
@@ -112,13 +112,13 @@ def test_cluster_runs_on_ipv6(tmp_path: Path) -> None:
                 "--data",
                 str(tmp_path / name),
             ]
-            places = ["--gossip", "[::1]:0", "--window", "[::1]:0", *seeds]
+            places = ["--gossip", "[::1]:0", "--http", "[::1]:0", *seeds]
             node = ending.enter_context(Popen([*command, *places], stdout=PIPE))
             ending.callback(node.kill)
             assert node.stdout is not None
             ready = msgspec.json.decode(node.stdout.readline(), type=StartedNode)
             seeds = ["--join", ready.gossip]
-            windows.append(ready.window)
+            windows.append(ready.http_address)
         asyncio.run(play())
 
 

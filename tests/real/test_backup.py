@@ -29,7 +29,7 @@ class Deployment:
 
     def __init__(self, path: Path, architecture: str) -> None:
         self._path = path
-        self._options = ["--no-leave", "--stdin-guard", "--profile", "demo"]
+        self._options = ["--no-leave", "--exit-on-eof", "--profile", "demo"]
         self.is_majority = architecture == "majority"
         if self.is_majority:
             self._options += ["--architecture", architecture, "--founders", ",".join(NAMES)]
@@ -40,7 +40,7 @@ class Deployment:
         command = [sys.executable, "masterless.py", "node", *self._options, *options]
         command += ["--name", name, "--data", str(self._path / "data" / name)]
         addresses = self._ready.get(name) or {"gossip": free_address(), "window": free_address()}
-        command += ["--gossip", addresses["gossip"], "--window", addresses["window"]]
+        command += ["--gossip", addresses["gossip"], "--http", addresses["window"]]
         for peer in self._ready.keys() - {name}:
             command += ["--join", self._ready[peer]["gossip"]]
         pipe = subprocess.PIPE

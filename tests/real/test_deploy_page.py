@@ -192,7 +192,7 @@ def test_compose_and_kubernetes_commands_are_valid() -> None:
         assert service["hostname"] == name
         command = service["command"][-1].removeprefix("exec ").replace("$$HOSTNAME", name)
         parsed = options(command)
-        assert (parsed.name, parsed.advertise, parsed.keep_places) == (name, f"{name}:7400", True)
+        assert (parsed.name, parsed.advertise, parsed.no_leave) == (name, f"{name}:7400", True)
         assert parsed.log == "/dev/stderr"
         assert f"{parsed.data}" in service["volumes"][0]
 
@@ -201,7 +201,7 @@ def test_compose_and_kubernetes_commands_are_valid() -> None:
     (node,) = template["containers"]
     parsed = options(" ".join(node["command"]).replace("$(POD_NAME)", "masterless-0"))
     assert parsed.advertise == "masterless-0.masterless:7400"
-    assert not parsed.keep_places
+    assert not parsed.no_leave
     assert parsed.log == "/dev/stderr"
     from cluster.config import PROFILES
 

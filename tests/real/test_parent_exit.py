@@ -96,8 +96,8 @@ def test_a_signal_stops_everything(number: signal.Signals, tmp_path: Path) -> No
 
 
 @pytest.mark.slow
-def test_stdin_guard_stops_everything_at_end_of_input(tmp_path: Path) -> None:
-    with up(tmp_path, "--stdin-guard") as (process, nodes):
+def test_exit_on_eof_stops_everything_at_end_of_input(tmp_path: Path) -> None:
+    with up(tmp_path, "--exit-on-eof") as (process, nodes):
         assert process.stdin is not None
         process.stdin.close()
         assert process.wait(20) == 0

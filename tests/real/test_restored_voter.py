@@ -26,7 +26,7 @@ class Voters:
         self.nodes: dict[str, Node] = {}
 
     def start(self, name: str, *options: str) -> None:
-        command = [sys.executable, "-m", "cluster", "--stdin-guard", "--json-errors", *MAJORITY]
+        command = [sys.executable, "-m", "cluster", "--exit-on-eof", "--json-errors", *MAJORITY]
         command += ["--name", name, "--data", str(self._path / name), *options]
         if "n1" in self.nodes:
             command += ["--join", self.nodes["n1"].gossip]

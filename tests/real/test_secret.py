@@ -43,7 +43,7 @@ class RunningNode:
         self.secret.write_text(secret)
         self.said = path / f"{name}.err"
         command = [sys.executable, "-m", "cluster", "--name", name, "--data", str(path / name)]
-        command += ["--stdin-guard", "--secret-file", str(self.secret)]
+        command += ["--exit-on-eof", "--secret-file", str(self.secret)]
         command += ["--gossip", gossip or free_address()]
         for seed in seeds:
             command += ["--join", seed]

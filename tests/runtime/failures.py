@@ -42,7 +42,7 @@ INVALID_OPTIONS: Final[list[tuple[dict[str, Any], str, str]]] = [
     ({"gossip": "[::]:0", "public": True}, "wildcard-address", "--advertise"),
     ({"advertise": "0.0.0.0:7400"}, "wildcard-address", "0.0.0.0:7400"),
     ({"advertise": "n1"}, "bad-address", "HOST:PORT"),
-    ({"advertise_window": "n1:port"}, "bad-address", "HOST:PORT"),
+    ({"advertise_http": "n1:port"}, "bad-address", "HOST:PORT"),
     ({"gossip": "192.0.2.1:0"}, "unprotected-address", "--secret-file"),
     ({"window": "192.0.2.1:0"}, "unprotected-address", "--token-file"),
     ({"secret_file": "/nowhere/secret"}, "file-unreadable", "/nowhere/secret"),

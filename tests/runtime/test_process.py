@@ -146,7 +146,7 @@ def test_second_process_in_a_directory_is_rejected_with_the_pid_of_the_owner(
 @pytest.mark.slow
 @pytest.mark.real
 def test_sigterm_exits_with_0_and_frees_the_ports(tmp_path: Path) -> None:
-    ports = ["--gossip", free_address(), "--window", free_address()]
+    ports = ["--gossip", free_address(), "--http", free_address()]
     with node(tmp_path, *ports) as (process, ready):
         assert ready["pid"] == process.pid
         process.send_signal(signal.SIGTERM)
@@ -169,7 +169,7 @@ def guarded_run(tmp_path_factory: pytest.TempPathFactory) -> tuple[int, dict[str
     """
     path = tmp_path_factory.mktemp("guarded")
     log = path / "n1.log"
-    with node(path, "--stdin-guard", "--log", str(log)) as (process, ready):
+    with node(path, "--exit-on-eof", "--log", str(log)) as (process, ready):
         assert process.stdin is not None
         process.stdin.close()
         status = process.wait(ENDS_S)
@@ -203,7 +203,7 @@ def test_wording_of_the_first_and_last_log_lines(
 def test_a_guarded_node_that_is_stopped_still_dies_with_its_parent(tmp_path: Path) -> None:
     program = f"""
 import os, signal, subprocess, sys
-process = subprocess.Popen({command(tmp_path, "--stdin-guard")!r},
+process = subprocess.Popen({command(tmp_path, "--exit-on-eof")!r},
                            stdin=subprocess.PIPE, stdout=subprocess.PIPE)
 process.stdout.readline()
 os.kill(process.pid, signal.SIGSTOP)
@@ -223,7 +223,7 @@ os.kill(os.getpid(), signal.SIGKILL)
 def test_a_guarded_node_outlives_the_thread_that_started_it(tmp_path: Path) -> None:
     with ExitStack() as cleanup:
         with ThreadPoolExecutor(1) as thread:
-            starting = thread.submit(cleanup.enter_context, node(tmp_path, "--stdin-guard"))
+            starting = thread.submit(cleanup.enter_context, node(tmp_path, "--exit-on-eof"))
             process, ready = starting.result()
         assert Node(process.pid, ready["gossip"], ready["window"]).get("/healthz")[0] == 200
         assert process.stdin is not None

@@ -98,8 +98,7 @@ def add_credential_options(parser: Parser) -> None:
             files.setdefault(engine.file.option, {})[scheme] = engine.file
     for option, by in files.items():
         text = ". ".join(f"{scheme}:// addresses: {file.text}" for scheme, file in by.items())
-        names = dict.fromkeys((f"--{next(iter(by.values())).query}", f"--{option}"))
-        parser.add_argument(*names, dest=option.replace("-", "_"), metavar="FILE", help=text)
+        parser.add_argument(f"--{option}", metavar="FILE", help=text)
     run: CommandHandler = parser.get_default("run")
 
     def run_with_credentials(args: argparse.Namespace) -> int:
@@ -117,7 +116,7 @@ def add_credential_options(parser: Parser) -> None:
                 )
                 raise OptionError(f"--{option} can be used only with {examples}")
             joint = "&" if "?" in args.address else "?"
-            args.address = f"{args.address}{joint}{file.query}={quote(given)}"
+            args.address = f"{args.address}{joint}{file.option}={quote(given)}"
         return run(args)
 
     parser.set_defaults(run=run_with_credentials)

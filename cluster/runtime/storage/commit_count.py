@@ -4,8 +4,7 @@ The count is LMDB's transaction number, minus the commits of the starts that no 
 the first such commit of a start, the identity file records the count, which then stays fixed. The
 first commit after an admission releases it, so that all commits of that start count.
 
-An earlier release reports the transaction number itself, and drops these fields when it starts. The
-count therefore never falls after a downgrade or an upgrade.
+A directory of an earlier release lacks these fields, so its count is the transaction number itself.
 """
 
 from __future__ import annotations
@@ -18,7 +17,9 @@ import lmdb
 from msgspec.structs import replace
 
 from cluster.runtime.storage.datadir import (
+    DATA_FILE,
     NodeIdentity,
+    StoreError,
     persist_boot_epoch,
     read_identity,
     write_identity,
@@ -73,10 +74,19 @@ class CommitCount:
 
 
 def read_commit_count(directory: str) -> int:
-    """Return the commit count of a stopped node's data directory, without changing the directory."""
+    """Return the commit count of a stopped node's data directory, without changing the directory.
+    Raise `StoreError` if the directory has no readable database.
+    """
     path = Path(directory)
-    with lmdb.open(directory, readonly=True, lock=False) as database:
-        transaction = database.info()["last_txnid"]
+    try:
+        with lmdb.open(directory, readonly=True, lock=False, create=False) as database:
+            transaction = database.info()["last_txnid"]
+    except lmdb.Error as error:
+        message = (
+            f"cannot read {path / DATA_FILE} ({str(error).rpartition(': ')[2]}). Specify the "
+            "directory that the node has as --data."
+        )
+        raise StoreError(message, kind="directory-unusable") from None
     identity = read_identity(path)
     if identity is None:
         return transaction

@@ -425,7 +425,7 @@ def open_engine(scheme: str, location: str, _on_fact: object) -> ErlangAdapter:
     options = {key: values[-1] for key, values in parse_qs(query).items()}
     if "cookie" in options:
         raise EngineError(
-            "don't put a cookie in the address, where other users can read it; use --cookie FILE"
+            "don't put a cookie in the address, where other users can read it; use --cookie-file FILE"
         )
     ports = parse_node_ports(nodes)
     try:

@@ -71,7 +71,7 @@ class Drill(DataStore):
         "queue and, before 4.0, a mirrored queue, reads from each, and declares an exchange. "
         "net_ticktime is 5 s."
     )
-    status_options: ClassVar[Sequence[str]] = ("--cookie", str(_COOKIE_FILE))
+    status_options: ClassVar[Sequence[str]] = ("--cookie-file", str(_COOKIE_FILE))
     _queues: Mapping[str, str] = _QUEUES
     _shell: ErlangShell | None = None
 

@@ -70,7 +70,7 @@ class Erlang(MembershipOnly):
     """Nodes that are named after their IP addresses, and that keep connecting to their peers."""
 
     program, detection_s = "erl", 7.0
-    status_options = ("--cookie", str(COOKIE))
+    status_options = ("--cookie-file", str(COOKIE))
     lonely: tuple[int, ...] = ()
     """The nodes that connect to no other node."""
 

@@ -26,7 +26,7 @@ from tui.cli.text.flow import (
 
 
 def test_options_produce_a_valid_pipeline() -> None:
-    spec = quiz("--way", "shed", "--rate", "500", "--cost-ms", "2", "--limit", "100")
+    spec = quiz("--mode", "shed", "--rate", "500", "--cost-ms", "2", "--limit", "100")
     assert spec_error_message(spec, DEMO.flow) == ""
     assert [(s.name, s.kind, s.node) for s in spec.stages] == [
         ("source", "producer", "n1"),
@@ -87,7 +87,7 @@ def test_pipeline_is_stalled_by_a_missing_node_but_not_by_an_unstarted_stage() -
 
 
 def test_timed_pipeline_ends_with_totals_once_its_queues_are_empty() -> None:
-    spec = quiz("--way", "shed", "--lasting-s", "2")
+    spec = quiz("--mode", "shed", "--for", "2")
 
     def ended(queued: int) -> dict[str, int] | None:
         found = merge_pipeline_reports({
@@ -102,7 +102,7 @@ def test_timed_pipeline_ends_with_totals_once_its_queues_are_empty() -> None:
 
 
 def test_two_polls_give_a_rate_and_the_queue_length() -> None:
-    spec, watch = quiz("--way", "unbounded"), PipelineMonitor()
+    spec, watch = quiz("--mode", "unbounded"), PipelineMonitor()
     watch.record_and_format(
         merge_pipeline_reports(
             {"n2": stage_reply(spec, "n2", 1, queue=800, limit=200_000, left=200)}
@@ -121,7 +121,7 @@ def test_two_polls_give_a_rate_and_the_queue_length() -> None:
 
 def run_watch(monkeypatch: pytest.MonkeyPatch, *, size: tuple[int, int], is_terminal: bool) -> None:
     """Run `flow --watch` for three polls of a busy pipeline, and one poll that fails."""
-    spec = quiz("--way", "unbounded")
+    spec = quiz("--mode", "unbounded")
     report = merge_pipeline_reports({
         "n1": stage_reply(spec, "n1", 0, waiting=11_234, waited_us=11_500_000, refused=12_345),
         "n2": stage_reply(spec, "n2", 1, queue=123_456, limit=200_000, p99_us=440_000),

@@ -20,7 +20,18 @@ def test_faults_occur_on_schedule_and_recordings_are_reproducible(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     one, two = tmp_path / "one.rec", tmp_path / "the same again.rec"
-    done = ["--do", "7", "start", "n3", "--do", "5.5s kill n3", "--do", "6", "kill", "n3"]
+    done = [
+        "--inject",
+        "7",
+        "start",
+        "n3",
+        "--inject",
+        "5.5s kill n3",
+        "--inject",
+        "6",
+        "kill",
+        "n3",
+    ]
     assert masterless.main([*WORLD, *done, "--record", str(one)]) == 0
     said = capsys.readouterr()
     applied = [extract_data(line) for line in said.out.splitlines()[:2]]
@@ -40,11 +51,11 @@ def test_faults_occur_on_schedule_and_recordings_are_reproducible(
 
 
 INVALID_ARGUMENTS = [
-    (["--do", "kill", "n3"], "must be a time in seconds"),
-    (["--do", "5", "kill", "n4"], "Unknown node 'n4'. The nodes are: n1, n2, n3"),
-    (["--do", "5", "ring"], "Unknown fault 'ring'"),
-    (["--do", "5", "partition", "n1,n2,n3"], "nodes on both sides"),
-    (["--do", "9", "heal"], "the run ends after 9 s"),
+    (["--inject", "kill", "n3"], "must be a time in seconds"),
+    (["--inject", "5", "kill", "n4"], "Unknown node 'n4'. The nodes are: n1, n2, n3"),
+    (["--inject", "5", "ring"], "Unknown fault 'ring'"),
+    (["--inject", "5", "partition", "n1,n2,n3"], "nodes on both sides"),
+    (["--inject", "9", "heal"], "the run ends after 9 s"),
     (["--check"], "cannot be used with --record"),
     (["--serve", "0"], "cannot be used with --serve"),
 ]
@@ -109,7 +120,7 @@ def test_wording_of_progress_and_of_an_existing_file(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     command = [*WORLD[:-1], "2", "--record", str(tmp_path / "a.rec")]
-    masterless.main([*command, "--do", "0.5 kill n3", "--do", "1 kill n3"])
+    masterless.main([*command, "--inject", "0.5 kill n3", "--inject", "1 kill n3"])
     output = capsys.readouterr()
     assert output.out.startswith("0.5 s  killed n3\n")
     assert "To view the recording, run: " in output.out

@@ -18,7 +18,7 @@ POOR = "One\n===\n\nsome words\n"
 
 
 def test_words_option_lists_the_deck_commands(capsys: pytest.CaptureFixture[str]) -> None:
-    assert masterless.main(["talk", "--words"]) == 0
+    assert masterless.main(["talk", "--keywords"]) == 0
     output = capsys.readouterr().out
     assert all(name in output for name in VERBS)
 

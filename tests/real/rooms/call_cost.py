@@ -60,7 +60,7 @@ def post(connection: HTTPConnection, path: str, body: bytes) -> float:
 def measure(checkout: str, directory: Path) -> Iterator[tuple[str, float, float]]:
     """Yield the name, the median latency and the CPU time per call of each case."""
     (directory / "rooms.py").write_text(ROOMS)
-    command = [sys.executable, "-m", "cluster", "--name=n1", "--replicas=1", "--stdin-guard"]
+    command = [sys.executable, "-m", "cluster", "--name=n1", "--replicas=1", "--exit-on-eof"]
     command += [f"--data={directory}/data", f"--rooms={directory}/rooms.py"]
     with subprocess.Popen(
         command, cwd=checkout, stdin=subprocess.PIPE, stdout=subprocess.PIPE

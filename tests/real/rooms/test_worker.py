@@ -87,7 +87,7 @@ class Node:
 @contextmanager
 def run_node(directory: Path) -> Generator[Node]:
     (directory / "rooms.py").write_text(ROOMS)
-    command = [sys.executable, "-m", "cluster", "--name=n1", "--replicas=1", "--stdin-guard"]
+    command = [sys.executable, "-m", "cluster", "--name=n1", "--replicas=1", "--exit-on-eof"]
     command += [
         f"--data={directory}/data",
         f"--log={directory}/log",

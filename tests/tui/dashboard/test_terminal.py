@@ -130,7 +130,7 @@ def assert_nodes_are_independent(children: list[str]) -> None:
     descriptor for the terminal.
     """
     lines = {pid: Path(f"/proc/{pid}/cmdline").read_text().rstrip("\0") for pid in children}
-    pattern = re.compile(r"-m cluster --stdin-guard --name (n\d) --data ")
+    pattern = re.compile(r"-m cluster --exit-on-eof --name (n\d) --data ")
     names = {pid: found[1] for pid, line in lines.items() if (found := pattern.search(line))}
     assert sorted(names.values()) == ["n1", "n2", "n3", "n4", "n5"]
     for pid in names:

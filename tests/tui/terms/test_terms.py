@@ -9,7 +9,7 @@ import pytest
 import masterless
 from tests.tui.picture import assert_known_roles
 from tests.tui.story import DEAD, view_at
-from tui.cli.commands.guide import page_files_with_aliases
+from tui.cli.manual_pages import page_files
 from tui.draw.frame import Frame
 from tui.names import TAB_DIGITS
 from tui.scene import Scene
@@ -26,7 +26,7 @@ def sheet(word: str, width: int = 80, height: int = 24) -> str:
 
 @pytest.mark.wording
 def test_every_spelling_finds_its_own_term_and_every_reference_exists() -> None:
-    manual = page_files_with_aliases()
+    manual = page_files()
     for term in TERMS:
         assert all(look_up(spelling) is term for spelling in (term.name, *term.aliases)), term.name
         assert set(term.related) <= set(TERM_NAMES), term.name

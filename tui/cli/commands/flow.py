@@ -47,8 +47,6 @@ def add_flow_command(commands: Commands) -> None:
     add = command.add_argument_group("options for start").add_argument
     add(
         "--mode",
-        "--way",
-        dest="way",
         choices=MODES,
         default="demand",
         help="Overload strategy: 'unbounded' queues every item, 'shed' drops items when a queue is full, and 'demand' applies backpressure (default: demand)",
@@ -81,8 +79,7 @@ def add_flow_command(commands: Commands) -> None:
         add(option, type=int, default=default, metavar="N", help=text)
     add(
         "--for",
-        "--lasting-s",
-        dest="lasting_s",
+        dest="lasting",
         type=int,
         default=0,
         metavar="SECONDS",
@@ -102,7 +99,7 @@ def add_flow_command(commands: Commands) -> None:
 
 
 def _starts(args: argparse.Namespace, mode: str) -> bool:
-    return args.act == "start" and args.way == mode
+    return args.act == "start" and args.mode == mode
 
 
 def flow_command(args: argparse.Namespace) -> ExitStatus:
@@ -193,7 +190,7 @@ def build_pipeline_request(args: argparse.Namespace) -> dict[str, object]:
     sink: dict[str, object] = {"name": "sink", "kind": "consumer", "node": last}
     return {
         "name": args.name,
-        "way": args.way,
+        "way": args.mode,
         "stages": [
             {"name": "source", "kind": "producer", "node": first, "rate_per_s": args.rate},
             *relays,
@@ -201,7 +198,7 @@ def build_pipeline_request(args: argparse.Namespace) -> dict[str, object]:
         ],
         "max_demand": args.max_demand,
         "queue_max": args.queue_max,
-        "lasting_us": args.lasting_s * 1_000_000,
+        "lasting_us": args.lasting * 1_000_000,
     }
 
 

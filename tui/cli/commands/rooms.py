@@ -107,8 +107,6 @@ def add_room_commands(commands: Commands) -> None:
     add("--behaviour", metavar="TYPE", help="Type of room to open (default: quiz)")
     add(
         "--idempotent",
-        "--again",
-        dest="again",
         action="store_true",
         help="Mark the message as idempotent, so that it can be retried safely",
     )
@@ -209,4 +207,4 @@ def _send_room_request(
     if action == "close":
         return client.close_room(args.name)
     send = client.cast_room if action == "cast" else client.call_room
-    return send(args.name, message, idempotent=args.again)
+    return send(args.name, message, idempotent=args.idempotent)

@@ -163,8 +163,6 @@ def add_sim_command(commands: Commands) -> None:
     )
     add(
         "--inject",
-        "--do",
-        dest="do",
         action="append",
         nargs="+",
         metavar=("SECOND", "FAULT"),
@@ -173,8 +171,6 @@ def add_sim_command(commands: Commands) -> None:
     )
     add(
         "--episodes",
-        "--only",
-        dest="only",
         type=parse_fault_episode_numbers,
         metavar="I,J",
         help="Inject only the faults with these episode numbers, or 'none' (requires --check; default: all)",
@@ -297,7 +293,7 @@ def sim_command(args: argparse.Namespace) -> ExitStatus:
     link = _parse_share_link(args)
     if not args.check:
         return watch_or_record_simulation(args, link)
-    if args.record is not None or args.do is not None or args.architecture is not None:
+    if args.record is not None or args.inject is not None or args.architecture is not None:
         message = "--check cannot be used with --record, --inject or --architecture"
         raise OptionError(message)
     if args.serve is not None or args.host is not None:
@@ -310,7 +306,9 @@ def sim_command(args: argparse.Namespace) -> ExitStatus:
         raise OptionError(message)
     args.faults = args.faults or "hell"
     files = OutputFiles(args.history, args.elle, args.shiviz)
-    if args.seeds is not None and (args.seed is not None or args.only is not None or any(files)):
+    if args.seeds is not None and (
+        args.seed is not None or args.episodes is not None or any(files)
+    ):
         message = "--seeds cannot be used with --seed, --episodes, --history, --elle or --shiviz"
         raise OptionError(message)
     if args.faults == "restarts" and any(files):
@@ -363,13 +361,13 @@ def _parse_share_link(args: argparse.Namespace) -> ReplayLink | None:
 def watch_or_record_simulation(
     args: argparse.Namespace, link: ReplayLink | None = None
 ) -> ExitStatus:
-    is_check = args.seeds is not None or args.only is not None or args.json
+    is_check = args.seeds is not None or args.episodes is not None or args.json
     if is_check or any((args.history, args.elle, args.shiviz)):
         raise OptionError(
             "--seeds, --episodes, --json, --history, --elle and --shiviz require --check"
         )
     recorded: Path | None = args.record
-    if recorded is None and args.do is not None:
+    if recorded is None and args.inject is not None:
         raise OptionError("--inject requires --record FILE.rec")
     if recorded is not None and args.serve is not None:
         raise OptionError("--record cannot be used with --serve")
@@ -407,7 +405,7 @@ def watch_or_record_simulation(
         from tui.cli.commands.sim_recording import parse_fault_plan, record_simulation
 
         return record_simulation(
-            setup, recorded, lasting_us, parse_fault_plan(args.do, lasting_us), args.prog
+            setup, recorded, lasting_us, parse_fault_plan(args.inject, lasting_us), args.prog
         )
     setup = replace(
         setup, partitions=args.partitions or setup.dashboard_partitions, rotate_writes=True
@@ -421,4 +419,4 @@ def _build_trial_spec(args: argparse.Namespace, seed: int) -> TrialSpec:
     from cluster.sim.trial import TrialSpec as Order
 
     lasting_us = int((args.lasting or 60.0) * 1_000_000)
-    return Order(seed, args.faults, lasting_us, args.nodes, args.only, args.rooms)
+    return Order(seed, args.faults, lasting_us, args.nodes, args.episodes, args.rooms)

@@ -12,7 +12,16 @@ _COLUMN_WIDTH_MIN: Final = 20
 COMMAND_GROUPS: Final = {
     "start here": ("demo", "learn", "talk", "inspect", "mix", "sim", "help"),
     "check a running cluster": ("status", "members", "ring", "incidents", "record", "replay"),
-    "run and operate a cluster": ("up", "node", "plan", "drain", "transfers", "forget", "fault"),
+    "run and operate a cluster": (
+        "up",
+        "node",
+        "plan",
+        "drain",
+        "transfers",
+        "forget",
+        "commits",
+        "fault",
+    ),
     "work with data": ("kv", "room", "rooms", "flow"),
     "run experiments": ("compare", "pair", "overlay", "maelstrom"),
 }

@@ -1,6 +1,6 @@
 """Port mapper (epmd) lookups, cookie loading, and the handshake of distribution protocol version 6.
 
-The cookie is read from `--cookie FILE` (`-` is standard input), or else from Erlang's default
+The cookie is read from `--cookie-file FILE` (`-` is standard input), or else from Erlang's default
 locations. It is never taken from the address, because addresses appear in shell histories, in
 process lists and on screens.
 
@@ -261,7 +261,7 @@ def epmd_timeout_error(node: str, epmd_port: int) -> ErlangError:
 # --- the cookie ------------------------------------------------------------------------------------
 
 SIZE_MAX: Final = 255
-COOKIE_ADVICE: Final = "specify the cookie file with --cookie FILE (- for standard input)"
+COOKIE_ADVICE: Final = "specify the cookie file with --cookie-file FILE (- for standard input)"
 STDIN_NAME: Final = "-"
 COOKIE: Final = re.compile(rf"([ -~]{{1,{SIZE_MAX}}})(?:[\r\n][\r\n ]*)?\Z")
 """Pattern of a cookie file's content. As in OTP, leading and trailing spaces are part of the

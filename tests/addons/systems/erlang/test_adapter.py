@@ -205,7 +205,7 @@ FAILURES = {
     "HTTP server": ("wrong-protocol", NAME),
     "TLS": ("tls", "inet_tls"),
     "no node list": ("other", NAME),
-    "other cookie": ("auth", "--cookie"),
+    "other cookie": ("auth", "--cookie-file"),
     "not registered": ("unreachable", "n9@127.0.0.1"),
     "no epmd": ("refused", "127.0.0.1:"),
 }
@@ -356,7 +356,7 @@ def test_invalid_epmd_port_is_rejected(port: str, tmp_path: Path) -> None:
 
 
 def test_cookie_in_an_address_is_rejected_and_not_echoed() -> None:
-    with pytest.raises(EngineError, match="--cookie FILE") as raised:
+    with pytest.raises(EngineError, match="--cookie-file FILE") as raised:
         open_adapter(f"erlang://{NAME}?cookie=hunter2", lambda _word: None)
     assert "hunter2" not in str(raised.value)
 
@@ -367,7 +367,7 @@ def test_invalid_or_missing_cookie_file_is_rejected(text: str, tmp_path: Path) -
     file.write_text(text)
     with pytest.raises(EngineError, match=r"255.*ASCII"):
         open_adapter(f"erlang://{NAME}?cookie-file={file}", lambda _word: None)
-    with pytest.raises(EngineError, match=r"No such file.*--cookie FILE"):
+    with pytest.raises(EngineError, match=r"No such file.*--cookie-file FILE"):
         open_adapter(f"erlang://{NAME}?cookie-file={tmp_path / 'none'}", lambda _word: None)
 
 

@@ -40,10 +40,12 @@ def cookie_file(tmp_path: Path) -> str:
 async def test_cookie_is_read_from_a_file_or_stdin(cookie_file: str) -> None:
     async with Fake(NAME, plain(NAME)).up() as fake:
         address = f"erlang://{NAME}?epmd={fake.epmd}"
-        code, out, wrong = await run("status", address, "--json", "--cookie", cookie_file)
+        code, out, wrong = await run("status", address, "--json", "--cookie-file", cookie_file)
         assert (code, wrong) == (0, "")
         assert NAME in json.dumps(json.loads(out))
-        code, typed, wrong = await run("status", "--cookie", "-", address, "--json", typed=COOKIE)
+        code, typed, wrong = await run(
+            "status", "--cookie-file", "-", address, "--json", typed=COOKIE
+        )
         assert (code, wrong) == (0, "")
         assert COOKIE not in out + typed
 
@@ -62,7 +64,7 @@ async def test_recording_contains_neither_the_cookie_nor_its_path(
     async with Fake(NAME, plain(NAME)).up() as fake:
         address = f"erlang://{NAME}?epmd={fake.epmd}"
         code, _, _ = await run(
-            "record", address, str(kept), "--cookie", cookie_file, "--for", "0.5"
+            "record", address, str(kept), "--cookie-file", cookie_file, "--for", "0.5"
         )
     assert code == 0
     assert COOKIE.encode() not in kept.read_bytes()
@@ -73,10 +75,10 @@ async def test_recording_contains_neither_the_cookie_nor_its_path(
 async def test_wrong_cookie_error_omits_the_cookie() -> None:
     async with Fake(NAME, plain(NAME)).up() as fake:
         address = f"erlang://{NAME}?epmd={fake.epmd}"
-        code, out, wrong = await run("members", address, "--cookie", "-", typed="hunter2\n")
+        code, out, wrong = await run("members", address, "--cookie-file", "-", typed="hunter2\n")
     assert (code, out) == (3, "")
     assert NAME in wrong
-    assert "--cookie" in wrong
+    assert "--cookie-file" in wrong
     assert "hunter2" not in wrong
     assert wrong.count("\n") == 1
 
@@ -85,8 +87,11 @@ async def test_wrong_cookie_error_omits_the_cookie() -> None:
 @pytest.mark.parametrize(
     ("words", "sentence"),
     [
-        (("status", "127.0.0.1:1", "--cookie", "x"), "can be used only with erlang://NAME@HOST"),
-        (("status", f"erlang://{NAME}?cookie=x"), "use --cookie FILE"),
+        (
+            ("status", "127.0.0.1:1", "--cookie-file", "x"),
+            "can be used only with erlang://NAME@HOST",
+        ),
+        (("status", f"erlang://{NAME}?cookie=x"), "use --cookie-file FILE"),
         (("incidents", f"erlang://{NAME}"), "Only inspect, status, members, ring and record"),
         (("rooms", f"erlang://{NAME}"), "Only inspect, status, members, ring and record"),
         (("status", "erlang://n1"), "erlang://NAME@HOST"),
@@ -128,7 +133,7 @@ async def test_malformed_names_and_numbers_crash_no_command(cookie_file: str) ->
     async with Fake(NAME, hostile).up() as fake:
         address = f"erlang://{NAME}?epmd={fake.epmd}"
         for word in ("status", "members"):
-            code, out, wrong = await run(word, address, "--cookie", cookie_file)
+            code, out, wrong = await run(word, address, "--cookie-file", cookie_file)
             assert "Traceback" not in wrong
             assert code in (0, 1)
             assert NAME in out
@@ -138,7 +143,7 @@ async def test_malformed_names_and_numbers_crash_no_command(cookie_file: str) ->
 @pytest.mark.slow
 async def test_invalid_host_name_prints_one_error_line(cookie_file: str) -> None:
     for host in ("a..b", "a" * 80, "."):
-        code, out, wrong = await run("status", f"erlang://x@{host}", "--cookie", cookie_file)
+        code, out, wrong = await run("status", f"erlang://x@{host}", "--cookie-file", cookie_file)
         assert (code, out) == (3, "")
         assert f"x@{host}" in wrong
         assert wrong.count("\n") == 1
@@ -150,7 +155,7 @@ async def test_cookie_file_must_be_a_regular_ascii_file(tmp_path: Path) -> None:
     os.mkfifo(pipe)
     other.write_bytes(b"cr\xfcmbs")
     for file in (pipe, other):
-        code, out, wrong = await run("status", f"erlang://{NAME}", "--cookie", str(file))
+        code, out, wrong = await run("status", f"erlang://{NAME}", "--cookie-file", str(file))
         assert (code, out) == (2, "")
         assert str(file) in wrong
         assert ("ASCII" in wrong) == (file == other)
@@ -160,7 +165,7 @@ async def test_cookie_file_must_be_a_regular_ascii_file(tmp_path: Path) -> None:
 async def test_unresponsive_port_mapper_prints_one_error_line(cookie_file: str) -> None:
     async with TcpServer(never_respond) as server:
         address = f"erlang://{NAME}?epmd={server.port}"
-        code, out, wrong = await run("status", address, "--cookie", cookie_file)
+        code, out, wrong = await run("status", address, "--cookie-file", cookie_file)
     assert (code, out) == (3, "")
     assert f"{server.address} " in wrong
     assert "Connection refused" not in wrong

@@ -394,18 +394,18 @@ ERRORS = {
     "HTTP server": "the server listening for n1@127.0.0.1 is not an Erlang node",
     "TLS": "n1@127.0.0.1 uses TLS distribution (-proto_dist inet_tls); use the scheme erlangs://, and specify its CA with ?cacert=FILE",
     "no node list": "n1@127.0.0.1 does not report its connected nodes",
-    "other cookie": "n1@127.0.0.1 has a different cookie; specify its cookie file with --cookie FILE",
+    "other cookie": "n1@127.0.0.1 has a different cookie; specify its cookie file with --cookie-file FILE",
     "not registered": "n9@127.0.0.1 is not running: n9 is not registered with the port mapper (epmd) on 127.0.0.1; if the node runs without epmd (-erl_epmd_port), specify it as n9@127.0.0.1:PORT",
     "no epmd": "no port mapper (epmd) responds at 127.0.0.1:PORT (Connection refused), so n1@127.0.0.1 cannot be located; if the node runs without epmd (-erl_epmd_port), specify it as n1@127.0.0.1:PORT, and otherwise start epmd",
 }
 ADDRESS_ERRORS = {
     "erlang://n1": "invalid address 'erlang://n1'. Use erlang://NAME@HOST[,NAME@HOST...]",
     "erlang://käse@host": "the Erlang node name contains the non-ASCII character 'ä'; specify another node of that cluster",
-    "erlang://a@h?cookie=x": "don't put a cookie in the address, where other users can read it; use --cookie FILE",
-    "erlang://a@h": "cannot connect to Erlang nodes because ~/.erlang.cookie does not exist; specify the cookie file with --cookie FILE (- for standard input)",
-    "erlang://a@h?cookie-file=none": "cannot read the cookie file none: No such file or directory; specify the cookie file with --cookie FILE (- for standard input)",
-    "erlang://a@h?cookie-file=.": "the cookie file . is not a regular file; specify the cookie file with --cookie FILE (- for standard input)",
-    "erlang://a@h?cookie-file=empty": "empty does not contain a cookie (a line of 1 to 255 printable ASCII characters); specify the cookie file with --cookie FILE (- for standard input)",
+    "erlang://a@h?cookie=x": "don't put a cookie in the address, where other users can read it; use --cookie-file FILE",
+    "erlang://a@h": "cannot connect to Erlang nodes because ~/.erlang.cookie does not exist; specify the cookie file with --cookie-file FILE (- for standard input)",
+    "erlang://a@h?cookie-file=none": "cannot read the cookie file none: No such file or directory; specify the cookie file with --cookie-file FILE (- for standard input)",
+    "erlang://a@h?cookie-file=.": "the cookie file . is not a regular file; specify the cookie file with --cookie-file FILE (- for standard input)",
+    "erlang://a@h?cookie-file=empty": "empty does not contain a cookie (a line of 1 to 255 printable ASCII characters); specify the cookie file with --cookie-file FILE (- for standard input)",
     "erlang://a@h?cookie-file=cookie&epmd=0": "epmd= must be the port of the port mapper (epmd), from 1 to 65535",
 }
 
