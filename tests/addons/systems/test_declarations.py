@@ -118,7 +118,7 @@ def test_recording_without_traits_gets_those_of_its_adapter(system: str) -> None
     # Earlier releases didn't exclude the traffic that polling causes from their metrics, so their
     # recordings lack this flag.
     expected = info.traits and replace(info.traits, polls_cause_traffic=False)
-    assert traits_of({A: NodeView(A, telling=replace(info, traits=None))}) == expected
+    assert traits_of({A: NodeView(A, engine_info=replace(info, traits=None))}) == expected
 
 
 def test_range_without_a_quorum_is_critical_and_starts_the_verdict() -> None:

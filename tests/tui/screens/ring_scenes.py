@@ -74,7 +74,7 @@ def redis(*dead: str) -> Scene:
     nodes = {
         name: replace(
             node,
-            telling=TELLING,
+            engine_info=TELLING,
             rule=FollowedMaster(members[index % 3], 1, index < 3),
         )
         for index, (name, node) in enumerate(view.nodes.items())

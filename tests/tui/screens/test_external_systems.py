@@ -101,7 +101,7 @@ def test_first_poll_includes_engine_specific_metrics() -> None:
 def test_reported_metric_is_not_listed_as_missing() -> None:
     first = scene_of(1).view
     events = replace(TELLING, metrics=("keys", "ring", "messages"))
-    nodes = {name: replace(each, telling=events) for name, each in first.nodes.items()}
+    nodes = {name: replace(each, engine_info=events) for name, each in first.nodes.items()}
     view = replace(first, nodes=nodes)
     assert reports_metric(view, "keys")
     assert not unavailable_reason(view, "ring")

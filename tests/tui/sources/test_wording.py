@@ -107,7 +107,9 @@ def test_verdict(scenario):
 @pytest.mark.parametrize(("heard", "state"), [(NAMES, "cut off"), (OTHERS, "dead")])
 def test_short_verdict_calls_a_member_dead_only_if_it_does_not_respond(heard, state):
     watch = healthy().look(*heard, lost=MemberState.DEAD, seconds=10)
-    view = replace(watch.view, troubles=(Finding("writes-refused", "Writes fail " + "x" * 70),))
+    view = replace(
+        watch.view, adapter_findings=(Finding("writes-refused", "Writes fail " + "x" * 70),)
+    )
     assert f"{LOST} is {state}." in verdict(view, watch.at).text
 
 

@@ -294,7 +294,7 @@ def ranking(out: Outputs) -> Contradictions:
     alarms = [finding for finding in out.view.adapter_findings if finding.alarm]
     if len(alarms) < 2:
         return
-    reordered = replace(out.view, troubles=out.view.adapter_findings[::-1])
+    reordered = replace(out.view, adapter_findings=out.view.adapter_findings[::-1])
     first, other = (verdict(view, out.now).spans[0].finding for view in (out.view, reordered))
     if rule_for(first.code, first.subcode) is not rule_for(other.code, other.subcode):
         yield f"the order of arrival decides between {first.impact!r} and {other.impact!r}"

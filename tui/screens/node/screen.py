@@ -51,7 +51,7 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
         )
         return frame
     # A node that has never responded doesn't know which system it belongs to.
-    node = replace(scene.view.nodes[name], telling=engine_info(scene.view))
+    node = replace(scene.view.nodes[name], engine_info=engine_info(scene.view))
     paint_chrome(frame, scene, "node", name, summarize_node(scene.view, name, scene.now))
     if engine_info(scene.view) is None:
         scene = replace(scene, label_width=_LABEL_WIDTH)

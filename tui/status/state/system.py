@@ -63,8 +63,8 @@ def poll_interval_us(view: ClusterView, at: int) -> int:
 def external_system_info_of(nodes: Mapping[NodeId, NodeView]) -> EngineInfo | None:
     """Return the external system that `nodes` belong to, or None if they are masterless nodes."""
     for node in nodes.values():
-        if node.telling is not None:  # Each frame calls this often, and the property is slower.
-            return node.telling
+        if node.engine_info is not None:
+            return node.engine_info
     return None
 
 

@@ -94,7 +94,7 @@ def test_message_to_an_unreadable_node_is_unknown_and_not_lost() -> None:
     endings = {link.ending for step in story.steps for link in step.links if link.target == "n3"}
     assert endings == {"unknown"}
     suggestion = Finding("route-needed", "add --via", alarm=False)
-    view = replace(cluster.view, troubles=(suggestion,))
+    view = replace(cluster.view, adapter_findings=(suggestion,))
     text = text_of(replace(cluster.scene, view=view), (120, 36))
     assert "─?" in text
     assert "├ 4 Messages" in text

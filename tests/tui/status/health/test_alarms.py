@@ -19,7 +19,7 @@ from tui.status.text.finding_text import describe_finding
 def test_unknown_code_from_a_later_release_is_sorted_last() -> None:
     later: Any = "too-still"
     reported = (Finding(later, "n1 is too still", ""), Finding("no-spare", "n2 is away", ""))
-    found = alarms(replace(view_at(QUIET), troubles=reported), QUIET)
+    found = alarms(replace(view_at(QUIET), adapter_findings=reported), QUIET)
     assert [alarm.code for alarm in found] == ["no-spare", "too-still"]
 
 
@@ -34,7 +34,7 @@ def test_reasons_name_all_nodes_and_the_whole_cause() -> None:
     poll = sanitize_poll(
         Poll(0, 0, {}, findings=(Finding("queries-refused", "Every query is refused", why),))
     )
-    (alarm, *_) = alarms(replace(view, troubles=poll.findings), QUIET)
+    (alarm, *_) = alarms(replace(view, adapter_findings=poll.findings), QUIET)
     assert describe_finding(alarm) == f"Every query is refused: {why}"
 
 

@@ -363,7 +363,7 @@ def test_json_has_the_fields_of_a_finding() -> None:
         clients_served=True,
     )
     document = msgspec.json.decode(
-        to_json(build_status(replace(view_at(QUIET), troubles=(reported,)), QUIET))
+        to_json(build_status(replace(view_at(QUIET), adapter_findings=(reported,)), QUIET))
     )
     assert document["reasons"] == [
         {

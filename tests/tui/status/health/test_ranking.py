@@ -57,7 +57,7 @@ def test_row_of_the_table_decides_in_every_order_of_arrival() -> None:
     memory = Finding("writes-refused", "Publishers are blocked", subcode="rabbitmq-memory-alarm")
     for findings in permutations((DEAD, queue, memory)):
         # A recording of an earlier release has the findings in their original order.
-        view = replace(with_dead_member(), troubles=findings)
+        view = replace(with_dead_member(), adapter_findings=findings)
         assert assess_health(view, NOW).alarms[:3] == (memory, queue, DEAD)
         assert summary_lines(view, NOW)[0].startswith(memory.impact)
         assert verdict.brief_verdict(view, NOW, 63).spans[0].finding == memory
@@ -100,7 +100,9 @@ def test_recovery_grows_for_a_long_step() -> None:
 def test_countdown_does_not_displace_the_step() -> None:
     scene = replace(scene_at(DEAD_AT), can_inject_faults=False)
     assert any(event.left >= 0 for event in upcoming_events(scene))
-    scene = replace(scene, view=replace(scene.view, troubles=(replace(FULL, next_step="wait"),)))
+    scene = replace(
+        scene, view=replace(scene.view, adapter_findings=(replace(FULL, next_step="wait"),))
+    )
     text = "\n".join(paint_screen("home", scene, 80, 24).lines())
     assert "→ Wait." in text
     assert "leaves the ring" in text

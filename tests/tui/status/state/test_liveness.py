@@ -30,7 +30,9 @@ def demo_after(*steps: str | int, nodes: int = 3) -> OverloadedRun:
 
 def as_external_system(view: ClusterView, *, is_launched: bool) -> ClusterView:
     engine = EngineInfo("Redis", SECOND, traits=SystemTraits(launched=is_launched))
-    return replace(view, nodes={n: replace(row, telling=engine) for n, row in view.nodes.items()})
+    return replace(
+        view, nodes={n: replace(row, engine_info=engine) for n, row in view.nodes.items()}
+    )
 
 
 @pytest.mark.parametrize("is_launched", [True, False])

@@ -174,7 +174,7 @@ def test_a_lost_probe_of_a_lossy_host_proves_no_outage_and_needs_no_route(name, 
     cluster = WatchedCluster(Scenario("flap", 4)).run_fault(24)
     view = cluster.view_from(Vantage("all but one", frozenset([name])))
     route = suggest_route_finding([view.nodes[name].window])
-    findings = assess_health(replace(view, troubles=(route,)), cluster.now).findings
+    findings = assess_health(replace(view, adapter_findings=(route,)), cluster.now).findings
     assert (route in findings) != is_lossy
     hanging = {**view.nodes, name: replace(view.nodes[name], window_fails=HANGS)}
     alarm = assess_health(replace(view, nodes=hanging), cluster.now).find_alarm("http-fails")
