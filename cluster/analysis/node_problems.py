@@ -93,11 +93,4 @@ def is_disk_low(usage: DiskUsage) -> bool:
 
 
 def is_disk_hung(recent: RecentOperations) -> bool:
-    return latest_commit_us(recent) >= OVERDUE_US
-
-
-def latest_commit_us(recent: RecentOperations) -> int:
-    """Return the duration of the running or latest commit. Earlier releases report only a median."""
-    if recent.latest_commit_us is None:
-        return recent.median_commit_us or 0
-    return recent.latest_commit_us
+    return (recent.latest_commit_us or 0) >= OVERDUE_US

@@ -49,7 +49,6 @@ class Finding(Struct, frozen=True, array_like=True):
     """Stable identifier of the kind of finding."""
     impact: str = field(name="what")
     """The effect on clients, such as "Slots 0-5460 have one copy left"."""
-    # In recordings of release 0.1, the cause includes the next step.
     cause: str = field(name="why", default="")
     """The reason for the impact."""
     nodes: tuple[NodeId, ...] = ()

@@ -2,7 +2,7 @@
 
 A fact's `key` is a short, lossy label (`format_key`), which every release reports and compares.
 Unless that label is certainly the key itself, the fact also has a `KeyName`. Read both fields
-through `key_label` and `is_about_key`, which also handle the facts of earlier releases.
+through `reported_name`, `key_label` and `is_about_key`.
 """
 
 from __future__ import annotations
@@ -27,11 +27,15 @@ class KeyName(Struct, frozen=True, array_like=True, gc=False):
     is_cut: bool = False
     is_binary: bool = False
     """Whether the characters include a control character or invalid UTF-8."""
+    is_lossy: bool = False
+    """Whether only the key's short label is known, as in a converted recording. `text` is then that
+    label, and the other flags are set if they might apply.
+    """
 
     @property
     def label(self) -> str:
         """The name for display, which differs for any two keys that aren't cut."""
-        text = self.text if self.is_binary else escape_key(self.text)
+        text = self.text if self.is_binary or self.is_lossy else escape_key(self.text)
         return f"{text}…" if self.is_cut else text
 
 
@@ -99,13 +103,8 @@ def name_to_report(key: bytes) -> KeyName | None:
 
 
 def reported_name(report: KeyReport) -> KeyName:
-    """Return a report's name. An earlier release's label counts as cut or binary if it might be."""
-    if report.key_name is not None:
-        return report.key_name
-    label = report.key
-    is_cut = len(label) == SHORT_CHARACTERS_MAX and label.endswith("…")
-    is_binary = "·" in label or "\N{REPLACEMENT CHARACTER}" in label
-    return KeyName(label[:-1] if is_cut else label, is_cut, is_binary)
+    """Return the name of a report's key. A report has no `key_name` if its label is the key."""
+    return report.key_name or KeyName(report.key)
 
 
 def key_label(report: KeyReport) -> str:
@@ -116,6 +115,6 @@ def key_label(report: KeyReport) -> str:
 def is_about_key(report: KeyReport, key: str) -> bool:
     """Return whether a report concerns a key, as far as the reported part of its name shows."""
     encoded = key.encode(errors="replace")
-    if report.key_name is None:
+    if report.key_name is None or report.key_name.is_lossy:
         return report.key == format_key(encoded)
     return report.key_name == name_to_report(encoded)

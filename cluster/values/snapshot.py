@@ -255,7 +255,7 @@ class RecentOperations(Struct, frozen=True, array_like=True, gc=False):
     """Median duration of a sample of disk commits, or None if too few were measured."""
     latest_commit_us: int | None = None
     """Duration of the running or latest commit, without any stall of the process. It is 0 if the
-    disk is idle, and None for earlier releases.
+    disk is idle, and None if it is unknown.
     """
     shortest_round_trip_us: int | None = None
     """Duration of the fastest recent ping to any peer, or None if too few were measured."""

@@ -39,6 +39,7 @@ from talk.stage.backend import (
 )
 from talk.stage.rehearsal_format import KIND, LEFT, RENEWED, experiment_results_path, slide_names
 from tui.fold.fold import fold
+from tui.recording.conversion import convert_experiment
 from tui.recording.reader import NotARecordingError, Recording
 from tui.recording.rec_format import RecordedMark
 from tui.view.model import ClusterView
@@ -452,7 +453,8 @@ def load_experiment_results(path: Path) -> dict[str, ExperimentRecord]:
     """
     try:
         data = read_file(path, PAIRS_BYTES_MAX)
-        return msgspec.json.decode(data, type=dict[str, ExperimentRecord])
+        records = msgspec.json.decode(data, type=dict[str, ExperimentRecord])
+        return {name: convert_experiment(record) for name, record in records.items()}
     except FileNotFoundError:
         return {}
     except OSError as error:

@@ -10,11 +10,11 @@ from tests.membership.lone_node import Lone
 
 def test_snapshot_lists_peers_with_another_secret_but_not_corrupt_packets() -> None:
     lone = Lone("n2", "n3")
-    for peer, detail in (
-        ("10.0.0.2:7000", "knows another secret than this node"),
-        ("10.0.0.3:7000", "sent what does not open under our secret"),
+    for peer, code in (
+        ("10.0.0.2:7000", "other-secret"),
+        ("10.0.0.3:7000", "damaged"),
     ):
-        lone.node.handle(PacketRejected("secret", peer, detail), lone.now)
+        lone.node.handle(PacketRejected("secret", peer, "any", code), lone.now)
     effects = lone.node.handle(RequestReceived(RequestId(1), SnapshotQuery()), lone.now)
     (reported,) = [effect.response for effect in effects if isinstance(effect, Reply)]
     assert isinstance(reported, Fact)

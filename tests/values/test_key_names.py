@@ -65,15 +65,6 @@ def test_fields_say_whether_a_name_is_cut_or_binary(
     assert is_about_key(fact_for(key.encode()), key)
 
 
-@pytest.mark.parametrize(("label", "key"), [("a·b", "a\u3000b"), ("k" * 39 + "…", "k" * 44)])
-def test_label_of_an_earlier_release_matches_its_key_but_is_not_whole(label: str, key: str) -> None:
-    fact = SiblingsKept(label, 2)
-    name = reported_name(fact)
-    assert is_about_key(fact, key)
-    assert name.is_cut or name.is_binary
-    assert name.label == label == fact_for(key.encode()).key
-
-
 def test_step_mode_uses_the_whole_name() -> None:
     key, label = "k" * 99 + "\xa0", "k" * 99 + r"\u00a0"
     assert ManualRequest(1, "get", NodeId("n1"), key.encode()).label == f"get {label}"

@@ -65,7 +65,6 @@ from cluster.values.members import MemberState, NodeId, natural_sort_key
 from cluster.values.request_errors import error_class, operation_error
 from tui.fold.draft import ViewDraft
 from tui.fold.observed import Observation, describe_observed_change
-from tui.status.state.legacy_findings import upgrade_legacy
 from tui.status.state.system import external_system_info_of, traits_of
 from tui.status.text.event_log import (
     WAYS,
@@ -352,17 +351,10 @@ def describe_unknown_event_kind(payload: KindUnknown, *_: object) -> Phrase:
     return Phrase(f"reported a fact of {kind}, which this version doesn't support", "muted")
 
 
-def _has_free_text_reason(payload: MessageDropped) -> bool:
-    """Return whether the report of a dropped message has its reason as free text in `detail`. Nodes
-    of release 0.1 send such text instead of a reason code.
-    """
-    return " " in payload.detail
-
-
 def describe_dropped_message(payload: MessageDropped, *_: object) -> Phrase | None:
     if payload.reason in ("cut", "loss"):
         return None
-    if payload.reason == "foreign" and (payload.code or _has_free_text_reason(payload)):
+    if payload.reason == "foreign":
         return Phrase(f"rejected a message: {payload.detail}", "warn")
     return Phrase(f"dropped a message from {payload.peer}: {payload.reason}", "warn")
 
@@ -546,6 +538,6 @@ def describe_service_change(payload: ServiceObserved, _: Fact, before: ViewDraft
     # A problem also disappears from the report if no node is left to report it.
     if not resolved or not _has_connected_nodes(before):
         return None
-    ended = upgrade_legacy(resolved[0])
+    ended = resolved[0]
     impact = uncapitalize(ended.impact, ended.nodes) if ended.clients_served else ended.impact
     return Phrase(f"Resolved: {impact}", "good")

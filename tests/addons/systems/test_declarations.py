@@ -21,6 +21,7 @@ from tests.tui.observed_cluster import NAMES, TEMPLATE, A, B, C, ObservedCluster
 from tui.engines.diagnoses import Trait
 from tui.engines.registry import ENGINES
 from tui.explain.stages import stage_texts, stage_titles
+from tui.recording.conversion import Conversion
 from tui.screens.ring.key_lookup import _key_lookup_steps
 from tui.status.health.alarms import alarms
 from tui.status.health.cluster_state import cluster_state
@@ -29,7 +30,7 @@ from tui.status.state.observed import invalid_key_reason, ring_name
 from tui.status.state.placement import locate_key
 from tui.status.state.system import traits_of
 from tui.status.text.event_log import describe_slot_change
-from tui.view.model import NodeView
+from tui.view.model import ClusterView, NodeView
 
 ADAPTERS = sorted({engine.adapter for engine in ENGINES.values()})
 RECORDED = ("cassandra", "couchdb", "erlang", "etcd", "redis", "serf")
@@ -118,7 +119,8 @@ def test_recording_without_traits_gets_those_of_its_adapter(system: str) -> None
     # Earlier releases didn't exclude the traffic that polling causes from their metrics, so their
     # recordings lack this flag.
     expected = info.traits and replace(info.traits, polls_cause_traffic=False)
-    assert traits_of({A: NodeView(A, engine_info=replace(info, traits=None))}) == expected
+    stored = ClusterView(nodes={A: NodeView(A, engine_info=replace(info, traits=None))})
+    assert traits_of(Conversion("masterless 0.2.0").convert_view(stored).nodes) == expected
 
 
 def test_range_without_a_quorum_is_critical_and_starts_the_verdict() -> None:

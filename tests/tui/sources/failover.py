@@ -6,6 +6,7 @@ from cluster.analysis.incidents.model import Incident
 from cluster.values.evidence import Evidence
 from cluster.values.members import MemberState, NodeId
 from cluster.values.snapshot import EngineInfo, FollowedMaster, RingTable
+from masterless_addons.systems.redis.adapter import RedisAdapter
 from tui.engines.errors import PollErrorKind
 from tui.engines.poll import Poll, PolledNode, PolledState
 from tui.fold.fold import fold
@@ -23,7 +24,12 @@ master of the other two partitions, and has no replica.
 AFTER = RingTable("after", (M2, S1), 4, 1, ((1,), (1,), (0,), (0,)), 16_384, led=True)
 
 
-TELLING = EngineInfo("Redis", 100_000, ("ring", "keys", "operations", "heard", "memory"))
+TELLING = EngineInfo(
+    "Redis",
+    100_000,
+    ("ring", "keys", "operations", "heard", "memory"),
+    traits=RedisAdapter.info.traits,
+)
 
 
 class Story:

@@ -57,7 +57,8 @@ from tui.fold.fold import fold
 from tui.view.model import LAB, ClusterView
 
 N1, N2, N3 = NodeId("n1"), NodeId("n2"), NodeId("n3")
-FULL = "the disk is full: free some space"
+FULL_CAUSE = "the disk is full"
+FULL = f"{FULL_CAUSE}: free some space"
 END = QUIET + 12 * SECOND
 """The default timestamp of the cluster views that `disks_full` returns."""
 AT = START + 5 * SECOND
@@ -108,7 +109,7 @@ def disks_full(*refusing: str, answered: int = 13, of: int = 13, until: int = EN
         saved = 5_000 + (at - QUIET) // (250 * MS) * answered
         lines.append((at, LAB, replace(count(of, answered), acknowledged=saved)))
         if at < until:
-            refused = PersistFailed(FULL)
+            refused = PersistFailed(FULL, disk_full=True, disk_cause=FULL_CAUSE)
             lines += [(at + i * MS, NodeId(n), refused) for n in refusing for i in range(5)]
         teller.beat(at, at + 250 * MS)
     report_times = {at for at, _, _ in lines}

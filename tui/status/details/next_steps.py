@@ -10,7 +10,6 @@ from cluster.values.findings import Finding
 from tui.status.health.findings import assess_health
 from tui.status.health.statements import long_text
 from tui.status.state.incident_accounts import incident_accounts
-from tui.status.state.legacy_findings import has_legacy_format
 from tui.status.state.system import engine_info, traits_of
 from tui.status.text.finding_text import as_listed, describe_finding, headline
 from tui.view.format import joined
@@ -49,13 +48,12 @@ def outlook_text(view: ClusterView) -> str:
 def diagnosed_step_texts(view: ClusterView, now: int) -> list[str]:
     """Return the next step of the worst problem that has one, in several lengths."""
     problems = assess_health(view, now).problems
-    finding = next((each for each in problems if each.next_step or has_legacy_format(each)), None)
+    finding = next((each for each in problems if each.next_step), None)
     if finding is None:
         return []
     # While all requests succeed, the step can be to wait.
     is_urgent = not (finding.clients_served and traits_of(view.nodes).complete_findings)
-    steps = [finding.detail or headline(finding)] if has_legacy_format(finding) else []
-    steps += [finding.next_step, finding.first_step, finding.short_step]
+    steps = [finding.next_step, finding.first_step, finding.short_step]
     texts = _next_step_text_variants(steps, "Action needed" if is_urgent else "Next step")
     if outlook := outlook_text(view):
         return [*(f"{outlook} {text}" for text in texts), *texts]

@@ -19,31 +19,6 @@ FIRST_POLLS_US: Final = 5_000_000
 """Time after the first poll in which a problem can be found that began before it."""
 LINKS_MISSING: Final = "links-missing"
 _DEFAULT_TRAITS: Final = SystemTraits()
-_RECORDED_TRAITS: Final = {
-    "Serf": SystemTraits(needs_addresses=True),
-    "etcd": SystemTraits(checks_quorum=True, cut_off_subcodes=("cut-off",)),
-    "Erlang": SystemTraits(
-        checks_quorum=True, cut_off_subcodes=("rabbitmq-paused",),
-        refusing_subcodes=("rabbitmq-memory-alarm", "rabbitmq-disk-alarm", "rabbitmq-file-alarm"),
-    ),
-    **dict.fromkeys(("Redis", "Valkey"), SystemTraits(
-        checks_quorum=True, crc16_slots=True, stage_titles=(("suspected", "PFAIL"), ("dead", "FAIL")),
-        term_name="epoch", state_names=(("suspect", "PFAIL"), ("dead", "FAIL")),
-        refusing_subcodes=("misconf", "oom", "noreplicas"),
-    )),
-    "Cassandra": SystemTraits(
-        fixed_owners=True, complete_findings=True, checks_quorum=True, internal_prefixes=("system_",),
-        client_only_subcodes=("client-port-closed",),
-    ),
-    "CouchDB": SystemTraits(
-        fixed_owners=True, complete_findings=True, checks_quorum=True, document_ids=True,
-        internal_prefixes=("_",), empty_subcodes=("no-databases",),
-        recovering_subcodes=("catching-up",), split_subcodes=("not-connected",),
-    ),
-}  # fmt: skip
-"""The traits for recordings of release 0.2 and earlier, which store only the system's name. A new
-adapter needs no entry.
-"""
 
 
 def engine_info(view: ClusterView) -> EngineInfo | None:
@@ -73,7 +48,7 @@ def traits_of(nodes: Mapping[NodeId, NodeView]) -> SystemTraits:
     engine = external_system_info_of(nodes)
     if engine is None:
         return _DEFAULT_TRAITS
-    return engine.traits or _RECORDED_TRAITS.get(engine.engine, _DEFAULT_TRAITS)
+    return engine.traits or _DEFAULT_TRAITS
 
 
 def is_inspected(view: ClusterView) -> bool:

@@ -14,7 +14,6 @@ from cluster.values.faults import FAULTS, FaultKind
 from cluster.values.members import MemberState, NodeId, natural_sort_key
 from cluster.values.pipelines import Way
 from cluster.values.snapshot import RingTable
-from tui.status.state.legacy_findings import fault_magnitude_by_peer
 from tui.view.format import Phrase, Tone, duration, join_spaced, joined
 from tui.view.model import Upkeep
 from tui.view.rooms import BurstKind, RoomEventBurst, RoomsRecovery
@@ -99,7 +98,7 @@ def fault_sentence(payload: FaultInjected | FaultHealed) -> str:
 def transport_fault_text(payload: FaultInjected) -> str:
     """Describe a fault that was injected into the node's own transport."""
     peers = joined(payload.peers) or "all nodes"
-    amounts = [(peer or "everyone", amount) for peer, amount in fault_magnitude_by_peer(payload)]
+    amounts = [(peer or "everyone", amount) for peer, amount in payload.amounts]
     match payload.kind:
         case "loss":
             shares = [f"{percent} % with {peer}" for peer, percent in amounts]

@@ -8,11 +8,6 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from cluster.values.findings import STILL_SERVING_PREFIX, Finding
-from tui.status.state.legacy_findings import (
-    has_legacy_format,
-    legacy_detail_variants,
-    upgrade_legacy,
-)
 from tui.view.text_width import text_width
 
 ANSWERED_BRIEF: Final = "Serving; "
@@ -52,7 +47,6 @@ def headline(finding: Finding, age: str = "", *, brief: bool = False) -> str:
     """Return a one-line summary of a problem: its impact and how long it has lasted. If all clients
     are still being served, the summary says so first.
     """
-    finding = upgrade_legacy(finding)
     text = (brief and finding.short) or finding.impact
     if finding.clients_served:
         text = f"{ANSWERED_BRIEF if brief else STILL_SERVING_PREFIX}{uncapitalize(text, finding.nodes)}"
@@ -109,9 +103,6 @@ def complete_step(finding: Finding) -> str:
 def _shortened_details(finding: Finding) -> Iterator[Wording]:
     """Yield progressively shorter versions of a problem's explanation."""
     yield Wording(finding.detail, bool(finding.cause), complete_step(finding))
-    if has_legacy_format(finding):
-        yield from map(Wording, legacy_detail_variants(finding))
-        return
     if finding.must_start or not finding.cause:
         cause = finding.short_cause or finding.cause
         for step in filter(None, (finding.next_step, finding.first_step, finding.short_step)):

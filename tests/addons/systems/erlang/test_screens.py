@@ -6,6 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.values.members import Address, MemberState, NodeId
+from cluster.values.observed import SystemTraits
 from cluster.values.snapshot import EngineInfo, ProcessRow, RunningApplication, SupervisedProcess
 from masterless_addons.systems.erlang.node_details import NodeResponses, ProcessCount, detail_rows
 from tests.tui.picture import assert_golden_body
@@ -31,7 +32,9 @@ from tui.view.model import ClusterView
 NAMES = tuple(NodeId(f"shop{number}@10.0.0.5") for number in range(1, 4))
 LOST = NAMES[2]
 SIZES = ((120, 36), (80, 24))
-ENGINE_INFO = EngineInfo("Erlang", 250_000, ("memory", "uptime"), suspects=False)
+ENGINE_INFO = EngineInfo(
+    "Erlang", 250_000, ("memory", "uptime"), suspects=False, traits=SystemTraits(checks_quorum=True)
+)
 PROCESSES = (
     ProcessRow(
         "<0.311.0>", "Quiz.Router", "Quiz.Router.init/1", "Quiz.Router.slow/1", 3_104, 9_100_000, 81_204,

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from cluster.values.evidence import Evidence
 from cluster.values.members import MemberState, NodeId
+from cluster.values.observed import SystemTraits
 from cluster.values.snapshot import EngineInfo
 from masterless_addons.systems.erlang.adapter import RECOVERY_NOTES
 from tui.engines.poll import Poll, PolledNode, PolledState
@@ -19,7 +20,14 @@ Links = set[frozenset[NodeId]]
 WHOLE: Links = {frozenset((A, B)), frozenset((A, C)), frozenset((B, C))}
 PARTED: Links = set()
 HALVES: Links = {frozenset((B, C))}
-TELLING = EngineInfo("Erlang", 250_000, ("memory",), suspects=False, recovery_notes=RECOVERY_NOTES)
+TELLING = EngineInfo(
+    "Erlang",
+    250_000,
+    ("memory",),
+    suspects=False,
+    recovery_notes=RECOVERY_NOTES,
+    traits=SystemTraits(checks_quorum=True),
+)
 
 
 class Parting:

@@ -7,6 +7,7 @@ from __future__ import annotations
 from cluster.facts import ProcessObserved
 from cluster.values.evidence import Evidence
 from cluster.values.members import Address, MemberState, NodeId
+from cluster.values.observed import SystemTraits
 from cluster.values.snapshot import EngineInfo
 from tui.cli.text.status_report import build_status
 from tui.engines.errors import PollErrorKind
@@ -20,8 +21,12 @@ from tui.view.model import OBSERVER, ClusterView
 NAMES = tuple(NodeId(f"s{number}") for number in range(1, 4))
 LOST = NAMES[2]
 PLACE = Address("10.0.0.3:7001")
-TELLING = EngineInfo("Serf", 250_000, (), ("round trips",))
-SUSPECTLESS = EngineInfo("Erlang", 250_000, ("memory",), suspects=False)
+TELLING = EngineInfo(
+    "Serf", 250_000, (), ("round trips",), traits=SystemTraits(needs_addresses=True)
+)
+SUSPECTLESS = EngineInfo(
+    "Erlang", 250_000, ("memory",), suspects=False, traits=SystemTraits(checks_quorum=True)
+)
 
 
 class Watch:

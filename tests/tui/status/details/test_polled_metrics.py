@@ -7,6 +7,7 @@ import pytest
 from cluster.values.findings import OUT_OF_REACH, Finding
 from cluster.values.members import MemberState, NodeId
 from cluster.values.snapshot import EngineInfo
+from masterless_addons.systems.redis.adapter import RedisAdapter
 from tui.engines.poll import Poll, PolledNode, PolledState
 from tui.fold.fold import fold
 from tui.scene import Scene
@@ -21,7 +22,7 @@ from tui.view.series import fill_gaps, node_series, operations_per_second
 POLL_US = 450_000
 NAMES = [NodeId(name) for name in ("r1", "r2", "r3")]
 OPINIONS = dict.fromkeys(NAMES, PolledState(MemberState.ALIVE))
-ENGINE = EngineInfo("Redis", POLL_US, ("operations",))
+ENGINE = EngineInfo("Redis", POLL_US, ("operations",), traits=RedisAdapter.info.traits)
 
 
 def poll_in_turns(polls: int, reported: tuple[Finding, ...] = ()) -> ClusterView:

@@ -431,18 +431,10 @@ def test_the_cause_is_dropped_instead_of_abbreviating_names() -> None:
     assert fitted_wording(finding, 20).text == "a@example.org waits"
 
 
-def test_a_finding_from_an_old_recording_is_shortened_and_classified() -> None:
-    old = Finding("no-spare", "All is answered; n1 holds it", "n2 is dead, long ago; start n2")
-    new = Finding(
-        "no-spare", "n1 holds it", nodes=(N1,), subcode="s", clients_served=True, ongoing=True
-    )
-    assert headline(old, "5 s") == headline(new, "5 s")
-    assert [form.partition(": ")[2] for form in forms(old)] == [
-        old.cause,
-        "n2 is dead, long ago",
-        "n2 is dead",
-        "",
-    ]
+def test_text_of_a_finding_sets_no_flag_and_is_never_cut() -> None:
+    finding = Finding("no-spare", "n1 holds it", "n2 is dead, long ago; start n2")
+    assert headline(finding, "5 s") == "n1 holds it (5 s)"
+    assert [form.partition(": ")[2] for form in forms(finding)] == [finding.cause, ""]
 
 
 @pytest.mark.wording

@@ -26,7 +26,6 @@ from tui.status.health.refusals import (
 from tui.status.health.statements import SHORT_NAMES_MAX, info_finding
 from tui.status.state.assessment import Assessment, Side
 from tui.status.state.diagnoses import ABSENT, FAILED_DISK, has_failing_api
-from tui.status.state.legacy_findings import has_full_disk
 from tui.status.state.request_failures import member_failures
 from tui.status.state.ring_options import nodes_by_ring_options
 from tui.status.state.system import is_inspected
@@ -264,7 +263,7 @@ def _do_only_full_disks_stop_writes(assessment: Assessment) -> bool:
     failed = assessment.nodes_with(*FAILED_DISK)
     if not failed or assessment.most_unreadable:
         return False
-    return all(has_full_disk(assessment.view.nodes[name]) for name in failed)
+    return all(assessment.view.nodes[name].disk_full for name in failed)
 
 
 def _effect_without_outage(

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
-from cluster.analysis.node_problems import latest_commit_us
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from cluster.values.request_errors import RequestService
@@ -21,7 +20,6 @@ from tui.status.health.statements import drop_none, info_finding
 from tui.status.state.assessment import Assessment
 from tui.status.state.diagnoses import FAILED_DISK
 from tui.status.state.incident_accounts import incident_accounts
-from tui.status.state.legacy_findings import disk_error_cause, has_full_disk
 from tui.view.format import duration, joined, singular_or_plural, with_verb
 from tui.view.model import ClusterView, NodeView
 
@@ -120,7 +118,7 @@ def check_disks(assessment: Assessment) -> Iterator[Finding]:
         impact = (
             f"The {singular_or_plural(hung, 'disk', 'disks')} of {with_verb(hung, 'hangs', 'hang')}"
         )
-        longest_us = max(latest_commit_us(view.nodes[name].recent) for name in hung)
+        longest_us = max(view.nodes[name].recent.latest_commit_us or 0 for name in hung)
         cause = f"a commit has taken {duration(longest_us)}"
         yield Finding(code, impact, cause, tuple(hung), subcode="disk-hung")
     names = unhealthy_nodes_by_state(view, now).get("refusing", [])
@@ -130,7 +128,7 @@ def check_disks(assessment: Assessment) -> Iterator[Finding]:
         if is_outage:
             effect = client_effect(assessment)
             impact = f"{effect.short}: {failing_disks_text(names, len(names))} writes"
-            if effect.kind == "some-fail" and has_full_disk(view.nodes[names[0]]):
+            if effect.kind == "some-fail" and view.nodes[names[0]].disk_full:
                 text = short  # The nodes do store some writes.
         yield Finding(
             code, impact, nodes=tuple(names), subcode="refusing", summary=text, short=short
@@ -142,10 +140,10 @@ def check_disks(assessment: Assessment) -> Iterator[Finding]:
 def _disk_texts(view: ClusterView, names: list[NodeId]) -> tuple[str, str]:
     """Return the long and the short description of disks that reject writes."""
     first = view.nodes[names[0]]
-    cause = disk_error_cause(first.refusal, first.disk_cause)
+    cause = first.disk_cause or first.refusal
     reason = singular_or_plural(names, "its disk rejects writes", "their disks reject writes")
     short = f"{joined(names)} cannot store writes"
-    if has_full_disk(first):
+    if first.disk_full:
         reason = singular_or_plural(names, "its disk is full", "their disks are full")
         short = with_verb(names, "has a full disk", "have full disks")
     elif 0 < len(cause) <= REASON_MAX:
