@@ -204,12 +204,6 @@ class PollingAdapter(ABC, Generic[Reply]):
             return None
         return min((e for e in endpoints if e.listed), key=lambda e: e.address).error
 
-    @property
-    def trouble(self) -> str:
-        """The message of `failure`, or an empty string."""
-        failure = self.failure
-        return failure.detail if failure else ""
-
     async def close(self) -> None:
         await self._certificates.close()
         await self.poller.close()

@@ -75,12 +75,7 @@ class TunnelledAdapter:
     def failure(self) -> PollError | None:
         if failure := self._tunnel.failure:
             return PollError("unreachable", f"{self._tunnel.name} failed: {failure.detail}")
-        return getattr(self._adapter, "failure", None)
-
-    @property
-    def trouble(self) -> str:
-        failure = self.failure
-        return failure.detail if failure else ""
+        return self._adapter.failure if self._adapter else None
 
     async def look(self, every_us: int) -> Poll:
         tunnel, deadline, earlier = self._tunnel, monotonic() + HOLD_MAX_S, {}

@@ -395,12 +395,6 @@ class ErlangAdapter:
             )
         return PollError(first.failure_kind, first.error_message)
 
-    @property
-    def trouble(self) -> str:
-        """The message of `failure`, or an empty string."""
-        failure = self.failure
-        return failure.detail if failure else ""
-
     async def close(self) -> None:
         await cancel_and_wait(*self._poll_tasks.values(), self._epmd_task)
         self._poll_tasks.clear()

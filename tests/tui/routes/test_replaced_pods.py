@@ -40,7 +40,7 @@ class ScriptedPods(KubernetesTunnel):
 
 
 class ScriptedAdapter:
-    every_s, trouble = 0.25, ""
+    every_s, failure = 0.25, None
     alive: tuple[NodeId, ...] = ()
     dead: tuple[NodeId, ...] = ()
     booting: tuple[NodeId, ...] = ()

@@ -160,7 +160,7 @@ async def test_wrong_cookie_is_an_auth_failure_and_is_not_retried_at_once() -> N
             assert not (await adapter.look(0)).rows
         assert adapter.failure is not None
         assert adapter.failure.kind == "auth"
-        assert "hunter2" not in adapter.trouble
+        assert "hunter2" not in adapter.failure.detail
         assert fake.cookie_attempts == 1
 
 

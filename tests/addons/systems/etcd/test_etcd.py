@@ -387,7 +387,7 @@ async def test_adapter_waits_for_a_slow_first_response(
     cluster.slow = {etcd_member.STATUS: 0.3}
     await cluster.look()
     assert cluster.adapter is not None
-    assert (len(cluster.view.nodes) > 0, cluster.adapter.trouble) == (True, "")
+    assert (len(cluster.view.nodes) > 0, cluster.adapter.failure) == (True, None)
 
 
 async def first_error(port: int | None) -> PollError:

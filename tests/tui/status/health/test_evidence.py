@@ -55,8 +55,9 @@ class Adapter:
 
     def __init__(self, result: Poll) -> None:
         self.result = result
-        self.trouble = "" if result.rows else next(iter(result.silent.values()))
-        self.failure = PollError("timeout", self.trouble)
+        self.failure: PollError | None = None
+        if not result.rows:
+            self.failure = PollError("timeout", next(iter(result.silent.values())))
 
     async def look(self, _every_us: int) -> Poll:
         return replace(self.result, at=clock.now())

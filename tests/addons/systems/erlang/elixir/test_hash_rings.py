@@ -113,7 +113,7 @@ async def test_inspector_leaves_a_ring_that_adds_it_and_stays_away(application):
             assert not (await adapter.look(250_000)).rows
         assert adapter.failure.kind == "would-harm"
         assert all(
-            word in adapter.trouble for word in ("carts", "node_blacklist", "node_whitelist")
+            word in adapter.failure.detail for word in ("carts", "node_blacklist", "node_whitelist")
         )
         await a.until("nodes(hidden)", "[]")
         assert [await node.evaluate(CONNECTIONS) for node in (a, b)] == ["[up]", "[]"]
@@ -129,9 +129,10 @@ async def test_inspector_removes_only_its_own_name_from_rings_that_start_late(ap
         await until(adapter, lambda poll: A in poll.rows)
         add = f"{RING}:add_node(carts, '{LEFTOVER}')"
         assert await node.evaluate(", ".join((*map(new_ring, rings), add))) == "ok"
-        poll = await until(adapter, lambda _: bool(adapter.trouble))
+        poll = await until(adapter, lambda _: adapter.failure is not None)
         assert [finding.subcode for finding in poll.findings] == ["joined-hash-ring"]
-        assert "remove_node" not in adapter.trouble
+        assert adapter.failure is not None
+        assert "remove_node" not in adapter.failure.detail
         assert await node.evaluate(members()) == f"['{A}','{LEFTOVER}']"
         await node.until(members(rings[1]), f"['{A}']")
 
