@@ -38,11 +38,13 @@ class ClientError(Exception):
     ) -> None:
         super().__init__(message)
         self.kind: ErrorKind = kind
+        """The class of the failure, such as "unreachable", "unavailable" or "auth"."""
         self.code = code
         """The node's error code, such as "no quorum". Empty if no node responded."""
         self.detail = detail
         """The node's explanation. Empty if no node responded."""
         self.response = response
+        """The node's HTTP response, or None if no response arrived."""
         self.status = 0 if response is None else response.status
         """The HTTP status, or 0 if no response arrived."""
 
@@ -65,8 +67,11 @@ class ConflictError(Exception):
     def __init__(self, key: str | bytes, values: tuple[bytes, ...], context: str) -> None:
         super().__init__(key, values, context)
         self.key = key
+        """The key that was read."""
         self.values = values
+        """The concurrent values."""
         self.context = context
+        """The context with which a write replaces all of these values."""
 
     def __str__(self) -> str:
         return (

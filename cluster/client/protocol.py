@@ -33,8 +33,11 @@ class HttpReply(NamedTuple):
     """A complete HTTP response."""
 
     status: int
+    """The HTTP status code."""
     headers: dict[str, str]
+    """The response headers. `header` looks one up regardless of case."""
     body: bytes
+    """The response body."""
 
     def header(self, name: str) -> str:
         """Return the value of a header, or "" if it is absent. The name is case-insensitive."""

@@ -24,6 +24,7 @@ class KeyResult:
 
     def __init__(self, key: str | bytes, response: HttpReply) -> None:
         self.key = key
+        """The key of the request."""
         self.response = response
         """The node's HTTP response."""
         self.context = response.header(CONTEXT_HEADER)
@@ -181,7 +182,9 @@ class Message(NamedTuple):
     """A message on a topic."""
 
     topic: str
+    """The name of the topic."""
     payload: bytes
+    """The bytes that were published."""
     origin: str
     """The node at which the message was published."""
     gap: bool = False

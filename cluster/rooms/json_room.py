@@ -49,6 +49,7 @@ class RoomContext:
 
     def __init__(self, moment: CallbackContext) -> None:
         self.name = moment.room
+        """The name of the room."""
         self.now_s = moment.now / 1_000_000
         """Current Unix time in seconds, on the clock of the node that runs the room."""
         self.actor = moment.actor

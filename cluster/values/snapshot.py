@@ -406,6 +406,7 @@ class EngineInfo(Struct, frozen=True, array_like=True):
     every_us: int
     """Polling interval in microseconds, which limits the precision of polled timestamps."""
     metrics: tuple[ReportedFigure, ...] = msgspec.field(name="tells", default=())
+    """The metrics that the system reports, such as "keys" and "memory"."""
     estimates: tuple[ReportedFigure, ...] = ()
     """Metrics that are estimated instead of measured. The dashboard marks them as estimates."""
     suspects: bool = True
@@ -419,7 +420,7 @@ class EngineInfo(Struct, frozen=True, array_like=True):
     hint_delay_us: int = 0
     """Microseconds after a node's return during which its peers might not list its hints yet."""
     traits: SystemTraits | None = None
-    """How the system behaves, or None if a recording doesn't have this field (since 0.3)."""
+    """How the system behaves, or None if that is unknown."""
 
 
 class ProcessRow(Struct, frozen=True, array_like=True, gc=False):

@@ -22,6 +22,7 @@ class Recording:
         """Open the file. Raises OSError, or ValueError if the file is not a recording."""
         check_path("path", path)
         self.path = Path(path)
+        """The path of the file."""
         self._closed = False
         try:
             self._file = reader.Recording(self.path)

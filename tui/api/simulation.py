@@ -63,6 +63,7 @@ class Simulation:
     """
 
     DEFAULT_CONFIG: ClassVar[Config] = DEMO
+    """The default value of the `config` argument."""
 
     def __init__(
         self,
@@ -95,6 +96,7 @@ class Simulation:
             data = replace(config.data, read_quorum=nodes, write_quorum=nodes)
             config = replace(config, ring=replace(config.ring, replicas=nodes), data=data)
         self.config = config
+        """The nodes' configuration, after it was adjusted to the other arguments."""
         self._behaviours = self._load_rooms(rooms)
         self._interrupt: KeyboardInterrupt | None = None
         self._world = World(seed, for_seeded_run(config))

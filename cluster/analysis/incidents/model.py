@@ -137,10 +137,12 @@ class IncidentStage(Struct, frozen=True):
 
     @property
     def open(self) -> bool:
+        """Whether the stage has begun, and has neither ended nor been skipped."""
         return bool(self.began) and not self.ended and not self.skipped
 
     @property
     def settled(self) -> bool:
+        """Whether the stage has ended or was skipped."""
         return bool(self.ended) or self.skipped
 
 
