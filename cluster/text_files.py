@@ -1,94 +1,63 @@
-"""Decoding of user-written text files, and reading of secret files.
+"""Reading of the user's text files and secret files.
 
-A text file may be in UTF-8, UTF-16, UTF-32 or Windows-1252, with or without a byte order mark. A
-file that appears to use another code page is rejected. Unicode spaces are converted to plain
-spaces, because cues and claims are split into words. Use `&nbsp;` to keep words together.
+A text file is UTF-8, with or without a byte order mark. Other encodings are rejected, because a
+wrong guess would silently change a password or a path.
 
-A secret file has one secret per line. Empty lines and lines that start with `#` are ignored. The
-file is reloaded when it changes, so secrets can be rotated while nodes are running.
+A secret file has one secret per line. Empty lines and lines that start with `#` are ignored. A
+secret may contain any bytes, so the file is not decoded. The file is reloaded when it changes, so
+secrets can be rotated while nodes are running.
 """
 
 from __future__ import annotations
 
 import codecs
-import re
+import errno
+import os
 from pathlib import Path
 from typing import Final, Literal
 
 from cluster.errors import ClassifiedError
 from cluster.input_limits import SECRET_FILE_BYTES_MAX, read_file
 
-BYTE_ORDER_MARKS: Final = (
-    (codecs.BOM_UTF8, "utf-8-sig"),
-    (codecs.BOM_UTF32_LE, "utf-32"),
-    (codecs.BOM_UTF32_BE, "utf-32"),
-    (codecs.BOM_UTF16_LE, "utf-16"),
-    (codecs.BOM_UTF16_BE, "utf-16"),
-)
-"""Byte order marks and their encodings. UTF-32 is checked before UTF-16, whose mark is a prefix of
-it.
-"""
-WESTERN_CODE_PAGE: Final = "cp1252"
-"""The Windows code page for Western Europe and the Americas."""
-_NON_WESTERN_TEXT: Final = re.compile(r"[^\W\d_a-zA-Z]{3}")
-"""Pattern for three consecutive non-ASCII letters, which indicate a non-Western code page."""
-_BLANKS: Final = {
-    **dict.fromkeys(map(ord, "\xa0\u2007\u202f"), " "),  # These are non-breaking spaces.
-    **dict.fromkeys(map(ord, "\xad\u200b\u2060\ufeff"), None),  # These are zero-width characters.
-    **dict.fromkeys(map(ord, "\u2028\u2029"), "\n"),
-}
+_OTHER_MARKS: Final = (codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE, codecs.BOM_UTF32_BE)
+"""The byte order marks of UTF-16 and UTF-32. That of UTF-32 LE starts with that of UTF-16 LE."""
 
 
-class UnknownTextError(ValueError):
-    """The encoding of a file can't be determined from its content."""
+class NotUtf8Error(OSError):
+    """A file is not UTF-8 text. As in any `OSError`, `strerror` is the reason without the file name."""
+
+    def __init__(self, path: str | os.PathLike[str]) -> None:
+        super().__init__(errno.EILSEQ, "it is not UTF-8 text; save it as UTF-8", os.fspath(path))
+
+    def __str__(self) -> str:
+        return f"{self.filename}: {self.strerror}"
 
 
-def _detect_encoding(data: bytes) -> str:
-    """Return the encoding that the first bytes indicate, or an empty string if they indicate none."""
-    marked = next((name for mark, name in BYTE_ORDER_MARKS if data.startswith(mark)), "")
-    if not marked and b"\0" in data[:2]:
-        return "utf-16-be" if data[:1] == b"\0" else "utf-16-le"
-    return marked
+def read_text(path: str | os.PathLike[str], bytes_max: int) -> str:
+    """Return the text of a file, with LF line endings. Raise `NotUtf8Error` or another `OSError`."""
+    return decode_text(read_file(path, bytes_max), path)
 
 
-def has_encoding_mark(data: bytes) -> bool:
-    """Return whether the first bytes of a file indicate its encoding."""
-    return _detect_encoding(data) != ""
-
-
-def decode_text(data: bytes) -> str:
-    """Decode the bytes of a text file and normalize its line endings.
-
-    Raise `UnknownTextError` if the encoding can't be determined, and `UnicodeError` if the bytes
-    are invalid in that encoding.
-    """
-    encoding = _detect_encoding(data)
-    text = _decode(data, encoding) if encoding else _decode_without_bom(data)
+def decode_text(data: bytes, path: str | os.PathLike[str]) -> str:
+    """Decode the content of the file at `path`, with LF line endings. Raise `NotUtf8Error`."""
+    try:
+        text = data.decode("utf-8-sig")
+    except UnicodeDecodeError:
+        raise NotUtf8Error(path) from None
+    if "\0" in text:  # ASCII text in UTF-16 without a mark is also valid UTF-8.
+        raise NotUtf8Error(path)
     return text.replace("\r\n", "\n").replace("\r", "\n")
 
 
-def _decode(data: bytes, encoding: str) -> str:
-    """Decode bytes, ignoring an incomplete character at the end."""
-    return codecs.getincrementaldecoder(encoding)().decode(data)
+def read_undecoded(path: str | os.PathLike[str], bytes_max: int) -> bytes:
+    """Return the bytes of a file with secrets or certificates, without a UTF-8 byte order mark.
 
-
-def _decode_without_bom(data: bytes) -> str:
-    try:
-        return _decode(data, "utf-8")
-    except UnicodeDecodeError:
-        pass
-    try:
-        text = data.decode(WESTERN_CODE_PAGE)
-    except UnicodeDecodeError:
-        text = ""
-    if not text or _NON_WESTERN_TEXT.search(text):
-        raise UnknownTextError("the text encoding is not recognized; save the file as UTF-8")
-    return text
-
-
-def normalize_spaces(text: str) -> str:
-    """Replace Unicode spaces and line separators with ASCII ones, and remove zero-width characters."""
-    return text.translate(_BLANKS)
+    Raise `NotUtf8Error` if the file has the mark of another encoding, or another `OSError`.
+    """
+    data = read_file(path, bytes_max)
+    if data.startswith(_OTHER_MARKS):
+        raise NotUtf8Error(path)
+    return data.removeprefix(codecs.BOM_UTF8)
 
 
 # --- secrets -----------------------------------------------------------------------------------------
@@ -117,17 +86,12 @@ class SecretFile:
     def numbered_lines(self) -> list[tuple[int, bytes]]:
         """Return each line that has a secret, with its line number."""
         try:
-            data = read_file(self.path, SECRET_FILE_BYTES_MAX)
-            # In a file without a byte order mark, a secret may contain arbitrary bytes.
-            if has_encoding_mark(data):
-                data = decode_text(data).encode()
+            data = read_undecoded(self.path, SECRET_FILE_BYTES_MAX)
+        except NotUtf8Error as error:
+            raise SecretError(f"{error}.", kind="file-not-text") from None
         except OSError as error:
             raise SecretError(
                 f"{self.path} cannot be read ({error.strerror}).", kind="file-unreadable"
-            ) from None
-        except (UnicodeError, UnknownTextError):
-            raise SecretError(
-                f"{self.path} is not a valid text file. Save it as UTF-8.", kind="file-not-text"
             ) from None
         stripped = (line.strip() for line in data.splitlines())
         numbered = enumerate(stripped, start=1)

@@ -46,6 +46,7 @@ from talk.stage.claims import PREDICTED, status_symbol
 from talk.stage.painting import SlideScene, paint_slide
 from talk.stage.performance import RunningTalk
 from talk.written_steps import WrittenStep, written_steps
+from tui.cli.errors import EXIT_USAGE, CommandError
 from tui.cli.output import say
 from tui.draw.frame import Frame
 from tui.draw.svg import frame_to_svg
@@ -421,7 +422,10 @@ class TalkExporter:
 
     def save(self, report: DeckReport, *, seed: int, with_notes: bool) -> None:
         if self._is_notebook and self._path is not None:
-            content = render_notebook(report, seed=seed, with_notes=with_notes)
+            try:
+                content = render_notebook(report, seed=seed, with_notes=with_notes)
+            except OSError as error:
+                raise CommandError(f"{error.filename}: {error.strerror}", EXIT_USAGE) from None
             cli_files.write_output_file(self._path, content)
             say(f"{self._path}: a Livebook notebook of {len(report.slides)} slides")
         if self.collector is None or self._path is None:

@@ -19,10 +19,12 @@ from pathlib import Path
 from textwrap import indent
 from typing import Final
 
+from cluster.text_files import read_text
 from talk.check import DeckReport, SlideReport
 from talk.deck.markdown import join_lines
 from talk.deck.model import Block, Style, StyledRun
 from talk.deck.notes import split_paragraphs
+from talk.deck.parser import BYTES_MAX
 from talk.deck.titles import deck_title, with_heading_as_title
 from talk.report import summary_line
 from talk.results import texts_by_source, written_results
@@ -41,7 +43,10 @@ _STYLED: Final[dict[Style, str]] = {"strong": "**", "em": "*", "code": "`", "str
 
 
 def render_notebook(report: DeckReport, *, seed: int, with_notes: bool = False) -> str:
-    """Return the contents of the `.livemd` notebook for a checked deck."""
+    """Return the contents of the `.livemd` notebook for a checked deck.
+
+    Raise `OSError` if a file of the Mix project can't be read.
+    """
     deck = report.deck
     project = _find_mix_project(block for slide in deck.slides for block in slide.blocks)
     parts = [f"# {deck_title(deck)}"]  # Livebook shows titles verbatim, so they aren't escaped.
@@ -54,13 +59,13 @@ def render_notebook(report: DeckReport, *, seed: int, with_notes: bool = False) 
         f"Each claim was measured when this notebook was written: {summary_line(report)}, seed {seed}."
     )
     if project is not None and (project / "try" / "setup.exs").exists():
-        parts.append(_code_cell((project / "try" / "setup.exs").read_text("utf-8")))
+        parts.append(_code_cell(read_text(project / "try" / "setup.exs", BYTES_MAX)))
     used_scripts: set[Path] = set()
     for slide in report.slides:
         if not slide.slide.is_generated_title:
             parts += _slide_markdown_parts(slide, deck.parts, used_scripts, with_notes=with_notes)
     if project is not None and (project / "MEASURED.md").exists():
-        parts.append(_demote_headings((project / "MEASURED.md").read_text("utf-8")))
+        parts.append(_demote_headings(read_text(project / "MEASURED.md", BYTES_MAX)))
     return "\n\n".join(part for part in parts if part) + "\n"
 
 
@@ -80,7 +85,7 @@ def _elixir_modules_source(project: Path) -> str:
     The notebook uses the list to send the modules' bytecode to other nodes.
     """
     files = sorted((project / "lib").rglob("*.ex"))
-    program = ",\n\n".join(file.read_text("utf-8").strip() for file in files)
+    program = ",\n\n".join(read_text(file, BYTES_MAX).strip() for file in files)
     return f"modules = [\n{indent(program, '  ')}\n]"  # verbatim
 
 
@@ -143,7 +148,7 @@ def _block_parts(blocks: Iterable[Block], used_scripts: set[Path]) -> Iterator[s
         cell = _example_script_path(block) if block.file and block.language in ELIXIR else None
         if cell is not None and cell not in used_scripts and cell.exists():
             used_scripts.add(cell)
-            yield _code_cell(cell.read_text("utf-8"))
+            yield _code_cell(read_text(cell, BYTES_MAX))
     yield "\n".join(items)
 
 

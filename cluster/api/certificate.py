@@ -21,8 +21,8 @@ from typing import Any, Final, Literal, NamedTuple
 
 from cluster.client.tls import WEAK_KEY_REASONS
 from cluster.errors import ErrorText
-from cluster.input_limits import PEM_FILE_BYTES_MAX, check_regular_file, read_file
-from cluster.text_files import SecretError, SecretFile
+from cluster.input_limits import PEM_FILE_BYTES_MAX, check_regular_file
+from cluster.text_files import NotUtf8Error, SecretError, SecretFile, read_undecoded
 from cluster.values.certificates import WARNING_SHARE
 
 LOG: Final = logging.getLogger("masterless.http")
@@ -125,7 +125,8 @@ class Certificate:
         try:
             for file in (chain, key):
                 check_regular_file(file, PEM_FILE_BYTES_MAX)
-            key_pem = read_file(key, PEM_FILE_BYTES_MAX)
+            chain_pem = read_undecoded(chain, PEM_FILE_BYTES_MAX)
+            key_pem = read_undecoded(key, PEM_FILE_BYTES_MAX)
             if any(header in key_pem for header in _ENCRYPTED_KEY_HEADERS):
                 pass_phrase = _read_pass_phrase(key) if may_prompt else ""
                 if not pass_phrase:
@@ -134,9 +135,11 @@ class Certificate:
                         " Start the node in a terminal, or decrypt the key with `openssl pkey`.",
                     )
             context.load_cert_chain(chain, key, pass_phrase)
-            loaded = x509.load_pem_x509_certificates(read_file(chain, PEM_FILE_BYTES_MAX))
+            loaded = x509.load_pem_x509_certificates(chain_pem)
         except SecretError:
             raise
+        except NotUtf8Error as error:
+            raise SecretError(f"{error}.", kind="file-not-text") from None
         except (OSError, ValueError) as error:
             reason = (isinstance(error, OSError) and error.strerror) or "not in PEM format"
             if isinstance(error, ssl.SSLError):

@@ -9,7 +9,7 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Final, Literal, NamedTuple, get_args
 
-from cluster.text_files import SecretFile
+from cluster.text_files import NotUtf8Error, SecretError, SecretFile
 
 TokenScope = Literal["read", "write", "hurt"]
 RIGHTS: Final[tuple[TokenScope, ...]] = get_args(TokenScope)
@@ -34,7 +34,10 @@ class TokenLine(NamedTuple):
 
 def read_token_lines(file: SecretFile) -> list[TokenLine]:
     """Return the tokens of a file. Raise SecretError if the file can't be read."""
-    return [_parse_line(number, line) for number, line in file.numbered_lines()]
+    lines = file.numbered_lines()
+    if any(b"\0" in line for _, line in lines):  # An HTTP header can't contain a null byte.
+        raise SecretError(f"{NotUtf8Error(file.path)}.", kind="file-not-text")
+    return [_parse_line(number, line) for number, line in lines]
 
 
 def _parse_line(number: int, line: bytes) -> TokenLine:

@@ -13,7 +13,7 @@ from typing import Any, Final
 
 from cluster.client.connection_log import ConnectionLog, current_connection_log
 from cluster.input_limits import PEM_FILE_BYTES_MAX, check_regular_file
-from cluster.text_files import SecretFile
+from cluster.text_files import SecretFile, read_undecoded
 
 CERTIFICATE_IS_NOT_YET_VALID: Final = 9
 CERTIFICATE_HAS_EXPIRED: Final = 10
@@ -181,6 +181,7 @@ def _load_files(
     for file in (ca_file, default_ca_file, cert_file, key_file):
         if file:
             check_regular_file(file, PEM_FILE_BYTES_MAX)
+            read_undecoded(file, PEM_FILE_BYTES_MAX)  # OpenSSL's error wouldn't name the encoding.
     try:
         if ca_file:
             context.load_verify_locations(ca_file)

@@ -19,8 +19,7 @@ from typing import Final
 from markdown_it.tree import SyntaxTreeNode
 from msgspec.structs import replace
 
-from cluster.input_limits import read_file
-from cluster.text_files import UnknownTextError, decode_text, normalize_spaces
+from cluster.text_files import read_text
 from talk.deck.code_attributes import apply_attributes
 from talk.deck.comments import (
     DECK_SETTINGS,
@@ -68,6 +67,11 @@ BYTES_MAX: Final = 4 * CHARS_MAX + 4
 """Maximum file size in bytes. Each character and the byte order mark take up to four bytes."""
 SLIDES_MAX: Final = 500
 CONTROL: Final = re.compile(r"[\x01-\x08\x0b-\x0c\x0e-\x1f\x7f-\x9f]")
+_BLANKS: Final = {
+    **dict.fromkeys(map(ord, "\xa0\u2007\u202f"), " "),  # These are non-breaking spaces.
+    **dict.fromkeys(map(ord, "\xad\u200b\u2060\ufeff"), None),  # These are zero-width characters.
+    **dict.fromkeys(map(ord, "\u2028\u2029"), "\n"),
+}
 INCLUDES_MAX: Final = 64
 """Maximum number of files that a deck can include."""
 _SOURCE_CHARS_MIN: Final = 16_000
@@ -77,7 +81,7 @@ _FRAME_CHARS: Final = 1_000
 """The layout cost of an empty slide."""
 _BUNDLED_SLIDES: Final = Path(__file__).resolve().parents[1] / "slides"
 FileLoader = Callable[[str], str]
-"""A function that returns the text of an included file, or raises `OSError` or `UnicodeError`."""
+"""A function that returns the text of an included file, or raises `OSError`."""
 
 
 def read_deck(
@@ -109,7 +113,7 @@ def open_deck(
     """Read and parse a deck file and the files that it includes. Raise `DeckError` on failure."""
     try:
         text = read_deck_text(path)
-    except (OSError, UnicodeError, ValueError) as error:
+    except OSError as error:
         raise DeckError(path, 1, _describe_read_error(error)) from None
     return read_deck(
         text, path, measures=measures, experiment_names=experiment_names, load=read_deck_text
@@ -131,7 +135,7 @@ def find_deck_errors(
     try:
         reader.read(read_deck_text(path), path)
         reader.build_deck(path)
-    except (OSError, UnicodeError, ValueError) as error:
+    except OSError as error:
         errors.append(DeckError(path, 1, _describe_read_error(error)))
     except DeckError as error:
         errors.append(error)
@@ -143,27 +147,27 @@ def find_deck_errors(
 
 
 def read_deck_text(path: str) -> str:
-    """Return the text of a file. Raises OSError or UnicodeError."""
+    """Return the text of a file. Raises OSError."""
     if os.path.isdir(path):
         raise IsADirectoryError(21, "expected a Markdown file, but found a directory", path)
     if os.path.exists(path) and not os.path.isfile(path):
         raise OSError(22, "expected a Markdown file, but found a pipe or a device", path)
-    text = normalize_spaces(decode_text(read_file(path, BYTES_MAX)))
-    if "\0" in text:
-        raise ValueError("a zero byte")
+    text = _normalize_spaces(read_text(path, BYTES_MAX))
     if Path(path).resolve().parent == _BUNDLED_SLIDES:
         return text.replace("./demo.sh", PROGRAM)  # An installed package has no launcher script.
     return text
 
 
-def _describe_read_error(error: Exception) -> str:
-    if isinstance(error, OSError):
-        return f"this file cannot be read: {error.strerror or error}"
-    if isinstance(error, UnknownTextError):
-        return str(error)
-    if not isinstance(error, UnicodeError):
-        return f"this is not a text file, because it contains {error}"
-    return "this file is not valid UTF-8 text"
+def _normalize_spaces(text: str) -> str:
+    """Replace Unicode spaces and line separators with ASCII ones, and remove zero-width characters.
+
+    Cues and claims are split into words at ASCII spaces. In text, `&nbsp;` keeps words together.
+    """
+    return text.translate(_BLANKS)
+
+
+def _describe_read_error(error: OSError) -> str:
+    return f"this file cannot be read: {error.strerror or error}"
 
 
 class _DeckParser:
@@ -194,7 +198,7 @@ class _DeckParser:
             raise self._context.source.error(error.line, str(error)) from None
 
     def _read_file(self, text: str, path: str) -> None:
-        source, text = self._context.source, normalize_spaces(text)
+        source, text = self._context.source, _normalize_spaces(text)
         if len(text) > CHARS_MAX:
             raise source.error(1, f"this file is longer than {CHARS_MAX:,} characters")
         if (control := CONTROL.search(text)) is not None:
@@ -231,7 +235,7 @@ class _DeckParser:
         self._files.append(resolved_path)
         try:
             return self._load(resolved_path)
-        except (OSError, UnicodeError, ValueError) as error:
+        except OSError as error:
             raise source.error(
                 line, f"{quote_for_error(path_in_deck)}: {_describe_read_error(error)}"
             ) from None

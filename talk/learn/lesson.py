@@ -187,9 +187,8 @@ def open_lessons(path: Path = BUNDLED) -> tuple[Lesson, ...]:
     for number, file in enumerate(paths, start=1):
         try:
             text = read_deck_text(str(file))
-        except (OSError, ValueError) as error:
-            reason = error.strerror if isinstance(error, OSError) else error
-            raise _PathError(file, str(reason)) from None
+        except OSError as error:
+            raise _PathError(file, error.strerror or str(error)) from None
         lessons.append(read_lesson(text, str(file), number))
     return tuple(lessons)
 

@@ -9,8 +9,7 @@ from typing import Final
 
 from platformdirs import user_state_path
 
-from cluster.input_limits import read_file
-from cluster.text_files import decode_text, has_encoding_mark
+from cluster.text_files import NotUtf8Error, read_text
 from tui.dashboard.saving import overwrite_text_file
 
 _BYTES_MAX: Final = 65_536
@@ -35,6 +34,8 @@ class CompletedLessons:
         """`on_saved` is called after the file was written, for a caller that must copy it elsewhere."""
         self._on_saved = on_saved
         self._path = path or _default_path()
+        self.encoding_error: NotUtf8Error | None = None
+        """The error of the latest read, if the file is not UTF-8. Such a file is never replaced."""
         self.names = self._read_names()
 
     def reload(self) -> None:
@@ -44,10 +45,13 @@ class CompletedLessons:
     def _read_names(self) -> frozenset[str]:
         if self._path is None:
             return frozenset()
-        with suppress(OSError, ValueError):
-            data = read_file(str(self._path), _BYTES_MAX)
-            text = decode_text(data) if has_encoding_mark(data) else data.decode(errors="replace")
-            return frozenset(text.splitlines())  # A damaged line matches no lesson.
+        self.encoding_error = None
+        try:
+            return frozenset(read_text(self._path, _BYTES_MAX).splitlines())
+        except NotUtf8Error as error:
+            self.encoding_error = error
+        except OSError:
+            pass
         return frozenset()
 
     def add(self, name: str) -> None:
@@ -55,7 +59,7 @@ class CompletedLessons:
             return
         self.reload()
         self.names |= {name}
-        if self._path is None:
+        if self._path is None or self.encoding_error is not None:
             return
         with suppress(OSError, ValueError):
             self._path.parent.mkdir(parents=True, exist_ok=True)

@@ -165,7 +165,7 @@ def test_time_in_which_a_node_is_stopped_is_not_its_outage() -> None:
     assert (report.acknowledged, report.unknown, report.longest_outage_s) == (1, 1, 0)
 
 
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig"])
 def test_file_from_windows_has_the_same_lines(encoding: str, tmp_path: Path) -> None:
     source = "defmodule Workload do\n\n  def read(_id), do: true\nend\n"
     path = tmp_path / "w.exs"

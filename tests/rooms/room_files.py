@@ -17,6 +17,7 @@ INVALID_ROOM_FILES: Final[list[tuple[bytes | None, str, str]]] = [
     ("x = 1".encode("utf-16"), "not-utf-8", "UTF-8"),
     ("x = 1".encode("utf-16-le"), "not-utf-8", "UTF-8"),
     ("x = 'Käse'".encode("cp1252"), "not-utf-8", "UTF-8"),
+    ("# coding: latin-1\nx = 'Käse'".encode("latin-1"), "not-utf-8", "UTF-8"),
     (None, "rooms-unreadable", "No such file"),
 ]
 """Each case has the file's content (None if the file is missing), the expected error kind, and a

@@ -8,7 +8,8 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from cluster.input_limits import METADATA_FILE_BYTES_MAX, read_file
+from cluster.input_limits import METADATA_FILE_BYTES_MAX
+from cluster.text_files import read_text
 
 PIN_FILES: Final = ("mise.toml", ".mise.toml", ".tool-versions")
 """The files that pin versions, in their order of precedence within one directory."""
@@ -69,7 +70,7 @@ def _pins(project: Path) -> Iterator[Pin]:
 
 def _read_pins(file: Path) -> dict[str, str]:
     try:
-        text = read_file(file, METADATA_FILE_BYTES_MAX).decode()
+        text = read_text(file, METADATA_FILE_BYTES_MAX)
         if file.suffix != ".toml":
             return dict(re.findall(r"^[ \t]*(\w+)[ \t]+([\w.:-]+)", text, re.MULTILINE))
         tools = tomllib.loads(text).get("tools")

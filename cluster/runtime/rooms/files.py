@@ -7,7 +7,7 @@ import signal
 import sys
 from collections.abc import Callable
 from contextlib import redirect_stdout
-from importlib.util import decode_source, module_from_spec, spec_from_file_location
+from importlib.util import module_from_spec, spec_from_file_location
 from io import TextIOBase
 from pathlib import Path
 from traceback import extract_tb
@@ -23,6 +23,7 @@ from cluster.rooms.json_room import (
     error_message,
 )
 from cluster.rooms.quiz import BEHAVIOURS
+from cluster.text_files import NotUtf8Error, decode_text
 
 _LOG: Final = logging.getLogger(
     "masterless"
@@ -95,14 +96,15 @@ def read_source(path: Path) -> bytes:
         raise RoomFileError("not a Python file; the name must end in .py", kind="not-python")
     try:
         source = read_file(path, SOURCE_BYTES_MAX)
+        decode_text(source, path)
+    except NotUtf8Error as error:
+        raise RoomFileError(error.strerror, kind="not-utf-8") from None
     except OSError as error:
         too_large = isinstance(error, InputLimitError) and error.kind == "too-large"
         raise RoomFileError(
             error.strerror or "cannot read the file",
             kind="rooms-too-large" if too_large else "rooms-unreadable",
         ) from None
-    if not _is_decodable(source):
-        raise RoomFileError("the file is not UTF-8; save it with UTF-8 encoding", kind="not-utf-8")
     return source
 
 
@@ -143,14 +145,6 @@ def load_room_types(
             )
         behaviours[behaviour.name] = behaviour
     return behaviours
-
-
-def _is_decodable(source: bytes) -> bool:
-    """Return whether Python can decode the source. Some Windows editors and shells write UTF-16."""
-    try:
-        return "\0" not in decode_source(source)
-    except (SyntaxError, UnicodeDecodeError):
-        return False
 
 
 def _describe_error(error: BaseException, filename: str) -> str:

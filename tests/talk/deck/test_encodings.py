@@ -1,4 +1,4 @@
-"""Tests that decks parse identically across encodings, line endings and Unicode spaces."""
+"""Tests that decks parse identically with any byte order mark, line ending or Unicode space."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from cluster.experiments.pairs.model import PAIRS
-from talk.deck.model import Deck, DeckError
+from talk.deck.model import Deck
 from talk.deck.parser import open_deck
 from talk.stage.measures import MEASURES
 
@@ -45,9 +45,7 @@ def opened(folder: Path, data: bytes) -> Deck:
     return open_deck(str(path), measures=MEASURES, experiment_names=frozenset(PAIRS))
 
 
-@pytest.mark.parametrize(
-    "encoding", ["utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "utf-32", "cp1252"]
-)
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig"])
 @pytest.mark.parametrize("ends", ["\n", "\r\n", "\r"])
 def test_encoding_and_line_endings_do_not_affect_the_deck(
     tmp_path: Path, encoding: str, ends: str
@@ -65,12 +63,3 @@ def test_unicode_spaces_are_treated_as_spaces(tmp_path: Path, blank: str) -> Non
 def test_nbsp_entity_is_preserved(tmp_path: Path) -> None:
     (block,) = opened(tmp_path, b"10&nbsp;ms\n").slides[0].blocks
     assert block.lines == ((("10\xa0ms", ""),),)
-
-
-@pytest.mark.parametrize("encoding", ["cp1251", "shift-jis", "gb18030"])
-def test_ambiguous_encoding_is_rejected(tmp_path: Path, encoding: str) -> None:
-    sentence = {"cp1251": "Узел умер", "shift-jis": "ノードが死ぬ", "gb18030": "节点已死亡"}[
-        encoding
-    ]
-    with pytest.raises(DeckError, match="UTF-8"):
-        opened(tmp_path, f"{sentence}\n".encode(encoding))

@@ -413,8 +413,8 @@ def test_error_list_is_consistent_with_the_first_error(
     ("content", "phrase"),
     [
         (None, "this file cannot be read: No such file"),
-        (b"One\n===\n\0\n", "a zero byte"),
-        ("Узел умер\n".encode("cp1251"), "encoding is not recognized; save the file as UTF-8"),
+        (b"One\n===\n\0\n", "it is not UTF-8 text"),
+        ("Узел умер\n".encode("cp1251"), "it is not UTF-8 text; save it as UTF-8"),
         (b"<!-- include: deck.md -->", "includes itself"),
         (b"<!-- include -->", "include needs a value"),
         (

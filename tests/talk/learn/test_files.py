@@ -69,14 +69,29 @@ def test_export_path_is_rejected_before_recording(
     assert not capsys.readouterr().out
 
 
-@pytest.mark.parametrize(
-    "content", [b"\xff\x81\none\n", "one\r\n".encode("utf-8-sig"), "one\r\n".encode("utf-16")]
-)
+@pytest.mark.parametrize("content", [b"unknown\n\none\r", "one\r\n".encode("utf-8-sig")])
 def test_damaged_or_edited_progress_file_keeps_its_lessons(content: bytes, tmp_path: Path) -> None:
     path = tmp_path / "lessons.txt"
     path.write_bytes(content)
     CompletedLessons(path).add("two")
     assert CompletedLessons(path).names >= {"one", "two"}
+
+
+@pytest.mark.parametrize("content", [b"\xff\x81\none\n", "one\r\n".encode("utf-16")])
+def test_progress_file_in_another_encoding_is_reported_and_not_replaced(
+    content: bytes,
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    path = tmp_path / "lessons.txt"
+    path.write_bytes(content)
+    monkeypatch.setattr("talk.learn.progress._default_path", lambda: path)
+    completed = CompletedLessons()
+    completed.add("two")
+    assert (completed.names, path.read_bytes()) == ({"two"}, content)
+    run_command("--list")
+    assert f"{path}: it is not UTF-8" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize("home", ["", "/dev/null"])

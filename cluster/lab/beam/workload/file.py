@@ -8,10 +8,9 @@ from typing import Final
 
 from msgspec import Struct
 
-from cluster.input_limits import read_file
 from cluster.lab.beam.driver import Reply
 from cluster.lab.lab_facts import LabError
-from cluster.text_files import decode_text
+from cluster.text_files import read_text
 
 BYTES_MAX: Final = 2**20
 INVARIANT: Final = "masterless_invariant"
@@ -44,12 +43,10 @@ class WorkloadFile(Struct, frozen=True):
     @classmethod
     def read(cls, path: Path, *, hides_values: bool = False) -> WorkloadFile:
         try:
-            return cls(path, decode_text(read_file(path, BYTES_MAX)), hides_values)
+            return cls(path, read_text(path, BYTES_MAX), hides_values)
         except OSError as error:
             reason = error.strerror or str(error)
-        except ValueError:
-            reason = "it is not UTF-8 text"
-        raise WorkloadError(f"Cannot read the workload {path}: {reason}.")
+            raise WorkloadError(f"Cannot read the workload {path}: {reason}.") from None
 
     def locate(self, function: str) -> str:
         """Return `FILE:LINE` for a function of `Workload`, or for the module if it has none."""

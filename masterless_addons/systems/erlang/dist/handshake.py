@@ -15,7 +15,6 @@ import asyncio
 import os
 import re
 import sys
-from contextlib import suppress
 from functools import cache
 from getpass import getpass
 from hashlib import md5
@@ -27,7 +26,7 @@ from typing import ClassVar, Final
 from msgspec import Struct
 
 from cluster.client.connections import open_streams
-from cluster.text_files import decode_text, has_encoding_mark
+from cluster.text_files import decode_text
 from tui.engines.addresses import format_address
 from tui.engines.errors import PollError, PollErrorKind, describe_os_error
 
@@ -300,14 +299,11 @@ def _read_cookie_file(path: Path) -> str:
         if path.exists() and not path.is_file():  # Reading a pipe could block forever.
             raise ErlangError(f"the cookie file {path} is not a regular file; {COOKIE_ADVICE}")
         with path.open("rb") as file:
-            raw = file.read(2 * SIZE_MAX)
+            text = decode_text(file.read(2 * SIZE_MAX), path)
     except OSError as error:
         raise ErlangError(
             f"cannot read the cookie file {path}: {error.strerror or error}; {COOKIE_ADVICE}"
         ) from None
-    text = raw.decode("latin-1")
-    with suppress(UnicodeError):
-        text = decode_text(raw) if has_encoding_mark(raw) else text
     return _parse_cookie(text, str(path))
 
 

@@ -183,9 +183,8 @@ async def test_handshake_displaced_by_another_command_is_not_a_wrong_cookie() ->
         assert (adapter.failure, fake.cookie_attempts) == (None, 4)
 
 
-@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
-def test_cookie_file_may_have_a_byte_order_mark(tmp_path: Path, encoding: str) -> None:
-    (file := tmp_path / "cookie").write_bytes("secret\r\n".encode(encoding))
+def test_cookie_file_may_have_a_byte_order_mark(tmp_path: Path) -> None:
+    (file := tmp_path / "cookie").write_bytes("secret\r\n".encode("utf-8-sig"))
     assert erlang_handshake._read_cookie_file(file) == "secret"
 
 
