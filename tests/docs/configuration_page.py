@@ -17,8 +17,7 @@ SETTINGS = {
 }
 CLUSTER_SETTINGS = {
     "address": "The HTTP address of a masterless node, or the URL of an external system. This key is required.",
-    "token-file": "The file that contains the access token of a masterless cluster.",
-    "secret-file": "The file that contains the password, key or cookie of an external system. For a masterless cluster, this key is a synonym of `token-file`.",
+    "secret-file": "The file that contains the access token of a masterless cluster, or the password, key or cookie of an external system.",
     "via": "The [route](../inspect/routes.md) to the cluster, as for `--via`.",
     "map": "A list of `ANNOUNCED=LOCAL` strings, as for `--map`.",
 }

@@ -30,7 +30,7 @@ from tests.docs.openapi import TEXT, served_operations
 from tests.docs.status_page import TABLES
 from tui.cli import manual_search
 from tui.cli.commands.guide import SEARCH_RESULTS_MAX
-from tui.cli.settings import CLUSTER_KEYS
+from tui.cli.settings import NamedCluster
 
 ROOT = REFERENCE.parents[1]
 
@@ -107,7 +107,7 @@ def test_every_setting_and_environment_variable_is_documented() -> None:
     used = set(re.findall(r'"(MASTERLESS_[A-Z_]+)"', text))
     assert "MASTERLESS_TOKEN" in used
     assert used - {*VARIABLES, *INTERNAL_VARIABLES} == set()
-    assert set(CLUSTER_SETTINGS) == set(CLUSTER_KEYS)
+    assert set(CLUSTER_SETTINGS) == set(NamedCluster.__struct_encode_fields__)
 
 
 @pytest.mark.parametrize(
