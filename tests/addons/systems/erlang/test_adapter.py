@@ -360,7 +360,7 @@ def test_cookie_in_an_address_is_rejected_and_not_echoed() -> None:
     assert "hunter2" not in str(raised.value)
 
 
-@pytest.mark.parametrize("text", ["", "\n", "a" * 300, "\x00\x01"])
+@pytest.mark.parametrize("text", ["", "\n", "a" * 300, "\x01\x02"])
 def test_invalid_or_missing_cookie_file_is_rejected(text: str, tmp_path: Path) -> None:
     file = tmp_path / "cookie"
     file.write_text(text)
