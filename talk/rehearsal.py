@@ -24,6 +24,7 @@ from typing import TYPE_CHECKING, Final
 import msgspec
 from msgspec import Struct, field
 
+from cluster.atomic_files import replace_atomically
 from cluster.config import TimeUs
 from cluster.experiments.pairs.model import ExperimentRecord
 from cluster.facts import Fact
@@ -110,10 +111,9 @@ def save_timing(deck: Deck, timing: RehearsalTiming) -> Path:
     """
     path = timings_path(deck)
     timings = TalkTimings((*load_timings(deck).timings, timing)[-TIMINGS_MAX:])
-    temporary = path.with_suffix(".draft")
     try:
-        temporary.write_bytes(msgspec.json.format(msgspec.json.encode(timings), indent=1))
-        temporary.replace(path)
+        with replace_atomically(path) as temporary:
+            temporary.write_bytes(msgspec.json.format(msgspec.json.encode(timings), indent=1))
     except OSError as error:
         raise TimingError(f"cannot write {path}: {error.strerror}") from None
     return path

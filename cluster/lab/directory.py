@@ -11,6 +11,7 @@ from pathlib import Path
 from time import monotonic_ns
 from typing import Final
 
+from cluster.atomic_files import replace_atomically
 from cluster.input_limits import METADATA_FILE_BYTES_MAX, parse_json, read_file
 from cluster.lab.lab_facts import LabError
 from cluster.runtime.exhaustion import TEMPORARY_SPACE_ADVICE
@@ -69,10 +70,8 @@ def stored_cluster_name(root: Path) -> str:
 
 def write_members(root: Path, names: Iterable[str]) -> None:
     """Replace the list of members atomically. A full disk leaves the previous list."""
-    draft = root / f"{MEMBERS_FILE}.new"
-    with suppress(OSError):
-        draft.write_text("".join(f"{name}\n" for name in names), encoding="ascii")
-        draft.replace(root / MEMBERS_FILE)
+    with suppress(OSError), replace_atomically(root / MEMBERS_FILE) as temporary:
+        temporary.write_text("".join(f"{name}\n" for name in names), encoding="ascii")
 
 
 def stored_node_numbers(cluster_dir: Path) -> list[int]:

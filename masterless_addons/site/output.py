@@ -9,6 +9,7 @@ from hashlib import sha256
 from pathlib import Path
 from typing import Final
 
+from cluster.atomic_files import replace_atomically
 from masterless_addons.site.vendor import FilesByPath
 from tui.cli.errors import EXIT_USAGE, CommandError
 
@@ -66,19 +67,19 @@ def write_site(directory: Path, files: FilesByPath) -> None:
         [_checksum_line(*file) for file in files.items()],
     )
     # Until the end, the record has both versions, so an interrupted build can be repeated.
-    _write_atomically(directory, RECORD, "".join((*own.values(), *entries)).encode())
+    _write_file(directory, RECORD, "".join((*own.values(), *entries)).encode())
     for name, data in files.items():
-        _write_atomically(directory, name, data)
+        _write_file(directory, name, data)
     for name in own.keys() - files.keys():
         (directory / name).unlink()
         with suppress(OSError):
             (directory / name).parent.rmdir()  # This succeeds only for an empty directory.
-    _write_atomically(directory, RECORD, "".join(entries).encode())
+    _write_file(directory, RECORD, "".join(entries).encode())
 
 
-def _write_atomically(directory: Path, name: str, data: bytes) -> None:
+def _write_file(directory: Path, name: str, data: bytes) -> None:
     """Write through one temporary path, so that the next build reuses what a killed build left."""
-    path, partial = directory / name, directory / f"{RECORD}.part"
+    path = directory / name
     path.parent.mkdir(parents=True, exist_ok=True)
-    partial.write_bytes(data)
-    partial.replace(path)
+    with replace_atomically(path, temporary=directory / f"{RECORD}.part") as temporary:
+        temporary.write_bytes(data)

@@ -16,6 +16,7 @@ from pathlib import Path
 from time import localtime, strftime
 from typing import TYPE_CHECKING, Final
 
+from cluster.atomic_files import replace_atomically
 from tui.keys import PROGRAM
 from tui.view.format import format_stopwatch
 from tui.view.model import ClusterView
@@ -57,7 +58,7 @@ def create_unique_file(stem: str, extension: str, directory: Path | None = None)
 def save_text(stem: str, extension: str, text: str, directory: Path | None = None) -> Path:
     """Write text to a new file and return its path. Raises SavingError."""
     path = create_unique_file(stem, extension, directory)
-    with _atomic_write(path) as part:
+    with _fill_unique_file(path) as part:
         part.write_text(text, encoding="utf-8", errors="replace")
     return path
 
@@ -73,36 +74,29 @@ def is_device(path: Path) -> bool:
 def overwrite_text_file(path: Path, text: str) -> None:
     """Write text to `path`, replacing an existing file atomically where possible. Raises OSError."""
     path = Path(os.path.realpath(path))  # A symbolic link is followed, not replaced.
-    temporary = path.with_name(f".{path.name}.{os.getpid()}")
     if is_device(path) or not os.access(path.parent, os.W_OK):
-        temporary = path  # No temporary file can be created beside it.
-    try:
+        # No temporary file can replace it.
+        path.write_text(text, encoding="utf-8", errors="replace")
+        return
+    with replace_atomically(path) as temporary:
         temporary.write_text(text, encoding="utf-8", errors="replace")
-        if temporary != path:
-            if path.exists():
-                temporary.chmod(stat.S_IMODE(path.stat().st_mode))
-            temporary.replace(path)
-    except BaseException:  # This includes Ctrl-C.
-        if temporary != path:
-            temporary.unlink(missing_ok=True)
-        raise
+        if path.exists():
+            temporary.chmod(stat.S_IMODE(path.stat().st_mode))
 
 
 @contextmanager
-def _atomic_write(path: Path) -> Generator[Path]:
-    """Yield a temporary path, and rename it to `path` on success.
+def _fill_unique_file(path: Path) -> Generator[Path]:
+    """Yield a private temporary file, which replaces the empty file from `create_unique_file`.
 
     On failure, both files are removed, and an OSError is raised as SavingError.
     """
-    part = path.with_name(f"{path.name}.part")
     try:
-        os.close(os.open(part, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600))
-        yield part
-        part.replace(path)
+        with replace_atomically(path) as part:
+            part.touch(0o600, exist_ok=False)
+            yield part
     except BaseException as error:
-        for leftover in (part, path):
-            with suppress(OSError):
-                leftover.unlink(missing_ok=True)
+        with suppress(OSError):
+            path.unlink()
         if isinstance(error, OSError):
             reason = error.strerror or error
             raise SavingError(f"{path} could not be written: {reason}") from None
@@ -121,7 +115,7 @@ async def save_recording_file(
     from tui.recording.writer import Writer, build_header
 
     path = create_unique_file(file_stem, "rec", directory)
-    with _atomic_write(path) as part, part.open("wb") as file:
+    with _fill_unique_file(path) as part, part.open("wb") as file:
         writer = Writer(file, build_header(view, title, now))
         for number, piece in enumerate(buffer.iter_records(), 1):
             writer.write_record(piece)

@@ -8,6 +8,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from cluster.atomic_files import replace_atomically
 from tui.recording.playback import Notice
 from tui.recording.reader import NotARecordingError, Recording
 from tui.recording.rec_format import (
@@ -36,17 +37,11 @@ def write_repaired(
     """
     if path.is_symlink():  # Replace the target of a symbolic link, not the link itself.
         path = path.resolve()
-    temporary = path.with_name(f"{path.name}.mending-{os.getpid()}")
-    file = create_locked_file(temporary)
-    try:
-        with file:
+    with replace_atomically(path) as temporary:
+        with create_locked_file(temporary) as file:
             _copy_records(Writer(file, header), records, scan)
         temporary.chmod(path.stat().st_mode & 0o777)
         backup = "" if scan.is_intact else _back_up(path)
-        temporary.replace(path)
-    except BaseException:
-        temporary.unlink(missing_ok=True)
-        raise
     message = f"repaired {path}: {counted(scan.facts, 'fact is', 'facts are')} intact"
     if scan.damage_summary:
         message += f"; {scan.damage_summary}"
