@@ -5,8 +5,6 @@ A token file has one token per line, preceded by its scope:
     read 3q2-7wEjRkZUdE9uZVRva2Vu       read keys, rooms, topics and the cluster's status
     write 9Yx0c2VjcmV0LXRva2VuLXR3bw    also change keys, rooms and topics
     admin pX1hbm90aGVyLXRva2VuLTMhIQ    also list keys, make nodes leave, drain or join, and inject faults
-
-`hurt` is the original name of the `admin` scope. Token files may use either name.
 """
 
 from __future__ import annotations
@@ -18,14 +16,7 @@ from pathlib import Path
 from typing import Final
 
 from cluster.api.http import HttpError, HttpRequest, SendMessage, StreamProducer
-from cluster.api.token_file import (
-    RIGHTS,
-    SCOPE_NAMES,
-    ScopeIndex,
-    TokenScope,
-    format_space_warning,
-    read_token_lines,
-)
+from cluster.api.token_file import SCOPES, TokenScope, format_space_warning, read_token_lines
 from cluster.text_files import SecretError, SecretFile
 
 LOG: Final = logging.getLogger("masterless.http")
@@ -48,9 +39,9 @@ class AccessTokens:
         """The task of each open feed, with the request that opened it and the scope that it needs."""
         self._recheck: asyncio.TimerHandle | None = None
 
-    def _read_token_file(self) -> list[tuple[bytes, ScopeIndex]]:
-        """Return each token with the index of its scope in `RIGHTS`."""
-        tokens: list[tuple[bytes, int]] = []
+    def _read_token_file(self) -> list[tuple[bytes, TokenScope]]:
+        """Return each token with its scope."""
+        tokens: list[tuple[bytes, TokenScope]] = []
         for line in read_token_lines(self._file):
             if line.scope is None:
                 raise SecretError(
@@ -131,8 +122,8 @@ class AccessTokens:
                 LOG.warning("%s The previous tokens remain valid.", error)
             return
         self._unreadable = False
-        for task, (request, right) in self._feeds.items():
-            if not self._has_scope(request, right):
+        for task, (request, scope) in self._feeds.items():
+            if not self._has_scope(request, scope):
                 task.cancel()
 
     def _has_scope(self, request: HttpRequest, scope: TokenScope) -> bool:
@@ -146,10 +137,11 @@ class AccessTokens:
         scheme, _, token = request.headers.get("authorization", "").partition(" ")
         presented = token.strip().encode()
         granted = max(
-            (rank for known_token, rank in self._tokens if compare_digest(known_token, presented)),
-            default=-1,
+            (held for known_token, held in self._tokens if compare_digest(known_token, presented)),
+            key=SCOPES.index,
+            default=None,
         )
-        if scheme.lower() != "bearer" or granted < 0:
+        if scheme.lower() != "bearer" or granted is None:
             advice = (
                 "the request requires an access token. Send the header Authorization: Bearer "
                 "TOKEN, or set MASTERLESS_TOKEN_FILE"
@@ -160,7 +152,8 @@ class AccessTokens:
                     "doesn't use the Bearer scheme"
                 )
             raise HttpError(401, "no token", advice, {"WWW-Authenticate": "Bearer"})
-        if granted < RIGHTS.index(scope):
-            required = SCOPE_NAMES[RIGHTS.index(scope)]
-            detail = f"the request requires the {required} scope, but the token has the {SCOPE_NAMES[granted]} scope"
+        if SCOPES.index(granted) < SCOPES.index(scope):
+            detail = (
+                f"the request requires the {scope} scope, but the token has the {granted} scope"
+            )
             raise HttpError(403, "not allowed", detail)

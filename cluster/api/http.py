@@ -372,7 +372,7 @@ class Route(Struct, frozen=True):
     """Function that parses the percent-encoded path parameter. It raises HttpError if the value is
     invalid.
     """
-    right: Literal["", "none", "hurt"] = ""
+    scope: Literal["", "none", "admin"] = ""
     """Token scope that the route requires (see `cluster.api.access`). If empty, GET requires `read`
     and other methods require `write`.
     """

@@ -53,6 +53,6 @@ async def read_key_coverage(api: ApiContext, _argument: str, request: HttpReques
 
 
 ROUTES: Final = (
-    Route("/keys", {"GET": read_key_page}, right="hurt"),
-    Route("/keys/coverage", {"GET": read_key_coverage}, right="hurt"),
+    Route("/keys", {"GET": read_key_page}, scope="admin"),
+    Route("/keys/coverage", {"GET": read_key_coverage}, scope="admin"),
 )

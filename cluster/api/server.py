@@ -441,10 +441,10 @@ class HttpApi:
     async def _authorize_and_serve(self, request: HttpRequest) -> HttpResponse:
         self._check_host_and_origin(request)
         route, parameter = self._match_route_and_parameter(request.path)
-        tokens = None if route.right == "none" else self._tokens
+        tokens = None if route.scope == "none" else self._tokens
         scope: TokenScope = "read" if request.method in ("GET", "HEAD") else "write"
-        if route.right == "hurt":
-            scope = "hurt"
+        if route.scope == "admin":
+            scope = "admin"
         if tokens is not None:
             tokens.require_scope(request, scope)
         try:

@@ -11,20 +11,21 @@ from typing import Final, Literal, NamedTuple, get_args
 
 from cluster.text_files import NotUtf8Error, SecretError, SecretFile
 
-TokenScope = Literal["read", "write", "hurt"]
-RIGHTS: Final[tuple[TokenScope, ...]] = get_args(TokenScope)
+TokenScope = Literal["read", "write", "admin"]
+SCOPES: Final[tuple[TokenScope, ...]] = get_args(TokenScope)
 """The scopes in ascending order. Each scope includes the preceding ones."""
-SCOPE_NAMES: Final = ("read", "write", "admin")
-"""The standard name of each scope in `RIGHTS`."""
-ScopeIndex = int
+_SCOPES_BY_WORD: Final[dict[bytes, TokenScope]] = {
+    **{scope.encode(): scope for scope in SCOPES},
+    b"hurt": "admin",  # An old spelling in stored files.
+}
 
 
 class TokenLine(NamedTuple):
     """One token of a file."""
 
     number: int
-    scope: ScopeIndex | None
-    """The index in `RIGHTS`, or None if the line has only a token."""
+    scope: TokenScope | None
+    """The scope, or None if the line has only a token."""
     token: bytes
 
     @property
@@ -42,10 +43,8 @@ def read_token_lines(file: SecretFile) -> list[TokenLine]:
 
 def _parse_line(number: int, line: bytes) -> TokenLine:
     first_word, *rest = line.split(maxsplit=1)
-    name = first_word.decode("ascii", "replace")
-    for names in (SCOPE_NAMES, RIGHTS):
-        if rest and name in names:
-            return TokenLine(number, names.index(name), rest[0])
+    if rest and first_word in _SCOPES_BY_WORD:
+        return TokenLine(number, _SCOPES_BY_WORD[first_word], rest[0])
     return TokenLine(number, None, line)
 
 

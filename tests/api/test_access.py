@@ -15,15 +15,16 @@ from cluster.api import http_client
 from cluster.api.access import AccessTokens
 from cluster.api.certificate import FAILURES_BEFORE_WARNING, Certificate
 from cluster.api.http import HttpRequest
+from cluster.api.token_file import read_token_lines
 from cluster.messages import ReadResponse, WriteResponse
-from cluster.text_files import SecretError
+from cluster.text_files import SecretError, SecretFile
 from cluster.values.versions import EMPTY
 from tests.api.certificates import certificate
 from tests.api.fake_node import N1, FakeNode, exchange, http, parse, window
 from tests.runtime.failures import raises_kind
 
-READ, WRITE, HURT = "reads-and-no-more", "writes-and-reads-", "hurts-and-writes-"
-LIST = f"# who may what\n\nread {READ}\nwrite {WRITE}\nhurt  {HURT}\n"
+READ, WRITE, ADMIN = "reads-and-no-more", "writes-and-reads-", "admin-and-writes-"
+LIST = f"# who may what\n\nread {READ}\nwrite {WRITE}\nadmin  {ADMIN}\n"
 
 
 def tokens(path: Path, text: str = LIST) -> AccessTokens:
@@ -36,10 +37,10 @@ def tokens(path: Path, text: str = LIST) -> AccessTokens:
     [
         ("", [200, 401, 401, 401, 401]),
         ("Bearer nobody-knows-this-one", [200, 401, 401, 401, 401]),
-        (f"Basic {HURT}", [200, 401, 401, 401, 401]),
+        (f"Basic {ADMIN}", [200, 401, 401, 401, 401]),
         (f"Bearer {READ}", [200, 404, 403, 403, 403]),
         (f"Bearer {WRITE}", [200, 404, 201, 403, 403]),
-        (f"bearer {HURT}", [200, 404, 201, 200, 200]),
+        (f"bearer {ADMIN}", [200, 404, 201, 200, 200]),
     ],
 )
 async def test_token_grants_its_scope_and_all_lower_scopes(
@@ -97,7 +98,7 @@ def test_commands_read_the_token_from_the_environment_or_a_file(
     assert http_client.token_header() == {}
     (tmp_path / "list").write_text(LIST)
     (tmp_path / "mine").write_text(f"{READ}\n")
-    for name, token in (("list", HURT), ("mine", READ)):
+    for name, token in (("list", ADMIN), ("mine", READ)):
         monkeypatch.setenv("MASTERLESS_TOKEN_FILE", str(tmp_path / name))
         assert http_client.token_header() == {"Authorization": f"Bearer {token}"}
     monkeypatch.setenv("MASTERLESS_TOKEN", WRITE)
@@ -233,3 +234,10 @@ def test_short_lived_certificate_warns_only_when_its_renewal_is_overdue(tmp_path
     loaded = Certificate(*certificate(tmp_path, ends))
     assert loaded.reload_and_check_expiry(ends - timedelta(hours=8)) == ""
     assert loaded.reload_and_check_expiry(ends - timedelta(hours=4)) != ""
+
+
+def test_old_spelling_of_the_admin_scope_is_converted(tmp_path: Path) -> None:
+    path = tmp_path / "tokens"
+    path.write_text(f"hurt {ADMIN}\n")
+    (line,) = read_token_lines(SecretFile(path))
+    assert (line.scope, line.token) == ("admin", ADMIN.encode())

@@ -27,7 +27,7 @@ def bearer(token: str) -> dict[str, str]:
 @pytest.fixture
 def token_file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     monkeypatch.setattr(access, "RECHECK_S", 0.01)
-    (tmp_path / "tokens").write_text(f"hurt {REVOKED}\nhurt {KEPT}\n")
+    (tmp_path / "tokens").write_text(f"admin {REVOKED}\nadmin {KEPT}\n")
     return tmp_path / "tokens"
 
 

@@ -32,7 +32,7 @@ def served_operations() -> dict[str, Route]:
 def required_scope(name: str, route: Route) -> str:
     """Return the token scope that an operation requires, or an empty string if it needs no token."""
     default = "read" if name.startswith("GET ") else "write"
-    return {"": default, "none": "", "hurt": "admin"}.get(route.right, route.right)
+    return {"": default, "none": ""}.get(route.scope, route.scope)
 
 
 def errors_by_status(operation: Json) -> dict[int, list[str]]:
