@@ -190,9 +190,8 @@ def speaking_times_by_step_s(slide: Slide) -> list[float]:
 def strip_stage_directions(notes: str) -> str:
     """Remove stage directions from speaker notes: key presses and sentences in parentheses."""
     paragraphs = re.split(r"\n\s*\n", notes.strip())
-    spoken = (_DIRECTION.sub("", _KEY_PRESS.sub("", part).strip()) for part in paragraphs)
-    cleaned = (re.sub(r"\s*\(Space\b[^()]*\)", "", part).strip() for part in spoken)
-    return "\n\n".join(part for part in cleaned if part and not re.fullmatch(r"\([^()]*\)", part))
+    spoken = (_DIRECTION.sub("", _KEY_PRESS.sub("", part).strip()).strip() for part in paragraphs)
+    return "\n\n".join(part for part in spoken if part and not re.fullmatch(r"\([^()]*\)", part))
 
 
 def speaking_time_summary(deck: Deck) -> str:

@@ -88,10 +88,10 @@ DiagramPosition = Literal["right", "below", "whole"]
 
 
 class Diagram(Struct, frozen=True):
-    """A live diagram on a slide, such as `ring`, `matrix`, `pair two-masters` or `overlay calm`."""
+    """A live diagram on a slide, such as `cluster`, `matrix`, `pair two-masters` or `overlay calm`."""
 
     kind: str
-    """One of `talk.deck.vocabulary.LIVES`."""
+    """One of `talk.deck.vocabulary.LIVES`, or a lesson's `ring`."""
     subject: str = ""
     """The diagram's argument, if it takes one, such as an experiment name, a room or a key."""
     options: dict[str, str] = {}

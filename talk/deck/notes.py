@@ -1,8 +1,7 @@
 """Divides a slide's speaker notes into one passage for each step.
 
-A key press is written as `[Space]` or, with a reminder of its effect, as `[Space: kill n3]`. Decks
-of earlier releases use a stage direction such as `(Space.)` instead. Notes without marks follow the
-pauses that separate them. In any other case, each step has all of the notes.
+A key press is written as `[Space]` or, with a reminder of its effect, as `[Space: kill n3]`. Notes
+without marks follow the pauses that separate them. In any other case, each step has all of the notes.
 """
 
 from __future__ import annotations
@@ -13,9 +12,7 @@ from typing import Final, NamedTuple
 from talk.deck.lint import strip_stage_directions
 from talk.deck.model import Hold, Slide
 
-_KEY_PRESS: Final = re.compile(
-    r"(?<!\S)(?:\[((?:Space|Enter|Esc|Tab|\w|\?)(?::[^][]*)?)\]|\((Space\b[^()]*)\))"
-)
+_KEY_PRESS: Final = re.compile(r"(?<!\S)\[((?:Space|Enter|Esc|Tab|\w|\?)(?::[^][]*)?)\]")
 
 
 class Passage(NamedTuple):
@@ -62,7 +59,7 @@ def split_speech_and_key_presses(paragraph: str) -> tuple[str, ...]:
     parts: list[str] = []
     position = 0
     for match in _KEY_PRESS.finditer(paragraph):
-        parts += [paragraph[position : match.start()], match[1] or match[2].rstrip(".")]
+        parts += [paragraph[position : match.start()], match[1]]
         position = match.end()
     return (*parts, paragraph[position:])
 

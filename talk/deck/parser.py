@@ -57,7 +57,7 @@ from talk.deck.model import (
     is_in_main_sequence,
 )
 from talk.deck.slide_draft import DeckParseState, SlideDraft
-from talk.deck.vocabulary import ActionSyntax
+from talk.deck.vocabulary import LIVES, ActionSyntax, DiagramKind
 from tui.keys import PROGRAM
 
 FILE_KEYS: Final = ("path", "language", "cut", "start_line", "end_line")
@@ -92,15 +92,21 @@ def read_deck(
     experiment_names: frozenset[str] | None = None,
     load: FileLoader | None = None,
     extra_verbs: Mapping[str, ActionSyntax] | None = None,
+    diagrams: Mapping[str, DiagramKind] = LIVES,
 ) -> Deck:
     """Parse the text of a deck. Raise `DeckError` if the input is invalid.
 
     `measures` contains the valid measures, and `experiment_names` contains the valid experiment names. Pass
     None for either to accept any name. `load` is the function that reads included files. If it is
-    None, the deck can't include files. `extra_verbs` defines additional actions for cues.
+    None, the deck can't include files. `extra_verbs` defines additional actions for cues, and
+    `diagrams` contains the valid diagrams.
     """
     context = BlockContext(
-        DeckSource(path), measures, experiment_names, extra_verbs=extra_verbs or {}
+        DeckSource(path),
+        measures,
+        experiment_names,
+        extra_verbs=extra_verbs or {},
+        diagrams=diagrams,
     )
     reader = _DeckParser(context, load)
     reader.read(text, path)

@@ -35,6 +35,8 @@ QUESTIONS_MAX: Final = 99
 COLUMNS: Final = 2
 TRUE: Final = ("true", "yes", "on")
 FALSE: Final = ("false", "no", "off")
+_OLD_KEY_PRESS: Final = re.compile(r"(?<!\S)\(Space\b((?:(?!\n\n)[^()])*)\)")
+"""Pattern for a key press in the notes of an old deck, such as `(Space.)` or `(Space: heal.)`."""
 UNKNOWN: Final = ClusterSpec(nodes=NODES_MAX, rooms=ROOMS_MAX)
 """Placeholder for a cluster requirement that couldn't be parsed. It uses the maximum sizes to avoid
 follow-on errors about unknown nodes and rooms.
@@ -245,13 +247,16 @@ class SlideDraft:
             if (words := source.tokenize_unquoted(text, line_number))
         ]
         if not entries:
-            raise source.error(line, "missing diagram name; add a name such as `ring`")
+            raise source.error(line, "missing diagram name; add a name such as `cluster`")
         if len(entries) > 1:
             raise source.error(
                 entries[1][0],
                 "a live block can contain only one diagram; open another ```live block",
             )
-        self._lives.append(parse_diagram(source, entries[0][1], entries[0][0], self.context.pairs))
+        diagram = parse_diagram(
+            source, entries[0][1], entries[0][0], self.context.diagrams, self.context.pairs
+        )
+        self._lives.append(diagram)
 
     def add_cue(self, lines: NumberedLines, line: int) -> None:
         self._record_content_location(line)
@@ -308,7 +313,9 @@ class SlideDraft:
         titles = (*self._titles, "", "")
         settings = self._settings
         plan, appendix = settings.get("plan"), settings.get("appendix")
-        notes = {step: "\n".join(lines) for step, lines in self._notes.items()}
+        notes = {
+            step: _convert_old_key_presses("\n".join(lines)) for step, lines in self._notes.items()
+        }
         return Slide(
             number,
             titles[0],
@@ -433,3 +440,13 @@ class SlideDraft:
                 (step.predicate, step.line) for step in cue.steps if isinstance(step, Wait)
             ]
         return conditions
+
+
+def _convert_old_key_presses(notes: str) -> str:
+    """Rewrite `(Space.)` as `[Space]`, and `(Space: heal.)` as `[Space: heal]`."""
+
+    def convert(match: re.Match[str]) -> str:
+        reminder = re.sub(r"[][]", "", match[1]).strip(" \n.,:;")
+        return f"[Space: {reminder}]" if reminder else "[Space]"
+
+    return _OLD_KEY_PRESS.sub(convert, notes)

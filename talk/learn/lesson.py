@@ -30,7 +30,7 @@ from talk.deck.model import (
 )
 from talk.deck.parser import read_deck, read_deck_text
 from talk.deck.titles import with_heading_as_title
-from talk.deck.vocabulary import BEAM, MASTER, STEP_VERBS, VERBS, ActionSyntax
+from talk.deck.vocabulary import BEAM, LIVES, MASTER, STEP_VERBS, VERBS, ActionSyntax, DiagramKind
 from talk.stage.key_measures import LESSON_MEASURES
 from tui.commands import InvalidCommandError, parse_quorums
 
@@ -45,6 +45,10 @@ KEY_VERBS: Final = {
         "quorum", "r=R [w=W]", 1, 2, "set the quorums of later reads and writes"
     ),
 }
+_RING: Final = DiagramKind(
+    "ring", "", "right", "the ring, with the position and the replicas of a key"
+)
+"""The view that only lessons have."""
 VIEWS: Final = ("cluster", "nodes", "ring", "matrix", "sequence", "events", "overlay")
 """The kinds of `live` block that a lesson can show."""
 PANELS: Final = ("address", "modulo", "scores", "ranking", "moves", "versions", "steps")
@@ -217,6 +221,7 @@ def read_lesson(text: str, path: str, number: int = 1) -> Lesson:
         measures=LESSON_MEASURES,
         load=read_deck_text,
         extra_verbs=KEY_VERBS | STEP_VERBS,
+        diagrams=LIVES | {_RING.name: _RING},
     )
     title_slide, *slides = map(with_heading_as_title, deck.slides)
     if not (title_slide.centred and title_slide.title and slides):

@@ -46,7 +46,7 @@ SIZE = (76, 20)
 """Columns and rows of a picture. With its margin, it fits a terminal of 80 columns."""
 ROOMS_SIZE = (76, 16)
 """With more rows, one node's rooms take several lines, and only colour shows whose they are."""
-OMITTED_VIEWS = {*ANIMATED_KINDS, "cluster", "ring", "phone"}
+OMITTED_VIEWS = {*ANIMATED_KINDS, "cluster", "phone"}
 """The views that need colour or motion."""
 FILLER_ROW = re.compile(r"[ │┆╎]*(█[ │┆╎]*)?|( +██)+ *|[ ▄]*|[ ▀]*")
 """Pattern for a row that only continues vertical lines, or rounds the edge of a bar."""

@@ -91,7 +91,7 @@ CUES = [
     ("say hello", 2, "in quotes"),
     ('say "hello', 2, "never closed"),
     ('say ""', 2, "caption is empty"),
-    ("show rung", 2, "did you mean ring?"),
+    ("show clutser", 2, "did you mean cluster?"),
     ("show", 2, "missing diagram name"),
     ("sleep", 2, "sleep 2s"),
     ("sleep 2", 2, "as in 2s"),
@@ -146,13 +146,13 @@ CUES = [
 
 LIVE = [
     ("", 1, "missing diagram name"),
-    ("rign", 2, "did you mean ring?"),
+    ("matirx", 2, "did you mean matrix?"),
     ("zebra", 2, ", ".join(LIVES)),
-    ("ring\nmatrix", 3, "only one diagram"),
-    ("ring place=left", 2, "right, below, whole"),
-    ("ring n4", 2, "unexpected argument"),
-    ("ring =4", 2, "key=value"),
-    ("ring a=1 a=2", 2, "twice"),
+    ("cluster\nmatrix", 3, "only one diagram"),
+    ("cluster place=left", 2, "right, below, whole"),
+    ("cluster n4", 2, "unexpected argument"),
+    ("cluster =4", 2, "key=value"),
+    ("cluster a=1 a=2", 2, "twice"),
     ("pair", 2, "pair NAME"),
     ("pair nobody", 2, "unknown experiment"),
     ("overlay clam", 2, "unknown overlay wave"),
@@ -282,7 +282,7 @@ MANY = """\
 One
 ===
 ```live
-rinng
+matirx
 ```
 ```cue
 start nodes=3 archtecture=majority
@@ -323,7 +323,7 @@ talk:
 last
 """
 EVERY = [
-    ("many.md", 4, "did you mean ring?"),
+    ("many.md", 4, "did you mean matrix?"),
     ("many.md", 7, "did you mean architecture?"),
     ("many.md", 8, "invalid trigger"),
     ("many.md", 9, "did you mean kill?"),

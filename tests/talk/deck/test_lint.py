@@ -124,7 +124,7 @@ def test_action_without_a_cluster_gets_a_warning() -> None:
 @pytest.mark.wording
 def test_notes_longer_than_their_plan_are_reported() -> None:
     def warning(count: int) -> str:
-        note = f"<!-- speaker_note: {'word ' * count}(Space. Wait.) More words. -->\n"
+        note = f"<!-- speaker_note: {'word ' * count}[Space] More words. -->\n"
         return speaking_time_summary(
             read(HEAD + OF_SLIDE.replace("<!-- speaker_note: say so -->\n", note) + GOOD)
         )
@@ -135,10 +135,10 @@ def test_notes_longer_than_their_plan_are_reported() -> None:
 
 def test_stage_directions_are_stripped_from_notes() -> None:
     notes = (
-        "Watch (all of you). (Space: a kill.) It's\ngone.\n\n(Type a digit,\nthen Space.)\n\nNow?"
+        "Watch (all of you). [Space: a kill] It's\ngone.\n\n(Type a digit,\nthen Space.)\n\nNow?"
     )
     assert strip_stage_directions(notes) == "Watch (all of you). It's\ngone.\n\nNow?"
-    assert strip_stage_directions("(Space.)") == ""
+    assert strip_stage_directions("[Space]") == ""
 
 
 def test_claim_that_no_cue_decides_gets_a_warning() -> None:

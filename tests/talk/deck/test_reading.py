@@ -54,7 +54,7 @@ on enter as die
 kill n4
 wait suspecting n4 >= 1 within 3s else fallback
 say "Nobody said \\"dead\\"."
-show ring place=below
+show cluster place=below
 freeze
 unfreeze
 sleep 250ms
@@ -120,7 +120,7 @@ def test_cue_steps_are_parsed_in_order() -> None:
             Predicate("suspecting", ("n4",), ">=", 1.0, "suspecting n4 >= 1"), 3_000_000, True, 28
         ),
         Say('Nobody said "dead".', 29),
-        Show(Diagram("ring", place="below", line=30), 30),
+        Show(Diagram("cluster", place="below", line=30), 30),
         Freeze(True, 31),
         Freeze(False, 32),
         Sleep(250_000, 33),
@@ -342,3 +342,20 @@ def test_open_deck_reports_missing_and_undecodable_files(tmp_path: pytest.TempPa
         file.write(b"One \xff\x81")
     with pytest.raises(Exception, match="UTF-8"):
         open_deck(f"{folder}/c.md")
+
+
+@pytest.mark.parametrize(
+    ("old", "new"),
+    [
+        ("```live\nring with=stages\n```", "```live\ncluster with=stages\n```"),
+        ("```cue\nshow recovery\n```", "```cue\nshow stages\n```"),
+        (
+            "<!-- speaker_note: Look. (Space.) Gone. -->",
+            "<!-- speaker_note: Look. [Space] Gone. -->",
+        ),
+        ("<!-- speaker_note: 'A (Space: heal.)' -->", "<!-- speaker_note: 'A [Space: heal]' -->"),
+        ("<!-- speaker_note: 'A (Space. Wait.)' -->", "<!-- speaker_note: 'A [Space: Wait]' -->"),
+    ],
+)
+def test_old_keyword_is_converted(old: str, new: str) -> None:
+    assert read(f"One\n===\n\n{old}\n") == read(f"One\n===\n\n{new}\n")

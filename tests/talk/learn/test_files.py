@@ -118,3 +118,8 @@ def test_checking_an_output_path_preserves_a_link_to_a_new_file(tmp_path: Path) 
 def test_error_for_a_missing_directory_has_no_line_number(tmp_path: Path) -> None:
     with pytest.raises(DeckError, match=r"nope(?!:1)"):
         open_lessons(tmp_path / "nope")
+
+
+def test_ring_is_a_view_of_its_own_in_a_lesson() -> None:
+    (lesson,) = open_lessons(BUNDLED / "5-where-keys-live.md")
+    assert "ring" in {diagram.kind for slide in lesson.deck.slides for diagram in slide.diagrams}

@@ -15,7 +15,7 @@ from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.view.model import ClusterView
 
-CALM, ROUND, RING = Diagram(KIND, "calm"), Diagram(KIND), Diagram("ring")
+CALM, ROUND, RING = Diagram(KIND, "calm"), Diagram(KIND), Diagram("cluster")
 SCENE = Scene(view=ClusterView(), now=0)
 
 

@@ -12,7 +12,6 @@ from tui.view.text_width import text_width
     ("paragraph", "presses"),
     [
         ("Watch. [Space] Gone. [3] [Space: kill n3]", ("Space", "3", "Space: kill n3")),
-        ("(Space.) It's dead. (Space: heal.)", ("Space", "Space: heal")),
         ("Read rooms[0] and [the docs] (slowly).", ()),
     ],
 )

@@ -37,7 +37,7 @@ STEPS: st.SearchStrategy[Step] = st.one_of(
     st.builds(Wait, PREDICATES, TIMES, st.booleans()),
     st.just(Hold()),
     st.builds(Say, st.sampled_from(NAMES)),
-    st.just(Show(Diagram("ring"))),
+    st.just(Show(Diagram("cluster"))),
     st.builds(Freeze, st.booleans()),
     st.builds(Sleep, TIMES),
 )

@@ -94,7 +94,7 @@ def test_recording_in_which_the_speaker_overtook_a_wait_still_plays() -> None:
 
 
 def test_cue_runs_its_steps_in_order_and_waits_for_conditions() -> None:
-    ring = Diagram("ring")
+    ring = Diagram("cluster")
     steps = (Say("look"), KILL, SUSPECT, Show(ring), Freeze(), Hold(), Sleep(SECOND), Say("there"))
     board = on(slide(1, cue(*steps, alias="die"), need=FIVE, live=True))
     assert board.director.caption == "look"

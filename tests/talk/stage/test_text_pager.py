@@ -24,7 +24,7 @@ LONG_SLIDES = {
     "table": "| a |\n|---|\n" + "".join(f"| {word} |\n" for word in WORDS),
     "wide table": f"| {' | '.join(WORDS)} |\n{'|---' * len(WORDS)}|\n",
     "above a diagram": ITEMS + fenced("live", "agenda place=below"),
-    "beside a diagram": ITEMS + fenced("live", "ring"),
+    "beside a diagram": ITEMS + fenced("live", "cluster"),
     "footnotes": "".join(f"a[^{n}] " for n in range(25))
     + "".join(f"\n\n[^{n}]: {word}" for n, word in enumerate(WORDS)),
     "pauses": "\n<!-- pause -->\n".join("\n\n".join(WORDS[n : n + 13]) for n in (0, 13)),

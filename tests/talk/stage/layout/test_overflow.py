@@ -83,7 +83,7 @@ def test_every_picture_and_caption_is_checked() -> None:
     assert {line for line, _ in found} == {4 + 3 + 4}
 
 
-@pytest.mark.parametrize("diagram", ["", fenced("live", "events"), fenced("live", "ring")])
+@pytest.mark.parametrize("diagram", ["", fenced("live", "events"), fenced("live", "cluster")])
 def test_slide_says_how_many_lines_are_cut_off(diagram: str) -> None:
     (slide,) = read(TITLE + "- word\n" * 40 + "\n" + diagram).slides
     live = slide.diagrams[0] if diagram else None
