@@ -29,11 +29,6 @@ class MaelstromErrorCode(IntEnum):
     PRECONDITION_FAILED = 22
     TXN_CONFLICT = 30
 
-    @property
-    def is_definite_failure(self) -> bool:
-        """Whether the error guarantees that the request was not applied and never will be."""
-        return self not in (MaelstromErrorCode.TIMEOUT, MaelstromErrorCode.CRASH)
-
 
 class Body(Struct, frozen=True):
     """The body of a Maelstrom message, with the fields of all supported message types."""

@@ -28,7 +28,7 @@ from textual.screen import Screen
 from textual.strip import Strip
 from textual.widget import Widget
 
-from tui.draw.frame import ClickRegion, Frame, OverlayCells
+from tui.draw.frame import ClickRegion, Frame
 from tui.draw.themes import Appearance, Theme
 from tui.glyphs import ascii_only
 from tui.view.text_width import is_narrow, one_char_per_cell
@@ -143,15 +143,6 @@ class FrameView(Widget):
             for y in compress(count(), map(ne, old_rows, rows)):
                 columns = compress(count(), map(ne, old_rows[y], rows[y]))
                 changed.setdefault(y, set()).update(columns)
-        self._write_changed_cells(changed)
-
-    def update_cells(self, cells: OverlayCells) -> None:
-        """Update the cells of the displayed frame that belong to an animation. The rest of the
-        frame stays unchanged.
-        """
-        changed: dict[int, set[int]] = {}
-        for y, x in self._frame.swap_overlay_and_list_changes(cells):
-            changed.setdefault(y, set()).add(x)
         self._write_changed_cells(changed)
 
     def _write_changed_cells(self, columns_by_row: dict[int, set[int]]) -> None:

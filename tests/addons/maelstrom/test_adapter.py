@@ -171,9 +171,5 @@ def test_late_reply_is_not_handled_as_a_request() -> None:
     assert Talk().init().raw(line) == []
 
 
-def test_only_timeout_and_crash_errors_are_indefinite() -> None:
-    assert [code for code in MaelstromErrorCode if not code.is_definite_failure] == [
-        MaelstromErrorCode.TIMEOUT,
-        MaelstromErrorCode.CRASH,
-    ]
+def test_error_codes_are_those_of_the_protocol() -> None:
     assert {int(code) for code in MaelstromErrorCode} == {0, 1, 10, 11, 12, 13, 14, 20, 21, 22, 30}

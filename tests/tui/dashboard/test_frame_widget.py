@@ -10,7 +10,7 @@ from rich.console import Console
 from textual.app import App, ComposeResult
 
 from tui.dashboard.frame_widget import FrameView
-from tui.draw.frame import CellStyle, Frame, OverlayCells, intern_style
+from tui.draw.frame import CellStyle, Frame, intern_style
 from tui.draw.themes import Appearance
 
 SIZE = 30, 8
@@ -53,7 +53,7 @@ async def test_incremental_updates_equal_a_full_repaint() -> None:
     random = Random(4)
     width, height = SIZE
 
-    def cells(count: int) -> OverlayCells:
+    def cells(count: int) -> dict[tuple[int, int], tuple[str, int]]:
         places = [(random.randrange(height), random.randrange(width)) for _ in range(count)]
         return {place: (random.choice("ab⠿漢"), random.choice(INKS)) for place in places}
 
@@ -68,9 +68,12 @@ async def test_incremental_updates_equal_a_full_repaint() -> None:
                 standing.set_cell(x, y, char, ink)
             for _ in range(9):
                 standing.text(random.randrange(-2, width), random.randrange(height), "日本e\u0301")
-            view.show(standing.with_overlay(cells(9)))
+            view.show(standing)
             for _ in range(random.randrange(3)):
-                view.update_cells(cells(9))
+                changed = standing.copy()
+                for (y, x), (char, ink) in cells(9).items():
+                    changed.set_cell(x, y, char, ink)
+                view.show(changed)
             terminal.write(view.render_changes())
             repainted = Terminal(view)
             repainted.repaint()

@@ -82,8 +82,6 @@ class ProcessReader:
         self._offset = 1
         self._top_rates: dict[Pid, int] = {}
         """The current top processes, each with its latest rate of reductions per second."""
-        self.is_sampling = False
-        """Whether mailbox sampling is in progress."""
         self.waits: Mapping[str, frozenset[str]] = {}
         """The servers that each stuck process is waiting for, as "NODE PROCESS" or "NODE NAME"."""
 
@@ -125,11 +123,8 @@ class ProcessReader:
                         )
             case _:
                 pass
-        try:
-            rows |= await self._sample_mailboxes(rows)
-            self.waits = await self._read_awaited_servers(rows)
-        finally:
-            self.is_sampling = False
+        rows |= await self._sample_mailboxes(rows)
+        self.waits = await self._read_awaited_servers(rows)
         top = {
             process
             for kind in KINDS
@@ -146,7 +141,6 @@ class ProcessReader:
         """
         backlogged = [p for p, row in rows.items() if row.queue >= _backlog_length(row)]
         backlogged = sorted(backlogged, key=lambda pid: -rows[pid].queue)[:WATCHED_MAX]
-        self.is_sampling = bool(backlogged)
         samples: list[list[int]] = [[] for _ in backlogged]
         first_start = 0
         elapsed_us: int = 0
